@@ -6,7 +6,7 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { TYPES } from '#src/api/facts/facts.ts';
+import { API_TYPE_SCHEMAS } from '#src/api/facts/facts.ts';
 
 const MODELS = fileURLToPath(new URL('../node_modules/@kubernetes/client-node/dist/gen/models/', import.meta.url));
 const TARGET = fileURLToPath(new URL('../.cache/descriptions.json', import.meta.url));
@@ -41,7 +41,7 @@ function textsOf(source: string, typeName: string, texts: Record<string, string>
 }
 
 const texts: Record<string, string> = {};
-for (const typeName of TYPES.keys()) {
+for (const typeName of API_TYPE_SCHEMAS.keys()) {
   const file = candidates(typeName)
     .map((name) => `${MODELS}${name}.d.ts`)
     .find((path) => existsSync(path));

@@ -4,7 +4,7 @@
  * Pure. After kubernetes/pkg/controller/history, 1.36.
  * Read next: actors/controllers/revisions.ts, which carries the intents out.
  */
-import { equalAsWritten } from '#src/api/always-written.ts';
+import { isSemanticallyEqual } from '#src/api/always-written.ts';
 import { controllerOf, controllerReference, deepCopy, type KubeObject } from '#src/api/object.ts';
 import type { PodTemplateSpec } from '#src/api/objects/pod.ts';
 import type { ControllerRevision } from '#src/api/objects/workloads.ts';
@@ -73,7 +73,7 @@ export function planRevisions({ owner, revisions, isTaken, hashLabel }: Revision
   const last = history.at(-1);
   // Another release may have written the same template with fewer empty fields, which is not a new revision.
   const equal = history.findLast((one) =>
-    equalAsWritten('io.k8s.api.core.v1.PodTemplateSpec', templateIn(one.data), templateIn(data)),
+    isSemanticallyEqual('io.k8s.api.core.v1.PodTemplateSpec', templateIn(one.data), templateIn(data)),
   );
   if (equal !== undefined && equal === last) return { history, newest: last, collisionCount: collisions, intents: [] };
   const revision = (last?.revision ?? 0) + 1;

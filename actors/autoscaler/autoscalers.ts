@@ -16,13 +16,13 @@ import { type Controller, defineController } from '#actors/controllers/define-co
 import { NAMESPACE_INDEX } from '#actors/controllers/informers.ts';
 import type { StateTable } from '#actors/life.ts';
 import type { ReconcilePlan } from '#actors/plan.ts';
-import { asHere, isAsHere } from '#src/api/local-share.ts';
+import { isLocalClusterView, localClusterView } from '#src/api/local-share.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { HorizontalPodAutoscaler } from '#src/api/objects/autoscaling-v2.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { AUTOSCALERS, type ResourceRef } from '#src/api/resources.ts';
 import { parseLabelSelector } from '#src/api/selectors.ts';
-import { HOME_LABEL } from '#src/api/well-known.ts';
+import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import { createMetricReader } from './metric-readings.ts';
@@ -94,7 +94,7 @@ export function planAutoscalerSync({ autoscaler, last, nowMs }: Facts): Reconcil
   const { uid = '', generation = 0 } = autoscaler.metadata;
   // This autoscaler was propagated with its target. The autoscaler in the owner cluster scales the target for all
   // clusters.
-  if (autoscaler.metadata.labels?.[HOME_LABEL] !== undefined) return { state: 'waiting', intents: [] };
+  if (autoscaler.metadata.labels?.[OWNER_CLUSTER_LABEL] !== undefined) return { state: 'waiting', intents: [] };
   const isCurrent = last?.uid === uid && last.generation === generation;
   const leftMs = isCurrent ? last.atMs + AUTOSCALER_SYNC_PERIOD_MS - nowMs : 0;
   if (!isCurrent || leftMs <= 0)
@@ -189,12 +189,12 @@ async function targetOf(
     // A federation distributes replicas only for the kinds of the `apps` group.
     if (group !== 'apps') return { resource, replicas, present, selector };
     const object = await client.get<Replicated>(resource, name, { namespace: metadata.namespace ?? '' });
-    const home = object.metadata?.labels?.[HOME_LABEL];
+    const home = object.metadata?.labels?.[OWNER_CLUSTER_LABEL];
     if (home !== undefined) {
       return { error: `${kind} ${name} is a copy from cluster ${home}, and only an autoscaler there can scale it` };
     }
-    const here = asHere(object).spec?.replicas ?? 0;
-    const everywhere = isAsHere(asHere(object)) && here > 0 ? { everywhere: replicas / here } : {};
+    const here = localClusterView(object).spec?.replicas ?? 0;
+    const everywhere = isLocalClusterView(localClusterView(object)) && here > 0 ? { everywhere: replicas / here } : {};
     return { resource, replicas, present, selector, ...everywhere };
   } catch (error) {
     return { error: messageOf(error) };

@@ -4,10 +4,10 @@
  */
 import type { PlannedEvent } from '#actors/plan.ts';
 import { isApiError } from '#src/api/api-error.ts';
-import { isAsHere } from '#src/api/local-share.ts';
+import { isLocalClusterView } from '#src/api/local-share.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { STATUS_HERE_ANNOTATION } from '#src/api/well-known.ts';
+import { LOCAL_STATUS_ANNOTATION } from '#src/api/well-known.ts';
 import type { Write } from '#src/client/client.ts';
 import type { ReconcileContext } from './actor-host.ts';
 import type { ControllerContext } from './context.ts';
@@ -15,11 +15,11 @@ import type { Informers } from './informers.ts';
 
 /** Builds the status write for an object that `asHere` has returned. */
 export function buildStatusWrite(resource: ResourceRef, object: KubeObject, status: object): Write {
-  if (!isAsHere(object)) {
+  if (!isLocalClusterView(object)) {
     return { verb: 'update', resource, subresource: 'status', object: { ...object, status } as KubeObject };
   }
   const { namespace, name = '', uid } = object.metadata ?? {};
-  const body = { metadata: { uid, annotations: { [STATUS_HERE_ANNOTATION]: JSON.stringify(status) } } };
+  const body = { metadata: { uid, annotations: { [LOCAL_STATUS_ANNOTATION]: JSON.stringify(status) } } };
   return {
     verb: 'patch',
     resource,

@@ -3,7 +3,7 @@
  * Available condition of those of aggregated API servers. An aggregated server is available if its Service exists with
  * the port, has a ready endpoint for it, and the server responds to discovery.
  */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { type ConditionLike, findCondition, formatTime, type KubeObject, withCondition } from '#src/api/object.ts';
 import { API_SERVICES, CUSTOM_RESOURCE_DEFINITIONS } from '#src/api/resources.ts';
 import { byService } from '#src/client/indices.ts';
@@ -45,7 +45,7 @@ export function createApiServiceController(context: ControllerContext): ControlL
   const { client, clock, informers } = context;
   const services = informers.whole<ApiServiceObject>(API_SERVICES);
 
-  let kinds: readonly Kind[] = [];
+  let kinds: readonly ApiKind[] = [];
   let served = new Map<string, { group: string; version: string; isCustom: boolean }>();
   /**
    * Returns the locally served groups and versions, keyed by APIService name. The map is cached until the kinds change,

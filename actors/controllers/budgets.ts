@@ -2,21 +2,21 @@
  * Maintains the status of PodDisruptionBudgets, following pkg/controller/disruption, 1.36. An eviction updates the
  * budget itself.
  */
-import { equalAsWritten } from '#src/api/always-written.ts';
+import { isSemanticallyEqual } from '#src/api/always-written.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import {
   countDisruptions,
-  DISRUPTED_MS_MAX,
-  isByScale,
-  isHealthy,
-  SCALED,
-  type Disruptions,
-  type Scale,
+  DISRUPTED_POD_TIMEOUT_MS,
+  budgetNeedsOwnerScale,
+  isHealthyPod,
+  SCALABLE_OWNER_KINDS,
+  type DisruptionCounts,
+  type OwnerScale,
 } from '#src/api/disruptions.ts';
 import { controllerOf, deepEqual, formatTime, withCondition, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
-import { hasEnded, isEnding } from '#src/api/pod-state.ts';
+import { isPodBeingDeleted, isPodTerminal } from '#src/api/pod-state.ts';
 import { storedSelectorMatcher, type LabelMatcher } from '#src/api/selectors.ts';
 import type { Client } from '#src/client/client.ts';
 import type { ControllerContext } from './context.ts';
@@ -48,13 +48,17 @@ export function createDisruptionController(context: ControllerContext): ControlL
   const ownerOf = (object: KubeObject, namespace: string): Scaled | undefined => {
     const reference = controllerOf(object);
     const resource = reference === undefined ? undefined : OWNERS[reference.kind];
-    if (reference === undefined || resource === undefined || SCALED[reference.kind] !== reference.apiVersion)
+    if (
+      reference === undefined ||
+      resource === undefined ||
+      SCALABLE_OWNER_KINDS[reference.kind] !== reference.apiVersion
+    )
       return undefined;
     const owner = informers.whole<Scaled>(resource).get(namespace, reference.name);
     if (owner?.metadata?.uid !== reference.uid) return undefined;
     return ownerOf(owner, namespace) ?? owner;
   };
-  const scaleOf = (pod: Pod): Scale | undefined => {
+  const scaleOf = (pod: Pod): OwnerScale | undefined => {
     const owner = ownerOf(pod, pod.metadata.namespace ?? '');
     return owner && { uid: owner.metadata?.uid ?? '', replicas: owner.spec?.replicas ?? 1 };
   };
@@ -66,25 +70,25 @@ export function createDisruptionController(context: ControllerContext): ControlL
     const matcher = matcherOf(budget);
     const pods = informers.pods
       .byIndex(NAMESPACE_INDEX, namespace)
-      .filter((pod) => !hasEnded(pod) && matcher.matches(pod.metadata.labels));
-    const others = isByScale(budget.spec ?? {}) ? pods.filter((pod) => scaleOf(pod) === undefined) : [];
+      .filter((pod) => !isPodTerminal(pod) && matcher.matches(pod.metadata.labels));
+    const others = budgetNeedsOwnerScale(budget.spec ?? {}) ? pods.filter((pod) => scaleOf(pod) === undefined) : [];
     const custom = await customScales(client, namespace, others);
     const counted = countDisruptions(budget, pods, (pod) => scaleOf(pod) ?? custom.get(controllerOf(pod)?.uid ?? ''));
     if (counted.failure !== undefined) counted.failure = withoutScale(client, others) ?? counted.failure;
     const disruptedPods = stillDisrupted(budget, pods, clock.wallMs());
     // Recheck when the eviction times out: a Pod that is not deleted by then will not be.
-    if (disruptedPods !== undefined) loop.lookAfter(key, DISRUPTED_MS_MAX);
+    if (disruptedPods !== undefined) loop.lookAfter(key, DISRUPTED_POD_TIMEOUT_MS);
     const status = {
       ...statusOf(budget, counted, formatTime(clock.wallMs())),
       ...(disruptedPods && { disruptedPods }),
     };
-    if (equalAsWritten('io.k8s.api.policy.v1.PodDisruptionBudgetStatus', status, budget.status)) return;
+    if (isSemanticallyEqual('io.k8s.api.policy.v1.PodDisruptionBudgetStatus', status, budget.status)) return;
     recordEvents(budget, pods.length, counted);
     warnOfOverlap(budget, pods);
     await client.update(DISRUPTION_BUDGETS, { ...budget, status }, { term, subresource: 'status' });
   };
 
-  const recordEvents = (budget: PodDisruptionBudget, pods: number, { failure, unmanaged }: Disruptions): void => {
+  const recordEvents = (budget: PodDisruptionBudget, pods: number, { failure, unmanaged }: DisruptionCounts): void => {
     const note = (type: 'Normal' | 'Warning', reason: string, message: string): void =>
       context
         .recorder('controllermanager')
@@ -146,9 +150,9 @@ function matcherOf(budget: PodDisruptionBudget): LabelMatcher {
 /** Returns true if a Pod update cannot affect any budget, like most updates of a starting Pod. */
 function countsTheSame(pod: Pod, previous: Pod): boolean {
   const countOf = (one: Pod): unknown => [
-    isHealthy(one),
-    hasEnded(one),
-    isEnding(one),
+    isHealthyPod(one),
+    isPodTerminal(one),
+    isPodBeingDeleted(one),
     controllerOf(one)?.uid,
     one.metadata.labels,
   ];
@@ -166,7 +170,7 @@ function sizeOf(owner: Scaled): string | number | undefined {
 /** Names the kind of an owner that has no number of replicas, such as a DaemonSet or a Job. */
 function withoutScale(client: Client, pods: readonly Pod[]): string | undefined {
   for (const { apiVersion, kind } of pods.flatMap((pod) => controllerOf(pod) ?? [])) {
-    if (SCALED[kind] === apiVersion) continue;
+    if (SCALABLE_OWNER_KINDS[kind] === apiVersion) continue;
     const found = client.kinds().find((one) => one.apiVersion === apiVersion && one.kind === kind);
     if (found !== undefined && found.custom?.scale === undefined)
       return `${resourceName(found)} does not implement the scale subresource`;
@@ -175,9 +179,9 @@ function withoutScale(client: Client, pods: readonly Pod[]): string | undefined 
 }
 
 /** Fetches the scales of the custom resources that own these Pods, keyed by uid. They are not cached. */
-async function customScales(client: Client, namespace: string, pods: readonly Pod[]): Promise<Map<string, Scale>> {
+async function customScales(client: Client, namespace: string, pods: readonly Pod[]): Promise<Map<string, OwnerScale>> {
   const owners = new Map(pods.flatMap((pod) => controllerOf(pod) ?? []).map((owner) => [owner.uid, owner]));
-  const found = new Map<string, Scale>();
+  const found = new Map<string, OwnerScale>();
   for (const { apiVersion, kind, name, uid } of owners.values()) {
     const resource = client.kinds().find((one) => one.apiVersion === apiVersion && one.kind === kind);
     if (resource?.custom?.scale === undefined) continue;
@@ -202,7 +206,7 @@ function stillDisrupted(
 ): Record<string, string> | undefined {
   const names = new Set(pods.filter(({ metadata }) => metadata.deletionTimestamp === undefined).map(nameOf));
   const left = Object.entries(status?.disruptedPods ?? {}).filter(
-    ([name, time]) => names.has(name) && nowMs - Date.parse(time) < DISRUPTED_MS_MAX,
+    ([name, time]) => names.has(name) && nowMs - Date.parse(time) < DISRUPTED_POD_TIMEOUT_MS,
   );
   return left.length === 0 ? undefined : Object.fromEntries(left);
 }
@@ -211,7 +215,7 @@ const nameOf = ({ metadata }: Pod): string => metadata.name ?? '';
 
 function statusOf(
   budget: PodDisruptionBudget,
-  { failure, expectedPods, desiredHealthy, currentHealthy, disruptionsAllowed }: Disruptions,
+  { failure, expectedPods, desiredHealthy, currentHealthy, disruptionsAllowed }: DisruptionCounts,
   now: string,
 ): PodDisruptionBudget['status'] {
   const { generation = 1 } = budget.metadata;

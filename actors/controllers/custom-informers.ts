@@ -2,7 +2,7 @@
  * Metadata informers for all custom resources, used by the garbage collector. There is one per storage prefix, started
  * and stopped as CustomResourceDefinitions change.
  */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Cache, MetadataOnly } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
@@ -12,7 +12,7 @@ import type { Informer } from '#src/client/informer.ts';
  * A listener for a new informer. The function that it returns is called when the informer stops, because its kind is no
  * longer served or has another version.
  */
-type Follow = (kind: Kind, informer: Informer<MetadataOnly>) => () => void;
+type Follow = (kind: ApiKind, informer: Informer<MetadataOnly>) => () => void;
 
 export interface CustomInformers {
   /** Registers a listener that is called for each current and future informer, before the informer is filled. */
@@ -32,9 +32,9 @@ export function createCustomInformers(setup: {
 }): CustomInformers {
   const { client, cache, definitions } = setup;
   const listeners: Follow[] = [];
-  const running = new Map<string, { kind: Kind; informer: Informer<MetadataOnly>; ended: (() => void)[] }>();
+  const running = new Map<string, { kind: ApiKind; informer: Informer<MetadataOnly>; ended: (() => void)[] }>();
 
-  const begin = (kind: Kind) => {
+  const begin = (kind: ApiKind) => {
     const informer = cache.metadata(kind);
     running.set(kind.storagePrefix, { kind, informer, ended: listeners.map((listener) => listener(kind, informer)) });
     informer.start();
@@ -67,8 +67,8 @@ export function createCustomInformers(setup: {
 }
 
 /** Returns one kind for each storage prefix, in the preferred version. */
-export function uniqueKindsByStorage(kinds: readonly Kind[]): Kind[] {
-  const found = new Map<string, Kind>();
+export function uniqueKindsByStorage(kinds: readonly ApiKind[]): ApiKind[] {
+  const found = new Map<string, ApiKind>();
   for (const kind of kinds) if (!found.has(kind.storagePrefix)) found.set(kind.storagePrefix, kind);
   return [...found.values()];
 }

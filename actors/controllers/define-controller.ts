@@ -8,7 +8,7 @@ import type { AnyStateMachine } from 'xstate';
 import { buildLifecycle, type StateTable } from '#actors/life.ts';
 import type { WriteStatusIntent } from '#actors/machine.ts';
 import type { ActorIntent, ActorObservation, ClockedPlanContext, PlannedEvent, ReconcilePlan } from '#actors/plan.ts';
-import { asHere } from '#src/api/local-share.ts';
+import { localClusterView } from '#src/api/local-share.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { objectKey } from '#src/client/object-copy.ts';
@@ -96,7 +96,7 @@ function controllerOf<T extends KubeObject, Input, I extends ActorIntent>(
         const slash = key.indexOf('/');
         const object =
           slash < 0 ? informer.get(undefined, key) : informer.get(key.slice(0, slash), key.slice(slash + 1));
-        return object && asHere(object);
+        return object && localClusterView(object);
       };
       const notes = createNotes(context, definition);
       const readClock = watchClock(clock);

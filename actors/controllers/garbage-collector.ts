@@ -13,7 +13,7 @@ import type { ControllerContext } from './context.ts';
 import { createKeyedLoop, type ControlLoop } from './control-loop.ts';
 import { BATCH_WRITES_MAX } from './lots.ts';
 import { resourceName } from '#src/api/resources.ts';
-import { splitApiVersion, type Kind } from '#src/api/kinds.ts';
+import { splitApiVersion, type ApiKind } from '#src/api/kinds.ts';
 import type { Client } from '#src/client/client.ts';
 import type { MetadataOnly } from '#src/client/cache.ts';
 import { objectKey } from '#src/client/object-copy.ts';
@@ -313,7 +313,7 @@ function createOwnerStates(setup: {
   /** The owner lookups in flight, which thousands of dependents may share. */
   const asked = new Map<string, Promise<boolean>>();
 
-  const isThere = async (kind: Kind, { name, uid }: OwnerReference, namespace: string | undefined) => {
+  const isThere = async (kind: ApiKind, { name, uid }: OwnerReference, namespace: string | undefined) => {
     try {
       const live = await client.get(kind, name, kind.namespaced && namespace !== undefined ? { namespace } : {});
       return live.metadata?.uid === uid;
@@ -371,7 +371,7 @@ function isNamedBy(reference: OwnerReference, owner: GraphEntry, dependentNamesp
 }
 
 interface GraphEntry {
-  kind: Kind;
+  kind: ApiKind;
   object: KubeObject;
 }
 
@@ -399,7 +399,7 @@ class OwnerGraph {
   }
 
   /** Feeds an informer's objects into the graph. Call the returned function when the informer stops. */
-  follow(kind: Kind, informer: Informer<MetadataOnly>): () => void {
+  follow(kind: ApiKind, informer: Informer<MetadataOnly>): () => void {
     informer.onChange((type, object, previous) => {
       const uid = object.metadata?.uid ?? '';
       this.#unlink(previous, uid);

@@ -2,7 +2,7 @@
  * The informers of the control loops, with their indexes. They are part of the node's cache and stay warm on every
  * voter.
  */
-import { type Kind, KINDS } from '#src/api/kinds.ts';
+import { type ApiKind, BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ConfigMap, Lease, Namespace, Secret, ServiceAccount } from '#src/api/objects/namespace.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -49,7 +49,7 @@ export interface Informers {
   readonly tokenSecrets: Informer<Secret>;
   readonly disruptionBudgets: Informer<PodDisruptionBudget>;
   /** Every kind that may own or be owned, for the garbage collector. */
-  readonly collected: readonly { kind: Kind; informer: Informer<MetadataOnly> }[];
+  readonly collected: readonly { kind: ApiKind; informer: Informer<MetadataOnly> }[];
   /** The informers for custom resources, which start and stop with their definitions. */
   readonly custom: CustomInformers;
   /** Returns the informer of a resource whose full objects are cached. */
@@ -91,8 +91,8 @@ const READ_WHOLE = [
 const EVERY_INDEX = { [OWNER_INDEX]: byOwner, [CONTROLLER_INDEX]: byController, [NAMESPACE_INDEX]: byNamespace };
 
 /** All kinds that may own objects or be owned, once per storage. Events are left out: they own nothing and expire by age. */
-function collectedKinds(): Kind[] {
-  return KINDS.filter(
+function collectedKinds(): ApiKind[] {
+  return BUILT_IN_KINDS.filter(
     (kind) =>
       kind.verbs.includes('watch') &&
       kind.verbs.includes('delete') &&

@@ -1,5 +1,5 @@
 /** Finds the objects that name a custom kind as their owner. */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Informer } from '#src/client/informer.ts';
 import type { MetadataOnly } from '#src/client/cache.ts';
@@ -9,7 +9,7 @@ import type { Informers } from './informers.ts';
  * Returns a function that reports whether the garbage collector still has work for owners of the given versions of one
  * kind. That function scans all informers.
  */
-export function createKindDependentsCheck(informers: Informers): (versions: readonly Kind[]) => boolean {
+export function createKindDependentsCheck(informers: Informers): (versions: readonly ApiKind[]) => boolean {
   const copies = new Set<Informer<MetadataOnly>>(informers.collected.map(({ informer }) => informer));
   informers.custom.follow((_kind, informer) => {
     copies.add(informer);

@@ -3,7 +3,7 @@
  * the oldest terminated Pods beyond the limit. After kubernetes/pkg/controller/podgc, 1.36.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import { NODES } from '#src/api/resources.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
@@ -105,7 +105,7 @@ export function collectPods(context: ControllerContext): ControlLoop {
   const endsNowhere = (): Pod[] =>
     informers.pods.byIndex(NODE_INDEX, '').filter(({ metadata }) => metadata.deletionTimestamp !== undefined);
   const endedLongAgo = (): Pod[] => {
-    const ended = informers.pods.list().filter(hasEnded);
+    const ended = informers.pods.list().filter(isPodTerminal);
     const surplus = ended.length - config.endedPodsMax;
     return surplus <= 0 ? [] : ended.toSorted(byAge).slice(0, surplus);
   };

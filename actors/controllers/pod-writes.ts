@@ -1,7 +1,7 @@
 /** Creates, updates and deletes Pods for their controller, with the usual Events. */
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { hasEnded, observedGenerationOf } from '#src/api/pod-state.ts';
+import { isPodTerminal, observedGenerationOf } from '#src/api/pod-state.ts';
 import { PODS } from '#src/api/resources.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Write } from '#src/client/client.ts';
@@ -99,7 +99,7 @@ export async function failAndDeletePods(
   write: (writes: readonly Write[]) => Promise<unknown>,
   why?: { reason: string; message: string; nowMs: number },
 ): Promise<void> {
-  const running = pods.filter((pod) => !hasEnded(pod));
+  const running = pods.filter((pod) => !isPodTerminal(pod));
   if (why !== undefined) {
     const { nowMs, ...reason } = why;
     await write(running.map((pod) => buildDisruptionPatch(pod, reason, nowMs)));

@@ -4,8 +4,8 @@
  */
 import { findCondition, formatTime, withCondition } from '#src/api/object.ts';
 import type { Pod, PodCondition } from '#src/api/objects/pod.ts';
-import { hasEnded, isEnding } from '#src/api/pod-state.ts';
-import { PODS, split } from '#src/api/resources.ts';
+import { isPodBeingDeleted, isPodTerminal } from '#src/api/pod-state.ts';
+import { PODS, splitObjectKey } from '#src/api/resources.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from './context.ts';
 import { type ControlLoop, createKeyedLoop } from './control-loop.ts';
@@ -26,7 +26,7 @@ export function resetStaleDisruptions(context: ControllerContext): ControlLoop {
    */
   const staleInMs = (pod: Pod): number | undefined => {
     const condition = findCondition(pod.status?.conditions, 'DisruptionTarget');
-    if (condition?.status !== 'True' || condition.reason === BY_KUBELET || isEnding(pod) || hasEnded(pod))
+    if (condition?.status !== 'True' || condition.reason === BY_KUBELET || isPodBeingDeleted(pod) || isPodTerminal(pod))
       return undefined;
     return (Date.parse(condition.lastTransitionTime ?? '') || 0) + DISRUPTION_STALE_AFTER_MS - clock.wallMs();
   };
@@ -36,7 +36,7 @@ export function resetStaleDisruptions(context: ControllerContext): ControlLoop {
       for (const pod of informers.pods.list()) if (staleInMs(pod) !== undefined) yield objectKey(pod);
     },
     async handle(key, term) {
-      const pod = informers.pods.get(...split(key));
+      const pod = informers.pods.get(...splitObjectKey(key));
       const leftMs = pod && staleInMs(pod);
       if (pod === undefined || leftMs === undefined) return;
       if (leftMs > 0) {

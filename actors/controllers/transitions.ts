@@ -2,7 +2,7 @@
  * Keeps the last transitions of every object's actor, with their causes. They are stored packed, since most objects are
  * settled and seldom inspected; the text is generated on request.
  */
-import { KINDS } from '#src/api/kinds.ts';
+import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import { formatTime, isConditionTrue, type KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { ChangeType } from '#src/client/object-copy.ts';
@@ -97,7 +97,7 @@ function nameOf({ metadata }: KubeObject, key: string): string {
 function causeOf(word: string, named: string, key: string): Required<Pick<ActorTransition, 'cause' | 'about'>> {
   const [resource = '', ...rest] = word.split('.');
   const group = rest.join('.');
-  const kind = KINDS.find((one) => one.resource === resource && one.group === group);
+  const kind = BUILT_IN_KINDS.find((one) => one.resource === resource && one.group === group);
   const [namespace, name] = named.includes('/') ? named.split('/') : [key.split('/').at(-2), named];
   const place = kind?.namespaced === false || namespace === undefined ? {} : { namespace };
   return { cause: `${kind?.kind ?? resource} ${named}`, about: { group, resource, ...place, name: name ?? '' } };

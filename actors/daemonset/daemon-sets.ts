@@ -13,7 +13,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import type { PlanContext, ReconcilePlan } from '../plan.ts';
-import { availability, isEnding, isReady } from '#src/api/pod-state.ts';
+import { countAvailablePods, isPodBeingDeleted, isPodReady } from '#src/api/pod-state.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
 import { BURST_PODS_MAX, countUnlessZero } from '../replicaset/plan.ts';
 import { planRevisions, surplusRevisions, type RevisionIntent, type RevisionsInput } from '../revisions.ts';
@@ -102,7 +102,7 @@ export function planDaemonSet(facts: DaemonSetInput, { nowMs }: PlanContext): Da
   const wakes = [
     ...needs.map(({ waitMs }) => waitMs),
     // The number of available Pods may change by time alone, once a Pod has been ready for long enough.
-    availability(owned, minReadySeconds, nowMs).wakeAfterMs,
+    countAvailablePods(owned, minReadySeconds, nowMs).wakeAfterMs,
   ].filter((ms) => ms !== undefined);
   const status = { ...statusOf(work, spots), ...(collisionCount === undefined ? {} : { collisionCount }) };
   const { desiredNumberScheduled: wanted, numberAvailable = 0, updatedNumberScheduled = 0 } = status;
@@ -129,7 +129,7 @@ function claimOf({ daemonSet, pods }: DaemonSetInput): { owned: Pod[]; adopt: Po
   return {
     owned: mine,
     adopt: pods.filter(
-      (pod) => controllerOf(pod) === undefined && !isEnding(pod) && matcher.matches(pod.metadata.labels),
+      (pod) => controllerOf(pod) === undefined && !isPodBeingDeleted(pod) && matcher.matches(pod.metadata.labels),
     ),
     disown: mine.filter((pod) => !matcher.matches(pod.metadata.labels)),
   };
@@ -156,7 +156,7 @@ function statusOf(work: DaemonSetPlanContext, spots: readonly DaemonNode[]): Dae
     currentNumberScheduled: first.length,
     numberMisscheduled: spots.filter(({ isWanted, pods }) => !isWanted && pods.length > 0).length,
     desiredNumberScheduled: wanted.length,
-    numberReady: first.filter(isReady).length,
+    numberReady: first.filter(isPodReady).length,
     ...countUnlessZero('observedGeneration', generation),
     ...countUnlessZero('updatedNumberScheduled', first.filter(hasCurrentRevision(work)).length),
     ...countUnlessZero('numberAvailable', available),
@@ -232,7 +232,7 @@ function pairOf(
   work: DaemonSetPlanContext,
   { pods }: DaemonNode,
 ): { old?: Pod | undefined; current?: Pod | undefined; isPlain: boolean } {
-  const present = pods.filter((pod) => !isEnding(pod));
+  const present = pods.filter((pod) => !isPodBeingDeleted(pod));
   const current = present.filter(hasCurrentRevision(work));
   const old = present.filter((pod) => !current.includes(pod));
   return { old: old[0], current: current[0], isPlain: current.length <= 1 && old.length <= 1 };

@@ -3,11 +3,11 @@
  * from any rollout. After podsShouldBeOnNode of kubernetes/pkg/controller/daemon, 1.36.
  */
 import { resolvePercent } from '#src/api/int-or-string.ts';
-import { matchesNodeSelection, toleratesAll } from '#src/api/node-fit.ts';
+import { matchesNodeSelection, toleratesAllTaints } from '#src/api/node-fit.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { DaemonSet } from '#src/api/objects/workloads.ts';
-import { hasEnded, isAvailable as isAvailableFor, isEnding, isReady } from '#src/api/pod-state.ts';
+import { isPodAvailable, isPodBeingDeleted, isPodReady, isPodTerminal } from '#src/api/pod-state.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
 import { backoffMs } from '#src/base/backoff.ts';
 import { earlierExitCountOf, targetNodeNameOf, daemonPodTolerations, type DaemonPodTarget } from './pod.ts';
@@ -52,7 +52,7 @@ export function groupDaemonPodsByNode(
   pods: readonly Pod[],
 ): { spots: DaemonNode[]; stranded: Pod[] } {
   // Ignore terminated Pods that are being deleted: they belong to the garbage collector or wait for a finalizer.
-  const present = pods.filter((pod) => pod.metadata.deletionTimestamp === undefined || !hasEnded(pod));
+  const present = pods.filter((pod) => pod.metadata.deletionTimestamp === undefined || !isPodTerminal(pod));
   const byNode = Map.groupBy(present, targetNodeNameOf);
   const template = spec?.template.spec;
   const probe: Pod = {
@@ -66,17 +66,17 @@ export function groupDaemonPodsByNode(
     const taints = node.spec?.taints ?? [];
     const expelling = taints.filter(({ effect }) => effect === 'NoExecute');
     const repelling = taints.filter(({ effect }) => effect === 'NoSchedule');
-    const mayStay = isSelected && toleratesAll(probe.spec?.tolerations, expelling);
+    const mayStay = isSelected && toleratesAllTaints(probe.spec?.tolerations, expelling);
     return {
       name,
       mayStay,
-      isWanted: mayStay && toleratesAll(probe.spec?.tolerations, repelling),
+      isWanted: mayStay && toleratesAllTaints(probe.spec?.tolerations, repelling),
       pods: (byNode.get(name) ?? []).toSorted(byAge),
     };
   });
   const names = new Set<string | undefined>([undefined, ...spots.map(({ name }) => name)]);
   const stranded = present.filter(
-    (pod) => (pod.spec?.nodeName ?? '') === '' && !isEnding(pod) && !names.has(targetNodeNameOf(pod)),
+    (pod) => (pod.spec?.nodeName ?? '') === '' && !isPodBeingDeleted(pod) && !names.has(targetNodeNameOf(pod)),
   );
   return { spots: spots.toSorted((a, b) => (a.name < b.name ? -1 : 1)), stranded };
 }
@@ -87,10 +87,10 @@ export function groupDaemonPodsByNode(
  */
 export function planDaemonPodsOnNode(work: DaemonSetPlanContext, spot: DaemonNode): DaemonPodChanges {
   const { pods, isWanted, mayStay, name } = spot;
-  const present = pods.filter((pod) => !isEnding(pod));
+  const present = pods.filter((pod) => !isPodBeingDeleted(pod));
   if (!mayStay) return { remove: present, create: [] };
-  const running = present.filter((pod) => !hasEnded(pod));
-  const ended = present.filter(hasEnded);
+  const running = present.filter((pod) => !isPodTerminal(pod));
+  const ended = present.filter(isPodTerminal);
   const waits = ended.map((pod) => remainingBackoffMs(work, pod));
   const isWaiting = waits.some((ms) => ms > 0);
   const due = ended.filter((_, at) => waits[at] === 0);
@@ -117,7 +117,7 @@ function surplusOfSurge(work: DaemonSetPlanContext, running: readonly Pod[]): Po
   const [newest, ...moreNew] = running.filter(isNew);
   const [old, ...moreOld] = running.filter((pod) => !isNew(pod));
   const surplus = [...moreNew, ...moreOld];
-  if (newest !== undefined && old !== undefined && (!isReady(old) || isDaemonPodAvailable(work, newest)))
+  if (newest !== undefined && old !== undefined && (!isPodReady(old) || isDaemonPodAvailable(work, newest)))
     surplus.push(old);
   return surplus;
 }
@@ -132,7 +132,7 @@ export function hasCurrentRevision({ hash }: Pick<DaemonSetPlanContext, 'hash'>)
 }
 
 export function isDaemonPodAvailable({ daemonSet, nowMs }: DaemonSetPlanContext, pod: Pod): boolean {
-  return isAvailableFor(pod, daemonSet.spec?.minReadySeconds, nowMs);
+  return isPodAvailable(pod, daemonSet.spec?.minReadySeconds, nowMs);
 }
 
 /** The back-off counts from the creation of the Pod, so a Pod that ran for long enough is replaced at once. */

@@ -5,7 +5,7 @@
 import { controllerOf, isConditionTrue } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Deployment, DeploymentStatus, ReplicaSet } from '#src/api/objects/workloads.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import type { ActorObservation, PlanContext } from '../plan.ts';
 import {
@@ -107,7 +107,7 @@ export function isReplicaSetResizing(set: ReplicaSet): boolean {
 
 function countOldPods(old: readonly ReplicaSet[], pods: readonly Pod[]): number {
   const uids = new Set(old.map((set) => set.metadata.uid));
-  const running = pods.filter((pod) => uids.has(controllerOf(pod)?.uid) && !hasEnded(pod)).length;
+  const running = pods.filter((pod) => uids.has(controllerOf(pod)?.uid) && !isPodTerminal(pod)).length;
   // The cache may lack recently created Pods. The ReplicaSet controller has seen them all once it reports zero
   // replicas.
   const unsettled = old.filter((set) => isReplicaSetResizing(set) || (set.status?.replicas ?? 0) > 0).length;

@@ -3,7 +3,7 @@
  * annotations, and the old ReplicaSets that may be deleted. Pure. After kubernetes/pkg/controller/deployment/util,
  * 1.36.
  */
-import { equalAsWritten } from '#src/api/always-written.ts';
+import { isSemanticallyEqual } from '#src/api/always-written.ts';
 import { controllerReference } from '#src/api/object.ts';
 import type { PodTemplateSpec } from '#src/api/objects/pod.ts';
 import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';
@@ -53,7 +53,7 @@ export interface ReplicaSetAnnotationUpdate {
 export function findNewReplicaSet(deployment: Deployment, replicaSets: readonly ReplicaSet[]): ReplicaSet | undefined {
   const template = withoutHash(deployment.spec?.template);
   const isSame = (set: ReplicaSet): boolean =>
-    equalAsWritten('io.k8s.api.core.v1.PodTemplateSpec', withoutHash(set.spec?.template), template);
+    isSemanticallyEqual('io.k8s.api.core.v1.PodTemplateSpec', withoutHash(set.spec?.template), template);
   return replicaSets
     .filter(isSame)
     .toSorted((a, b) => Number(deploymentRevisionOf(b) - deploymentRevisionOf(a)) || compareReplicaSetAge(a, b))[0];

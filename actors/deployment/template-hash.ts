@@ -3,14 +3,14 @@
  * the hash is part of a ReplicaSet's name. It is FNV-1a over canonical JSON, encoded in the alphabet that Kubernetes
  * uses for names (no vowels, so no words). The value differs from Kubernetes' hash; nothing compares the two.
  */
-import { withImplied } from '#src/api/always-written.ts';
+import { withImpliedValues } from '#src/api/always-written.ts';
 import type { PodTemplateSpec } from '#src/api/objects/pod.ts';
 import { fnvBytes64 } from '#src/base/fnv1a.ts';
 
 const ALPHABET = 'bcdfghjklmnpqrstvwxz2456789';
 
 export function templateHash(template: PodTemplateSpec | undefined, collisionCount = 0): string {
-  const text = canonical(withImplied('io.k8s.api.core.v1.PodTemplateSpec', template));
+  const text = canonical(withImpliedValues('io.k8s.api.core.v1.PodTemplateSpec', template));
   const hash = fnvBytes64(new TextEncoder().encode(`${text}${collisionCount > 0 ? collisionCount : ''}`));
   // XOR the two halves, because either half of FNV alone is weak for inputs that differ only in the last characters.
   const folded = Number((hash >> 32n) ^ (hash & 0xffffffffn));

@@ -7,7 +7,7 @@
 import { controllerOf, deepEqual, findCondition, formatTime, isConditionTrue } from '#src/api/object.ts';
 import type { Job, JobCondition, JobStatus } from '#src/api/objects/jobs.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { isActive, isReady } from '#src/api/pod-state.ts';
+import { isPodActive, isPodReady } from '#src/api/pod-state.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { backoffMs } from '#src/base/backoff.ts';
 import { untilDueMs, untilExpiredMs } from '#src/base/stored-time.ts';
@@ -115,7 +115,7 @@ export function observeJob({ job, pods }: JobInput, now: ClockedPlanContext): Jo
     return { ...facts, releasable: tracked.slice(0, BURST_PODS_MAX) };
   }
   const { owned, adopt, disown } = claimsOf(job, pods);
-  const active = owned.filter(isActive);
+  const active = owned.filter(isPodActive);
   // Adopt and release Pods first: until then the counts would be wrong.
   if (adopt.length + disown.length > 0) return { ...facts, active, adopt, disown };
   const work: Work = { job, pods: owned, active, account: countJobPods(job, owned, ending), nowMs: now.nowMs };
@@ -155,7 +155,7 @@ function indexStatesOf({ job, pods, account }: Work): ReadonlyMap<number, JobInd
     if (index === undefined) continue;
     if (account.completed.has(index)) states.set(index, 'succeeded');
     else if (account.failedIndexes.has(index)) states.set(index, 'failed');
-    else if (isActive(pod)) states.set(index, 'running');
+    else if (isPodActive(pod)) states.set(index, 'running');
     else if (!states.has(index)) states.set(index, 'retrying');
   }
   return states;
@@ -169,7 +169,7 @@ function claimsOf(job: Job, pods: readonly Pod[]): { owned: Pod[]; adopt: Pod[];
     const controller = controllerOf(pod);
     const isSelected = matcher.matches(pod.metadata.labels);
     if (controller?.uid === job.metadata.uid) (isSelected || isDeleting ? claims.owned : claims.disown).push(pod);
-    else if (controller === undefined && isSelected && isActive(pod) && !isDeleting) claims.adopt.push(pod);
+    else if (controller === undefined && isSelected && isPodActive(pod) && !isDeleting) claims.adopt.push(pod);
   }
   return claims;
 }
@@ -242,7 +242,7 @@ function statusOf(work: Work, ending: JobOutcome): { next: JobStatus; notes: Pla
     ...(active.length > 0 ? { active: active.length } : {}),
     ...account.counters,
     terminating,
-    ready: active.filter(isReady).length,
+    ready: active.filter(isPodReady).length,
   };
   return { next, notes };
 }

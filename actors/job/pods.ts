@@ -2,7 +2,7 @@
 import { findCondition } from '#src/api/object.ts';
 import type { Job } from '#src/api/objects/jobs.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { hasEnded, isEnding } from '#src/api/pod-state.ts';
+import { isPodBeingDeleted, isPodTerminal } from '#src/api/pod-state.ts';
 
 /** The finalizer that keeps a Pod until its termination is counted. */
 export const JOB_TRACKING_FINALIZER = 'batch.kubernetes.io/job-tracking';
@@ -21,7 +21,7 @@ export const podUidOf = (pod: Pod): string => pod.metadata.uid ?? '';
 
 /** Returns true if the Pod is being deleted and its containers still run. */
 export function isTerminating(pod: Pod): boolean {
-  return isEnding(pod) && !hasEnded(pod);
+  return isPodBeingDeleted(pod) && !isPodTerminal(pod);
 }
 
 /** Returns true if the Job replaces a terminating Pod only after that Pod has fully terminated. */

@@ -7,7 +7,7 @@ import { isFenced } from '#actors/controllers/actor-host.ts';
 import { uniqueKindsByStorage } from '#actors/controllers/custom-informers.ts';
 import { BATCH_WRITES_MAX } from '#actors/controllers/lots.ts';
 import { isApiError } from '#src/api/api-error.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { resourceName } from '#src/api/resources.ts';
 import type { Client, Write } from '#src/client/client.ts';
 
@@ -80,7 +80,7 @@ export async function deleteNamespaceContent(sweeping: Sweeping): Promise<KindSw
  * will delay a deletion.
  */
 async function deleteAll(
-  kind: Kind,
+  kind: ApiKind,
   { client, namespace, write, finalizers }: Sweeping & { finalizers: Record<string, number> },
 ): Promise<void> {
   let refusal: unknown;
@@ -112,16 +112,16 @@ async function deleteAll(
   if (refusal !== undefined) throw refusal;
 }
 
-const isPods = ({ group, resource }: Kind): boolean => group === '' && resource === 'pods';
+const isPods = ({ group, resource }: ApiKind): boolean => group === '' && resource === 'pods';
 
 /**
  * Returns the namespaced kinds, one per storage prefix. Pods come first, and Events last, since they describe the other
  * objects.
  */
-function contentKinds(kinds: readonly Kind[]): Kind[] {
+function contentKinds(kinds: readonly ApiKind[]): ApiKind[] {
   const stored = kinds.filter(
     (kind) => kind.namespaced && kind.verbs.includes('list') && kind.verbs.includes('delete'),
   );
-  const rank = (kind: Kind): number => (isPods(kind) ? 0 : kind.resource === 'events' ? 2 : 1);
+  const rank = (kind: ApiKind): number => (isPods(kind) ? 0 : kind.resource === 'events' ? 2 : 1);
   return uniqueKindsByStorage(stored).toSorted((a, b) => rank(a) - rank(b));
 }

@@ -8,11 +8,11 @@ import type { WakeSource } from '#actors/controllers/wakes.ts';
 import { type NodeIntent, nodeMachine, type PodIdentity } from '#actors/node/life.ts';
 import { type NodeInput, observeNode, podsWithCancelledEviction } from '#actors/node/plan.ts';
 import { findCondition, formatTime, isConditionTrue, withCondition } from '#src/api/object.ts';
-import { promisedGraceMs } from '#src/api/node-grace.ts';
+import { nodeGraceMsFromLease } from '#src/api/node-grace.ts';
 import type { Node, Taint } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import { claimsOf } from '#src/api/volume-binding.ts';
+import { volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import type { Write } from '#src/client/client.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
@@ -31,7 +31,7 @@ export const nodeLifecycleController: Controller = {
   host(context) {
     const { informers, clock, config } = context;
     const graceMs = (name: string): number =>
-      promisedGraceMs(
+      nodeGraceMsFromLease(
         informers.leases.get(NODE_LEASE_NAMESPACE, name)?.spec?.leaseDurationSeconds,
         config.nodeMonitorGraceMs,
       );
@@ -211,7 +211,7 @@ function wakeForPods(informers: Informers, wake: (key: string) => void, isStale:
 /** Returns true if the Pod's only storage is replicated volumes, each with an in-sync copy on another node. */
 function isMovable({ informers, wholeCopies }: ControllerContext, pod: Pod): boolean {
   const { nodeName, volumes = [] } = pod.spec ?? {};
-  const names = claimsOf(pod);
+  const names = volumeClaimNamesOf(pod);
   if (names.length === 0 || volumes.some(({ hostPath }) => hostPath !== undefined)) return false;
   const claims = informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS);
   return names.every((name) => {

@@ -5,13 +5,13 @@
  * After kubernetes/pkg/controller/nodelifecycle and tainteviction, 1.36.
  */
 import { deepEqual, findCondition, formatTime } from '#src/api/object.ts';
-import { tolerates } from '#src/api/node-fit.ts';
+import { toleratesTaint } from '#src/api/node-fit.ts';
 import type { Node, NodeCondition, Taint } from '#src/api/objects/node.ts';
 import type { Toleration } from '#src/api/objects/placement.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { hasEnded, isEnding } from '#src/api/pod-state.ts';
+import { isPodBeingDeleted, isPodTerminal } from '#src/api/pod-state.ts';
 import {
-  MIRROR_ANNOTATION,
+  MIRROR_POD_ANNOTATION,
   NOT_READY_TAINT,
   OUT_OF_SERVICE_TAINT,
   UNREACHABLE_TAINT,
@@ -90,7 +90,7 @@ export function observeNode(input: NodeInput, { nowMs }: PlanContext): NodeObser
     const taints = taintsOf(node, nowMs, { ready, mayExecute });
     return sameTaints(taints, node.spec?.taints ?? []) ? undefined : taints;
   };
-  const pods = input.pods.filter((pod) => !hasEnded(pod));
+  const pods = input.pods.filter((pod) => !isPodTerminal(pod));
   // An earlier leader has declared the node unreachable, and may have stopped before it had marked all Pods as not
   // ready.
   const isGivenUp = isComing && input.isUnheard === true && hasNoExecuteTaint(node);
@@ -122,10 +122,10 @@ function lostPods(
   { ready, stale }: { ready: NodeReadyStatus; stale: boolean },
 ): Pod[] {
   if (ready === 'True') return [];
-  if (isOutOfService(node)) return pods.filter(isEnding);
+  if (isOutOfService(node)) return pods.filter(isPodBeingDeleted);
   // The NoExecute taint shows that the rate limit has admitted this node, and that this leader is not cut off.
   if (isMovable === undefined || !stale || ready !== 'Unknown' || !hasNoExecuteTaint(node)) return [];
-  return pods.filter((pod) => isEnding(pod) && isMovable(pod));
+  return pods.filter((pod) => isPodBeingDeleted(pod) && isMovable(pod));
 }
 
 const isOutOfService = ({ spec }: Node): boolean =>
@@ -235,7 +235,7 @@ function evictions(
   if (taints.length === 0) return { due, nextMs };
   const aged = taints.map((taint) => ({ taint, ageMs: taintedMs(taint) }));
   for (const pod of pods) {
-    if (isEnding(pod) || pod.metadata.annotations?.[MIRROR_ANNOTATION] !== undefined) continue;
+    if (isPodBeingDeleted(pod) || pod.metadata.annotations?.[MIRROR_POD_ANNOTATION] !== undefined) continue;
     // A Pod that started on a node that already had this taint gets its full toleration time.
     const startMs = Date.parse(pod.status?.startTime ?? pod.metadata.creationTimestamp ?? '') || 0;
     const podAgeMs = isInFuture(startMs, nowMs) ? Infinity : nowMs - startMs;
@@ -260,7 +260,7 @@ export function podsWithCancelledEviction(before: Node, after: Node, pods: () =>
   const taints = expelling(before);
   if (taints.length === 0 || expelling(after).length > 0) return [];
   const wasTimed = ({ spec }: Pod) => taintTolerationMs(spec?.tolerations ?? [], taints, 0) !== undefined;
-  return pods().filter((pod) => !isEnding(pod) && !hasEnded(pod) && wasTimed(pod));
+  return pods().filter((pod) => !isPodBeingDeleted(pod) && !isPodTerminal(pod) && wasTimed(pod));
 }
 
 /**
@@ -274,7 +274,7 @@ export function taintTolerationMs(
 ): number | undefined {
   let shortest: number | undefined;
   for (const taint of taints) {
-    const first = tolerations.find((toleration) => tolerates(toleration, taint));
+    const first = tolerations.find((toleration) => toleratesTaint(toleration, taint));
     if (first === undefined) return 0;
     const { tolerationSeconds, key } = first;
     if (tolerationSeconds === undefined) continue;

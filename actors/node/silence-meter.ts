@@ -7,7 +7,7 @@
  */
 import type { Informers } from '#actors/controllers/informers.ts';
 import { isApiError } from '#src/api/api-error.ts';
-import { shortGraceMs } from '#src/api/node-grace.ts';
+import { shortNodeGraceMs } from '#src/api/node-grace.ts';
 import { NODES } from '#src/api/resources.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
@@ -62,7 +62,7 @@ export function createNodeHeartbeatMonitor(setup: {
   const { client, clock, log, config, graceMs } = setup;
   const { nodes, leases } = setup.informers;
   const heard = new Map<string, Contact>();
-  const pauseMs = (): number => shortGraceMs(config.nodeMonitorGraceMs) * PAUSE_SHARE;
+  const pauseMs = (): number => shortNodeGraceMs(config.nodeMonitorGraceMs) * PAUSE_SHARE;
 
   function contactOf(name: string): Contact {
     const known = heard.get(name) ?? { atMs: clock.monotonicMs(), rounds: 0 };
@@ -72,7 +72,7 @@ export function createNodeHeartbeatMonitor(setup: {
   }
 
   async function runConfirmationRound(): Promise<number> {
-    const halfMs = shortGraceMs(config.nodeMonitorGraceMs) / 2;
+    const halfMs = shortNodeGraceMs(config.nodeMonitorGraceMs) / 2;
     const nowMs = clock.monotonicMs();
     const open = [...heard]
       .filter(([, { rounds }]) => rounds < ROUNDS)

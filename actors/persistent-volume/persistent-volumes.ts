@@ -17,7 +17,7 @@ import type { WakeSource } from '#actors/controllers/wakes.ts';
 import { CSI_FINALIZER } from '#src/api/csi-volumes.ts';
 import type { PersistentVolume, PersistentVolumeClaim, VolumeAttachment } from '#src/api/objects/storage.ts';
 import { CSI_NODES, PERSISTENT_VOLUMES, VOLUME_ATTACHMENTS, VOLUME_CLAIMS } from '#src/api/resources.ts';
-import { LOCAL_PATH, NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
+import { LOCAL_PATH_DRIVER, LOCAL_PATH_NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Client } from '#src/client/client.ts';
 import { PERSISTENT_VOLUME_STATES } from './life.ts';
@@ -132,7 +132,7 @@ function byAttachments(): WakeSource {
 }
 
 function nodeOf({ spec }: PersistentVolume): string | undefined {
-  return spec?.csi?.driver === LOCAL_PATH ? spec.csi.volumeAttributes?.[NODE_ATTRIBUTE] : undefined;
+  return spec?.csi?.driver === LOCAL_PATH_DRIVER ? spec.csi.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE] : undefined;
 }
 
 function byClaims(): WakeSource {

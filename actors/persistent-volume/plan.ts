@@ -2,7 +2,7 @@
 import { CSI_FINALIZER } from '#src/api/csi-volumes.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import { DIRECTORY_FINALIZER, LOCAL_PATH, VOLUME_PROTECTION } from '#src/api/volume-binding.ts';
+import { LOCAL_PATH_DRIVER, LOCAL_PATH_FINALIZER, PV_PROTECTION_FINALIZER } from '#src/api/volume-binding.ts';
 import { PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
 import { untilDueMs } from '#src/base/stored-time.ts';
 import type { PlanContext, PlannedEvent, ReconcilePlan } from '../plan.ts';
@@ -52,15 +52,18 @@ export function planPersistentVolume(facts: PersistentVolumeInput, { nowMs }: Pl
     if (owner !== undefined && [undefined, '', metadata.name].includes(owner.spec?.volumeName))
       return withStatus(volume, 'ending', 'Bound');
     const kept = finalizers.filter((one) => {
-      if (one === VOLUME_PROTECTION) return facts.isAttached === true;
-      return one !== DIRECTORY_FINALIZER || !facts.isNodeGone;
+      if (one === PV_PROTECTION_FINALIZER) return facts.isAttached === true;
+      return one !== LOCAL_PATH_FINALIZER || !facts.isNodeGone;
     });
     const isSame = kept.length === finalizers.length;
     if (isSame && finalizers.includes(CSI_FINALIZER)) return planRemoval(facts, finalizers);
     return { state: 'ending', intents: isSame ? [] : [{ kind: 'setFinalizers', finalizers: kept }] };
   }
-  if (!finalizers.includes(VOLUME_PROTECTION)) {
-    const intent: PersistentVolumeIntent = { kind: 'setFinalizers', finalizers: [...finalizers, VOLUME_PROTECTION] };
+  if (!finalizers.includes(PV_PROTECTION_FINALIZER)) {
+    const intent: PersistentVolumeIntent = {
+      kind: 'setFinalizers',
+      finalizers: [...finalizers, PV_PROTECTION_FINALIZER],
+    };
     return { state: 'available', intents: [intent] };
   }
   if (!isOwned) return withStatus(volume, 'available', 'Available');
@@ -94,7 +97,7 @@ function planReclaim(volume: PersistentVolume, nowMs: number): PersistentVolumeP
   if (spec.persistentVolumeReclaimPolicy === 'Retain') return withStatus(volume, 'released', 'Released');
   const maker = metadata.annotations?.[PROVISIONED_BY_ANNOTATION];
   // A volume is deleted by the provisioner that created it.
-  const isOurs = spec.csi?.driver === LOCAL_PATH || metadata.finalizers?.includes(CSI_FINALIZER) === true;
+  const isOurs = spec.csi?.driver === LOCAL_PATH_DRIVER || metadata.finalizers?.includes(CSI_FINALIZER) === true;
   if (maker !== undefined && !isOurs) return withStatus(volume, 'released', 'Released');
   if (isOurs && spec.persistentVolumeReclaimPolicy === 'Delete') {
     const leftMs = untilDueMs(Date.parse(status.lastPhaseTransitionTime ?? ''), VOLUME_RECLAIM_DELAY_MS, nowMs);

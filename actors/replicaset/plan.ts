@@ -6,7 +6,7 @@
 import { controllerOf, deepEqual, findCondition, formatTime } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ReplicaSet, ReplicaSetCondition, ReplicaSetStatus } from '#src/api/objects/workloads.ts';
-import { availability, hasEnded, isActive, isEnding, isReady } from '#src/api/pod-state.ts';
+import { countAvailablePods, isPodActive, isPodBeingDeleted, isPodReady, isPodTerminal } from '#src/api/pod-state.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { rankPodsForDeletion } from './ranking.ts';
 
@@ -62,14 +62,14 @@ export function planReplicaSet(input: ReplicaSetInput): ReplicaSetObservation {
     const controller = controllerOf(pod);
     const selected = matcher.matches(pod.metadata.labels);
     if (controller?.uid === uid) (selected ? owned : release).push(pod);
-    else if (controller === undefined && selected && isActive(pod) && !deleting) adopt.push(pod);
+    else if (controller === undefined && selected && isPodActive(pod) && !deleting) adopt.push(pod);
   }
 
-  const active = [...owned.filter(isActive), ...adopt];
+  const active = [...owned.filter(isPodActive), ...adopt];
   const wanted = replicaSet.spec?.replicas ?? 1;
   const missing = deleting ? 0 : Math.max(0, wanted - active.length);
   const surplusCount = deleting ? 0 : Math.min(BURST_PODS_MAX, Math.max(0, active.length - wanted));
-  const { available, wakeAfterMs } = availability(active, replicaSet.spec?.minReadySeconds ?? 0, nowMs);
+  const { available, wakeAfterMs } = countAvailablePods(active, replicaSet.spec?.minReadySeconds ?? 0, nowMs);
   return {
     isDeleted: deleting,
     missing: Math.min(missing, BURST_PODS_MAX),
@@ -97,12 +97,12 @@ function changedStatus(
   const fullyLabeled = counted.active.filter((pod) =>
     labels.every(([key, value]) => pod.metadata.labels?.[key] === value),
   ).length;
-  const terminating = counted.owned.filter((pod) => isEnding(pod) && !hasEnded(pod)).length;
+  const terminating = counted.owned.filter((pod) => isPodBeingDeleted(pod) && !isPodTerminal(pod)).length;
   const conditions = failureConditions(input);
   const status: ReplicaSetStatus = {
     replicas: counted.active.length,
     ...countUnlessZero('fullyLabeledReplicas', fullyLabeled),
-    ...countUnlessZero('readyReplicas', counted.active.filter(isReady).length),
+    ...countUnlessZero('readyReplicas', counted.active.filter(isPodReady).length),
     ...countUnlessZero('availableReplicas', counted.available),
     ...(input.isController === true ? {} : { terminatingReplicas: terminating }),
     ...countUnlessZero('observedGeneration', replicaSet.metadata.generation ?? 0),

@@ -1,6 +1,6 @@
 /** Ranks Pods for deletion. Pure. After controller_utils.go (ActivePodsWithRanks), 1.36. */
 import type { ContainerStatus, Pod } from '#src/api/objects/pod.ts';
-import { isReady, readySinceMs } from '#src/api/pod-state.ts';
+import { isPodReady, podReadySinceMs } from '#src/api/pod-state.ts';
 
 /** The annotation that orders deletion: Pods with a lower cost are deleted first. */
 const DELETION_COST = 'controller.kubernetes.io/pod-deletion-cost';
@@ -35,7 +35,7 @@ interface Rank {
 function rankOf(pod: Pod, onNode: ReadonlyMap<string, number>): Rank {
   const { metadata, spec, status } = pod;
   const node = spec?.nodeName ?? '';
-  const isItReady = isReady(pod);
+  const isItReady = isPodReady(pod);
   const sidecars = new Set((spec?.initContainers ?? []).filter((c) => c.restartPolicy === 'Always').map((c) => c.name));
   const ofSidecars = (status?.initContainerStatuses ?? []).filter(({ name }) => sidecars.has(name));
   return {
@@ -47,7 +47,7 @@ function rankOf(pod: Pod, onNode: ReadonlyMap<string, number>): Rank {
       deletionCost(pod),
       -(onNode.get(node) ?? 0),
     ],
-    readyMs: isItReady ? readySinceMs(pod) : undefined,
+    readyMs: isItReady ? podReadySinceMs(pod) : undefined,
     restarts: [mostRestarts(status?.containerStatuses), mostRestarts(ofSidecars)],
     createdMs: Date.parse(metadata.creationTimestamp ?? '') || 0,
   };

@@ -9,7 +9,7 @@ import { wakeOwnerOf } from '#actors/controllers/wakes.ts';
 import { controllerOf, controllerReference, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ReplicaSet, ReplicationController } from '#src/api/objects/workloads.ts';
-import { isActive } from '#src/api/pod-state.ts';
+import { isPodActive } from '#src/api/pod-state.ts';
 import { podFromTemplate } from '#src/api/pod-template.ts';
 import { PODS, REPLICA_SETS, REPLICATION_CONTROLLERS, type ResourceRef } from '#src/api/resources.ts';
 import type { PlanContext } from '../plan.ts';
@@ -106,5 +106,7 @@ function controllerOfSets<T extends KubeObject>(face: Face<T>): Controller {
 function relatedPods(replicaSet: ReplicaSet, informers: Informers): Pod[] {
   const parent = controllerOf(replicaSet)?.uid;
   const sets = parent === undefined ? [replicaSet] : informers.replicaSets.byIndex(CONTROLLER_INDEX, parent);
-  return sets.flatMap(({ metadata }) => informers.pods.byIndex(CONTROLLER_INDEX, metadata.uid ?? '')).filter(isActive);
+  return sets
+    .flatMap(({ metadata }) => informers.pods.byIndex(CONTROLLER_INDEX, metadata.uid ?? ''))
+    .filter(isPodActive);
 }

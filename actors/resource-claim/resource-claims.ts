@@ -4,7 +4,7 @@
  */
 import { BATCH_WRITES_MAX } from '#actors/controllers/lots.ts';
 import type { WakeSource } from '#actors/controllers/wakes.ts';
-import { CLAIM_PROTECTION, deviceClaimsOf, POD_CLAIM_NAME } from '#src/api/device-claims.ts';
+import { deviceClaimsOf, POD_CLAIM_NAME_ANNOTATION, RESOURCE_CLAIM_FINALIZER } from '#src/api/device-claims.ts';
 import type {
   ResourceClaim,
   ResourceClaimConsumerReference,
@@ -12,14 +12,14 @@ import type {
   ResourceClaimTemplate,
 } from '#src/api/objects/devices.ts';
 import { defineController } from '#actors/controllers/define-controller.ts';
-import { PODS, RESOURCE_CLAIMS, RESOURCE_CLAIM_TEMPLATES, split } from '#src/api/resources.ts';
+import { PODS, RESOURCE_CLAIMS, RESOURCE_CLAIM_TEMPLATES, splitObjectKey } from '#src/api/resources.ts';
 import { controllerOf, controllerReference, type KubeObject } from '#src/api/object.ts';
 import type { Pod, PodResourceClaim } from '#src/api/objects/pod.ts';
-import { hasEnded, isEnding } from '#src/api/pod-state.ts';
+import { isPodBeingDeleted, isPodTerminal } from '#src/api/pod-state.ts';
 import type { ReconcilePlan } from '../plan.ts';
 import type { StateTable } from '../life.ts';
 import { isApiError } from '#src/api/api-error.ts';
-import { GENERATED_BASE_LENGTH_MAX, generatedName } from '#src/api/names.ts';
+import { GENERATED_BASE_LENGTH_MAX, generateObjectName } from '#src/api/names.ts';
 import { Fault } from '#src/base/fault.ts';
 import { sha256 } from '#src/base/sha256.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
@@ -70,7 +70,7 @@ function planDeviceClaim({ claim, pod }: DeviceClaimFacts): DeviceClaimPlan {
     return { state: isEnding ? 'ending' : 'releasing', intents: [{ kind: 'release', status: kept }] };
   }
   if (isEnding) {
-    const isHeld = metadata.finalizers?.includes(CLAIM_PROTECTION) === true;
+    const isHeld = metadata.finalizers?.includes(RESOURCE_CLAIM_FINALIZER) === true;
     return { state: 'ending', intents: isHeld && users.length === 0 ? [{ kind: 'unprotect' }] : [] };
   }
   const owner = controllerOf(claim);
@@ -85,7 +85,7 @@ function planDeviceClaim({ claim, pod }: DeviceClaimFacts): DeviceClaimPlan {
 
 /** Returns true if no container of the Pod runs, and none will. */
 function isDone(pod: Pod): boolean {
-  return hasEnded(pod) || (isEnding(pod) && (pod.spec?.nodeName ?? '') === '');
+  return isPodTerminal(pod) || (isPodBeingDeleted(pod) && (pod.spec?.nodeName ?? '') === '');
 }
 
 export const resourceClaimController = defineController<
@@ -112,7 +112,7 @@ export const resourceClaimController = defineController<
       await write([{ verb: 'update', resource: RESOURCE_CLAIMS, subresource: 'status', object: changed }]);
     },
     async unprotect(_, { object, write }) {
-      const finalizers = (object.metadata.finalizers ?? []).filter((one) => one !== CLAIM_PROTECTION);
+      const finalizers = (object.metadata.finalizers ?? []).filter((one) => one !== RESOURCE_CLAIM_FINALIZER);
       const changed = { ...object, metadata: { ...object.metadata, finalizers } };
       await write([{ verb: 'update', resource: RESOURCE_CLAIMS, object: changed }]);
     },
@@ -172,7 +172,7 @@ export function createClaimTemplateController(context: ControllerContext): Contr
   };
 
   const handle = async (key: string, term: number): Promise<void> => {
-    const pod = informers.pods.get(...split(key));
+    const pod = informers.pods.get(...splitObjectKey(key));
     if (pod === undefined || !isIncomplete(pod)) return;
     const statuses = [...(pod.status?.resourceClaimStatuses ?? [])];
     for (const one of lackingOf(pod))
@@ -225,10 +225,10 @@ function claimFor(pod: Pod, name: string, { spec }: ResourceClaimTemplate): Reso
     apiVersion: 'resource.k8s.io/v1',
     kind: 'ResourceClaim',
     metadata: {
-      name: generatedName(base, hash),
+      name: generateObjectName(base, hash),
       namespace,
       ...(spec.metadata?.labels === undefined ? {} : { labels: spec.metadata.labels }),
-      annotations: { ...spec.metadata?.annotations, [POD_CLAIM_NAME]: name },
+      annotations: { ...spec.metadata?.annotations, [POD_CLAIM_NAME_ANNOTATION]: name },
       ownerReferences: [controllerReference(owner)],
     },
     spec: spec.spec,

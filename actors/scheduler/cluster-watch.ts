@@ -7,7 +7,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PodDisruptionBudget, PodGroup } from '#src/api/objects/policy.ts';
 import type { Cache } from '#src/client/cache.ts';
 import { type ResourceRef, DISRUPTION_BUDGETS, NAMESPACES, NODES, PODS } from '#src/api/resources.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import { type ChangeHandler, objectKey } from '#src/client/object-copy.ts';
 import { createDeviceInformers } from './devices/copies.ts';
 import type { SchedulingEvent } from './framework.ts';
@@ -98,7 +98,7 @@ export function createSchedulerClusterWatch(
   const restore = (key: string) => {
     const pod = find(key);
     const node = pod?.spec?.nodeName ?? '';
-    if (pod === undefined || hasEnded(pod) || node === '') snapshot.removePod(key);
+    if (pod === undefined || isPodTerminal(pod) || node === '') snapshot.removePod(key);
     else snapshot.setPod(pod, node);
   };
   const forget = (key: string) => {
@@ -152,16 +152,16 @@ function podFollower(copies: {
     const node = pod.spec?.nodeName ?? '';
     const group = podGroupKeyOf(pod);
     if (group !== undefined) {
-      groups.changed(pod, key, type !== 'DELETED' && !hasEnded(pod));
+      groups.changed(pod, key, type !== 'DELETED' && !isPodTerminal(pod));
       if (previous === undefined) handlers.onChange({ type: 'podGroup', key: group });
     }
-    if (type !== 'DELETED' && !hasEnded(pod) && node === '') {
+    if (type !== 'DELETED' && !isPodTerminal(pod) && node === '') {
       if (!assumed.has(key)) handlers.onWaiting(pod, isNews(pod, previous));
       return;
     }
     assumed.delete(key);
     handlers.onSettled(key);
-    if (type === 'DELETED' || hasEnded(pod)) {
+    if (type === 'DELETED' || isPodTerminal(pod)) {
       const there = snapshot.podAt(key);
       if (there === undefined) return;
       snapshot.removePod(key);

@@ -2,7 +2,14 @@
 import type { Node, Taint } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { HOSTNAME_LABEL, ZONE_LABEL } from '#src/api/well-known.ts';
-import { add, allocatable, type Amounts, buildPodInfo, type PodInfo, subtract } from './pod-info.ts';
+import {
+  addResourceAmounts,
+  buildPodInfo,
+  nodeAllocatable,
+  type PodInfo,
+  type ResourceAmounts,
+  subtractResourceAmounts,
+} from './pod-info.ts';
 import type { LabelValues } from './selection.ts';
 
 /**
@@ -49,10 +56,10 @@ export class NodeInfo {
   barriers: readonly Taint[] = [];
   /** Taints that only make the node a worse choice. */
   blemishes: readonly Taint[] = [];
-  allocatable: Amounts = {};
+  allocatable: ResourceAmounts = {};
   readonly pods: PodInfo[] = [];
   /** The sum of the requests of the node's Pods. */
-  readonly used: Amounts = {};
+  readonly used: ResourceAmounts = {};
   /** The sum of the requests as used for scoring, with defaults for containers that have none. */
   readonly scored = { cpu: 0, memory: 0 };
   /** The host ports in use, such as `TCP/0.0.0.0/80`, each with its number of users. */
@@ -92,13 +99,13 @@ export class NodeInfo {
     this.zoneKey = zone === undefined ? undefined : `zone/${zone}`;
     this.barriers = taints.filter(({ effect }) => effect === 'NoSchedule' || effect === 'NoExecute');
     this.blemishes = taints.filter(({ effect }) => effect === 'PreferNoSchedule');
-    this.allocatable = allocatable(node);
+    this.allocatable = nodeAllocatable(node);
   }
 
   add(pod: PodInfo): void {
     this.pods.push(pod);
     this.changed();
-    add(this.used, pod.requests);
+    addResourceAmounts(this.used, pod.requests);
     this.scored.cpu += pod.scored.cpu;
     this.scored.memory += pod.scored.memory;
     for (const port of pod.hostPorts) this.hostPorts.set(port, (this.hostPorts.get(port) ?? 0) + 1);
@@ -109,7 +116,7 @@ export class NodeInfo {
     if (index < 0) return;
     this.pods.splice(index, 1);
     this.changed();
-    subtract(this.used, pod.requests);
+    subtractResourceAmounts(this.used, pod.requests);
     this.scored.cpu -= pod.scored.cpu;
     this.scored.memory -= pod.scored.memory;
     for (const port of pod.hostPorts) {

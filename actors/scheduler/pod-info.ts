@@ -5,8 +5,8 @@ import { controllerOf } from '#src/api/object.ts';
 import type { Container } from '#src/api/objects/container.ts';
 import type { PodAffinityTerm } from '#src/api/objects/placement.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
-import { type Amounts, podRequests } from '#src/api/pod-requests.ts';
-import { claimsOf } from '#src/api/volume-binding.ts';
+import { podRequests, type ResourceAmounts } from '#src/api/pod-requests.ts';
+import { volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import { type AffinityTerm, compileAffinityTerm, type LabelValues, type SelectablePod } from './selection.ts';
 
 export interface WeightedAffinityTerm {
@@ -25,7 +25,7 @@ export interface PodInfo extends SelectablePod {
   /** The uid of the Pod's controller. */
   readonly ownerUid: string | undefined;
   readonly priority: number;
-  readonly requests: Amounts;
+  readonly requests: ResourceAmounts;
   /** The resource requests that are greater than zero. */
   readonly wants: readonly (readonly [name: string, amount: number])[];
   /** The requests as used for scoring, with defaults for containers that have none. */
@@ -74,7 +74,7 @@ export function buildPodInfo(pod: Pod): PodInfo {
     wants: Object.entries(requests).filter(([, amount]) => amount > 0),
     scored,
     hostPorts,
-    claims: (spec?.volumes ?? NONE).length === 0 ? NONE : claimsOf(pod).map((name) => `${namespace}/${name}`),
+    claims: (spec?.volumes ?? NONE).length === 0 ? NONE : volumeClaimNamesOf(pod).map((name) => `${namespace}/${name}`),
     devices: (spec?.resourceClaims ?? NONE).length === 0 ? NONE : deviceClaimsOf(pod),
     near: terms(podAffinity?.requiredDuringSchedulingIgnoredDuringExecution),
     apart: terms(podAntiAffinity?.requiredDuringSchedulingIgnoredDuringExecution),
@@ -115,7 +115,13 @@ function kindTextOf({ pod: { spec }, requests, scored, hostPorts }: PodInfo): st
 }
 
 // Re-exported for the other modules of the scheduler.
-export { add, allocatable, podRequests, subtract, type Amounts } from '#src/api/pod-requests.ts';
+export {
+  addResourceAmounts,
+  nodeAllocatable,
+  podRequests,
+  subtractResourceAmounts,
+  type ResourceAmounts,
+} from '#src/api/pod-requests.ts';
 
 /**
  * The default requests used in scoring for a container that has none, so that such Pods are spread too, as in
@@ -128,7 +134,7 @@ const DEFAULT_MEMORY_BYTES = 200 * 1024 * 1024;
  * Returns the requests used for scoring. They equal `podRequests` (src/api/pod-requests.ts), except that a container
  * without requests counts with a default.
  */
-function scoredRequests(spec: PodSpec | undefined, requests: Amounts): { cpu: number; memory: number } {
+function scoredRequests(spec: PodSpec | undefined, requests: ResourceAmounts): { cpu: number; memory: number } {
   const without = (name: string) =>
     (spec?.containers ?? []).filter((container: Container) => container.resources?.requests?.[name] === undefined);
   return {

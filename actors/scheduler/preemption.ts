@@ -3,7 +3,7 @@
  * modifies the snapshot for trials and restores it.
  * Source: Kubernetes 1.36 pkg/scheduler/framework/preemption.
  */
-import { selectsPod } from '#src/api/disruptions.ts';
+import { budgetSelectsPod } from '#src/api/disruptions.ts';
 import { findCondition } from '#src/api/object.ts';
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
 import type { FitDiagnosis } from './fit-error.ts';
@@ -186,7 +186,7 @@ export function budgetsAfterEvictions(
 }
 
 function isCountedBy(budget: PodDisruptionBudget, { namespace, pod }: PodInfo): boolean {
-  if (budget.metadata.namespace !== namespace || !selectsPod(budget, pod)) return false;
+  if (budget.metadata.namespace !== namespace || !budgetSelectsPod(budget, pod)) return false;
   // An eviction that is already under way is counted in the budget's status.
   return budget.status?.disruptedPods?.[pod.metadata.name ?? ''] === undefined;
 }

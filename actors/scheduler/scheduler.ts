@@ -7,7 +7,7 @@
  * Read next: framework.ts (the plugin interface), profiles.ts (the plugins in use), place.ts, preemption.ts, queue.ts.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
@@ -176,7 +176,7 @@ export function createScheduler(setup: SchedulerSetup): Scheduler {
   const isPending = (pod: Pod): boolean =>
     (pod.spec?.nodeName ?? '') === '' &&
     pod.metadata.deletionTimestamp === undefined &&
-    !hasEnded(pod) &&
+    !isPodTerminal(pod) &&
     placer.profileOf(pod.spec?.schedulerName) !== undefined &&
     (pod.spec?.schedulingGates ?? []).length === 0;
   const addAll = (isMeant: (pod: Pod) => boolean) => {

@@ -17,7 +17,7 @@ import {
   VOLUME_ATTACHMENTS,
   VOLUME_CLAIMS,
 } from '#src/api/resources.ts';
-import { isBound, REPLICATED, SELECTED_NODE } from '#src/api/volume-binding.ts';
+import { isClaimBound, REPLICATED_VOLUME_DRIVER, SELECTED_NODE_ANNOTATION } from '#src/api/volume-binding.ts';
 import type { Cache } from '#src/client/cache.ts';
 import type { Write } from '#src/client/client.ts';
 import { objectKey } from '#src/client/object-copy.ts';
@@ -81,7 +81,8 @@ export function createStorageInformers(
     // The driver for replicated volumes always counts as present: it starts with the first claim, on the nodes that can
     // store them.
     hasDriver: (name) =>
-      name === REPLICATED || csiNodes.list().some(({ spec }) => spec.drivers.some((driver) => driver.name === name)),
+      name === REPLICATED_VOLUME_DRIVER ||
+      csiNodes.list().some(({ spec }) => spec.drivers.some((driver) => driver.name === name)),
     attachments: (node) => attachments.byIndex(NODE, node),
     hadNoRoom: (claim, node) => full.get(objectKey(claim))?.has(node) === true,
     tryAgain(keys) {
@@ -89,11 +90,11 @@ export function createStorageInformers(
     },
     choose: (undecided, node) =>
       undecided
-        .filter(({ metadata }) => metadata.annotations?.[SELECTED_NODE] === undefined)
+        .filter(({ metadata }) => metadata.annotations?.[SELECTED_NODE_ANNOTATION] === undefined)
         .map(({ metadata: { namespace = '', name = '', resourceVersion } }): Write => {
           // Require the resourceVersion, because a stale cache may not show an earlier choice for which a volume is
           // already being provisioned.
-          const body = { metadata: { resourceVersion, annotations: { [SELECTED_NODE]: node } } };
+          const body = { metadata: { resourceVersion, annotations: { [SELECTED_NODE_ANNOTATION]: node } } };
           return { verb: 'patch', resource: VOLUME_CLAIMS, namespace, name, patch: { type: 'merge', body } };
         }),
     onChange(handler) {
@@ -101,9 +102,9 @@ export function createStorageInformers(
         const before = previous && chosenFor(previous);
         const isLess = before !== undefined && chosenFor(claim) === undefined && !claim.spec?.volumeName;
         const key = objectKey(claim);
-        if (type === 'DELETED' || isBound(claim)) full.delete(key);
+        if (type === 'DELETED' || isClaimBound(claim)) full.delete(key);
         else if (isLess) full.set(key, (full.get(key) ?? new Set()).add(before));
-        const isNews = previous === undefined || isBound(claim) !== isBound(previous) || isLess;
+        const isNews = previous === undefined || isClaimBound(claim) !== isClaimBound(previous) || isLess;
         if (type !== 'DELETED' && isNews) handler(claim);
       });
       volumes.onChange((type, volume, previous) => {
@@ -133,4 +134,4 @@ export function createStorageInformers(
   };
 }
 
-const chosenFor = ({ metadata }: PersistentVolumeClaim) => metadata.annotations?.[SELECTED_NODE];
+const chosenFor = ({ metadata }: PersistentVolumeClaim) => metadata.annotations?.[SELECTED_NODE_ANNOTATION];

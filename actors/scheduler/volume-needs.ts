@@ -11,17 +11,17 @@ import type {
   VolumeAttachment,
 } from '#src/api/objects/storage.ts';
 import {
-  claimsOf,
-  classOf,
-  findVolume,
-  isAllowed,
-  isBound,
-  isKeptFor,
+  findMatchingVolume,
+  foreignEphemeralClaimError,
+  isClaimBound,
+  isNodeInAllowedTopologies,
+  isVolumeAccessibleFrom,
+  isVolumeReservedFor,
   NO_PROVISIONER,
-  reaches,
-  SELECTED_NODE,
-  strangerTo,
-  waitsForPod,
+  SELECTED_NODE_ANNOTATION,
+  storageClassNameOf,
+  volumeClaimNamesOf,
+  waitsForFirstConsumer,
 } from '#src/api/volume-binding.ts';
 
 export interface SchedulerStorageView {
@@ -55,7 +55,7 @@ export interface PodVolumeConstraints {
 const NONE: PodVolumeConstraints = { refuse: () => undefined, undecided: [], exclusive: [] };
 
 export function computeVolumeConstraints(pod: Pod, storage: SchedulerStorageView): PodVolumeConstraints {
-  const names = claimsOf(pod);
+  const names = volumeClaimNamesOf(pod);
   if (names.length === 0) return NONE;
   const obstacle = (text: string): PodVolumeConstraints => ({ ...NONE, obstacle: text });
   const bound: PersistentVolume[] = [];
@@ -64,7 +64,7 @@ export function computeVolumeConstraints(pod: Pod, storage: SchedulerStorageView
   for (const name of names) {
     const claim = storage.claim(pod.metadata.namespace ?? '', name);
     if (claim === undefined) return obstacle(`persistentvolumeclaim "${name}" not found`);
-    const stranger = strangerTo(pod, claim);
+    const stranger = foreignEphemeralClaimError(pod, claim);
     if (stranger !== undefined) return obstacle(stranger);
     if (claim.metadata.deletionTimestamp !== undefined)
       return obstacle(`persistentvolumeclaim "${name}" is being deleted`);
@@ -73,11 +73,14 @@ export function computeVolumeConstraints(pod: Pod, storage: SchedulerStorageView
         `persistentvolumeclaim "${name}" bound to non-existent persistentvolume "${claim.spec?.volumeName}"`,
       );
     if (claim.spec?.accessModes?.includes('ReadWriteOncePod') === true) exclusive.push(name);
-    if (isBound(claim)) {
+    if (isClaimBound(claim)) {
       const volume = storage.volume(claim.spec?.volumeName ?? '');
       if (volume === undefined) return obstacle(`persistentvolume "${claim.spec?.volumeName}" not found`);
       bound.push(volume);
-    } else if ((claim.spec?.volumeName ?? '') === '' && waitsForPod(storage.storageClass(classOf(claim)))) {
+    } else if (
+      (claim.spec?.volumeName ?? '') === '' &&
+      waitsForFirstConsumer(storage.storageClass(storageClassNameOf(claim)))
+    ) {
       undecided.push(claim);
     } else return obstacle('pod has unbound immediate PersistentVolumeClaims');
   }
@@ -85,11 +88,11 @@ export function computeVolumeConstraints(pod: Pod, storage: SchedulerStorageView
     undecided,
     exclusive,
     refuse(node) {
-      if (!bound.every((volume) => reaches(volume, node)))
+      if (!bound.every((volume) => isVolumeAccessibleFrom(volume, node)))
         return "node(s) didn't match PersistentVolume's node affinity";
       const taken = new Set<PersistentVolume>();
       for (const claim of undecided) {
-        const chosen = claim.metadata.annotations?.[SELECTED_NODE];
+        const chosen = claim.metadata.annotations?.[SELECTED_NODE_ANNOTATION];
         if (chosen === undefined && storage.hadNoRoom?.(claim, node.metadata.name ?? '') === true)
           return 'node(s) did not have enough free storage';
         const canBe = chosen === undefined ? couldBeOn(node, claim, taken, storage) : chosen === node.metadata.name;
@@ -107,13 +110,15 @@ function couldBeOn(
   storage: SchedulerStorageView,
 ): boolean {
   const volumes = storage.volumes();
-  const kept = volumes.find((one) => isKeptFor(one, claim));
-  if (kept !== undefined) return reaches(kept, node);
-  const found = findVolume(claim, volumes, { node, except: taken });
+  const kept = volumes.find((one) => isVolumeReservedFor(one, claim));
+  if (kept !== undefined) return isVolumeAccessibleFrom(kept, node);
+  const found = findMatchingVolume(claim, volumes, { node, except: taken });
   if (found !== undefined) {
     taken.add(found);
     return true;
   }
-  const storageClass = storage.storageClass(classOf(claim));
-  return storageClass?.provisioner !== NO_PROVISIONER && isAllowed(storageClass?.allowedTopologies, node);
+  const storageClass = storage.storageClass(storageClassNameOf(claim));
+  return (
+    storageClass?.provisioner !== NO_PROVISIONER && isNodeInAllowedTopologies(storageClass?.allowedTopologies, node)
+  );
 }

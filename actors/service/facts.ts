@@ -1,5 +1,5 @@
 /** Computes the observation from which a Service's machine (life.ts) decides. Pure. */
-import { type AddressRange, isInPool } from '#src/api/address-pool.ts';
+import { type AddressRange, isInAddressPool } from '#src/api/address-pool.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import type { ActorObservation } from '../plan.ts';
 import { type EndpointSlicesPlan, planEndpointSlices, type ServiceInput } from './plan.ts';
@@ -41,6 +41,6 @@ export function observeService(input: ObservedService): ServiceObservation {
   const keepsPoolAddress =
     service.metadata.deletionTimestamp !== undefined &&
     !service.spec?.loadBalancerClass &&
-    ingress.some(({ ip = '' }) => isInPool(pool(), ip));
+    ingress.some(({ ip = '' }) => isInAddressPool(pool(), ip));
   return { service, changes, notes, ready, terminating, hasAddress: ingress.length > 0, keepsPoolAddress };
 }

@@ -1,6 +1,6 @@
 /** Assigns addresses from the configured pool to Services of type LoadBalancer. `planLoadBalancerAddresses` makes the decisions. */
 import { createExpectations } from '#actors/controllers/expectations.ts';
-import { type AddressRange, freeAddress, isInPool, parseAddressRange } from '#src/api/address-pool.ts';
+import { type AddressRange, findFreePoolAddress, isInAddressPool, parseAddressRange } from '#src/api/address-pool.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import type { Service, ServiceStatus } from '#src/api/objects/service.ts';
 import { isFenced } from '#actors/controllers/actor-host.ts';
@@ -88,7 +88,7 @@ export function planLoadBalancerAddresses(services: readonly Service[], pool: re
   const waiting: Service[] = [];
   for (const service of services.toSorted(byAge)) {
     const ingress = service.status?.loadBalancer?.ingress ?? [];
-    const mine = ingress.map(({ ip = '' }) => ip).filter((ip) => isInPool(pool, ip));
+    const mine = ingress.map(({ ip = '' }) => ip).filter((ip) => isInAddressPool(pool, ip));
     if (isOurs(service)) {
       const [has] = mine;
       const wanted = service.spec?.loadBalancerIP;
@@ -102,7 +102,7 @@ export function planLoadBalancerAddresses(services: readonly Service[], pool: re
   }
   for (const service of waiting) {
     const wanted = service.spec?.loadBalancerIP;
-    const address = wanted ? askedFor(wanted, pool, taken) : freeAddress(pool, taken);
+    const address = wanted ? askedFor(wanted, pool, taken) : findFreePoolAddress(pool, taken);
     if (address === undefined) {
       const why = wanted ? `${wanted} is taken, or not in the pool` : 'all addresses of the pool are taken';
       plan.unserved.push({ service, why });
@@ -117,7 +117,7 @@ export function planLoadBalancerAddresses(services: readonly Service[], pool: re
 }
 
 function askedFor(ip: string, pool: readonly AddressRange[], taken: ReadonlySet<string>): string | undefined {
-  return isInPool(pool, ip) && !taken.has(ip) ? ip : undefined;
+  return isInAddressPool(pool, ip) && !taken.has(ip) ? ip : undefined;
 }
 
 function statusOf({ status }: Service, ip: string | undefined): ServiceStatus {

@@ -10,7 +10,7 @@ import { endpointsTriggerTime, laggingTriggerTime, withTriggerTime } from './tri
 import { computeZoneHints, wantsZoneHints } from './zone-hints.ts';
 import { controllerOf, controllerReference, deepEqual, type ObjectMeta } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { hasEnded, isEnding, isReady } from '#src/api/pod-state.ts';
+import { isPodBeingDeleted, isPodReady, isPodTerminal } from '#src/api/pod-state.ts';
 import type {
   Endpoint,
   EndpointPort,
@@ -152,7 +152,7 @@ interface Group {
  */
 function groupByPorts(service: Service, pods: readonly Pod[], zoneOf: ServiceInput['zoneOf']): Map<string, Group> {
   const matcher = labelMapMatcher(service.spec?.selector ?? {});
-  const chosen = pods.filter((pod) => matcher.matches(pod.metadata.labels) && !hasEnded(pod));
+  const chosen = pods.filter((pod) => matcher.matches(pod.metadata.labels) && !isPodTerminal(pod));
   const groups = new Map<string, Group>();
   for (const addressType of familiesOf(service)) {
     const before = groups.size;
@@ -208,8 +208,8 @@ function endpointOf(
   pod: Pod,
   { address, zone }: { address: string; zone: string | undefined },
 ): Endpoint {
-  const terminating = isEnding(pod);
-  const serving = isReady(pod);
+  const terminating = isPodBeingDeleted(pod);
+  const serving = isPodReady(pod);
   const ready = service.spec?.publishNotReadyAddresses === true || (serving && !terminating);
   const { hostname, subdomain, nodeName } = pod.spec ?? {};
   // A Pod gets its own DNS name only under the Service that its subdomain names.

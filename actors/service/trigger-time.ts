@@ -2,7 +2,7 @@
 import { findCondition, type ObjectMeta } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Endpoints, EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { isReady } from '#src/api/pod-state.ts';
+import { isPodReady } from '#src/api/pod-state.ts';
 
 export const TRIGGER_TIME_ANNOTATION = 'endpoints.kubernetes.io/last-change-trigger-time';
 
@@ -24,7 +24,7 @@ export function endpointsTriggerTime(
   const shown = servingIn(before);
   const written = servingIn(after);
   return pods
-    .filter((pod) => written.has(pod.metadata.uid) && shown.get(pod.metadata.uid) !== isReady(pod))
+    .filter((pod) => written.has(pod.metadata.uid) && shown.get(pod.metadata.uid) !== isPodReady(pod))
     .flatMap((pod) => findCondition(pod.status?.conditions, 'Ready')?.lastTransitionTime ?? [])
     .toSorted()[0];
 }

@@ -1,6 +1,6 @@
 /** The lifecycles of a StatefulSet and of the Pod at one of its ordinals. */
 import type { Pod } from '#src/api/objects/pod.ts';
-import { hasEnded, isEnding } from '#src/api/pod-state.ts';
+import { isPodBeingDeleted, isPodTerminal } from '#src/api/pod-state.ts';
 import type { StateTable } from '../life.ts';
 
 export const STATEFUL_SET_STATES = {
@@ -28,6 +28,6 @@ export const ORDINAL_STATES = {
 export type OrdinalState = keyof typeof ORDINAL_STATES;
 
 export function ordinalStateOf(pod: Pod): OrdinalState {
-  if (isEnding(pod)) return 'ending';
-  return hasEnded(pod) ? 'ended' : 'present';
+  if (isPodBeingDeleted(pod)) return 'ending';
+  return isPodTerminal(pod) ? 'ended' : 'present';
 }

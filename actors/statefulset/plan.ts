@@ -6,7 +6,7 @@
 import { controllerOf, deepEqual } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ControllerRevision, StatefulSet, StatefulSetStatus } from '#src/api/objects/workloads.ts';
-import { availability, isReady } from '#src/api/pod-state.ts';
+import { countAvailablePods, isPodReady } from '#src/api/pod-state.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
 import type { PlanContext, PlannedEvent } from '../plan.ts';
@@ -113,8 +113,8 @@ function statusOf(
   const countOf = (revision: string): number =>
     lasting.filter(({ metadata }) => metadata.labels?.[REVISION_HASH_LABEL] === revision).length;
   const running = owned.filter(({ status }) => status?.phase === 'Running');
-  const ready = running.filter(isReady).length;
-  const { available, wakeAfterMs } = availability(running, set.spec?.minReadySeconds ?? 0, nowMs);
+  const ready = running.filter(isPodReady).length;
+  const { available, wakeAfterMs } = countAvailablePods(running, set.spec?.minReadySeconds ?? 0, nowMs);
   const updated = countOf(updateRevision);
   const wanted = set.spec?.replicas ?? 1;
   const isRolling = set.spec?.updateStrategy?.type !== 'OnDelete';

@@ -6,7 +6,7 @@
 import { resolvePercent } from '#src/api/int-or-string.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ControllerRevision } from '#src/api/objects/workloads.ts';
-import { hasEnded, isAvailable as isAvailableFor, isEnding, isReady } from '#src/api/pod-state.ts';
+import { isPodAvailable, isPodBeingDeleted, isPodReady, isPodTerminal } from '#src/api/pod-state.ts';
 import { REVISION_HASH_LABEL } from '#src/api/well-known.ts';
 import { BURST_PODS_MAX } from '../replicaset/plan.ts';
 import { podTemplateOfRevision } from '../revisions.ts';
@@ -73,7 +73,7 @@ function mend({ set, pods, claimOf }: StatefulSetStepContext, { kept }: Ranks): 
     const ordinal = podOrdinalOf(set, pod);
     if (ordinal === undefined) continue;
     const isSurplus = kept.get(ordinal) !== pod;
-    const isStaying = !isSurplus && !isEnding(pod);
+    const isStaying = !isSurplus && !isPodBeingDeleted(pod);
     const labels = statefulPodIdentityLabels(set, ordinal);
     if (isStaying && Object.entries(labels).some(([key, value]) => pod.metadata.labels?.[key] !== value))
       labelled.push({ pod, labels });
@@ -88,7 +88,7 @@ function mend({ set, pods, claimOf }: StatefulSetStepContext, { kept }: Ranks): 
       const isItsOwn = claim.metadata.ownerReferences?.some(({ uid }) => uid === pod.metadata.uid) === true;
       const ownerReferences = desiredClaimOwners(set, claim, {
         pod,
-        isSurplus: isSurplus || (isEnding(pod) && isItsOwn),
+        isSurplus: isSurplus || (isPodBeingDeleted(pod) && isItsOwn),
       });
       if (ownerReferences !== undefined) owners.push({ claim, ownerReferences });
     }
@@ -114,11 +114,11 @@ function fill(scene: StatefulSetStepContext, { first, end, kept }: Ranks): Steps
       const one = newPod(scene, ordinal);
       if (typeof one === 'string') waitsFor = one;
       else made.push(one);
-    } else if (hasEnded(pod)) {
-      if (isEnding(pod)) waitsFor = `${pod.metadata.name ?? ''} to be gone`;
+    } else if (isPodTerminal(pod)) {
+      if (isPodBeingDeleted(pod)) waitsFor = `${pod.metadata.name ?? ''} to be gone`;
       else ended.push(pod);
     } else if (!isOrdered || isAvailable(scene, pod)) continue;
-    else waitsFor = `${pod.metadata.name ?? ''} to be ${isEnding(pod) ? 'gone' : healthOf(scene, pod)}`;
+    else waitsFor = `${pod.metadata.name ?? ''} to be ${isPodBeingDeleted(pod) ? 'gone' : healthOf(scene, pod)}`;
     if (isOrdered) break;
   }
   const intents: StatefulSetIntent[] = [
@@ -180,7 +180,7 @@ function shrink(scene: StatefulSetStepContext, { surplus }: Ranks): Steps {
   const [highest] = surplus;
   if (highest === undefined) return IDLE;
   if (scene.set.spec?.podManagementPolicy === 'Parallel') {
-    const pods = surplus.filter((pod) => !isEnding(pod)).slice(0, BURST_PODS_MAX);
+    const pods = surplus.filter((pod) => !isPodBeingDeleted(pod)).slice(0, BURST_PODS_MAX);
     return pods.length > 0 ? { state: 'scaling', intents: [{ kind: 'deletePods', pods, ended: false }] } : IDLE;
   }
   const wait = (pod: Pod, until: string): Steps => ({
@@ -188,7 +188,7 @@ function shrink(scene: StatefulSetStepContext, { surplus }: Ranks): Steps {
     intents: [],
     waitsFor: `${pod.metadata.name ?? ''} to be ${until}`,
   });
-  if (isEnding(highest)) return wait(highest, 'gone');
+  if (isPodBeingDeleted(highest)) return wait(highest, 'gone');
   // Delete an unavailable Pod only if no lower surplus Pod is unavailable too; otherwise wait for that Pod.
   const lowestUnavailable = surplus.findLast((pod) => !isAvailable(scene, pod));
   if (!isAvailable(scene, highest) && lowestUnavailable !== undefined && lowestUnavailable !== highest)
@@ -208,7 +208,7 @@ function update(scene: StatefulSetStepContext, { first, end, kept }: Ranks): Ste
   const unavailable = [...kept.values()].filter((pod) => !isAvailable(scene, pod));
   let lost = unavailable.length;
   const isUpdated = ({ metadata }: Pod) => metadata.labels?.[REVISION_HASH_LABEL] === scene.newest.metadata.name;
-  const underWay = unavailable.filter((pod) => isUpdated(pod) || isEnding(pod)).length;
+  const underWay = unavailable.filter((pod) => isUpdated(pod) || isPodBeingDeleted(pod)).length;
   const pods: Pod[] = [];
   let isBehind = false;
   for (let ordinal = end - 1; ordinal >= first + partition; ordinal -= 1) {
@@ -217,7 +217,7 @@ function update(scene: StatefulSetStepContext, { first, end, kept }: Ranks): Ste
     if (pod === undefined) break;
     if (isUpdated(pod)) continue;
     isBehind = true;
-    if (isEnding(pod)) continue;
+    if (isPodBeingDeleted(pod)) continue;
     if (isRunningAndReady(pod)) {
       if (lost >= most) continue;
       lost += 1;
@@ -231,9 +231,9 @@ function update(scene: StatefulSetStepContext, { first, end, kept }: Ranks): Ste
 }
 
 function isRunningAndReady(pod: Pod): boolean {
-  return pod.status?.phase === 'Running' && isReady(pod);
+  return pod.status?.phase === 'Running' && isPodReady(pod);
 }
 
 function isAvailable({ set, nowMs }: StatefulSetStepContext, pod: Pod): boolean {
-  return !isEnding(pod) && isRunningAndReady(pod) && isAvailableFor(pod, set.spec?.minReadySeconds, nowMs);
+  return !isPodBeingDeleted(pod) && isRunningAndReady(pod) && isPodAvailable(pod, set.spec?.minReadySeconds, nowMs);
 }

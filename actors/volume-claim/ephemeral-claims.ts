@@ -10,9 +10,9 @@ import { controllerReference } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import type { Volume } from '#src/api/objects/volume.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
-import { split, VOLUME_CLAIMS } from '#src/api/resources.ts';
-import { ephemeralClaimName, strangerTo } from '#src/api/volume-binding.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
+import { splitObjectKey, VOLUME_CLAIMS } from '#src/api/resources.ts';
+import { ephemeralClaimName, foreignEphemeralClaimError } from '#src/api/volume-binding.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 
 export function createEphemeralVolumeController(context: ControllerContext): ControlLoop {
@@ -24,20 +24,20 @@ export function createEphemeralVolumeController(context: ControllerContext): Con
 
   /** Returns the Pod's ephemeral volumes whose claim is missing or is not owned by the Pod. */
   const lackingOf = (pod: Pod): Volume[] => {
-    if (pod.metadata.deletionTimestamp !== undefined || hasEnded(pod)) return [];
+    if (pod.metadata.deletionTimestamp !== undefined || isPodTerminal(pod)) return [];
     return (pod.spec?.volumes ?? []).filter((volume) => {
       if (volume.ephemeral?.volumeClaimTemplate === undefined) return false;
       const claim = claimOf(pod, volume);
-      return claim === undefined || strangerTo(pod, claim) !== undefined;
+      return claim === undefined || foreignEphemeralClaimError(pod, claim) !== undefined;
     });
   };
 
   const handle = async (key: string, term: number): Promise<void> => {
-    const pod = informers.pods.get(...split(key));
+    const pod = informers.pods.get(...splitObjectKey(key));
     if (pod === undefined) return;
     for (const volume of lackingOf(pod)) {
       const there = claimOf(pod, volume);
-      const message = there && strangerTo(pod, there);
+      const message = there && foreignEphemeralClaimError(pod, there);
       if (message === undefined) {
         const object = claimFor(pod, volume);
         const namespace = pod.metadata.namespace ?? '';

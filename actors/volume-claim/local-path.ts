@@ -4,7 +4,12 @@
  */
 import type { Node } from '#src/api/objects/node.ts';
 import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
-import { DIRECTORY_FINALIZER, LOCAL_PATH, NODE_ATTRIBUTE, VOLUME_PROTECTION } from '#src/api/volume-binding.ts';
+import {
+  LOCAL_PATH_DRIVER,
+  LOCAL_PATH_FINALIZER,
+  LOCAL_PATH_NODE_ATTRIBUTE,
+  PV_PROTECTION_FINALIZER,
+} from '#src/api/volume-binding.ts';
 import { HOSTNAME_LABEL, PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
 
 const MODES = ['ReadWriteOnce', 'ReadWriteOncePod'];
@@ -39,8 +44,8 @@ export function buildLocalPathVolume(
     kind: 'PersistentVolume',
     metadata: {
       name: volume,
-      annotations: { [PROVISIONED_BY_ANNOTATION]: LOCAL_PATH },
-      finalizers: [VOLUME_PROTECTION, DIRECTORY_FINALIZER],
+      annotations: { [PROVISIONED_BY_ANNOTATION]: LOCAL_PATH_DRIVER },
+      finalizers: [PV_PROTECTION_FINALIZER, LOCAL_PATH_FINALIZER],
     },
     spec: {
       capacity: { storage: claim.spec?.resources?.requests?.['storage'] ?? '0' },
@@ -49,7 +54,11 @@ export function buildLocalPathVolume(
       storageClassName: storageClass.metadata.name ?? '',
       persistentVolumeReclaimPolicy: storageClass.reclaimPolicy ?? 'Delete',
       claimRef: { apiVersion: 'v1', kind: 'PersistentVolumeClaim', namespace, name, uid, resourceVersion },
-      csi: { driver: LOCAL_PATH, volumeHandle: volume, volumeAttributes: { [NODE_ATTRIBUTE]: nodeName } },
+      csi: {
+        driver: LOCAL_PATH_DRIVER,
+        volumeHandle: volume,
+        volumeAttributes: { [LOCAL_PATH_NODE_ATTRIBUTE]: nodeName },
+      },
       nodeAffinity: {
         required: {
           nodeSelectorTerms: [{ matchExpressions: [{ key: HOSTNAME_LABEL, operator: 'In', values: [host] }] }],

@@ -6,27 +6,27 @@ import type { WakeSource } from '#actors/controllers/wakes.ts';
 import { BOUND_BY_CONTROLLER_ANNOTATION } from '#actors/persistent-volume/plan.ts';
 import { VOLUME_CLAIM_STATES, type VolumeClaimState } from '#actors/volume-claim/life.ts';
 import { buildLocalPathVolume, localPathRejectionReason } from '#actors/volume-claim/local-path.ts';
-import { capabilityOf, RESIZE_PENDING } from '#src/api/csi-volumes.ts';
+import { RESIZE_PENDING_CONDITION, volumeMountCapability } from '#src/api/csi-volumes.ts';
 import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import {
-  CLAIM_PROTECTION,
-  claimsOf,
-  classOf,
-  findVolume,
-  isBound,
-  isFor,
-  isKeptFor,
-  LOCAL_PATH,
-  mismatch,
+  findMatchingVolume,
+  isClaimBound,
+  isVolumeReservedFor,
+  LOCAL_PATH_DRIVER,
   NO_PROVISIONER,
-  SELECTED_NODE,
-  waitsForPod,
+  PVC_PROTECTION_FINALIZER,
+  SELECTED_NODE_ANNOTATION,
+  storageClassNameOf,
+  volumeClaimNamesOf,
+  volumeMismatchReason,
+  volumeRefersToClaim,
+  waitsForFirstConsumer,
 } from '#src/api/volume-binding.ts';
 import { findCondition, formatTime, withCondition, deepEqual } from '#src/api/object.ts';
-import { parseQuantity, quantityValue, compareQuantity } from '#src/api/quantity.ts';
-import { claimSourceOf, SNAPSHOTS } from '#src/api/snapshots.ts';
-import { HOME_LABEL } from '#src/api/well-known.ts';
+import { parseQuantity, quantityWholeValue, compareQuantity } from '#src/api/quantity.ts';
+import { claimDataSourceOf, SNAPSHOTS } from '#src/api/snapshots.ts';
+import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import type { Write } from '#src/client/client.ts';
 import { messageOf } from '#src/base/fault.ts';
 import {
@@ -44,7 +44,7 @@ import { CSI_NODES, PERSISTENT_VOLUMES, STORAGE_CLASSES, VOLUME_CLAIMS } from '#
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PlannedEvent, ReconcilePlan } from '../plan.ts';
-import { defaultClassOf, namesNoClass } from '#src/api/default-class.ts';
+import { defaultStorageClassName, hasUnsetStorageClass } from '#src/api/default-class.ts';
 import { keyOf, objectKey } from '#src/client/object-copy.ts';
 
 /**
@@ -96,7 +96,7 @@ type ClaimPlan = ReconcilePlan<ClaimIntent, VolumeClaimState>;
 export function planVolumeClaim(facts: VolumeClaimInput): ClaimPlan {
   const { claim, volume, isUsed } = facts;
   const { metadata, spec = {} } = claim;
-  const isProtected = (metadata.finalizers ?? []).includes(CLAIM_PROTECTION);
+  const isProtected = (metadata.finalizers ?? []).includes(PVC_PROTECTION_FINALIZER);
   if (metadata.deletionTimestamp !== undefined)
     return { state: 'ending', intents: isProtected && !isUsed ? [{ kind: 'releaseClaim' }] : [] };
   const isComplete = metadata.annotations?.[BIND_COMPLETED] !== undefined;
@@ -104,7 +104,7 @@ export function planVolumeClaim(facts: VolumeClaimInput): ClaimPlan {
   if (!isProtected) return { state, intents: [{ kind: 'protectClaim' }] };
   if ((spec.volumeName ?? '') === '') {
     // A claim propagated from another cluster carries that cluster's annotations, but needs its own volume.
-    if (!isComplete || metadata.labels?.[HOME_LABEL] !== undefined) return planUnbound(facts);
+    if (!isComplete || metadata.labels?.[OWNER_CLUSTER_LABEL] !== undefined) return planUnbound(facts);
     const message = `Bound claim has lost reference to PersistentVolume. Set spec.volumeName, or remove the annotation ${BIND_COMPLETED} to get a new, empty volume.`;
     return lost(claim, 'ClaimLost', message);
   }
@@ -112,13 +112,13 @@ export function planVolumeClaim(facts: VolumeClaimInput): ClaimPlan {
     const message = 'Bound claim has lost its PersistentVolume. Data on the volume is lost!';
     return isComplete ? lost(claim, 'ClaimLost', message) : pending();
   }
-  if (volume.spec?.claimRef !== undefined && !isFor(volume, claim)) {
+  if (volume.spec?.claimRef !== undefined && !volumeRefersToClaim(volume, claim)) {
     const message = 'Two claims are bound to the same volume, this one is bound incorrectly';
     if (isComplete) return lost(claim, 'ClaimMisbound', message);
     return pending(warning('FailedBinding', `volume "${spec.volumeName}" already bound to a different claim.`));
   }
   if (!isComplete || volume.spec?.claimRef?.uid !== metadata.uid) {
-    const why = isComplete ? undefined : mismatch(claim, volume);
+    const why = isComplete ? undefined : volumeMismatchReason(claim, volume);
     if (why === undefined) return { state, intents: [{ kind: 'bindClaim', volume }] };
     return pending(warning('VolumeMismatch', `Cannot bind to requested volume "${spec.volumeName}": ${why}`));
   }
@@ -128,7 +128,8 @@ export function planVolumeClaim(facts: VolumeClaimInput): ClaimPlan {
   const { expand } = facts.maker ?? {};
   if (expand !== undefined && wantsMore(claim, volume) && facts.storageClass?.allowVolumeExpansion === true)
     return { state: 'growing', intents: [{ kind: 'growVolume', node: expand, volume }] };
-  const isForResizer = expand === undefined && wantsMore(claim, volume) && volume.spec?.csi?.driver !== LOCAL_PATH;
+  const isForResizer =
+    expand === undefined && wantsMore(claim, volume) && volume.spec?.csi?.driver !== LOCAL_PATH_DRIVER;
   const notes = isForResizer
     ? [normal('ExternalExpanding', 'waiting for an external controller to expand this PVC')]
     : [];
@@ -144,10 +145,10 @@ function planUnbound({
   maker,
   waitingPod,
 }: VolumeClaimInput): ClaimPlan {
-  const kept = volumes.find((one) => isKeptFor(one, claim));
+  const kept = volumes.find((one) => isVolumeReservedFor(one, claim));
   if (kept !== undefined) return { state: 'binding', intents: [{ kind: 'bindClaim', volume: kept }] };
-  const chosen = claim.metadata.annotations?.[SELECTED_NODE];
-  if (waitsForPod(storageClass) && chosen === undefined) {
+  const chosen = claim.metadata.annotations?.[SELECTED_NODE_ANNOTATION];
+  if (waitsForFirstConsumer(storageClass) && chosen === undefined) {
     const pod = waitingPod?.();
     const note =
       pod === undefined
@@ -157,9 +158,9 @@ function planUnbound({
   }
   // The node that the scheduler chose has left the cluster.
   if (chosen !== undefined && node === undefined) return { state: 'pending', intents: [{ kind: 'forgetNode' }] };
-  const volume = findVolume(claim, volumes, { node });
+  const volume = findMatchingVolume(claim, volumes, { node });
   if (volume !== undefined) return { state: 'binding', intents: [{ kind: 'bindClaim', volume }] };
-  const name = classOf(claim);
+  const name = storageClassNameOf(claim);
   if (storageClass === undefined) {
     if (name !== '') return pending(warning('ProvisioningFailed', `storageclass.storage.k8s.io "${name}" not found`));
     if (defaultClass !== undefined) return { state: 'pending', intents: [{ kind: 'assignClass', name: defaultClass }] };
@@ -168,7 +169,7 @@ function planUnbound({
   }
   const { provisioner } = storageClass;
   // Populators such as VolSync fill their own volume and then bind it to the claim, so do not provision an empty one.
-  if (claimSourceOf(claim)?.kind === 'other')
+  if (claimDataSourceOf(claim)?.kind === 'other')
     return pending(normal('Provisioning', 'Assuming an external populator will provision the volume'));
   // The volume that the scheduler found has been taken meanwhile.
   if (provisioner === NO_PROVISIONER && chosen !== undefined)
@@ -177,9 +178,9 @@ function planUnbound({
     return pending(
       normal('FailedBinding', `no volume of the class "${name}" suits this claim, and none is made for it`),
     );
-  if (provisioner !== LOCAL_PATH && maker?.create !== undefined)
+  if (provisioner !== LOCAL_PATH_DRIVER && maker?.create !== undefined)
     return { state: 'binding', intents: [{ kind: 'createVolume', node: maker.create, storageClass }] };
-  if (provisioner !== LOCAL_PATH) return planForeign(claim, provisioner);
+  if (provisioner !== LOCAL_PATH_DRIVER) return planForeign(claim, provisioner);
   const why = localPathRejectionReason(claim, node);
   if (why !== undefined || node === undefined)
     return pending(warning('ProvisioningFailed', `failed to provision volume with StorageClass "${name}": ${why}`));
@@ -232,36 +233,38 @@ export const volumeClaimController = defineController<PersistentVolumeClaim, Vol
       claim,
       volumes: named === '' && !isEnding ? volumes.list() : [],
       volume: named === '' ? undefined : volumes.get(undefined, named),
-      storageClass: informers.whole<StorageClass>(STORAGE_CLASSES).get(undefined, classOf(claim)),
-      defaultClass: namesNoClass(claim) ? defaultClassOf(informers.whole(STORAGE_CLASSES).list()) : undefined,
-      node: informers.nodes.get(undefined, metadata.annotations?.[SELECTED_NODE] ?? ''),
+      storageClass: informers.whole<StorageClass>(STORAGE_CLASSES).get(undefined, storageClassNameOf(claim)),
+      defaultClass: hasUnsetStorageClass(claim)
+        ? defaultStorageClassName(informers.whole(STORAGE_CLASSES).list())
+        : undefined,
+      node: informers.nodes.get(undefined, metadata.annotations?.[SELECTED_NODE_ANNOTATION] ?? ''),
       maker: makersFor(claim, informers),
       waitingPod: () =>
         informers.pods
           .byIndex(NAMESPACE_INDEX, metadata.namespace ?? '')
-          .find((pod) => (pod.spec?.nodeName ?? '') === '' && claimsOf(pod).includes(name))?.metadata.name,
+          .find((pod) => (pod.spec?.nodeName ?? '') === '' && volumeClaimNamesOf(pod).includes(name))?.metadata.name,
       isUsed:
         isEnding &&
         (copies.length > 0 ||
           informers.pods
             .byIndex(NAMESPACE_INDEX, metadata.namespace ?? '')
-            .some((pod) => (pod.spec?.nodeName ?? '') !== '' && claimsOf(pod).includes(name))),
+            .some((pod) => (pod.spec?.nodeName ?? '') !== '' && volumeClaimNamesOf(pod).includes(name))),
     };
   },
   plan: planVolumeClaim,
   life: VOLUME_CLAIM_STATES,
   perform: {
     async protectClaim(_, { object, write }) {
-      await write([patch(object, { metadata: { finalizers: [CLAIM_PROTECTION] } })]);
+      await write([patch(object, { metadata: { finalizers: [PVC_PROTECTION_FINALIZER] } })]);
     },
     async releaseClaim(_, { object, write }) {
-      await write([patch(object, { metadata: { '$deleteFromPrimitiveList/finalizers': [CLAIM_PROTECTION] } })]);
+      await write([patch(object, { metadata: { '$deleteFromPrimitiveList/finalizers': [PVC_PROTECTION_FINALIZER] } })]);
     },
     async assignClass({ name }, { object, write }) {
       await write([patch(object, { metadata: {}, spec: { storageClassName: name } })]);
     },
     async forgetNode(_, { object, write }) {
-      await write([patch(object, { metadata: { annotations: { [SELECTED_NODE]: null } } })]);
+      await write([patch(object, { metadata: { annotations: { [SELECTED_NODE_ANNOTATION]: null } } })]);
     },
     async askProvisioner({ provisioner }, { object, write }) {
       const annotations = { [PROVISIONER]: provisioner, 'volume.beta.kubernetes.io/storage-provisioner': provisioner };
@@ -286,13 +289,13 @@ export const volumeClaimController = defineController<PersistentVolumeClaim, Vol
         const name = storageClass.metadata.name ?? '';
         const why = `failed to provision volume with StorageClass "${name}": ${messageOf(error)}`;
         if (!isApiError(error)) recordEvent('Warning', 'ProvisioningFailed', why);
-        const chosen = object.metadata.annotations?.[SELECTED_NODE];
+        const chosen = object.metadata.annotations?.[SELECTED_NODE_ANNOTATION];
         const isTied =
           chosen !== undefined &&
           Object.keys(nodeTopologyRequirements(context, storageClass.provisioner, chosen)).length > 0;
         // Another node may have capacity, so let the scheduler choose again.
         if (isResourceExhausted(error) && isTied)
-          await write([patch(object, { metadata: { annotations: { [SELECTED_NODE]: null } } })]);
+          await write([patch(object, { metadata: { annotations: { [SELECTED_NODE_ANNOTATION]: null } } })]);
         throw error;
       }
     },
@@ -301,15 +304,15 @@ export const volumeClaimController = defineController<PersistentVolumeClaim, Vol
       const { driver = '', volumeHandle = '', controllerExpandSecretRef } = volume.spec?.csi ?? {};
       const request = {
         volumeId: volumeHandle,
-        capacityRange: { requiredBytes: quantityValue(parseQuantity(size)) },
-        volumeCapability: capabilityOnNode(context.informers, { node, driver }, capabilityOf(volume)),
+        capacityRange: { requiredBytes: quantityWholeValue(parseQuantity(size)) },
+        volumeCapability: capabilityOnNode(context.informers, { node, driver }, volumeMountCapability(volume)),
         secrets: await readCsiSecret(context, controllerExpandSecretRef),
       };
       try {
         const answer = await callDriver(context, { node, driver, method: 'ControllerExpandVolume', request });
         const { nodeExpansionRequired } = answer as { nodeExpansionRequired: boolean };
         const now = formatTime(context.clock.wallMs());
-        const pending = { type: RESIZE_PENDING, status: 'True', lastTransitionTime: now };
+        const pending = { type: RESIZE_PENDING_CONDITION, status: 'True', lastTransitionTime: now };
         const { status = {} } = object;
         const changed = nodeExpansionRequired
           ? { ...status, conditions: withCondition(status.conditions, pending, now) }
@@ -339,7 +342,8 @@ export const volumeClaimController = defineController<PersistentVolumeClaim, Vol
       const annotations = {
         [BIND_COMPLETED]: 'yes',
         ...(isOurChoice && { [BOUND_BY_CONTROLLER_ANNOTATION]: 'yes' }),
-        ...(wasThere && SELECTED_NODE in (object.metadata.annotations ?? {}) && { [SELECTED_NODE]: null }),
+        ...(wasThere &&
+          SELECTED_NODE_ANNOTATION in (object.metadata.annotations ?? {}) && { [SELECTED_NODE_ANNOTATION]: null }),
       };
       await write([patch(object, { metadata: { annotations }, spec: { volumeName: volume.metadata.name } })]);
     },
@@ -363,17 +367,17 @@ function patch({ metadata }: PersistentVolumeClaim, change: { metadata: object; 
 
 function makersFor(claim: PersistentVolumeClaim, informers: Informers): NonNullable<VolumeClaimInput['maker']> {
   const { metadata, spec } = claim;
-  const preferred = metadata.annotations?.[SELECTED_NODE];
+  const preferred = metadata.annotations?.[SELECTED_NODE_ANNOTATION];
   if ((spec?.volumeName ?? '') === '') {
-    const storageClass = informers.whole<StorageClass>(STORAGE_CLASSES).get(undefined, classOf(claim));
+    const storageClass = informers.whole<StorageClass>(STORAGE_CLASSES).get(undefined, storageClassNameOf(claim));
     const { provisioner: driver, allowedTopologies: allowed } = storageClass ?? {};
-    if (driver === undefined || driver === LOCAL_PATH || driver === NO_PROVISIONER) return {};
+    if (driver === undefined || driver === LOCAL_PATH_DRIVER || driver === NO_PROVISIONER) return {};
     const sidecar = 'csi-provisioner';
     return { create: chooseCsiDriverNode(informers, { driver, ability: 'create', sidecar, preferred, allowed }) };
   }
   const volume = informers.whole<PersistentVolume>(PERSISTENT_VOLUMES).get(undefined, spec?.volumeName ?? '');
   const driver = volume?.spec?.csi?.driver;
-  if (driver === undefined || driver === LOCAL_PATH) return {};
+  if (driver === undefined || driver === LOCAL_PATH_DRIVER) return {};
   return { expand: chooseCsiDriverNode(informers, { driver, ability: 'expand', sidecar: 'csi-resizer', volume }) };
 }
 
@@ -418,9 +422,9 @@ function bySources(): WakeSource {
     };
     claims.onChange((type, claim, previous) => {
       const { namespace = '', name = '' } = claim.metadata;
-      const isNew = isBound(claim) && (previous === undefined || !isBound(previous));
+      const isNew = isClaimBound(claim) && (previous === undefined || !isClaimBound(previous));
       if (isNew) wakeCopies('claim', namespace, name);
-      const source = claimSourceOf(claim);
+      const source = claimDataSourceOf(claim);
       if (source?.kind === 'claim' && (isNew || type === 'DELETED')) wake(keyOf(namespace, source.name));
     });
     informers.custom.follow((kind, informer) => {
@@ -442,7 +446,8 @@ function byPods(): WakeSource {
     informers.pods.onChange((type, pod, previous) => {
       // Wake the claims only once the scheduler has found no node, since most Pods get one at once.
       const isRefused = isUnschedulable(pod) && (previous === undefined || !isUnschedulable(previous));
-      if (type === 'DELETED' || isRefused) for (const name of claimsOf(pod)) wake(keyOf(pod.metadata.namespace, name));
+      if (type === 'DELETED' || isRefused)
+        for (const name of volumeClaimNamesOf(pod)) wake(keyOf(pod.metadata.namespace, name));
     });
   };
 }

@@ -2,7 +2,7 @@
  * The IPv4 address pool for Services of type LoadBalancer. A range is written as `192.0.2.10`, `192.0.2.10-192.0.2.20`
  * or `192.0.2.64/28`.
  */
-import { parseCidr, specialRangeOf } from './cidr.ts';
+import { parseCidr, specialIpRangeOf } from './cidr.ts';
 
 export interface AddressRange {
   first: number;
@@ -14,7 +14,7 @@ const numberOf = (ip: string): number | undefined => {
   return cidr?.family === 4 ? Number(cidr.address) : undefined;
 };
 
-export const addressText = (value: number): string =>
+export const formatIpv4Number = (value: number): string =>
   [24, 16, 8, 0].map((shift) => Math.floor(value / 2 ** shift) % 256).join('.');
 
 /** Parses an address range. Returns undefined for invalid text, and for addresses that no client could reach. */
@@ -36,18 +36,19 @@ export function parseAddressRange(text: string): AddressRange | undefined {
 }
 
 function usable(range: AddressRange): AddressRange | undefined {
-  const isSpecial = [range.first, range.last].some((end) => specialRangeOf(addressText(end)) !== undefined);
+  const isSpecial = [range.first, range.last].some((end) => specialIpRangeOf(formatIpv4Number(end)) !== undefined);
   return isSpecial ? undefined : range;
 }
 
-export function isInPool(pool: readonly AddressRange[], ip: string): boolean {
+export function isInAddressPool(pool: readonly AddressRange[], ip: string): boolean {
   const value = numberOf(ip);
   return value !== undefined && pool.some(({ first, last }) => value >= first && value <= last);
 }
 
 /** The first free address of the pool. */
-export function freeAddress(pool: readonly AddressRange[], taken: ReadonlySet<string>): string | undefined {
+export function findFreePoolAddress(pool: readonly AddressRange[], taken: ReadonlySet<string>): string | undefined {
   for (const { first, last } of pool)
-    for (let value = first; value <= last; value += 1) if (!taken.has(addressText(value))) return addressText(value);
+    for (let value = first; value <= last; value += 1)
+      if (!taken.has(formatIpv4Number(value))) return formatIpv4Number(value);
   return undefined;
 }

@@ -4,7 +4,7 @@
  * runs on every write; reads pass stored bytes through.
  */
 import { isRecord } from '#src/base/is-record.ts';
-import { type FieldFacts, fieldsOf, findType } from './facts/facts.ts';
+import { type FieldSchema, findTypeSchema, jsonFieldsOfType } from './facts/facts.ts';
 import { deepCopy, deepEqual } from './object.ts';
 import { formatQuantity, isQuantity, parseQuantity } from './quantity.ts';
 
@@ -17,7 +17,7 @@ interface Member {
   /** The value that the field implies when it is absent. */
   implied: string | undefined;
   hasQuantities: boolean;
-  shape: FieldFacts['shape'];
+  shape: FieldSchema['shape'];
   /** The full type name of the field's struct; undefined for a leaf field. */
   below: string | undefined;
 }
@@ -39,27 +39,27 @@ const PLANS = new Map<string, readonly Member[]>();
  * Adds the always-serialized fields to `object` in place, and keeps existing values. With `structs`, it adds only the
  * structs that defaulting descends into, as in Go.
  */
-export function writeAlways(typeName: string, object: unknown, only?: 'structs'): void {
-  if (findType(typeName) !== undefined && isRecord(object)) write(planOf(typeName), object, only);
+export function addAlwaysSerializedFields(typeName: string, object: unknown, only?: 'structs'): void {
+  if (findTypeSchema(typeName) !== undefined && isRecord(object)) write(planOf(typeName), object, only);
 }
 
 /**
  * Returns a copy with the values that its absent fields imply, and with quantities in their shortest form, which is how earlier
  * releases stored all of them. It is for comparisons and hashes, and is never stored.
  */
-export function withImplied<T>(typeName: string, object: T): T {
+export function withImpliedValues<T>(typeName: string, object: T): T {
   const copy = deepCopy(object);
-  if (findType(typeName) !== undefined && isRecord(copy)) write(planOf(typeName), copy, 'implied');
+  if (findTypeSchema(typeName) !== undefined && isRecord(copy)) write(planOf(typeName), copy, 'implied');
   return copy;
 }
 
 /** Returns true if two objects are semantically equal, even if one of them omits empty fields or implied values. */
-export function equalAsWritten(typeName: string, a: unknown, b: unknown): boolean {
+export function isSemanticallyEqual(typeName: string, a: unknown, b: unknown): boolean {
   if (deepEqual(a, b)) return true;
-  const left = withImplied(typeName, a);
-  const right = withImplied(typeName, b);
-  writeAlways(typeName, left);
-  writeAlways(typeName, right);
+  const left = withImpliedValues(typeName, a);
+  const right = withImpliedValues(typeName, b);
+  addAlwaysSerializedFields(typeName, left);
+  addAlwaysSerializedFields(typeName, right);
   return deepEqual(left, right);
 }
 
@@ -92,9 +92,9 @@ function shortened(value: unknown): unknown {
 function planOf(typeName: string): readonly Member[] {
   let plan = PLANS.get(typeName);
   if (plan === undefined) {
-    plan = fieldsOf(typeName).flatMap((field): Member[] => {
+    plan = jsonFieldsOfType(typeName).flatMap((field): Member[] => {
       const { name, shape, type } = field;
-      const below = findType(type) === undefined ? undefined : type;
+      const below = findTypeSchema(type) === undefined ? undefined : type;
       const implied = IMPLIED[typeName]?.[name];
       const empty = field.always && implied === undefined ? emptyOf(field) : undefined;
       const hasQuantities = type === 'Quantity';
@@ -107,9 +107,9 @@ function planOf(typeName: string): readonly Member[] {
 }
 
 /** Returns a factory for a field's empty value. Lists and maps are empty where Go writes null, as in decode.ts. */
-function emptyOf({ shape, type }: FieldFacts): (() => unknown) | undefined {
+function emptyOf({ shape, type }: FieldSchema): (() => unknown) | undefined {
   if (shape === 'list') return () => [];
-  if (shape !== 'single' || findType(type) !== undefined) return () => ({ __proto__: null });
+  if (shape !== 'single' || findTypeSchema(type) !== undefined) return () => ({ __proto__: null });
   const value = EMPTY_SCALARS[type];
   return value === undefined ? undefined : () => value;
 }

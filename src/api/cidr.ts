@@ -24,7 +24,7 @@ export function isCidr(text: string): boolean {
 }
 
 /** Returns true if `outer` contains every address of `inner`. */
-export function isWithin(inner: Cidr, outer: Cidr): boolean {
+export function isCidrWithin(inner: Cidr, outer: Cidr): boolean {
   if (inner.family !== outer.family || inner.prefix < outer.prefix) return false;
   const hostBits = BigInt((outer.family === 4 ? 32 : 128) - outer.prefix);
   return inner.address >> hostBits === outer.address >> hostBits;
@@ -33,7 +33,7 @@ export function isWithin(inner: Cidr, outer: Cidr): boolean {
 /**
  * Returns the ranges of one family, without those contained in others, because the kernel rejects overlapping ranges.
  */
-export function widestRanges(ranges: readonly string[], family: 4 | 6 = 4): string[] {
+export function outermostCidrs(ranges: readonly string[], family: 4 | 6 = 4): string[] {
   const known = [...new Set(ranges)].flatMap((text) => {
     const cidr = parseCidr(text);
     return cidr?.family === family ? [{ text, cidr }] : [];
@@ -41,7 +41,9 @@ export function widestRanges(ranges: readonly string[], family: 4 | 6 = 4): stri
   return known
     .filter(
       ({ cidr }, i) =>
-        !known.some((other, j) => i !== j && isWithin(cidr, other.cidr) && (!isWithin(other.cidr, cidr) || j < i)),
+        !known.some(
+          (other, j) => i !== j && isCidrWithin(cidr, other.cidr) && (!isCidrWithin(other.cidr, cidr) || j < i),
+        ),
     )
     .map(({ text }) => text);
 }
@@ -54,7 +56,7 @@ const SPECIAL = [
 ].map(([what = '', ...ranges]) => ({ what, ranges: ranges.flatMap((range) => parseCidr(range) ?? []) }));
 
 /** The special range, such as loopback, that an address is in. No packet from another machine can have such a destination. */
-export function specialRangeOf(ip: string): string | undefined {
+export function specialIpRangeOf(ip: string): string | undefined {
   const address = parseCidr(`${ip}/${ip.includes(':') ? 128 : 32}`);
-  return address && SPECIAL.find(({ ranges }) => ranges.some((range) => isWithin(address, range)))?.what;
+  return address && SPECIAL.find(({ ranges }) => ranges.some((range) => isCidrWithin(address, range)))?.what;
 }

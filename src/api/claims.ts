@@ -19,7 +19,7 @@ export interface ResourceSelector {
  * The fields of a PropagationPolicy or ClusterPropagationPolicy that decide which objects it governs. The latter has no
  * namespace.
  */
-export interface Claimant extends KubeObject {
+export interface SelectingPolicy extends KubeObject {
   spec: { resourceSelectors: ResourceSelector[]; priority?: number; preemption?: 'Always' | 'Never' } & Suspending;
 }
 
@@ -31,7 +31,7 @@ interface Suspending {
  * Returns true if propagation to the cluster is suspended: existing objects there stay unchanged, and no new ones are
  * created.
  */
-export function isSuspendedIn({ suspension }: Suspending, cluster: string | undefined): boolean {
+export function isPropagationSuspended({ suspension }: Suspending, cluster: string | undefined): boolean {
   const { dispatching, dispatchingOnClusters } = suspension ?? {};
   if (dispatching === true) return true;
   return cluster !== undefined && dispatchingOnClusters?.clusterNames?.includes(cluster) === true;
@@ -45,7 +45,7 @@ const OWN_GROUPS = /(^|\.)karmada\.io\//u;
 /** The name of the ConfigMap that holds the cluster's own CA certificate. */
 const OWN_AUTHORITY = 'kube-root-ca.crt';
 
-export const mayTravel = (object: KubeObject): boolean => {
+export const isPropagatable = (object: KubeObject): boolean => {
   const { apiVersion = '', kind, metadata = {} } = object;
   return (
     !OWN_GROUPS.test(apiVersion) &&
@@ -68,7 +68,7 @@ const BY_NAME = 3;
 const BY_LABELS = 2;
 const BY_KIND = 1;
 
-const isNamespaced = (policy: Claimant): boolean => policy.metadata?.namespace !== undefined;
+const isNamespaced = (policy: SelectingPolicy): boolean => policy.metadata?.namespace !== undefined;
 
 function precision(selector: ResourceSelector, object: KubeObject): number {
   const { apiVersion, kind, metadata = {} } = object;
@@ -81,7 +81,7 @@ function precision(selector: ResourceSelector, object: KubeObject): number {
 }
 
 /** Returns the precision of the best selector that matches the object; 0 if none matches. */
-export function selects(selectors: ResourceSelector[], object: KubeObject): number {
+export function selectorMatchPrecision(selectors: ResourceSelector[], object: KubeObject): number {
   return Math.max(0, ...selectors.map((one) => precision(one, object)));
 }
 
@@ -89,17 +89,17 @@ export function selects(selectors: ResourceSelector[], object: KubeObject): numb
  * Returns the policy that governs an object. `holder` is the uid of the current policy, which keeps the object unless
  * another may preempt it.
  */
-export function decidingPolicy<P extends Claimant>(
+export function findGoverningPolicy<P extends SelectingPolicy>(
   object: KubeObject,
   policies: readonly P[],
   holder?: string,
 ): P | undefined {
-  if (!mayTravel(object)) return undefined;
+  if (!isPropagatable(object)) return undefined;
   const namespace = object.metadata?.namespace;
   const fitting = policies
     .filter((one) => one.metadata?.deletionTimestamp === undefined)
     .filter((one) => !isNamespaced(one) || one.metadata?.namespace === namespace)
-    .map((policy) => ({ policy, precision: selects(policy.spec.resourceSelectors, object) }))
+    .map((policy) => ({ policy, precision: selectorMatchPrecision(policy.spec.resourceSelectors, object) }))
     .filter((one) => one.precision > 0)
     .toSorted(
       (a, b) =>
@@ -114,10 +114,10 @@ export function decidingPolicy<P extends Claimant>(
   return fitting.find((one) => mayTake(one, held)) ?? held;
 }
 
-const priorityOf = (policy: Claimant): number => policy.spec.priority ?? 0;
+const priorityOf = (policy: SelectingPolicy): number => policy.spec.priority ?? 0;
 
 /** Returns true if a policy may preempt the current one: it must have `preemption: Always` and take precedence. */
-function mayTake(policy: Claimant, held: Claimant): boolean {
+function mayTake(policy: SelectingPolicy, held: SelectingPolicy): boolean {
   if (policy === held || policy.spec.preemption !== 'Always') return false;
   if (isNamespaced(policy) !== isNamespaced(held)) return isNamespaced(policy);
   return priorityOf(policy) > priorityOf(held);

@@ -1,8 +1,8 @@
 /** Conversion between the versions of one stored object: Events of both groups, HorizontalPodAutoscalers of v1 and v2. */
-import { writeAlways } from './always-written.ts';
+import { addAlwaysSerializedFields } from './always-written.ts';
 import { hpaToV1, hpaToV2 } from './convert-autoscaling.ts';
 import { defaultAutoscalerV2 } from './defaults/workloads.ts';
-import type { Kind } from './kind.ts';
+import type { ApiKind } from './kind.ts';
 import type { KubeObject } from './object.ts';
 import type { HorizontalPodAutoscaler as AutoscalerV1 } from './objects/autoscaling-v1.ts';
 import type { HorizontalPodAutoscaler as AutoscalerV2 } from './objects/autoscaling-v2.ts';
@@ -11,12 +11,12 @@ import type { Event, EventsV1Event } from './objects/event.ts';
 const CORE_EVENT = { typeName: 'io.k8s.api.core.v1.Event' };
 const AUTOSCALER_V2 = { typeName: 'io.k8s.api.autoscaling.v2.HorizontalPodAutoscaler' };
 
-function isAutoscalerV1(kind: Kind): boolean {
+function isAutoscalerV1(kind: ApiKind): boolean {
   return kind.apiVersion === 'autoscaling/v1' && kind.kind === 'HorizontalPodAutoscaler';
 }
 
 /** Converts a stored object to the form `to`; returns the same object if it has that form already. */
-export function convertTo(to: Kind, object: KubeObject): KubeObject {
+export function convertToVersion(to: ApiKind, object: KubeObject): KubeObject {
   if (to.custom !== undefined) return to.custom.fromStored(object);
   if (to.kind === 'Event' && to.group === 'events.k8s.io' && object.apiVersion === 'v1')
     return whole(to, toEventsV1(object as Event));
@@ -26,12 +26,12 @@ export function convertTo(to: Kind, object: KubeObject): KubeObject {
 
 /** Adds the fields that the target version always serializes. */
 function whole({ typeName }: { typeName: string }, object: KubeObject): KubeObject {
-  writeAlways(typeName, object);
+  addAlwaysSerializedFields(typeName, object);
   return object;
 }
 
 /** Converts an object of kind `from` to its stored form; returns the same object if it has that form already. */
-export function convertToStored(from: Kind, object: KubeObject): KubeObject {
+export function convertToStored(from: ApiKind, object: KubeObject): KubeObject {
   if (from.custom !== undefined) return from.custom.toStored(object);
   if (from.kind === 'Event' && from.group === 'events.k8s.io')
     return whole(CORE_EVENT, toCoreV1(object as EventsV1Event));

@@ -5,9 +5,9 @@
  */
 import { typeNameOf } from './kinds.ts';
 import { deepEqual, type KubeObject } from './object.ts';
-import { withEmptied } from './patch/emptied.ts';
-import { strategicDifference } from './patch/strategic-difference.ts';
-import { CHANGES_ANNOTATION, FEDERATION_MANAGER, HOME_LABEL } from './well-known.ts';
+import { restoreEmptyCollections } from './patch/emptied.ts';
+import { computeStrategicMergePatch } from './patch/strategic-difference.ts';
+import { COPY_EDITS_ANNOTATION, FEDERATION_MANAGER, OWNER_CLUSTER_LABEL } from './well-known.ts';
 
 /**
  * The maximum size of the edits recorded on a copy, which a long-disconnected cluster may reach. Older edits are then
@@ -19,7 +19,7 @@ const CHANGES_CHARS_MAX = 64 * 1024;
  * The kinds whose copies users can edit. For other kinds the server adds more than defaults, which would be mistaken
  * for user edits.
  */
-export const EDITABLE: ReadonlySet<string> = new Set([
+export const EDITABLE_COPY_KINDS: ReadonlySet<string> = new Set([
   'Deployment',
   'StatefulSet',
   'DaemonSet',
@@ -29,7 +29,7 @@ export const EDITABLE: ReadonlySet<string> = new Set([
   'Secret',
 ]);
 
-export interface CopyChange {
+export interface PropagatedCopyEdit {
   /** The resourceVersion of the copy before this edit. */
   id: string;
   /** The edit as a strategic merge patch. If absent, the whole copy is the desired state. */
@@ -37,18 +37,18 @@ export interface CopyChange {
 }
 
 /** Returns the edits recorded on a propagated copy, oldest first. */
-export function changesOf({ metadata }: KubeObject): CopyChange[] {
-  const text = metadata?.annotations?.[CHANGES_ANNOTATION];
+export function recordedCopyEdits({ metadata }: KubeObject): PropagatedCopyEdit[] {
+  const text = metadata?.annotations?.[COPY_EDITS_ANNOTATION];
   if (text?.startsWith('[') !== true) return [];
   try {
-    return JSON.parse(text) as CopyChange[];
+    return JSON.parse(text) as PropagatedCopyEdit[];
   } catch {
     return []; // The annotation is malformed.
   }
 }
 
 /** Returns the edits that follow the one with this id. */
-export function changesAfter(changes: CopyChange[], id: string | undefined): CopyChange[] {
+export function copyEditsAfter(changes: PropagatedCopyEdit[], id: string | undefined): PropagatedCopyEdit[] {
   return changes.slice(changes.findIndex((one) => one.id === id) + 1);
 }
 
@@ -56,13 +56,13 @@ export function changesAfter(changes: CopyChange[], id: string | undefined): Cop
  * Returns the user-editable part of an object: its labels and everything except metadata and status. Annotations are
  * left out, because programs record cluster-specific data there.
  */
-function spoken(object: KubeObject): Record<string, unknown> {
+function editableFieldsOf(object: KubeObject): Record<string, unknown> {
   const { metadata = {}, apiVersion: _version, kind: _kind, status: _own, ...fields } = object as KubeObject & Fields;
-  const { [HOME_LABEL]: _home, ...labels } = metadata.labels ?? {};
+  const { [OWNER_CLUSTER_LABEL]: _home, ...labels } = metadata.labels ?? {};
   return { ...fields, metadata: { labels } };
 }
 
-const homeOf = ({ metadata }: KubeObject): string | undefined => metadata?.labels?.[HOME_LABEL];
+const homeOf = ({ metadata }: KubeObject): string | undefined => metadata?.labels?.[OWNER_CLUSTER_LABEL];
 
 interface Fields {
   status?: unknown;
@@ -72,30 +72,34 @@ interface Fields {
  * Computes the edits annotation that a copy has after a write; undefined for none. The federation itself writes the id
  * up to which all clusters have received the edits, and later edits stay recorded.
  */
-export function notedChanges(
+export function nextCopyEditsAnnotation(
   old: KubeObject,
   object: KubeObject,
   { manager, isScaled = false }: { manager: unknown; isScaled?: boolean },
 ): string | undefined {
-  const [before, sent] = [old, object].map(({ metadata }) => metadata?.annotations?.[CHANGES_ANNOTATION]);
-  const changes = changesOf(old);
+  const [before, sent] = [old, object].map(({ metadata }) => metadata?.annotations?.[COPY_EDITS_ANNOTATION]);
+  const changes = recordedCopyEdits(old);
   if (manager === FEDERATION_MANAGER) {
     // A federation write that was planned before an edit was recorded keeps the record.
     if (sent === undefined) return homeOf(object) === homeOf(old) ? before : undefined;
     if (sent === before || sent.startsWith('[')) return sent;
-    const left = changesAfter(changes, sent);
+    const left = copyEditsAfter(changes, sent);
     return left.length === 0 ? undefined : JSON.stringify(left);
   }
-  const from = spoken(old);
-  const to = spoken(object);
+  const from = editableFieldsOf(old);
+  const to = editableFieldsOf(object);
   // Record a scale request even if it equals the copy's current replicas, because that number is meant for all
   // clusters.
   const same = isScaled ? { spec: { replicas: (to['spec'] as { replicas?: number }).replicas } } : undefined;
   const patch = deepEqual(from, to)
     ? same
-    : strategicDifference(from, withEmptied(to, from), typeNameOf(old.apiVersion ?? '', old.kind ?? '') ?? '');
+    : computeStrategicMergePatch(
+        from,
+        restoreEmptyCollections(to, from),
+        typeNameOf(old.apiVersion ?? '', old.kind ?? '') ?? '',
+      );
   if (patch === undefined) return before;
   const id = old.metadata?.resourceVersion ?? '';
-  const text = JSON.stringify([...changes, { id, patch } satisfies CopyChange]);
-  return text.length > CHANGES_CHARS_MAX ? JSON.stringify([{ id } satisfies CopyChange]) : text;
+  const text = JSON.stringify([...changes, { id, patch } satisfies PropagatedCopyEdit]);
+  return text.length > CHANGES_CHARS_MAX ? JSON.stringify([{ id } satisfies PropagatedCopyEdit]) : text;
 }

@@ -3,14 +3,14 @@ import { sha256, toHex } from '#src/base/sha256.ts';
 import type { CSINode, PersistentVolume } from './objects/storage.ts';
 
 /** An annotation of a CSINode: the controller capabilities of the node's drivers, as JSON by driver. */
-export const CONTROLLER_ANNOTATION = 'csi.kontiki/controller';
+export const CSI_CONTROLLER_ANNOTATION = 'csi.kontiki/controller';
 /** This finalizer keeps a volume until its driver has deleted it. */
 export const CSI_FINALIZER = 'csi.kontiki/volume';
 
 /** The condition of a claim whose volume has been expanded, while its file system has not. */
-export const RESIZE_PENDING = 'FileSystemResizePending';
+export const RESIZE_PENDING_CONDITION = 'FileSystemResizePending';
 
-export type ControllerAbility =
+export type CsiControllerCapability =
   | 'create'
   | 'attach'
   | 'expand'
@@ -21,11 +21,11 @@ export type ControllerAbility =
   /** The driver distinguishes single-Pod access from access by all Pods of one node. */
   | 'onePod';
 
-export function abilitiesOf({ metadata }: CSINode, driver: string): readonly ControllerAbility[] {
+export function csiControllerCapabilities({ metadata }: CSINode, driver: string): readonly CsiControllerCapability[] {
   try {
-    const all = JSON.parse(metadata.annotations?.[CONTROLLER_ANNOTATION] ?? '{}') as Record<
+    const all = JSON.parse(metadata.annotations?.[CSI_CONTROLLER_ANNOTATION] ?? '{}') as Record<
       string,
-      ControllerAbility[]
+      CsiControllerCapability[]
     >;
     return Array.isArray(all[driver]) ? all[driver] : [];
   } catch {
@@ -34,7 +34,7 @@ export function abilitiesOf({ metadata }: CSINode, driver: string): readonly Con
 }
 
 /** The name of a volume in `status.volumesInUse` of its node. */
-export const volumeInUse = (driver: string, handle: string): string => `kubernetes.io/csi/${driver}^${handle}`;
+export const csiVolumeInUseName = (driver: string, handle: string): string => `kubernetes.io/csi/${driver}^${handle}`;
 
 /** The name of the VolumeAttachment, computed as in Kubernetes. */
 export function attachmentName(of: { driver: string; handle: string; node: string }): string {
@@ -59,7 +59,7 @@ export interface VolumeCapability {
 }
 
 /** One capability for each access mode that a claim may combine. */
-export function capabilitiesOf(of: {
+export function volumeCapabilitiesFor(of: {
   accessModes?: string[] | undefined;
   volumeMode?: string | undefined;
   fsType?: string | undefined;
@@ -79,14 +79,14 @@ export function capabilityForDriver(capability: VolumeCapability, supportsSingle
   return isForOneNode && !supportsSinglePod ? { ...capability, accessMode: { mode: MODE.oneNode } } : capability;
 }
 
-export const isForOnePod = ({ accessMode }: VolumeCapability): boolean => accessMode.mode === MODE.onePod;
+export const isSinglePodCapability = ({ accessMode }: VolumeCapability): boolean => accessMode.mode === MODE.onePod;
 
 /**
  * Returns the capability with which a volume is mounted: the widest of its access modes, read-only only if no mode
  * allows writes.
  */
-export function capabilityOf({ spec }: PersistentVolume): VolumeCapability {
-  const all = capabilitiesOf({ ...spec, fsType: spec?.csi?.fsType });
+export function volumeMountCapability({ spec }: PersistentVolume): VolumeCapability {
+  const all = volumeCapabilitiesFor({ ...spec, fsType: spec?.csi?.fsType });
   const found = [MODE.writers, MODE.podsOfOneNode, MODE.onePod, MODE.readers].flatMap((mode) =>
     all.filter(({ accessMode }) => accessMode.mode === mode),
   );
@@ -98,8 +98,8 @@ export function capabilityOf({ spec }: PersistentVolume): VolumeCapability {
  * Returns the capability with which a volume is attached. It may be the mode in which one node writes while others
  * read.
  */
-export function attachedFor(volume: PersistentVolume): VolumeCapability {
-  const capability = capabilityOf(volume);
+export function volumeAttachCapability(volume: PersistentVolume): VolumeCapability {
+  const capability = volumeMountCapability(volume);
   const isRead = volume.spec?.accessModes?.includes('ReadOnlyMany') === true;
   const isShared = isRead && capability.accessMode.mode === MODE.podsOfOneNode;
   return isShared ? { ...capability, accessMode: { mode: MODE.oneWriterAndReaders } } : capability;

@@ -6,9 +6,16 @@
  */
 import { isRecord } from '#src/base/is-record.ts';
 import { ApiError } from './api-error.ts';
-import { findType, typeOf, type FieldFacts, type TypeFacts } from './facts/facts.ts';
-import { conversionProblem } from './patch/go-text.ts';
-import { canonicalBase64, canonicalQuantity, canonicalTime, isDuration, isInteger, ScalarProblem } from './scalars.ts';
+import { findTypeSchema, requireTypeSchema, type FieldSchema, type TypeSchema } from './facts/facts.ts';
+import { goConversionErrorMessage } from './patch/go-text.ts';
+import {
+  canonicalBase64,
+  canonicalQuantity,
+  canonicalTime,
+  isGoDuration,
+  isIntegerOfWidth,
+  ScalarProblem,
+} from './scalars.ts';
 
 export type FieldValidation = 'Strict' | 'Warn' | 'Ignore';
 
@@ -40,7 +47,7 @@ export interface DecodeOptions {
   stored?: unknown;
 }
 
-export interface Decoded {
+export interface DecodeResult {
   /** Plain data of the type, without unknown fields, and without the empty ones that the JSON tags omit. */
   object: Record<string, unknown>;
   /** Texts for `Warning: 299 - "…"` headers; only with Warn. */
@@ -56,12 +63,12 @@ export const STRICT_PROBLEMS_MAX = 100;
  * Decodes parsed JSON as the named type.
  * @throws ApiError 400 BadRequest for wrong types, and with Strict for unknown and duplicate fields.
  */
-export function decodeObject(value: unknown, typeName: string, options: DecodeOptions): Decoded {
+export function decodeObject(value: unknown, typeName: string, options: DecodeOptions): DecodeResult {
   const decoder = new Decoder(options);
   const refuse = options.refuse ?? ((problem: string) => cannotBeHandled(value, typeName, problem));
   let object: Record<string, unknown>;
   try {
-    object = decoder.struct(typeOf(typeName), value);
+    object = decoder.struct(requireTypeSchema(typeName), value);
   } catch (error) {
     if (error instanceof ScalarProblem) throw refuse(error.message);
     throw error;
@@ -77,9 +84,9 @@ export function decodeObject(value: unknown, typeName: string, options: DecodeOp
 /** Like `decodeObject`, but for either a built-in type or a custom resource. */
 export function decodeKind(
   value: unknown,
-  of: { typeName: string; custom?: { decode(value: unknown, options: DecodeOptions): Decoded } },
+  of: { typeName: string; custom?: { decode(value: unknown, options: DecodeOptions): DecodeResult } },
   options: DecodeOptions,
-): Decoded {
+): DecodeResult {
   return of.custom === undefined ? decodeObject(value, of.typeName, options) : of.custom.decode(value, options);
 }
 
@@ -123,7 +130,7 @@ class Decoder {
     this.#isBody = isBody;
   }
 
-  struct(type: TypeFacts, value: unknown): Record<string, unknown> {
+  struct(type: TypeSchema, value: unknown): Record<string, unknown> {
     if (!isRecord(value)) throw this.#wrongType(value, goType(type.name));
     const result = { __proto__: null } as unknown as Record<string, unknown>;
     const outer = this.#struct;
@@ -137,7 +144,7 @@ class Decoder {
       }
       this.#path.push(field.name);
       const decoded = type.name === SCHEMA ? this.#keyword(field, given) : this.#field(field, given);
-      if (this.#asGiven || !isOmitted(field, decoded)) result[field.name] = decoded;
+      if (this.#asGiven || !isOmittedWhenEmpty(field, decoded)) result[field.name] = decoded;
       this.#path.pop();
     }
     for (const key of Object.keys(value)) if (!type.byName.has(key)) this.#noteUnknown(key);
@@ -149,7 +156,7 @@ class Decoder {
    * Decodes a JSON schema keyword. Some keywords have two forms; Go decodes those by hand, and silently drops unknown
    * keywords below them.
    */
-  #keyword(field: FieldFacts, value: unknown): unknown {
+  #keyword(field: FieldSchema, value: unknown): unknown {
     const { name } = field;
     if (name !== 'items' && name !== 'additionalProperties' && name !== 'additionalItems')
       return this.#field(field, value);
@@ -158,7 +165,7 @@ class Decoder {
     const unknown = this.unknown.length;
     const depth = this.#path.length;
     try {
-      return this.struct(typeOf(SCHEMA), value);
+      return this.struct(requireTypeSchema(SCHEMA), value);
     } catch (error) {
       // Earlier releases stored any value here, and such a definition must remain patchable. Validation rejects a new
       // one.
@@ -170,7 +177,7 @@ class Decoder {
     }
   }
 
-  #field(field: FieldFacts, value: unknown): unknown {
+  #field(field: FieldSchema, value: unknown): unknown {
     if (field.shape === 'single') return this.#single(field.type, value);
     if (field.shape === 'list') return this.#list(field.type, value);
     if (!isRecord(value))
@@ -198,7 +205,7 @@ class Decoder {
   /** A null in a list or map means the zero value. */
   #item(type: string, value: unknown): unknown {
     if (value !== null && value !== undefined) return this.#single(type, value);
-    if (findType(type) !== undefined) return this.#single(type, {});
+    if (findTypeSchema(type) !== undefined) return this.#single(type, {});
     if (type === 'string' || type === 'bytes') return '';
     if (type === 'boolean') return false;
     if (type === 'Quantity') return '0';
@@ -244,29 +251,29 @@ class Decoder {
         return canonicalQuantity(value);
       case 'IntOrString':
         if (typeof value === 'string') return value;
-        if (typeof value === 'number' && isInteger(value, 32)) return value;
+        if (typeof value === 'number' && isIntegerOfWidth(value, 32)) return value;
         throw new ScalarProblem(`json: cannot unmarshal ${jsonType(value)} into Go value of type int32`);
       case 'Duration':
-        if (typeof value !== 'string' || !isDuration(value))
+        if (typeof value !== 'string' || !isGoDuration(value))
           throw new ScalarProblem(`time: invalid duration ${JSON.stringify(value)}`);
         return value;
       case 'RawExtension':
       case 'FieldsV1':
         return value;
       default:
-        return this.struct(typeOf(type), value);
+        return this.struct(requireTypeSchema(type), value);
     }
   }
 
   #integer(value: unknown, bits: 32 | 64): number | bigint {
-    if (isNumeric(value) && isInteger(value, bits)) return value;
-    if (this.#isConverter) throw new ScalarProblem(conversionProblem(value, `int${bits}`));
+    if (isNumeric(value) && isIntegerOfWidth(value, bits)) return value;
+    if (this.#isConverter) throw new ScalarProblem(goConversionErrorMessage(value, `int${bits}`));
     const given = isNumeric(value) ? `number ${value}` : jsonType(value);
     throw this.#wrongTypeNamed(given, `int${bits}`);
   }
 
   #wrongType(value: unknown, wanted: string): ScalarProblem {
-    if (this.#isConverter) return new ScalarProblem(conversionProblem(value, wanted));
+    if (this.#isConverter) return new ScalarProblem(goConversionErrorMessage(value, wanted));
     return this.#wrongTypeNamed(jsonType(value), wanted);
   }
 
@@ -291,7 +298,7 @@ class Decoder {
 }
 
 /** Returns true if Go would omit the field: it has `omitempty` and is empty. A struct is never empty in that sense. */
-export function isOmitted(field: FieldFacts, value: unknown): boolean {
+export function isOmittedWhenEmpty(field: FieldSchema, value: unknown): boolean {
   if (!field.omitEmpty || field.pointer) return false;
   if (value === '' || value === false || value === 0) return field.type !== 'IntOrString';
   // An empty managedFields list is kept, because it requests the removal of managedFields.
@@ -304,7 +311,7 @@ export function isOmitted(field: FieldFacts, value: unknown): boolean {
  * objects/. Lists and maps are empty where Go writes null, which makes them equal to what protobuf can express. Structs stay
  * absent, since some of them are pointers.
  */
-function zeroOf(field: FieldFacts): unknown {
+function zeroOf(field: FieldSchema): unknown {
   if (!field.required || field.omitEmpty || field.pointer) return undefined;
   if (field.shape === 'list') return [];
   if (field.shape !== 'single') return { __proto__: null };

@@ -4,20 +4,21 @@ import type { PersistentVolumeClaim } from './objects/storage.ts';
 import { BETA_CLASS_ANNOTATION, BETA_DEFAULT_CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATION } from './well-known.ts';
 
 /** Returns true if this StorageClass is marked as the default. */
-export function isDefaultClass({ metadata }: KubeObject): boolean {
+export function isDefaultStorageClass({ metadata }: KubeObject): boolean {
   const annotations = metadata?.annotations;
   return [annotations?.[DEFAULT_CLASS_ANNOTATION], annotations?.[BETA_DEFAULT_CLASS_ANNOTATION]].includes('true');
 }
 
 /** Returns the name of the default StorageClass, or of the newest if there are several. */
-export function defaultClassOf(classes: readonly KubeObject[]): string | undefined {
+export function defaultStorageClassName(classes: readonly KubeObject[]): string | undefined {
   const createdOf = ({ metadata }: KubeObject): string => metadata?.creationTimestamp ?? '';
-  return classes.filter(isDefaultClass).toSorted((a, b) => createdOf(b).localeCompare(createdOf(a)))[0]?.metadata?.name;
+  return classes.filter(isDefaultStorageClass).toSorted((a, b) => createdOf(b).localeCompare(createdOf(a)))[0]?.metadata
+    ?.name;
 }
 
 /**
  * Returns true if a claim leaves its class unset. An empty name does not count, because it explicitly requests a volume
  * without a class.
  */
-export const namesNoClass = ({ metadata, spec }: PersistentVolumeClaim): boolean =>
+export const hasUnsetStorageClass = ({ metadata, spec }: PersistentVolumeClaim): boolean =>
   spec?.storageClassName === undefined && metadata.annotations?.[BETA_CLASS_ANNOTATION] === undefined;

@@ -4,11 +4,11 @@
  * Source: Kubernetes 1.36 pkg/apis/<group>/<version>/defaults.go. Pods have their own file, pod-defaults.ts;
  * most kinds have theirs in defaults/.
  */
-import { writeAlways } from './always-written.ts';
+import { addAlwaysSerializedFields } from './always-written.ts';
 import * as devices from './defaults/devices.ts';
 import * as policy from './defaults/policy.ts';
 import * as workloads from './defaults/workloads.ts';
-import type { Kind } from './kind.ts';
+import type { ApiKind } from './kind.ts';
 import type { KubeObject } from './object.ts';
 import type { Namespace, Secret } from './objects/namespace.ts';
 import type { Node } from './objects/node.ts';
@@ -45,10 +45,10 @@ const DEFAULTS: Record<string, Writer<never>> = {
   'autoscaling/v1 HorizontalPodAutoscaler': workloads.defaultAutoscalerV1,
   'autoscaling/v2 HorizontalPodAutoscaler': workloads.defaultAutoscalerV2,
   'networking.k8s.io/v1 NetworkPolicy': policy.defaultNetworkPolicy,
-  'networking.k8s.io/v1 IngressClass': policy.defaultIngressClass,
+  'networking.k8s.io/v1 IngressClass': policy.applyIngressClassDefaults,
   'rbac.authorization.k8s.io/v1 RoleBinding': policy.defaultRoleBinding,
   'rbac.authorization.k8s.io/v1 ClusterRoleBinding': policy.defaultRoleBinding,
-  'storage.k8s.io/v1 StorageClass': policy.defaultStorageClass,
+  'storage.k8s.io/v1 StorageClass': policy.applyStorageClassDefaults,
   'storage.k8s.io/v1 CSIDriver': policy.defaultCsiDriver,
   'scheduling.k8s.io/v1 PriorityClass': policy.defaultPriorityClass,
   'flowcontrol.apiserver.k8s.io/v1 FlowSchema': policy.defaultFlowSchema,
@@ -64,15 +64,15 @@ const DEFAULTS: Record<string, Writer<never>> = {
 };
 
 /** Applies a kind's defaults to `object` in place. It never fails; validation reports what is wrong. */
-export function applyDefaults(kind: Kind, object: KubeObject): void {
+export function applyDefaults(kind: ApiKind, object: KubeObject): void {
   if (kind.custom !== undefined) {
     kind.custom.applyDefaults(object);
     return;
   }
-  writeAlways(kind.typeName, object, 'structs');
+  addAlwaysSerializedFields(kind.typeName, object, 'structs');
   const write = DEFAULTS[`${kind.apiVersion} ${kind.kind}`] as Writer<KubeObject> | undefined;
   write?.(object);
-  writeAlways(kind.typeName, object);
+  addAlwaysSerializedFields(kind.typeName, object);
 }
 
 function defaultDeployment(deployment: Deployment): void {

@@ -5,9 +5,9 @@ import type { Pod } from './objects/pod.ts';
  * The annotation on a claim generated from a template that names the entry of the Pod's `resourceClaims` that it
  * serves.
  */
-export const POD_CLAIM_NAME = 'resource.kubernetes.io/pod-claim-name';
+export const POD_CLAIM_NAME_ANNOTATION = 'resource.kubernetes.io/pod-claim-name';
 /** The finalizer that keeps a ResourceClaim until its devices are deallocated. */
-export const CLAIM_PROTECTION = 'resource.kubernetes.io/delete-protection';
+export const RESOURCE_CLAIM_FINALIZER = 'resource.kubernetes.io/delete-protection';
 
 export interface PodDeviceClaim {
   /** The name of the entry in `spec.resourceClaims`. */

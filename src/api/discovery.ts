@@ -2,12 +2,12 @@
  * The discovery documents: the groups, versions and resources that kubectl requests first, all derived from the served
  * kinds.
  */
-import { joinApiVersion, KINDS, type Kind, type Subresource } from './kinds.ts';
+import { joinApiVersion, BUILT_IN_KINDS, type ApiKind, type Subresource } from './kinds.ts';
 
-export type AggregatedVersion = 'v2' | 'v2beta1';
+export type AggregatedDiscoveryVersion = 'v2' | 'v2beta1';
 
 /** The groups in the order of their kinds, each with its versions in the order of preference. */
-function groups(kinds: readonly Kind[]): Map<string, string[]> {
+function groups(kinds: readonly ApiKind[]): Map<string, string[]> {
   const found = new Map<string, string[]>();
   for (const { group, version } of kinds) {
     const versions = found.get(group) ?? [];
@@ -17,11 +17,11 @@ function groups(kinds: readonly Kind[]): Map<string, string[]> {
   return found;
 }
 
-function kindsOf(kinds: readonly Kind[], group: string, version: string): Kind[] {
+function kindsOf(kinds: readonly ApiKind[], group: string, version: string): ApiKind[] {
   return kinds.filter((kind) => kind.group === group && kind.version === version);
 }
 
-function subresourceKind(kind: Kind, subresource: Subresource): { group: string; version: string; kind: string } {
+function subresourceKind(kind: ApiKind, subresource: Subresource): { group: string; version: string; kind: string } {
   return {
     group: subresource.group ?? kind.group,
     version: subresource.version ?? kind.version,
@@ -32,8 +32,8 @@ function subresourceKind(kind: Kind, subresource: Subresource): { group: string;
 /** APIGroupDiscoveryList for `/api` (core) or `/apis` (all other groups). */
 export function aggregatedDiscovery(
   root: 'api' | 'apis',
-  version: AggregatedVersion,
-  kinds: readonly Kind[] = KINDS,
+  version: AggregatedDiscoveryVersion,
+  kinds: readonly ApiKind[] = BUILT_IN_KINDS,
 ): Record<string, unknown> {
   const items = [...groups(kinds)]
     .filter(([group]) => (group === '') === (root === 'api'))
@@ -48,7 +48,7 @@ export function aggregatedDiscovery(
   return { kind: 'APIGroupDiscoveryList', apiVersion: `apidiscovery.k8s.io/${version}`, metadata: {}, items };
 }
 
-function aggregatedResource(kind: Kind): Record<string, unknown> {
+function aggregatedResource(kind: ApiKind): Record<string, unknown> {
   return {
     resource: kind.resource,
     responseKind: { group: kind.group, version: kind.version, kind: kind.kind },
@@ -70,41 +70,46 @@ function aggregatedResource(kind: Kind): Record<string, unknown> {
 }
 
 /** The document at `/api`. `serverAddress` is host:port. */
-export function apiVersions(serverAddress: string): Record<string, unknown> {
+export function buildApiVersions(serverAddress: string): Record<string, unknown> {
   return {
     kind: 'APIVersions',
-    versions: groups(KINDS).get('') ?? [],
+    versions: groups(BUILT_IN_KINDS).get('') ?? [],
     serverAddressByClientCIDRs: [{ clientCIDR: '0.0.0.0/0', serverAddress }],
   };
 }
 
 /** Builds the fields of an APIGroup, without kind and apiVersion. */
-export function groupEntry(group: string, versions: readonly string[]): Record<string, unknown> {
+export function buildApiGroupEntry(group: string, versions: readonly string[]): Record<string, unknown> {
   const entries = versions.map((version) => ({ groupVersion: joinApiVersion(group, version), version }));
   return { name: group, versions: entries, preferredVersion: entries[0] };
 }
 
 /** The document at `/apis`. */
-export function apiGroupList(kinds: readonly Kind[] = KINDS): Record<string, unknown> {
+export function buildApiGroupList(kinds: readonly ApiKind[] = BUILT_IN_KINDS): Record<string, unknown> {
   const list = [...groups(kinds)].filter(([group]) => group !== '');
   return {
     kind: 'APIGroupList',
     apiVersion: 'v1',
-    groups: list.map(([group, versions]) => groupEntry(group, versions)),
+    groups: list.map(([group, versions]) => buildApiGroupEntry(group, versions)),
   };
 }
 
 /** The document at `/apis/GROUP`; undefined when the group is not served. */
-export function apiGroup(group: string, kinds: readonly Kind[] = KINDS): Record<string, unknown> | undefined {
+export function buildApiGroup(
+  group: string,
+  kinds: readonly ApiKind[] = BUILT_IN_KINDS,
+): Record<string, unknown> | undefined {
   const versions = group === '' ? undefined : groups(kinds).get(group);
-  return versions === undefined ? undefined : { kind: 'APIGroup', apiVersion: 'v1', ...groupEntry(group, versions) };
+  return versions === undefined
+    ? undefined
+    : { kind: 'APIGroup', apiVersion: 'v1', ...buildApiGroupEntry(group, versions) };
 }
 
 /** The document at `/api/v1` or `/apis/GROUP/VERSION`; undefined when the version is not served. */
-export function apiResourceList(
+export function buildApiResourceList(
   group: string,
   version: string,
-  served: readonly Kind[] = KINDS,
+  served: readonly ApiKind[] = BUILT_IN_KINDS,
 ): Record<string, unknown> | undefined {
   const kinds = kindsOf(served, group, version);
   if (kinds.length === 0) return undefined;

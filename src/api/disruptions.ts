@@ -2,15 +2,15 @@
  * Computes how many Pods a PodDisruptionBudget allows to be evicted now. Pure. Source: Kubernetes 1.36
  * pkg/controller/disruption/disruption.go.
  */
-import { type IntOrString, percentOf, resolvePercent } from './int-or-string.ts';
+import { type IntOrString, parsePercent, resolvePercent } from './int-or-string.ts';
 import { controllerOf } from './object.ts';
 import type { Pod } from './objects/pod.ts';
 import type { PodDisruptionBudget } from './objects/policy.ts';
-import { isEnding, isReady } from './pod-state.ts';
+import { isPodBeingDeleted, isPodReady } from './pod-state.ts';
 import { storedSelectorMatcher } from './selectors.ts';
 
 /** The apiVersion of each kind that owns Pods and has a replica count, keyed by kind. */
-export const SCALED: Readonly<Record<string, string>> = {
+export const SCALABLE_OWNER_KINDS: Readonly<Record<string, string>> = {
   ReplicaSet: 'apps/v1',
   StatefulSet: 'apps/v1',
   Deployment: 'apps/v1',
@@ -21,18 +21,18 @@ export const SCALED: Readonly<Record<string, string>> = {
  * The time for which a budget lists an evicted Pod in disruptedPods. By then the Pod has been deleted, or never will
  * be.
  */
-export const DISRUPTED_MS_MAX = 2 * 60_000;
+export const DISRUPTED_POD_TIMEOUT_MS = 2 * 60_000;
 
 /**
  * The replica count of the topmost owner of a Pod. The direct owner would not do, since a ReplicaSet is scaled during a
  * rollout.
  */
-export interface Scale {
+export interface OwnerScale {
   uid: string;
   replicas: number;
 }
 
-export interface Disruptions {
+export interface DisruptionCounts {
   expectedPods: number;
   desiredHealthy: number;
   currentHealthy: number;
@@ -44,17 +44,20 @@ export interface Disruptions {
 }
 
 /** Returns true if a budget selects the Pod. An absent selector matches no Pod, and an empty one matches every Pod. */
-export function selectsPod({ spec }: PodDisruptionBudget, pod: Pod): boolean {
+export function budgetSelectsPod({ spec }: PodDisruptionBudget, pod: Pod): boolean {
   return spec?.selector !== undefined && storedSelectorMatcher(spec.selector).matches(pod.metadata.labels);
 }
 
 /** Returns true if the budget is computed from the owners' desired replicas rather than from the existing Pods. */
-export function isByScale({ minAvailable, maxUnavailable }: NonNullable<PodDisruptionBudget['spec']>): boolean {
-  return maxUnavailable !== undefined || (minAvailable !== undefined && percentOf(minAvailable) !== undefined);
+export function budgetNeedsOwnerScale({
+  minAvailable,
+  maxUnavailable,
+}: NonNullable<PodDisruptionBudget['spec']>): boolean {
+  return maxUnavailable !== undefined || (minAvailable !== undefined && parsePercent(minAvailable) !== undefined);
 }
 
-export function isHealthy(pod: Pod): boolean {
-  return !isEnding(pod) && isReady(pod);
+export function isHealthyPod(pod: Pod): boolean {
+  return !isPodBeingDeleted(pod) && isPodReady(pod);
 }
 
 /**
@@ -64,10 +67,10 @@ export function isHealthy(pod: Pod): boolean {
 export function countDisruptions(
   { spec = {} }: PodDisruptionBudget,
   pods: readonly Pod[],
-  scaleOf: (pod: Pod) => Scale | undefined,
-): Disruptions {
+  scaleOf: (pod: Pod) => OwnerScale | undefined,
+): DisruptionCounts {
   const { minAvailable, maxUnavailable } = spec;
-  const currentHealthy = pods.filter(isHealthy).length;
+  const currentHealthy = pods.filter(isHealthyPod).length;
   // A budget with neither minAvailable nor maxUnavailable allows no eviction.
   if (minAvailable === undefined && maxUnavailable === undefined)
     return {
@@ -78,7 +81,7 @@ export function countDisruptions(
       unmanaged: [],
       failure: undefined,
     };
-  const { total, unmanaged, failure } = isByScale(spec)
+  const { total, unmanaged, failure } = budgetNeedsOwnerScale(spec)
     ? sumOf(pods, scaleOf)
     : { total: pods.length, unmanaged: [], failure: undefined };
   const desiredHealthy =
@@ -96,7 +99,7 @@ function countOf(value: IntOrString, total: number): number {
 /** The sum of the replicas of all owners; each owner counts once. */
 function sumOf(
   pods: readonly Pod[],
-  scaleOf: (pod: Pod) => Scale | undefined,
+  scaleOf: (pod: Pod) => OwnerScale | undefined,
 ): { total: number; unmanaged: string[]; failure: string | undefined } {
   const replicas = new Map<string, number>();
   const unmanaged: string[] = [];

@@ -3,7 +3,7 @@
  * fields of a body, and its field manager does not own them.
  * Source: Kubernetes 1.36, the strategies of pkg/registry and the fields that they reset.
  */
-import type { Kind } from './kind.ts';
+import type { ApiKind } from './kind.ts';
 
 export type MetadataPart = 'labels' | 'annotations' | 'finalizers';
 
@@ -28,7 +28,7 @@ const BESIDE_STATUS: Record<string, readonly MetadataPart[]> = {
 };
 
 /** The parts of the metadata that a write of a subresource may change. */
-export function metadataPartsOf(kind: Kind, subresource: string): readonly MetadataPart[] {
+export function writableMetadataParts(kind: ApiKind, subresource: string): readonly MetadataPart[] {
   if (subresource === 'ephemeralcontainers' || subresource === 'resize') return NOTHING;
   if (subresource !== 'status') return ['labels', 'annotations'];
   if (kind.custom !== undefined) return NOTHING;
@@ -41,7 +41,7 @@ type Paths = readonly (readonly string[])[];
 const STATUS: Paths = [['status']];
 
 /** Fields that a write of the object itself does not change, apart from the metadata that belongs to the system. */
-export function resetPaths(kind: Kind): Paths {
+export function resetFieldPaths(kind: ApiKind): Paths {
   if (kind.group === '' && kind.resource === 'namespaces') return [...STATUS, ['spec', 'finalizers']];
   // The spec of a CertificateSigningRequest records the requester and is immutable.
   if (kind.group === 'certificates.k8s.io' && kind.resource === 'certificatesigningrequests')
@@ -63,7 +63,7 @@ const WRITTEN: Record<string, Paths> = {
  * Returns the fields that a write of a subresource can change; undefined if the subresource's body has no other fields
  * anyway.
  */
-export function writtenPaths(kind: Kind, subresource: string): Paths | undefined {
+export function subresourceWritablePaths(kind: ApiKind, subresource: string): Paths | undefined {
   const paths = WRITTEN[subresource];
-  return paths && [...paths, ...metadataPartsOf(kind, subresource).map((part) => ['metadata', part])];
+  return paths && [...paths, ...writableMetadataParts(kind, subresource).map((part) => ['metadata', part])];
 }

@@ -29,13 +29,13 @@ const CONDITIONS: readonly [RegExp, string][] = [
 
 export const isEvicted = ({ status }: Pod): boolean => status?.phase === 'Failed' && status.reason === 'Evicted';
 
-export interface Cause {
+export interface EvictionCause {
   cause: string;
   remedy: string;
 }
 
 /** Returns the cause of a Pod's eviction, and a remedy. */
-export function evictionOf({ spec, status }: Pod): Cause {
+export function evictionCauseOf({ spec, status }: Pod): EvictionCause {
   const message = (status?.message ?? '').trim().replace(/\.$/, '');
   const node = `node ${spec?.nodeName ?? '?'}`;
   const shortage = SHORTAGES[CONDITIONS.find(([pattern]) => pattern.test(message))?.[1] ?? ''];
@@ -48,20 +48,20 @@ export function evictionOf({ spec, status }: Pod): Cause {
 }
 
 /** Groups the evicted Pods by cause, the most frequent cause first. */
-export function evictionsOf(pods: readonly Pod[]): (Cause & { pods: Pod[] })[] {
-  const groups = Map.groupBy(pods.filter(isEvicted), (pod) => evictionOf(pod).cause);
+export function groupEvictedPodsByCause(pods: readonly Pod[]): (EvictionCause & { pods: Pod[] })[] {
+  const groups = Map.groupBy(pods.filter(isEvicted), (pod) => evictionCauseOf(pod).cause);
   return [...groups.values()]
-    .map((group) => ({ ...evictionOf(group[0] as Pod), pods: group }))
+    .map((group) => ({ ...evictionCauseOf(group[0] as Pod), pods: group }))
     .toSorted((a, b) => b.pods.length - a.pods.length);
 }
 
-export const evictedText = (count: number): string =>
+export const formatEvictedCount = (count: number): string =>
   count === 1 ? '1 Pod was evicted' : `${count} Pods were evicted`;
 
 /**
  * Returns the resources for which the node's kubelet reports pressure. The condition lasts five minutes longer than the
  * shortage.
  */
-export function shortagesOf({ status }: Node): { resource: string; remedy: string }[] {
+export function nodePressuresOf({ status }: Node): { resource: string; remedy: string }[] {
   return (status?.conditions ?? []).flatMap(({ type, status: holds }) => (holds === 'True' && SHORTAGES[type]) || []);
 }

@@ -17,7 +17,7 @@ export function hostPortsOf({ spec }: Pod): string[] {
 }
 
 /** Returns true if a host port conflicts with one in use. 0.0.0.0 conflicts with every address. */
-export function isTaken(wanted: string, taken: ReadonlyMap<string, unknown>): boolean {
+export function isHostPortTaken(wanted: string, taken: ReadonlyMap<string, unknown>): boolean {
   if (taken.has(wanted)) return true;
   const [protocol, ip, port] = wanted.split('/');
   for (const used of taken.keys()) {

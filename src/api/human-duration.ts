@@ -10,7 +10,7 @@ const YEAR = 365 * DAY;
  * Formats an age as kubectl does: `45s`, `5m30s`, `3h`, `2d`, `3y29d`. It uses at most two units, and one for longer
  * ages.
  */
-export function humanDuration(ms: number): string {
+export function formatHumanDuration(ms: number): string {
   if (ms < -SECOND) return '<invalid>';
   if (ms < SECOND) return '0s';
   const seconds = Math.floor(ms / SECOND);
@@ -30,7 +30,7 @@ export function humanDuration(ms: number): string {
 }
 
 /** Formats whole milliseconds as Go prints a time.Duration: `250ms`, `1.5s`, `1m20s`, `5m0s`. */
-export function goDuration(ms: number): string {
+export function formatGoDuration(ms: number): string {
   const whole = Math.floor(ms);
   if (whole === 0) return '0s';
   if (whole < SECOND) return `${whole}ms`;
@@ -46,7 +46,7 @@ function two(large: number, largeUnit: string, small: number, smallUnit: string)
 }
 
 /** Age of an RFC 3339 time; `<unknown>` when there is none. */
-export function ageOf(time: string | undefined, nowMs: number): string {
+export function formatObjectAge(time: string | undefined, nowMs: number): string {
   const then = time === undefined ? Number.NaN : Date.parse(time);
-  return Number.isNaN(then) ? '<unknown>' : humanDuration(nowMs - then);
+  return Number.isNaN(then) ? '<unknown>' : formatHumanDuration(nowMs - then);
 }

@@ -5,7 +5,7 @@ export type IntOrString = number | string;
 const PERCENT = /^(\d{1,9})%$/;
 
 /** Parses `25%` as 25; undefined for anything else. */
-export function percentOf(value: IntOrString): number | undefined {
+export function parsePercent(value: IntOrString): number | undefined {
   const match = typeof value === 'string' ? PERCENT.exec(value) : null;
   return match === null ? undefined : Number(match[1]);
 }
@@ -16,7 +16,7 @@ export function percentOf(value: IntOrString): number | undefined {
  */
 export function resolvePercent(value: IntOrString, total: number, round: 'up' | 'down'): number | undefined {
   if (typeof value === 'number') return value;
-  const percent = percentOf(value);
+  const percent = parsePercent(value);
   if (percent === undefined) return undefined;
   return round === 'up' ? Math.ceil((percent * total) / 100) : Math.floor((percent * total) / 100);
 }

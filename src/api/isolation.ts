@@ -12,11 +12,12 @@ import type { Pod } from './objects/pod.ts';
 export const ISOLATION_ANNOTATION = 'kontiki/pod-security';
 
 /** Returns the Pod Security level that requires isolation; undefined if the Pod may run as a host process. */
-export const isolatedLevelOf = ({ metadata }: Pod): string | undefined => metadata.annotations?.[ISOLATION_ANNOTATION];
+export const enforcedPodSecurityLevel = ({ metadata }: Pod): string | undefined =>
+  metadata.annotations?.[ISOLATION_ANNOTATION];
 
-export const runsProcesses = ({ status }: Node): boolean =>
+export const usesProcessRuntime = ({ status }: Node): boolean =>
   status?.nodeInfo?.containerRuntimeVersion?.startsWith('kontiki-process:') === true;
 
-export const whyNotIsolated = (level: string): string =>
+export const processRuntimeRejection = (level: string): string =>
   `the process runtime cannot enforce PodSecurity "${level}", because its Pods are processes with the files of the machine; ` +
   'use a node with Docker or containerd, or set the level of the namespace to "privileged"';

@@ -1,11 +1,11 @@
 /** The table of served kinds, one row each. kinds.ts fills in the defaults. */
 import type { KindRow, Subresource } from './kind.ts';
-import { NETWORKING_ROWS } from './rows/networking.ts';
-import { POLICY_ROWS } from './rows/policy.ts';
-import { STORAGE_ROWS } from './rows/storage.ts';
-import { SCALE, STATUS } from './rows/subresources.ts';
-import { COMPONENT_ROWS, METRICS_ROWS, VIRTUAL_ROWS } from './rows/virtual.ts';
-import { WORKLOAD_ROWS } from './rows/workloads.ts';
+import { NETWORKING_KIND_ROWS } from './rows/networking.ts';
+import { POLICY_KIND_ROWS } from './rows/policy.ts';
+import { STORAGE_KIND_ROWS } from './rows/storage.ts';
+import { SCALE_SUBRESOURCE, STATUS_SUBRESOURCE } from './rows/subresources.ts';
+import { COMPONENT_STATUS_KIND_ROWS, METRICS_KIND_ROWS, VIRTUAL_KIND_ROWS } from './rows/virtual.ts';
+import { WORKLOAD_KIND_ROWS } from './rows/workloads.ts';
 import * as core from './tables/core.ts';
 import * as events from './tables/events.ts';
 import * as extensions from './tables/extensions.ts';
@@ -55,7 +55,7 @@ const POD: KindRow = {
     stream('portforward', 'PodPortForwardOptions'),
     proxied('PodProxyOptions'),
     { name: 'resize', verbs: ['get', 'patch', 'update'] },
-    STATUS,
+    STATUS_SUBRESOURCE,
   ],
   selectableFields: [
     'spec.nodeName',
@@ -70,7 +70,7 @@ const POD: KindRow = {
     'status.nominatedNodeName',
   ],
   generationFields: ['spec'],
-  ...pods.pod,
+  ...pods.podPrinter,
 };
 
 const EVENT: Omit<KindRow, 'group' | 'selectableFields'> = {
@@ -82,7 +82,7 @@ const EVENT: Omit<KindRow, 'group' | 'selectableFields'> = {
   storagePrefix: 'events/',
   storedAs: { apiVersion: 'v1', kind: 'Event' },
   allowCreateOnUpdate: true,
-  ...events.event,
+  ...events.coreEventPrinter,
 };
 
 const FIRST_ROWS: readonly KindRow[] = [
@@ -93,7 +93,7 @@ const FIRST_ROWS: readonly KindRow[] = [
     resource: 'configmaps',
     namespaced: true,
     shortNames: ['cm'],
-    ...core.configMap,
+    ...core.configMapPrinter,
   },
   {
     group: '',
@@ -103,7 +103,7 @@ const FIRST_ROWS: readonly KindRow[] = [
     namespaced: true,
     shortNames: ['ep'],
     allowCreateOnUpdate: true,
-    ...services.endpoints,
+    ...services.endpointsPrinter,
   },
   {
     ...EVENT,
@@ -130,9 +130,9 @@ const FIRST_ROWS: readonly KindRow[] = [
     namespaced: false,
     shortNames: ['ns'],
     verbs: ['create', 'delete', 'get', 'list', 'patch', 'update', 'watch'],
-    subresources: [{ name: 'finalize', verbs: ['update'] }, STATUS],
+    subresources: [{ name: 'finalize', verbs: ['update'] }, STATUS_SUBRESOURCE],
     selectableFields: ['status.phase'],
-    ...core.namespace,
+    ...core.namespacePrinter,
   },
   {
     group: '',
@@ -141,9 +141,9 @@ const FIRST_ROWS: readonly KindRow[] = [
     resource: 'nodes',
     namespaced: false,
     shortNames: ['no'],
-    subresources: [proxied('NodeProxyOptions'), STATUS],
+    subresources: [proxied('NodeProxyOptions'), STATUS_SUBRESOURCE],
     selectableFields: ['spec.unschedulable'],
-    ...nodes.node,
+    ...nodes.nodePrinter,
   },
   POD,
   {
@@ -153,7 +153,7 @@ const FIRST_ROWS: readonly KindRow[] = [
     resource: 'secrets',
     namespaced: true,
     selectableFields: ['type'],
-    ...core.secret,
+    ...core.secretPrinter,
   },
   {
     group: '',
@@ -172,7 +172,7 @@ const FIRST_ROWS: readonly KindRow[] = [
         typeName: 'io.k8s.api.authentication.v1.TokenRequest',
       },
     ],
-    ...core.serviceAccount,
+    ...core.serviceAccountPrinter,
   },
   {
     group: '',
@@ -182,10 +182,10 @@ const FIRST_ROWS: readonly KindRow[] = [
     namespaced: true,
     shortNames: ['svc'],
     categories: ['all'],
-    subresources: [proxied('ServiceProxyOptions'), STATUS],
+    subresources: [proxied('ServiceProxyOptions'), STATUS_SUBRESOURCE],
     selectableFields: ['spec.clusterIP', 'spec.type'],
     allowCreateOnUpdate: true,
-    ...services.service,
+    ...services.servicePrinter,
   },
   {
     group: 'apiextensions.k8s.io',
@@ -195,7 +195,7 @@ const FIRST_ROWS: readonly KindRow[] = [
     namespaced: false,
     shortNames: ['crd', 'crds'],
     categories: ['api-extensions'],
-    subresources: [STATUS],
+    subresources: [STATUS_SUBRESOURCE],
     generationFields: ['spec'],
     ...extensions.customResourceDefinition,
   },
@@ -206,8 +206,8 @@ const FIRST_ROWS: readonly KindRow[] = [
     resource: 'apiservices',
     namespaced: false,
     categories: ['api-extensions'],
-    subresources: [STATUS],
-    ...extensions.apiService,
+    subresources: [STATUS_SUBRESOURCE],
+    ...extensions.apiServicePrinter,
   },
   {
     group: 'apps',
@@ -217,9 +217,9 @@ const FIRST_ROWS: readonly KindRow[] = [
     namespaced: true,
     shortNames: ['deploy'],
     categories: ['all'],
-    subresources: [SCALE, STATUS],
+    subresources: [SCALE_SUBRESOURCE, STATUS_SUBRESOURCE],
     generationFields: ['spec'],
-    ...workloads.deployment,
+    ...workloads.deploymentPrinter,
   },
   {
     group: 'apps',
@@ -229,14 +229,14 @@ const FIRST_ROWS: readonly KindRow[] = [
     namespaced: true,
     shortNames: ['rs'],
     categories: ['all'],
-    subresources: [SCALE, STATUS],
+    subresources: [SCALE_SUBRESOURCE, STATUS_SUBRESOURCE],
     selectableFields: ['status.replicas'],
     generationFields: ['spec'],
-    ...workloads.replicaSet,
+    ...workloads.replicaSetPrinter,
   },
   {
     ...EVENT,
-    ...events.eventsV1,
+    ...events.eventsV1Printer,
     group: 'events.k8s.io',
     selectableFields: [
       'regarding.kind',
@@ -259,7 +259,7 @@ const FIRST_ROWS: readonly KindRow[] = [
     namespaced: true,
     allowUnconditionalUpdate: false,
     allowCreateOnUpdate: true,
-    ...core.lease,
+    ...core.leasePrinter,
   },
   {
     group: 'discovery.k8s.io',
@@ -268,7 +268,7 @@ const FIRST_ROWS: readonly KindRow[] = [
     resource: 'endpointslices',
     namespaced: true,
     generationFields: ['addressType', 'endpoints', 'ports'],
-    ...services.endpointSlice,
+    ...services.endpointSlicePrinter,
   },
 ];
 
@@ -300,13 +300,13 @@ const GROUP_ORDER: readonly string[] = [
   'metrics.k8s.io',
 ];
 
-export const ROWS: readonly KindRow[] = [
+export const BUILT_IN_KIND_ROWS: readonly KindRow[] = [
   ...FIRST_ROWS,
-  ...STORAGE_ROWS,
-  ...WORKLOAD_ROWS,
-  ...NETWORKING_ROWS,
-  ...POLICY_ROWS,
-  ...COMPONENT_ROWS,
-  ...VIRTUAL_ROWS,
-  ...METRICS_ROWS,
+  ...STORAGE_KIND_ROWS,
+  ...WORKLOAD_KIND_ROWS,
+  ...NETWORKING_KIND_ROWS,
+  ...POLICY_KIND_ROWS,
+  ...COMPONENT_STATUS_KIND_ROWS,
+  ...VIRTUAL_KIND_ROWS,
+  ...METRICS_KIND_ROWS,
 ].toSorted((a, b) => GROUP_ORDER.indexOf(a.group) - GROUP_ORDER.indexOf(b.group));

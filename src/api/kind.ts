@@ -1,15 +1,15 @@
 /** The description of a kind: its names, verbs, storage and columns. The kinds themselves are in kinds.ts. */
-import type { Decoded, DecodeOptions } from './decode.ts';
-import type { Schema } from './managed-fields/schema.ts';
+import type { DecodeOptions, DecodeResult } from './decode.ts';
+import type { MergeSchema } from './managed-fields/schema.ts';
 import type { KubeObject } from './object.ts';
-import type { Causes } from './validation/causes.ts';
+import type { ValidationCauses } from './validation/causes.ts';
 
-export type Verb = 'create' | 'get' | 'list' | 'watch' | 'update' | 'patch' | 'delete' | 'deletecollection';
+export type ApiVerb = 'create' | 'get' | 'list' | 'watch' | 'update' | 'patch' | 'delete' | 'deletecollection';
 
 export interface Subresource {
   /** The subresource's name, such as `status`, `scale` or `log`. */
   readonly name: string;
-  readonly verbs: readonly Verb[];
+  readonly verbs: readonly ApiVerb[];
   /**
    * The group, version and kind of the subresource's body, if they differ from the parent's (`autoscaling/v1 Scale`).
    */
@@ -26,7 +26,7 @@ export interface Subresource {
  * The operations for a custom resource, for which built-in kinds use the type table. They are created in
  * src/api/custom.
  */
-export interface CustomType {
+export interface CustomResourceType {
   /** The uid and generation of the CustomResourceDefinition. Equal values mean equal schemas. */
   readonly definedBy: string;
   /**
@@ -46,7 +46,7 @@ export interface CustomType {
         readonly labelSelector: readonly string[] | undefined;
       }
     | undefined;
-  readonly managedSchema: Schema;
+  readonly managedSchema: MergeSchema;
   /** Set when a webhook converts between the versions. */
   readonly conversion:
     | {
@@ -61,7 +61,7 @@ export interface CustomType {
         readonly storedVersion: string;
       }
     | undefined;
-  decode(value: unknown, options: DecodeOptions): Decoded;
+  decode(value: unknown, options: DecodeOptions): DecodeResult;
   /** Applies the schema's defaults to the object in place. */
   applyDefaults(object: KubeObject): void;
   /** Converts a stored object of any version to this one, prunes and defaults it. It may change its argument. */
@@ -70,15 +70,15 @@ export interface CustomType {
   fromWritten(object: KubeObject): KubeObject;
   toStored(object: KubeObject): KubeObject;
   /** Validates an object. `current` is undefined for a create. */
-  validate(causes: Causes, object: KubeObject, current: KubeObject | undefined): void;
+  validate(causes: ValidationCauses, object: KubeObject, current: KubeObject | undefined): void;
   /** Returns the object's table row, with one cell per column. */
-  cells(object: KubeObject, nowMs: number): Cell[];
+  cells(object: KubeObject, nowMs: number): TableCell[];
   /** The schemas of the kind and its list for OpenAPI. */
   openApi(): Record<string, Record<string, unknown>>;
 }
 
 /** A column of the tables that `kubectl get` shows, and the types of its cells. */
-export interface Column {
+export interface TableColumn {
   readonly name: string;
   readonly type: 'string' | 'integer' | 'number' | 'boolean' | 'date';
   /** The column's format. The value `name` marks the column that holds the object's name. */
@@ -88,9 +88,9 @@ export interface Column {
   readonly priority: number;
 }
 
-export type Cell = string | number | boolean | null;
+export type TableCell = string | number | boolean | null;
 
-export interface Kind {
+export interface ApiKind {
   readonly group: string;
   readonly version: string;
   /** The apiVersion, such as `v1` or `apps/v1`. */
@@ -102,7 +102,7 @@ export interface Kind {
   readonly shortNames: readonly string[];
   readonly categories: readonly string[];
   readonly namespaced: boolean;
-  readonly verbs: readonly Verb[];
+  readonly verbs: readonly ApiVerb[];
   readonly subresources: readonly Subresource[];
   /** The full name in the type table. */
   readonly typeName: string;
@@ -122,11 +122,11 @@ export interface Kind {
   readonly allowUnconditionalUpdate: boolean;
   /** True if a PUT of a name that does not exist creates the object. */
   readonly allowCreateOnUpdate: boolean;
-  readonly columns: readonly Column[];
+  readonly columns: readonly TableColumn[];
   /** The row of an object in a table: one cell per column. */
-  readonly cells: (object: KubeObject, nowMs: number) => Cell[];
+  readonly cells: (object: KubeObject, nowMs: number) => TableCell[];
   /** Present for custom resources. */
-  readonly custom?: CustomType;
+  readonly custom?: CustomResourceType;
 }
 
 /** A row of kind-rows.ts; kinds.ts derives the rest. */
@@ -136,16 +136,16 @@ export interface KindRow {
   readonly kind: string;
   readonly resource: string;
   readonly namespaced: boolean;
-  readonly columns: readonly Column[];
-  readonly cells: Kind['cells'];
+  readonly columns: readonly TableColumn[];
+  readonly cells: ApiKind['cells'];
   readonly shortNames?: readonly string[];
   readonly categories?: readonly string[];
   /** The supported verbs; by default all. */
-  readonly verbs?: readonly Verb[];
+  readonly verbs?: readonly ApiVerb[];
   readonly subresources?: readonly Subresource[];
   /** The prefix of the storage keys. By default there is none for the core group, and the group's name for others. */
   readonly storagePrefix?: string;
-  readonly storedAs?: Kind['storedAs'];
+  readonly storedAs?: ApiKind['storedAs'];
   readonly selectableFields?: readonly string[];
   readonly generationFields?: readonly string[];
   readonly allowUnconditionalUpdate?: boolean;

@@ -6,13 +6,13 @@
  * Imports: std. Never: HTTP, the store, clocks, randomness; times and random bytes are arguments.
  * Read next: facts/facts.ts (the table), kind-rows.ts (the rows), objects/ (the shapes in TypeScript), decode.ts.
  */
-import { findType } from './facts/facts.ts';
-import { ROWS } from './kind-rows.ts';
-import type { Kind, KindRow, Verb } from './kind.ts';
+import { findTypeSchema } from './facts/facts.ts';
+import { BUILT_IN_KIND_ROWS } from './kind-rows.ts';
+import type { ApiKind, ApiVerb, KindRow } from './kind.ts';
 
-export type { CustomType, Kind, Subresource, Verb } from './kind.ts';
+export type { ApiKind, ApiVerb, CustomResourceType, Subresource } from './kind.ts';
 
-export const ALL_VERBS: readonly Verb[] = [
+export const ALL_VERBS: readonly ApiVerb[] = [
   'create',
   'delete',
   'deletecollection',
@@ -69,7 +69,9 @@ export function typeNameOf(apiVersion: string, kind: string): string | undefined
   if (!Object.hasOwn(PACKAGES, group)) return undefined;
   const name = `${PACKAGES[group]}.${version}.${kind}`;
   // Require an inlined TypeMeta, because references and subjects also have fields called kind and apiVersion.
-  return findType(name)?.declared.some((field) => field.inline && field.type === TYPE_META) === true ? name : undefined;
+  return findTypeSchema(name)?.declared.some((field) => field.inline && field.type === TYPE_META) === true
+    ? name
+    : undefined;
 }
 
 export function splitApiVersion(apiVersion: string): { group: string; version: string } {
@@ -82,7 +84,7 @@ export function joinApiVersion(group: string, version: string): string {
   return group === '' ? version : `${group}/${version}`;
 }
 
-function complete(row: KindRow): Kind {
+function complete(row: KindRow): ApiKind {
   const apiVersion = joinApiVersion(row.group, row.version);
   const prefix = row.group === '' ? '' : `${row.group}/`;
   return {
@@ -106,26 +108,28 @@ function complete(row: KindRow): Kind {
 }
 
 /** The kinds in the order of discovery. */
-export const KINDS: readonly Kind[] = ROWS.map(complete);
+export const BUILT_IN_KINDS: readonly ApiKind[] = BUILT_IN_KIND_ROWS.map(complete);
 
-const BY_RESOURCE: ReadonlyMap<string, readonly Kind[]> = Map.groupBy(KINDS, ({ resource }) => resource);
-const BY_KIND: ReadonlyMap<string, Kind> = new Map(KINDS.map((kind) => [`${kind.apiVersion} ${kind.kind}`, kind]));
+const BY_RESOURCE: ReadonlyMap<string, readonly ApiKind[]> = Map.groupBy(BUILT_IN_KINDS, ({ resource }) => resource);
+const BY_KIND: ReadonlyMap<string, ApiKind> = new Map(
+  BUILT_IN_KINDS.map((kind) => [`${kind.apiVersion} ${kind.kind}`, kind]),
+);
 
 /**
  * Finds a kind by the group, version and resource in a URL. It runs several times per request, so it avoids building a
  * key string.
  */
-export function findKind(ref: { group: string; version: string; resource: string }): Kind | undefined {
+export function findKindByResource(ref: { group: string; version: string; resource: string }): ApiKind | undefined {
   return BY_RESOURCE.get(ref.resource)?.find(({ group, version }) => group === ref.group && version === ref.version);
 }
 
 /** Finds a kind by apiVersion (`apps/v1`) and kind. */
-export function kindOf(apiVersion: string, kind: string): Kind | undefined {
+export function findKindByName(apiVersion: string, kind: string): ApiKind | undefined {
   return BY_KIND.get(`${apiVersion} ${kind}`);
 }
 
 /** For each resource that has no controller here, a text that names the missing effect. Keyed by `resource.group`. */
-export const UNATTENDED: Readonly<Record<string, string>> = {
+export const KINDS_WITHOUT_CONTROLLER: Readonly<Record<string, string>> = {
   'servicecidrs.networking.k8s.io': 'Services get no addresses of it',
 };
 
@@ -134,7 +138,11 @@ export const UNATTENDED: Readonly<Record<string, string>> = {
  * here. Without them the user would wait forever. When a kind gets a controller, its entry must be removed;
  * test/actors/controllers/unattended.test.ts fails until it is.
  */
-export function unattendedWarnings({ group, resource, kind }: Pick<Kind, 'group' | 'resource' | 'kind'>): string[] {
-  const effect = UNATTENDED[group === '' ? resource : `${resource}.${group}`];
+export function missingControllerWarnings({
+  group,
+  resource,
+  kind,
+}: Pick<ApiKind, 'group' | 'resource' | 'kind'>): string[] {
+  const effect = KINDS_WITHOUT_CONTROLLER[group === '' ? resource : `${resource}.${group}`];
   return effect === undefined ? [] : [`this cluster stores a ${kind}, but does not act on it yet: ${effect}`];
 }

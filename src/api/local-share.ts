@@ -5,20 +5,20 @@
  */
 import type { KubeObject } from './object.ts';
 import { applyMergePatch } from './patch/merge-patch.ts';
-import { HERE_ANNOTATION, STATUS_HERE_ANNOTATION, TAKEN_ANNOTATION } from './well-known.ts';
+import { ACCEPTED_EDITS_ANNOTATION, LOCAL_SHARE_ANNOTATION, LOCAL_STATUS_ANNOTATION } from './well-known.ts';
 
 const known = new WeakMap<KubeObject, KubeObject>();
-/** The local views that `asHere` has created. */
+/** The local views that `localClusterView` has created. */
 const shown = new WeakSet<KubeObject>();
 
 /**
  * Returns the view of a federated object that holds only this cluster's share. Other objects are returned unchanged.
  */
-export function asHere<T extends KubeObject>(object: T): T {
+export function localClusterView<T extends KubeObject>(object: T): T {
   const {
-    [HERE_ANNOTATION]: patch,
-    [STATUS_HERE_ANNOTATION]: status,
-    [TAKEN_ANNOTATION]: _receipts,
+    [LOCAL_SHARE_ANNOTATION]: patch,
+    [LOCAL_STATUS_ANNOTATION]: status,
+    [ACCEPTED_EDITS_ANNOTATION]: _receipts,
     ...annotations
   } = object.metadata?.annotations ?? {};
   if (patch === undefined) return object;
@@ -43,12 +43,12 @@ function parsed(text: string | undefined): unknown {
 }
 
 /** Returns the spec patch that makes a workload run no Pods in its owner cluster while it runs elsewhere. */
-export function nothingOfSpec({ kind }: { kind?: string }): Record<string, unknown> {
+export function idleSpecPatch({ kind }: { kind?: string }): Record<string, unknown> {
   if (kind === 'Deployment' || kind === 'ReplicaSet' || kind === 'StatefulSet') return { replicas: 0 };
   if (kind === 'Job' || kind === 'CronJob') return { suspend: true };
   if (kind === 'DaemonSet') return { template: { spec: { nodeSelector: { 'kontiki/elsewhere': 'true' } } } };
   return {};
 }
 
-/** Returns true for a local view that `asHere` has created, and false for objects that it returned unchanged. */
-export const isAsHere = (object: KubeObject): boolean => shown.has(object);
+/** Returns true for a local view that `localClusterView` has created, and false for objects that it returned unchanged. */
+export const isLocalClusterView = (object: KubeObject): boolean => shown.has(object);

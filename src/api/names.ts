@@ -34,7 +34,7 @@ const SUBDOMAIN_TEXT = patternText(
 const QUALIFIED_TEXT = `must consist of alphanumeric characters, '-', '_' or '.', and must start and end with an alphanumeric character`;
 
 /** The problems with a name; empty when it is valid. */
-export function isDns1123Label(value: string): string[] {
+export function dns1123LabelErrors(value: string): string[] {
   const wrong: string[] = [];
   if (value.length > LABEL_LENGTH_MAX) wrong.push(maxLength(LABEL_LENGTH_MAX));
   if (!LABEL_REGEXP.test(value)) {
@@ -53,14 +53,14 @@ export function isDns1123Label(value: string): string[] {
   return wrong;
 }
 
-export function isDns1123Subdomain(value: string): string[] {
+export function dns1123SubdomainErrors(value: string): string[] {
   const wrong: string[] = [];
   if (value.length > SUBDOMAIN_LENGTH_MAX) wrong.push(maxLength(SUBDOMAIN_LENGTH_MAX));
   if (!SUBDOMAIN_REGEXP.test(value)) wrong.push(SUBDOMAIN_TEXT);
   return wrong;
 }
 
-export function isDns1035Label(value: string): string[] {
+export function dns1035LabelErrors(value: string): string[] {
   const wrong: string[] = [];
   if (value.length > LABEL_LENGTH_MAX) wrong.push(maxLength(LABEL_LENGTH_MAX));
   if (!LABEL_1035_REGEXP.test(value)) {
@@ -77,7 +77,7 @@ export function isDns1035Label(value: string): string[] {
 }
 
 /** Validates a key of a label, annotation, resource or taint (`prefix/name`), and returns the problems. */
-export function isQualifiedName(value: string): string[] {
+export function qualifiedNameErrors(value: string): string[] {
   const wrong: string[] = [];
   const parts = value.split('/');
   let name = parts[0] ?? '';
@@ -85,7 +85,7 @@ export function isQualifiedName(value: string): string[] {
     const prefix = parts[0] ?? '';
     name = parts[1] ?? '';
     if (prefix === '') wrong.push('prefix part must be non-empty');
-    else wrong.push(...isDns1123Subdomain(prefix).map((text) => `prefix part ${text}`));
+    else wrong.push(...dns1123SubdomainErrors(prefix).map((text) => `prefix part ${text}`));
   } else if (parts.length > 2) {
     const text = patternText(`a qualified name ${QUALIFIED_TEXT}`, QUALIFIED, 'MyName', 'my.name', '123-abc');
     return [`${text} with an optional DNS subdomain prefix and '/' (e.g. 'example.com/MyName')`];
@@ -98,7 +98,7 @@ export function isQualifiedName(value: string): string[] {
   return wrong;
 }
 
-export function isLabelValue(value: string): string[] {
+export function labelValueErrors(value: string): string[] {
   const wrong: string[] = [];
   if (value.length > QUALIFIED_LENGTH_MAX) wrong.push(maxLength(QUALIFIED_LENGTH_MAX));
   if (!LABEL_VALUE_REGEXP.test(value)) {
@@ -113,13 +113,13 @@ export function isLabelValue(value: string): string[] {
  * Validates a name that must fit into a URL path, and returns the problems. This is the rule for RBAC, and the minimum
  * for every name.
  */
-export function isPathSegmentName(value: string): string[] {
+export function pathSegmentNameErrors(value: string): string[] {
   if (value === '.' || value === '..') return [`may not be '${value}'`];
   return ['/', '%'].filter((part) => value.includes(part)).map((part) => `may not contain '${part}'`);
 }
 
 /** Validates a key of a ConfigMap or Secret, which becomes a file name, and returns the problems. */
-export function isConfigMapKey(value: string): string[] {
+export function configMapKeyErrors(value: string): string[] {
   const wrong: string[] = [];
   if (value.length > SUBDOMAIN_LENGTH_MAX) wrong.push(maxLength(SUBDOMAIN_LENGTH_MAX));
   if (!/^[-._a-zA-Z0-9]+$/.test(value)) {
@@ -135,7 +135,7 @@ export function isConfigMapKey(value: string): string[] {
  * Validates the name of an environment variable, and returns the problems. Since Kubernetes 1.34 any printable ASCII
  * character except `=` is valid.
  */
-export function isEnvVarName(value: string): string[] {
+export function envVarNameErrors(value: string): string[] {
   if (value.length === 0) return ['environment variable name must not be empty'];
   if (!/^[ -<>-~]+$/.test(value)) {
     return ["a valid environment variable name must consist only of printable ASCII characters other than '='"];
@@ -147,13 +147,13 @@ const SYSCTL_LENGTH_MAX = 253;
 const SYSCTL = /^([a-z0-9]([-_a-z0-9]*[a-z0-9])?[./])*[a-z0-9]([-_a-z0-9]*[a-z0-9])?$/;
 
 /** Validates a sysctl name such as `kernel.shm_rmid_forced` or `net/ipv4/tcp_syncookies`, and returns the problems. */
-export function isSysctlName(value: string): string[] {
+export function sysctlNameErrors(value: string): string[] {
   if (value.length <= SYSCTL_LENGTH_MAX && SYSCTL.test(value)) return [];
   return [`must have at most ${SYSCTL_LENGTH_MAX} characters and match regex ${SYSCTL.source}`];
 }
 
 /** Validates a container port name such as `http` or `dns-tcp`, and returns the problems. */
-export function isPortName(value: string): string[] {
+export function portNameErrors(value: string): string[] {
   const wrong: string[] = [];
   if (value.length > PORT_NAME_LENGTH_MAX) wrong.push(maxLength(PORT_NAME_LENGTH_MAX));
   if (!/^[-a-z0-9]+$/.test(value)) wrong.push('must contain only alpha-numeric characters (a-z, 0-9), and hyphens (-)');
@@ -164,7 +164,7 @@ export function isPortName(value: string): string[] {
 }
 
 /** The problems with a port number; 1 to 65535 is valid. */
-export function isPortNumber(port: number): string[] {
+export function portNumberErrors(port: number): string[] {
   return port >= 1 && port <= 65535 ? [] : ['must be between 1 and 65535, inclusive'];
 }
 
@@ -188,7 +188,7 @@ export function isIpv6(value: string): boolean {
   return halves.length === 2 ? groups.length < 8 : groups.length === 8;
 }
 
-export function isIp(value: string): string[] {
+export function ipAddressErrors(value: string): string[] {
   return isIpv4(value) || isIpv6(value) ? [] : ['must be a valid IP address, (e.g. 10.9.8.7 or 2001:db8::ffff)'];
 }
 
@@ -201,7 +201,7 @@ export const GENERATED_BASE_LENGTH_MAX = LABEL_LENGTH_MAX - GENERATED_SUFFIX_LEN
 const SUFFIX_ALPHABET = 'bcdfghjklmnpqrstvwxz2456789';
 
 /** `generateName` plus five characters made from at least five random bytes. */
-export function generatedName(generateName: string, random: Uint8Array): string {
+export function generateObjectName(generateName: string, random: Uint8Array): string {
   const suffix = Array.from(
     random.subarray(0, GENERATED_SUFFIX_LENGTH),
     (byte) => SUFFIX_ALPHABET[byte % SUFFIX_ALPHABET.length],
@@ -210,7 +210,9 @@ export function generatedName(generateName: string, random: Uint8Array): string 
 }
 
 /** Validates a controller name such as `acme.io/foo`, and returns the problems. */
-export function isPrefixedPath(name: string): string[] {
+export function prefixedPathErrors(name: string): string[] {
   const [, domain] = /^([^/]+)\/./s.exec(name) ?? [];
-  return domain === undefined ? ['must be a domain-prefixed path (such as "acme.io/foo")'] : isDns1123Subdomain(domain);
+  return domain === undefined
+    ? ['must be a domain-prefixed path (such as "acme.io/foo")']
+    : dns1123SubdomainErrors(domain);
 }

@@ -5,7 +5,7 @@
 import type { ObjectMeta } from './object.ts';
 import type { Container } from './objects/container.ts';
 import type { Pod, PodSpec, PodStatus } from './objects/pod.ts';
-import { MIRROR_ANNOTATION } from './well-known.ts';
+import { MIRROR_POD_ANNOTATION } from './well-known.ts';
 
 type Ports = Pick<Container, 'name' | 'ports'>;
 
@@ -23,9 +23,9 @@ export interface NetworkPod {
 const portsOf = ({ name, ports }: Ports): Ports => ({ name, ...(ports === undefined ? {} : { ports }) });
 
 /** Reduces a Pod to the part that every node may see. */
-export function networkPodOf({ apiVersion, kind, metadata, spec, status }: Pod): NetworkPod {
+export function toNetworkPod({ apiVersion, kind, metadata, spec, status }: Pod): NetworkPod {
   const { name, namespace, uid, resourceVersion, creationTimestamp, deletionTimestamp, labels, annotations } = metadata;
-  const mirror = annotations?.[MIRROR_ANNOTATION];
+  const mirror = annotations?.[MIRROR_POD_ANNOTATION];
   const { nodeName, hostNetwork, dnsPolicy, dnsConfig, containers = [], initContainers } = spec ?? {};
   const { phase, podIP, podIPs } = status ?? {};
   const kept: NetworkPod = {
@@ -39,7 +39,7 @@ export function networkPodOf({ apiVersion, kind, metadata, spec, status }: Pod):
       creationTimestamp,
       deletionTimestamp,
       labels,
-      ...(mirror === undefined ? {} : { annotations: { [MIRROR_ANNOTATION]: mirror } }),
+      ...(mirror === undefined ? {} : { annotations: { [MIRROR_POD_ANNOTATION]: mirror } }),
     } as ObjectMeta,
     spec: {
       nodeName,

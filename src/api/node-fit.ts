@@ -3,12 +3,12 @@ import type { Node, Taint } from './objects/node.ts';
 import type { NodeSelectorRequirement, NodeSelectorTerm, Toleration } from './objects/placement.ts';
 import type { Pod } from './objects/pod.ts';
 
-export function toleratesAll(tolerations: readonly Toleration[] | undefined, taints: readonly Taint[]): boolean {
-  return taints.every((taint) => (tolerations ?? []).some((toleration) => tolerates(toleration, taint)));
+export function toleratesAllTaints(tolerations: readonly Toleration[] | undefined, taints: readonly Taint[]): boolean {
+  return taints.every((taint) => (tolerations ?? []).some((toleration) => toleratesTaint(toleration, taint)));
 }
 
 /** v1.Toleration.ToleratesTaint: an empty key with Exists tolerates everything, an empty effect every effect. */
-export function tolerates(toleration: Toleration, taint: Taint): boolean {
+export function toleratesTaint(toleration: Toleration, taint: Taint): boolean {
   if ((toleration.effect ?? '') !== '' && toleration.effect !== taint.effect) return false;
   const operator = toleration.operator ?? 'Equal';
   if ((toleration.key ?? '') === '') return operator === 'Exists';
@@ -22,11 +22,11 @@ export function matchesNodeSelection(pod: Pod, node: Node): boolean {
   for (const [key, value] of Object.entries(pod.spec?.nodeSelector ?? {})) if (labels[key] !== value) return false;
   const required = pod.spec?.affinity?.nodeAffinity?.requiredDuringSchedulingIgnoredDuringExecution;
   if (required === undefined) return true;
-  return required.nodeSelectorTerms.some((term) => matchesTerm(term, node));
+  return required.nodeSelectorTerms.some((term) => matchesNodeSelectorTerm(term, node));
 }
 
 /** Returns true if the node matches a node selector term. A term without expressions and fields matches nothing. */
-export function matchesTerm(term: NodeSelectorTerm, node: Node): boolean {
+export function matchesNodeSelectorTerm(term: NodeSelectorTerm, node: Node): boolean {
   const expressions = term.matchExpressions ?? [];
   const fields = term.matchFields ?? [];
   if (expressions.length === 0 && fields.length === 0) return false;

@@ -15,11 +15,12 @@ const LEASE_UNIT_MS = 1000;
  * application is down until the node is declared lost. Doing that too early costs a restart but no data, since the
  * volume copies reject a writer that was replaced.
  */
-export const shortGraceMs = (graceMs: number): number => Math.min(graceMs, Math.max(SHORT_GRACE_MS_MIN, graceMs / 2));
+export const shortNodeGraceMs = (graceMs: number): number =>
+  Math.min(graceMs, Math.max(SHORT_GRACE_MS_MIN, graceMs / 2));
 
 /** Returns the grace period of a node whose Lease has this duration. `graceMs` is the leader's own setting. */
-export function promisedGraceMs(leaseDurationSeconds: number | undefined, graceMs: number): number {
+export function nodeGraceMsFromLease(leaseDurationSeconds: number | undefined, graceMs: number): number {
   const promisedMs = (leaseDurationSeconds ?? 0) * LEASE_UNIT_MS;
   if (promisedMs <= 0 || Math.abs(promisedMs - graceMs) < LEASE_UNIT_MS) return graceMs;
-  return Math.max(promisedMs, shortGraceMs(graceMs));
+  return Math.max(promisedMs, shortNodeGraceMs(graceMs));
 }

@@ -15,7 +15,7 @@ const PROBLEMS_MAX = 20;
 const TEXT_LENGTH_MAX = 1000;
 
 /** Truncates a list of problems so that it can be stored and sent. The last entry counts those that were left out. */
-export function bounded(problems: readonly Problem[]): Problem[] {
+export function truncateNodeProblems(problems: readonly Problem[]): Problem[] {
   const [first, ...more] = problems.slice(PROBLEMS_MAX - 1);
   if (first === undefined || more.length === 0) return [...problems];
   const cause = `${more.length + 1} more problems`;
@@ -24,7 +24,7 @@ export function bounded(problems: readonly Problem[]): Problem[] {
 }
 
 /** Parses a list of problems from another process or from an object. Invalid entries are dropped. */
-export function problemsFrom(value: unknown): Problem[] {
+export function parseNodeProblems(value: unknown): Problem[] {
   const isText = (text: unknown): text is string =>
     typeof text === 'string' && text.length <= TEXT_LENGTH_MAX && !/\p{Cc}/u.test(text);
   const all = (Array.isArray(value) ? value : []) as (Partial<Record<keyof Problem, unknown>> | null)[];
@@ -41,10 +41,10 @@ export function problemsFrom(value: unknown): Problem[] {
  * Returns the problems that a Node reports. For an unresponsive node it returns none, since its last report may be
  * stale.
  */
-export function problemsOf({ metadata, status }: Node): Problem[] {
+export function nodeProblemsOf({ metadata, status }: Node): Problem[] {
   if (findCondition(status?.conditions, 'Ready')?.status === 'Unknown') return [];
   try {
-    return problemsFrom(JSON.parse(metadata.annotations?.[PROBLEMS_ANNOTATION] ?? '[]'));
+    return parseNodeProblems(JSON.parse(metadata.annotations?.[PROBLEMS_ANNOTATION] ?? '[]'));
   } catch {
     return []; // The annotation was corrupted by an edit; the node will write it again.
   }
@@ -57,7 +57,7 @@ export const problemCondition = (problems: readonly Problem[]): { reason: string
 });
 
 /** Returns true if load balancers should avoid the node. */
-export const blocksTraffic = ({ status }: Node): boolean =>
+export const nodeBlocksTraffic = ({ status }: Node): boolean =>
   isConditionTrue(status?.conditions, NETWORK_UNAVAILABLE) ||
   findCondition(status?.conditions, PROBLEM_CONDITION)?.reason === BLOCKS_TRAFFIC;
 
@@ -65,7 +65,7 @@ export const blocksTraffic = ({ status }: Node): boolean =>
  * Returns the nodes that should receive external traffic. If all are blocked it returns all, since some traffic may
  * still pass.
  */
-export function forTraffic(nodes: readonly Node[]): readonly Node[] {
-  const sound = nodes.filter((node) => !blocksTraffic(node));
+export function nodesForExternalTraffic(nodes: readonly Node[]): readonly Node[] {
+  const sound = nodes.filter((node) => !nodeBlocksTraffic(node));
   return sound.length > 0 ? sound : nodes;
 }

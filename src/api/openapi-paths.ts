@@ -1,6 +1,6 @@
 /** Paths and operations of an OpenAPI v3 document. */
-import { fieldsOf } from './facts/facts.ts';
-import type { Kind, Subresource, Verb } from './kind.ts';
+import { jsonFieldsOfType } from './facts/facts.ts';
+import type { ApiKind, ApiVerb, Subresource } from './kind.ts';
 
 type Json = Record<string, unknown>;
 
@@ -17,12 +17,12 @@ const CUSTOM_PATCH_TYPES = PATCH_TYPES.filter((type) => !type.includes('strategi
 const WATCH_TYPES = [JSON_TYPE, `${JSON_TYPE};stream=watch`];
 
 /** Returns the OpenAPI paths of the kinds. `root` is a prefix such as `/api/v1` or `/apis/apps/v1`. */
-export function pathsOf(kinds: readonly Kind[], root: string): Json {
-  return Object.fromEntries(pathItems(kinds, root));
+export function buildOpenApiPaths(kinds: readonly ApiKind[], root: string): Json {
+  return Object.fromEntries(openApiPathItems(kinds, root));
 }
 
 /** Yields one path after the other; each is made on demand. */
-export function* pathItems(kinds: readonly Kind[], root: string): Generator<[path: string, item: Json]> {
+export function* openApiPathItems(kinds: readonly ApiKind[], root: string): Generator<[path: string, item: Json]> {
   const [first] = kinds;
   if (first !== undefined) yield [`${root}/`, resourceListItem(first)];
   for (const kind of kinds) {
@@ -44,7 +44,7 @@ export function* pathItems(kinds: readonly Kind[], root: string): Generator<[pat
 }
 
 /** Builds the path item for the group version's resource list, which discovery clients request. */
-function resourceListItem(kind: Kind): Json {
+function resourceListItem(kind: ApiKind): Json {
   const operationId = `get${tagId(kind)}APIResources`;
   return {
     get: { tags: [tagOf(kind)], operationId, parameters: [], responses: responses('get', `${META}.APIResourceList`) },
@@ -52,7 +52,7 @@ function resourceListItem(kind: Kind): Json {
 }
 
 /** Yields the deprecated `/watch/` paths, which generated clients use. */
-function* watchItems(kind: Kind, root: string): Generator<[path: string, item: Json]> {
+function* watchItems(kind: ApiKind, root: string): Generator<[path: string, item: Json]> {
   const item = (suffix: string, isNamed: boolean, hasNamespace = kind.namespaced): Json => {
     const what = `${hasNamespace ? 'Namespaced' : ''}${kind.kind}`;
     const get = {
@@ -89,7 +89,7 @@ function withPath(item: Json): Json {
   return result;
 }
 
-function collectionOperations(kind: Kind): Json {
+function collectionOperations(kind: ApiKind): Json {
   const item: Json = {};
   if (kind.verbs.includes('list')) item['get'] = operation(kind, 'list');
   if (kind.verbs.includes('create')) item['post'] = operation(kind, 'create');
@@ -98,7 +98,7 @@ function collectionOperations(kind: Kind): Json {
   return item;
 }
 
-const METHODS: readonly (readonly [Verb, string])[] = [
+const METHODS: readonly (readonly [ApiVerb, string])[] = [
   ['get', 'get'],
   ['update', 'put'],
   ['create', 'post'],
@@ -106,7 +106,7 @@ const METHODS: readonly (readonly [Verb, string])[] = [
   ['patch', 'patch'],
 ];
 
-function objectOperations(kind: Kind, subresource: Subresource | undefined): Json {
+function objectOperations(kind: ApiKind, subresource: Subresource | undefined): Json {
   const item: Json = {};
   const verbs = subresource?.verbs ?? kind.verbs.filter((verb) => verb !== 'create');
   for (const [verb, method] of METHODS) if (verbs.includes(verb)) item[method] = operation(kind, verb, subresource);
@@ -119,7 +119,7 @@ function objectOperations(kind: Kind, subresource: Subresource | undefined): Jso
 }
 
 /** The x-kubernetes-action of each verb. kubectl and client generators depend on it. */
-const ACTIONS: Record<Verb, string> = {
+const ACTIONS: Record<ApiVerb, string> = {
   create: 'post',
   get: 'get',
   list: 'list',
@@ -130,12 +130,12 @@ const ACTIONS: Record<Verb, string> = {
   deletecollection: 'deletecollection',
 };
 
-function operation(kind: Kind, verb: Verb, subresource?: Subresource): Json {
+function operation(kind: ApiKind, verb: ApiVerb, subresource?: Subresource): Json {
   if (subresource !== undefined && (CONNECTIONS.has(subresource.name) || subresource.name === 'log'))
     return streamOperation(kind, verb, subresource);
   const typeName = subresource?.typeName ?? kind.typeName;
   const isDelete = verb === 'delete' || verb === 'deletecollection';
-  const answers: Partial<Record<Verb, string>> = { list: `${kind.typeName}List`, watch: `${META}.WatchEvent` };
+  const answers: Partial<Record<ApiVerb, string>> = { list: `${kind.typeName}List`, watch: `${META}.WatchEvent` };
   const answer = answers[verb] ?? (isDelete ? `${META}.Status` : typeName);
   const result: Json = {
     tags: [tagOf(kind)],
@@ -158,13 +158,13 @@ function operation(kind: Kind, verb: Verb, subresource?: Subresource): Json {
  * Builds the operation for logs or a connection. The options are query parameters, and the response is the remote
  * side's output.
  */
-function streamOperation(kind: Kind, verb: Verb, subresource: Subresource): Json {
+function streamOperation(kind: ApiKind, verb: ApiVerb, subresource: Subresource): Json {
   const isLog = subresource.name === 'log';
   const options = subresource.typeName ?? 'io.k8s.api.core.v1.PodLogOptions';
   return {
     tags: [tagOf(kind)],
     operationId: operationIdOf(kind, verb, subresource),
-    parameters: fieldsOf(options).flatMap(({ name, type, shape }) => {
+    parameters: jsonFieldsOfType(options).flatMap(({ name, type, shape }) => {
       const known = shape === 'mapOfLists' ? undefined : QUERY_TYPES[type];
       return known === undefined || name === 'kind' || name === 'apiVersion' ? [] : [query(name, known)];
     }),
@@ -190,11 +190,11 @@ const QUERY_TYPES: Record<string, 'string' | 'integer' | 'boolean'> = {
  * The verbs that differ in operation ids. Generators name their functions after these ids, so they match the official
  * clients.
  */
-const ID_VERBS: Partial<Record<Verb, string>> = { get: 'read', update: 'replace', deletecollection: 'delete' };
+const ID_VERBS: Partial<Record<ApiVerb, string>> = { get: 'read', update: 'replace', deletecollection: 'delete' };
 const CONNECTIONS: ReadonlySet<string> = new Set(['attach', 'exec', 'portforward', 'proxy']);
 
 /** Builds an operation id such as `readAppsV1NamespacedDeploymentScale`. */
-function operationIdOf(kind: Kind, verb: Verb, subresource: Subresource | undefined): string {
+function operationIdOf(kind: ApiKind, verb: ApiVerb, subresource: Subresource | undefined): string {
   const what = `${kind.namespaced ? 'Namespaced' : ''}${kind.kind}${capital(subresource?.name ?? '')}`;
   if (subresource !== undefined && CONNECTIONS.has(subresource.name))
     return connectionId(kind, METHODS.find(([known]) => known === verb)?.[1] ?? '', subresource);
@@ -202,18 +202,18 @@ function operationIdOf(kind: Kind, verb: Verb, subresource: Subresource | undefi
 }
 
 /** Builds the operation id of a connection, such as `connectCoreV1PostNamespacedPodExec`. */
-function connectionId(kind: Kind, method: string, { name }: Subresource): string {
+function connectionId(kind: ApiKind, method: string, { name }: Subresource): string {
   return `connect${tagId(kind)}${capital(method)}${kind.namespaced ? 'Namespaced' : ''}${kind.kind}${capital(name)}`;
 }
 
 /** Builds the OpenAPI tag of a group version, such as `rbacAuthorization_v1`. */
-function tagOf({ group, version }: Kind): string {
+function tagOf({ group, version }: ApiKind): string {
   const [first = '', ...rest] = group.replace(/\.k8s\.io$/, '').split('.');
   return `${group === '' ? 'core' : first}${rest.map(capital).join('')}_${version}`;
 }
 
 /** Returns the part of an operation id that makes it unique per group version, such as `CoreV1`. */
-function tagId(kind: Kind): string {
+function tagId(kind: ApiKind): string {
   return tagOf(kind).split('_').map(capital).join('');
 }
 
@@ -225,7 +225,7 @@ function reference(typeName: string): Json {
   return { schema: { $ref: `#/components/schemas/${typeName}` } };
 }
 
-function requestBody(verb: Verb, typeName: string | undefined, patchTypes: readonly string[]): Json | undefined {
+function requestBody(verb: ApiVerb, typeName: string | undefined, patchTypes: readonly string[]): Json | undefined {
   if (verb === 'patch') {
     const content = Object.fromEntries(patchTypes.map((type) => [type, reference(`${META}.Patch`)]));
     return { content, required: true };
@@ -238,7 +238,7 @@ function requestBody(verb: Verb, typeName: string | undefined, patchTypes: reado
   return undefined;
 }
 
-function responses(verb: Verb, typeName: string | undefined): Json {
+function responses(verb: ApiVerb, typeName: string | undefined): Json {
   const schema = typeName === undefined ? { schema: { type: 'string' } } : reference(typeName);
   const types = verb === 'list' || verb === 'watch' ? WATCH_TYPES : [JSON_TYPE];
   const ok = { description: 'OK', content: Object.fromEntries(types.map((type) => [type, schema])) };
@@ -285,7 +285,7 @@ const DELETES = [
   query('propagationPolicy', 'string', 'Background, Foreground or Orphan: what happens with what it owns.'),
 ];
 
-function queryParameters(verb: Verb): Json[] {
+function queryParameters(verb: ApiVerb): Json[] {
   if (verb === 'list' || verb === 'watch') return LISTS;
   if (verb === 'create' || verb === 'update') return WRITES;
   if (verb === 'patch') return [...WRITES, query('force', 'boolean', 'Take fields over from other managers.')];
@@ -293,7 +293,7 @@ function queryParameters(verb: Verb): Json[] {
   return verb === 'deletecollection' ? [...DELETES, ...LISTS] : [];
 }
 
-function pathParameters(kind: Kind, named: boolean): Json[] {
+function pathParameters(kind: ApiKind, named: boolean): Json[] {
   const list = [PRETTY];
   if (kind.namespaced) list.unshift(pathParameter('namespace', 'Namespace of the object.'));
   if (named) list.unshift(pathParameter('name', `Name of the ${kind.kind}.`));

@@ -2,8 +2,8 @@
  * The OpenAPI documents for non-resource paths: the group lists, the version, and the token signing keys. Each has its
  * own document, as in Kubernetes.
  */
-import type { Kind } from './kinds.ts';
-import { type Describe, schemasOfTypes } from './openapi-schemas.ts';
+import type { ApiKind } from './kinds.ts';
+import { type FieldDescriptionLookup, openApiSchemasOfTypes } from './openapi-schemas.ts';
 
 type Json = Record<string, unknown>;
 
@@ -53,16 +53,16 @@ const ROOTS: Record<string, Root> = {
 };
 
 /** Returns the names of the non-resource documents, such as `api`, `apis`, `apis/apps` and `version`. */
-export function openApiRootPaths(kinds: readonly Kind[]): string[] {
+export function openApiRootPaths(kinds: readonly ApiKind[]): string[] {
   const groups = new Set(kinds.map(({ group }) => group).filter((group) => group !== ''));
   return [...Object.keys(ROOTS), ...[...groups].map((group) => `apis/${group}`)];
 }
 
 /** The paths and schemas of one document; undefined for other names. */
-export function rootDocument(
+export function buildOpenApiRootDocument(
   path: string,
-  kinds: readonly Kind[],
-  describe: Describe,
+  kinds: readonly ApiKind[],
+  describe: FieldDescriptionLookup,
 ): { paths: Json; schemas: Json } | undefined {
   const root = Object.hasOwn(ROOTS, path) ? ROOTS[path] : groupRoot(path, kinds);
   if (root === undefined) return undefined;
@@ -77,11 +77,11 @@ export function rootDocument(
         ? {}
         : typeName === VERSION_INFO
           ? { [VERSION_INFO]: versionSchema() }
-          : schemasOfTypes([typeName], describe),
+          : openApiSchemasOfTypes([typeName], describe),
   };
 }
 
-function groupRoot(path: string, kinds: readonly Kind[]): Root | undefined {
+function groupRoot(path: string, kinds: readonly ApiKind[]): Root | undefined {
   const group = path.startsWith('apis/') ? path.slice('apis/'.length) : '';
   if (group === '' || !kinds.some((kind) => kind.group === group)) return undefined;
   const words = group.replace(/\.k8s\.io$/, '').split('.');

@@ -1,9 +1,9 @@
 /** Component schemas of an OpenAPI v3 document, from the type table. */
-import { findType, typeOf, type FieldFacts, type TypeFacts } from './facts/facts.ts';
-import { KINDS, splitApiVersion, typeNameOf, type Kind } from './kinds.ts';
+import { findTypeSchema, requireTypeSchema, type FieldSchema, type TypeSchema } from './facts/facts.ts';
+import { BUILT_IN_KINDS, splitApiVersion, typeNameOf, type ApiKind } from './kinds.ts';
 
 /** The description of a type (field '') or a field; undefined when there is none. */
-export type Describe = (typeName: string, field: string) => string | undefined;
+export type FieldDescriptionLookup = (typeName: string, field: string) => string | undefined;
 
 type Schema = Record<string, unknown>;
 
@@ -43,12 +43,18 @@ const SCALARS: Record<string, Schema> = {
 };
 
 /** All types that the kinds, their lists and subresources use, by full name, sorted. */
-export function schemasOf(kinds: readonly Kind[], describe: Describe): Record<string, Schema> {
-  return Object.fromEntries(schemaItems(kinds, describe));
+export function openApiSchemasOfKinds(
+  kinds: readonly ApiKind[],
+  describe: FieldDescriptionLookup,
+): Record<string, Schema> {
+  return Object.fromEntries(openApiSchemaItems(kinds, describe));
 }
 
 /** Yields one schema after the other; each is made on demand. */
-export function* schemaItems(kinds: readonly Kind[], describe: Describe): Generator<[name: string, schema: Schema]> {
+export function* openApiSchemaItems(
+  kinds: readonly ApiKind[],
+  describe: FieldDescriptionLookup,
+): Generator<[name: string, schema: Schema]> {
   const makers = new Map<string, () => Schema>();
   for (const kind of kinds) {
     for (const [name, schema] of Object.entries(kind.custom?.openApi() ?? {})) makers.set(name, () => schema as Schema);
@@ -64,14 +70,17 @@ export function* schemaItems(kinds: readonly Kind[], describe: Describe): Genera
 }
 
 /** The given types and all types that they use. */
-export function schemasOfTypes(names: readonly string[], describe: Describe): Record<string, Schema> {
+export function openApiSchemasOfTypes(
+  names: readonly string[],
+  describe: FieldDescriptionLookup,
+): Record<string, Schema> {
   return Object.fromEntries(itemsOf(new Map(), [...names], describe));
 }
 
 function* itemsOf(
   makers: Map<string, () => Schema>,
   queue: string[],
-  describe: Describe,
+  describe: FieldDescriptionLookup,
 ): Generator<[name: string, schema: Schema]> {
   for (let name = queue.pop(); name !== undefined; name = queue.pop()) {
     if (makers.has(name)) continue;
@@ -81,7 +90,7 @@ function* itemsOf(
     else if (name === `${META}.Patch`)
       makers.set(name, () => ({ type: 'object', description: 'A change to an object.' }));
     else {
-      const type = typeOf(name);
+      const type = requireTypeSchema(name);
       makers.set(name, () => structSchema(type, describe));
       for (const field of type.fields) {
         const used = componentOf(field, type);
@@ -98,18 +107,18 @@ function described(schema: Schema, description: string | undefined): Schema {
 
 /** The component that describes a type; undefined for plain leaf types. */
 function componentName(type: string): string | undefined {
-  return NAMED_SCALARS[type]?.name ?? (findType(type) === undefined ? undefined : type);
+  return NAMED_SCALARS[type]?.name ?? (findTypeSchema(type) === undefined ? undefined : type);
 }
 
 /**
  * Returns a field's component. In a custom resource schema a RawExtension field may hold any JSON value; a default may
  * be a number, for example.
  */
-function componentOf(field: FieldFacts, { name }: Pick<TypeFacts, 'name'>): string | undefined {
+function componentOf(field: FieldSchema, { name }: Pick<TypeSchema, 'name'>): string | undefined {
   return field.type === 'RawExtension' && name === CUSTOM_SCHEMA ? ANY_JSON : componentName(field.type);
 }
 
-function structSchema(type: TypeFacts, describe: Describe): Schema {
+function structSchema(type: TypeSchema, describe: FieldDescriptionLookup): Schema {
   const properties: Record<string, Schema> = {};
   for (const field of [...type.fields].sort((a, b) => (a.name < b.name ? -1 : 1))) {
     // A field without a description of its own has that of its type.
@@ -139,14 +148,14 @@ function plainReference(schema: Schema): Schema {
   return allOf === undefined || 'default' in rest ? schema : { ...rest, ...allOf[0] };
 }
 
-const API_VERSIONS: ReadonlySet<string> = new Set(KINDS.map(({ apiVersion }) => apiVersion));
+const API_VERSIONS: ReadonlySet<string> = new Set(BUILT_IN_KINDS.map(({ apiVersion }) => apiVersion));
 const packageOf = (typeName: string): string => typeName.slice(0, typeName.lastIndexOf('.'));
 /**
  * The API versions of each type package. Trying all versions for each type would take a quarter of the documents'
  * generation time.
  */
 const API_VERSIONS_OF: ReadonlyMap<string, ReadonlySet<string>> = new Map([
-  ...KINDS.map(({ typeName, apiVersion }) => [packageOf(typeName), new Set([apiVersion])] as const),
+  ...BUILT_IN_KINDS.map(({ typeName, apiVersion }) => [packageOf(typeName), new Set([apiVersion])] as const),
   [META, API_VERSIONS],
 ]);
 
@@ -160,7 +169,7 @@ function groupVersionKinds(typeName: string): Schema[] {
   return found;
 }
 
-function fieldSchema(field: FieldFacts, component: string | undefined, description: string | undefined): Schema {
+function fieldSchema(field: FieldSchema, component: string | undefined, description: string | undefined): Schema {
   const extensions: Schema = {};
   if (field.listType !== undefined) extensions['x-kubernetes-list-type'] = field.listType;
   if (field.mapKeys.length > 0) extensions['x-kubernetes-list-map-keys'] = field.mapKeys;
@@ -171,7 +180,7 @@ function fieldSchema(field: FieldFacts, component: string | undefined, descripti
   return described(schema, description);
 }
 
-function shapeSchema(field: FieldFacts, component: string | undefined): Schema {
+function shapeSchema(field: FieldSchema, component: string | undefined): Schema {
   if (field.shape === 'single') return valueSchema(field, component, false);
   const value = valueSchema(field, component, true);
   if (field.shape === 'list') return { type: 'array', items: value };
@@ -179,7 +188,7 @@ function shapeSchema(field: FieldFacts, component: string | undefined): Schema {
   return { type: 'object', additionalProperties };
 }
 
-function valueSchema(field: FieldFacts, component: string | undefined, isItem: boolean): Schema {
+function valueSchema(field: FieldSchema, component: string | undefined, isItem: boolean): Schema {
   const fallback = defaultOf(field, isItem);
   if (component !== undefined) {
     // OpenAPI 3.0 needs an `allOf` around a reference that has other keywords next to it.
@@ -191,12 +200,12 @@ function valueSchema(field: FieldFacts, component: string | undefined, isItem: b
 }
 
 /** The default that Kubernetes publishes: plain values that are always written have their zero value. */
-function defaultOf(field: FieldFacts, isItem: boolean): Schema {
+function defaultOf(field: FieldSchema, isItem: boolean): Schema {
   if (field.default !== undefined) return { default: field.default };
   if (!isItem && (field.omitEmpty || field.pointer)) return {};
   if (field.type === 'string') return { default: '' };
   if (field.type === 'boolean') return { default: false };
   if (field.type === 'int32' || field.type === 'int64') return { default: 0 };
   // A struct in a field may be a pointer in Go, which has no default; a struct in a list never is.
-  return isItem && findType(field.type) !== undefined ? { default: {} } : {};
+  return isItem && findTypeSchema(field.type) !== undefined ? { default: {} } : {};
 }

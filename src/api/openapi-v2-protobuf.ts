@@ -3,7 +3,7 @@
  * field numbers. Empty fields are left out, as in proto3. Source: google/gnostic openapiv2/OpenAPIv2.proto.
  */
 import { ProtobufWriter } from '#src/base/protobuf.ts';
-import type { Json, SwaggerDocument } from './openapi-v2.ts';
+import type { SwaggerDocument, SwaggerJson } from './openapi-v2.ts';
 
 type Write = (writer: ProtobufWriter) => void;
 
@@ -25,7 +25,7 @@ export function* swaggerProtobufParts(document: SwaggerDocument): Generator<Uint
     yield part(8, (paths) => named(paths, 2, path, () => pathItem(paths, item)));
   for (const [name, definition] of Object.entries(document.definitions))
     yield part(9, (definitions) => named(definitions, 1, name, () => schema(definitions, definition)));
-  for (const [name, definition] of Object.entries(document.securityDefinitions as Record<string, Json>))
+  for (const [name, definition] of Object.entries(document.securityDefinitions as Record<string, SwaggerJson>))
     yield part(13, (definitions) =>
       named(definitions, 1, name, () =>
         definitions.message(2, () => {
@@ -60,7 +60,7 @@ const named = (writer: ProtobufWriter, number: number, name: string, write: () =
 /** Writes an Any message {2 yaml}. JSON is valid YAML. */
 const any = (writer: ProtobufWriter, value: unknown): void => text(writer, 2, JSON.stringify(value));
 
-function extensions(writer: ProtobufWriter, number: number, object: Json): void {
+function extensions(writer: ProtobufWriter, number: number, object: SwaggerJson): void {
   for (const [key, value] of Object.entries(object))
     if (key.startsWith('x-')) named(writer, number, key, () => any(writer, value));
 }
@@ -75,29 +75,31 @@ const OPERATION_FIELDS: Record<string, number> = {
   patch: 8,
 };
 
-function pathItem(writer: ProtobufWriter, item: Json): void {
+function pathItem(writer: ProtobufWriter, item: SwaggerJson): void {
   for (const [method, number] of Object.entries(OPERATION_FIELDS)) {
-    const found = item[method] as Json | undefined;
+    const found = item[method] as SwaggerJson | undefined;
     if (found !== undefined) writer.message(number, () => operation(writer, found));
   }
-  for (const one of (item['parameters'] as Json[] | undefined) ?? []) writer.message(9, () => parameter(writer, one));
+  for (const one of (item['parameters'] as SwaggerJson[] | undefined) ?? [])
+    writer.message(9, () => parameter(writer, one));
   extensions(writer, 10, item);
 }
 
-function operation(writer: ProtobufWriter, from: Json): void {
+function operation(writer: ProtobufWriter, from: SwaggerJson): void {
   texts(writer, 1, from['tags']);
   text(writer, 3, from['description']);
   text(writer, 5, from['operationId']);
   texts(writer, 6, from['produces']);
   texts(writer, 7, from['consumes']);
-  for (const one of (from['parameters'] as Json[] | undefined) ?? []) writer.message(8, () => parameter(writer, one));
+  for (const one of (from['parameters'] as SwaggerJson[] | undefined) ?? [])
+    writer.message(8, () => parameter(writer, one));
   writer.message(9, () => {
-    for (const [code, found] of Object.entries(from['responses'] as Record<string, Json>))
+    for (const [code, found] of Object.entries(from['responses'] as Record<string, SwaggerJson>))
       named(writer, 1, code, () =>
         writer.message(1, () => {
           text(writer, 1, found['description']);
           if (found['schema'] !== undefined)
-            writer.message(2, () => writer.message(1, () => schema(writer, found['schema'] as Json)));
+            writer.message(2, () => writer.message(1, () => schema(writer, found['schema'] as SwaggerJson)));
         }),
       );
   });
@@ -109,7 +111,7 @@ function operation(writer: ProtobufWriter, from: Json): void {
  * Writes a parameter, with the layout ParametersItem {1 Parameter {1 BodyParameter, 2 NonBodyParameter {3 query, 4
  * path}}}.
  */
-function parameter(writer: ProtobufWriter, from: Json): void {
+function parameter(writer: ProtobufWriter, from: SwaggerJson): void {
   const isBody = from['in'] === 'body';
   const isQuery = from['in'] === 'query';
   const body = (): void => {
@@ -117,7 +119,7 @@ function parameter(writer: ProtobufWriter, from: Json): void {
     text(writer, 2, from['name']);
     text(writer, 3, 'body');
     flag(writer, 4, from['required']);
-    writer.message(5, () => schema(writer, from['schema'] as Json));
+    writer.message(5, () => schema(writer, from['schema'] as SwaggerJson));
   };
   const other = (): void => {
     flag(writer, 1, from['required']);
@@ -133,9 +135,9 @@ function parameter(writer: ProtobufWriter, from: Json): void {
   );
 }
 
-function schema(writer: ProtobufWriter, from: Json): void {
+function schema(writer: ProtobufWriter, from: SwaggerJson): void {
   const item = (number: number, value: unknown): void =>
-    void writer.message(number, () => writer.message(1, () => schema(writer, value as Json)));
+    void writer.message(number, () => writer.message(1, () => schema(writer, value as SwaggerJson)));
   text(writer, 1, from['$ref']);
   text(writer, 2, from['format']);
   text(writer, 3, from['title']);
@@ -147,7 +149,7 @@ function schema(writer: ProtobufWriter, from: Json): void {
   if (typeof additional === 'object' && additional !== null) item(21, additional);
   if (typeof from['type'] === 'string') writer.message(22, () => texts(writer, 1, [from['type']]));
   if (from['items'] !== undefined) item(23, from['items']);
-  const properties = from['properties'] as Record<string, Json> | undefined;
+  const properties = from['properties'] as Record<string, SwaggerJson> | undefined;
   if (properties !== undefined)
     writer.message(25, () => {
       for (const [name, property] of Object.entries(properties)) named(writer, 1, name, () => schema(writer, property));

@@ -3,14 +3,14 @@
  * generators read it.
  */
 
-export type Json = Record<string, unknown>;
+export type SwaggerJson = Record<string, unknown>;
 
 export interface SwaggerDocument {
   swagger: '2.0';
   info: { title: string; version: string };
-  paths: Record<string, Json>;
-  definitions: Record<string, Json>;
-  securityDefinitions: Json;
+  paths: Record<string, SwaggerJson>;
+  definitions: Record<string, SwaggerJson>;
+  securityDefinitions: SwaggerJson;
 }
 
 const JSON_TYPES = ['application/json', 'application/yaml', 'application/vnd.kubernetes.protobuf'];
@@ -32,44 +32,44 @@ export function emptySwagger(): SwaggerDocument {
  * Merges a v3 document into the v2 document. Types that several groups use are the same in each. It yields after each
  * path and type, since the whole core group would block the event loop too long.
  */
-export function* swaggerSteps(swagger: SwaggerDocument, v3: Json): Generator<void> {
-  for (const [path, item] of Object.entries(v3['paths'] as Record<string, Json>)) {
+export function* mergeIntoSwagger(swagger: SwaggerDocument, v3: SwaggerJson): Generator<void> {
+  for (const [path, item] of Object.entries(v3['paths'] as Record<string, SwaggerJson>)) {
     swagger.paths[path] = pathItemOf(item);
     yield;
   }
-  const { schemas } = v3['components'] as { schemas: Record<string, Json> };
+  const { schemas } = v3['components'] as { schemas: Record<string, SwaggerJson> };
   for (const [name, schema] of Object.entries(schemas)) {
     if (swagger.definitions[name] !== undefined) continue;
-    swagger.definitions[name] = schemaOf(schema);
+    swagger.definitions[name] = toSwaggerSchema(schema);
     yield;
   }
 }
 
-function pathItemOf(item: Json): Json {
-  const result: Json = {};
+function pathItemOf(item: SwaggerJson): SwaggerJson {
+  const result: SwaggerJson = {};
   for (const [key, value] of Object.entries(item)) {
-    if (key === 'parameters') result[key] = (value as Json[]).map(parameterOf);
-    else if (METHODS.includes(key)) result[key] = operationOf(value as Json);
+    if (key === 'parameters') result[key] = (value as SwaggerJson[]).map(parameterOf);
+    else if (METHODS.includes(key)) result[key] = operationOf(value as SwaggerJson);
     else result[key] = value;
   }
   return result;
 }
 
 /** Converts a parameter. In v2 its schema keywords are inlined next to its name. */
-function parameterOf(parameter: Json): Json {
+function parameterOf(parameter: SwaggerJson): SwaggerJson {
   const { schema, ...rest } = parameter;
-  return { ...(schema as Json), ...rest };
+  return { ...(schema as SwaggerJson), ...rest };
 }
 
-function operationOf(operation: Json): Json {
+function operationOf(operation: SwaggerJson): SwaggerJson {
   const { requestBody, parameters, responses, ...rest } = operation;
-  const body = requestBody as { content: Record<string, { schema: Json }>; required?: boolean } | undefined;
+  const body = requestBody as { content: Record<string, { schema: SwaggerJson }>; required?: boolean } | undefined;
   const types = Object.keys(body?.content ?? {});
   const [first] = Object.values(body?.content ?? {});
-  const all = (parameters as Json[] | undefined)?.map(parameterOf) ?? [];
+  const all = (parameters as SwaggerJson[] | undefined)?.map(parameterOf) ?? [];
   if (first !== undefined) {
     const required = body?.required === true ? { required: true } : {};
-    all.unshift({ name: 'body', in: 'body', ...required, schema: schemaOf(first.schema) });
+    all.unshift({ name: 'body', in: 'body', ...required, schema: toSwaggerSchema(first.schema) });
   }
   return {
     ...rest,
@@ -78,17 +78,17 @@ function operationOf(operation: Json): Json {
     schemes: ['https'],
     ...(all.length === 0 ? {} : { parameters: all }),
     responses: Object.fromEntries(
-      Object.entries(responses as Record<string, Json>).map(([code, response]) => [code, responseOf(response)]),
+      Object.entries(responses as Record<string, SwaggerJson>).map(([code, response]) => [code, responseOf(response)]),
     ),
   };
 }
 
-function responseOf(response: Json): Json {
-  const content = response['content'] as Record<string, { schema: Json }> | undefined;
+function responseOf(response: SwaggerJson): SwaggerJson {
+  const content = response['content'] as Record<string, { schema: SwaggerJson }> | undefined;
   const [first] = Object.values(content ?? {});
   return {
     description: response['description'],
-    ...(first === undefined ? {} : { schema: schemaOf(first.schema) }),
+    ...(first === undefined ? {} : { schema: toSwaggerSchema(first.schema) }),
   };
 }
 
@@ -104,7 +104,7 @@ const KEEPS_UNKNOWN = 'x-kubernetes-preserve-unknown-fields';
  * oneOf, anyOf or null; kubectl accepts any value where the type is missing, unless there are properties or items
  * (apiextensions openapi/v2, 1.36).
  */
-export function schemaOf(schema: Json): Json {
+export function toSwaggerSchema(schema: SwaggerJson): SwaggerJson {
   const { allOf, anyOf: _any, oneOf, not: _not, nullable, ...rest } = schema;
   const reference = (allOf as { $ref?: string }[] | undefined)?.[0]?.$ref;
   if (reference !== undefined) {
@@ -113,7 +113,7 @@ export function schemaOf(schema: Json): Json {
   }
   const keepsUnknown = rest[KEEPS_UNKNOWN] === true;
   if (keepsUnknown && rest[GVK] !== undefined) return { type: 'object', [GVK]: rest[GVK] };
-  const result: Json = isNumberOrText(oneOf) ? { ...rest, type: 'string' } : { ...rest };
+  const result: SwaggerJson = isNumberOrText(oneOf) ? { ...rest, type: 'string' } : { ...rest };
   if (nullable === true) delete result['type'];
   if (nullable === true || keepsUnknown) {
     delete result['items'];
@@ -122,9 +122,9 @@ export function schemaOf(schema: Json): Json {
   if (result['type'] === 'array' && result['items'] === undefined) delete result['type'];
   for (const key of ['items', 'additionalProperties'] as const) {
     const inner = result[key];
-    if (typeof inner === 'object' && inner !== null) result[key] = schemaOf(inner as Json);
+    if (typeof inner === 'object' && inner !== null) result[key] = toSwaggerSchema(inner as SwaggerJson);
   }
-  const properties = result['properties'] as Record<string, Json> | undefined;
+  const properties = result['properties'] as Record<string, SwaggerJson> | undefined;
   if (properties !== undefined) {
     const required = (result['required'] as string[] | undefined)?.filter(
       (name) => properties[name]?.['nullable'] !== true,
@@ -132,7 +132,7 @@ export function schemaOf(schema: Json): Json {
     if (required?.length === 0) delete result['required'];
     else if (required !== undefined) result['required'] = required;
     result['properties'] = Object.fromEntries(
-      Object.entries(properties).map(([name, property]) => [name, schemaOf(property)]),
+      Object.entries(properties).map(([name, property]) => [name, toSwaggerSchema(property)]),
     );
   }
   if (typeof result['$ref'] === 'string') result['$ref'] = definitionOf(result['$ref']);
@@ -145,7 +145,7 @@ export function schemaOf(schema: Json): Json {
  */
 function isNumberOrText(oneOf: unknown): boolean {
   if (!Array.isArray(oneOf) || oneOf.length === 0) return false;
-  return (oneOf as Json[]).every(({ type }) => type === 'integer' || type === 'number' || type === 'string');
+  return (oneOf as SwaggerJson[]).every(({ type }) => type === 'integer' || type === 'number' || type === 'string');
 }
 
 function definitionOf(reference: string): string {

@@ -3,24 +3,24 @@
  * them, and they tell kubectl that the server validates fields (the parameter fieldValidation of every write).
  * Read next: openapi-schemas.ts (the types), openapi-paths.ts (the operations).
  */
-import { type Kind, KINDS } from './kinds.ts';
-import { pathItems, pathsOf } from './openapi-paths.ts';
-import { openApiRootPaths, rootDocument } from './openapi-roots.ts';
-import { type Describe, schemaItems, schemasOf } from './openapi-schemas.ts';
+import { type ApiKind, BUILT_IN_KINDS } from './kinds.ts';
+import { buildOpenApiPaths, openApiPathItems } from './openapi-paths.ts';
+import { buildOpenApiRootDocument, openApiRootPaths } from './openapi-roots.ts';
+import { type FieldDescriptionLookup, openApiSchemaItems, openApiSchemasOfKinds } from './openapi-schemas.ts';
 
-export type { Describe } from './openapi-schemas.ts';
+export type { FieldDescriptionLookup } from './openapi-schemas.ts';
 
 /** The paths that `/openapi/v3` lists. */
-export function openApiDocuments(kinds: readonly Kind[]): string[] {
+export function openApiDocumentPaths(kinds: readonly ApiKind[]): string[] {
   return [...openApiRootPaths(kinds), ...openApiV3Paths(kinds)];
 }
 
 /** The paths of groups with resources: `api/v1`, `apis/apps/v1`. */
-export function openApiV3Paths(kinds: readonly Kind[] = KINDS): string[] {
-  return [...new Set(kinds.map(({ group, version }) => pathOf(group, version)))];
+export function openApiV3Paths(kinds: readonly ApiKind[] = BUILT_IN_KINDS): string[] {
+  return [...new Set(kinds.map(({ group, version }) => groupVersionPath(group, version)))];
 }
 
-export function pathOf(group: string, version: string): string {
+export function groupVersionPath(group: string, version: string): string {
   return group === '' ? `api/${version}` : `apis/${group}/${version}`;
 }
 
@@ -35,20 +35,20 @@ const SECURITY_SCHEMES = {
  */
 export function openApiV3Parts(
   path: string,
-  describe: Describe = () => undefined,
-  served: readonly Kind[] = KINDS,
+  describe: FieldDescriptionLookup = () => undefined,
+  served: readonly ApiKind[] = BUILT_IN_KINDS,
 ): Iterable<string> | undefined {
-  const kinds = served.filter(({ group, version }) => pathOf(group, version) === path);
+  const kinds = served.filter(({ group, version }) => groupVersionPath(group, version) === path);
   if (kinds.length > 0) return partsOf(path, describe, kinds);
-  const document = openApiV3(path, describe, served);
+  const document = buildOpenApiV3Document(path, describe, served);
   return document && [JSON.stringify(document)];
 }
 
-function* partsOf(path: string, describe: Describe, kinds: readonly Kind[]): Generator<string> {
+function* partsOf(path: string, describe: FieldDescriptionLookup, kinds: readonly ApiKind[]): Generator<string> {
   yield `{"openapi":"3.0.0","info":${JSON.stringify(INFO)},"paths":{`;
-  yield* membersOf(pathItems(kinds, `/${path}`));
+  yield* membersOf(openApiPathItems(kinds, `/${path}`));
   yield '},"components":{"schemas":{';
-  yield* membersOf(schemaItems(kinds, describe));
+  yield* membersOf(openApiSchemaItems(kinds, describe));
   yield `},"securitySchemes":${JSON.stringify(SECURITY_SCHEMES)}}}`;
 }
 
@@ -61,16 +61,16 @@ function* membersOf(items: Iterable<[string, unknown]>): Generator<string> {
 }
 
 /** Returns the OpenAPI v3 document for a path; undefined for an unknown path. */
-export function openApiV3(
+export function buildOpenApiV3Document(
   path: string,
-  describe: Describe = () => undefined,
-  served: readonly Kind[] = KINDS,
+  describe: FieldDescriptionLookup = () => undefined,
+  served: readonly ApiKind[] = BUILT_IN_KINDS,
 ): Record<string, unknown> | undefined {
-  const kinds = served.filter(({ group, version }) => pathOf(group, version) === path);
+  const kinds = served.filter(({ group, version }) => groupVersionPath(group, version) === path);
   const found =
     kinds.length === 0
-      ? rootDocument(path, served, describe)
-      : { paths: pathsOf(kinds, `/${path}`), schemas: schemasOf(kinds, describe) };
+      ? buildOpenApiRootDocument(path, served, describe)
+      : { paths: buildOpenApiPaths(kinds, `/${path}`), schemas: openApiSchemasOfKinds(kinds, describe) };
   if (found === undefined) return undefined;
   const components = { schemas: found.schemas, securitySchemes: SECURITY_SCHEMES };
   return { openapi: '3.0.0', info: INFO, paths: found.paths, components };

@@ -7,13 +7,13 @@ import { findCondition } from './object.ts';
 import type { Container } from './objects/container.ts';
 import type { Node } from './objects/node.ts';
 import type { ContainerStatus, Pod } from './objects/pod.ts';
-import { parseQuantity, quantityMilliValue, quantityValue } from './quantity.ts';
+import { parseQuantity, quantityMilliValue, quantityWholeValue } from './quantity.ts';
 
 /** Amounts keyed by resource name: CPU in millicores, everything else in whole units. */
-export type Amounts = Record<string, number>;
+export type ResourceAmounts = Record<string, number>;
 
-export function amountsOf(quantities: Record<string, string> | undefined): Amounts {
-  const amounts: Amounts = {};
+export function parseResourceAmounts(quantities: Record<string, string> | undefined): ResourceAmounts {
+  const amounts: ResourceAmounts = {};
   for (const name in quantities) {
     amounts[name] = amountOf(name === 'cpu', quantities[name] ?? '0');
   }
@@ -31,7 +31,7 @@ function amountOf(isCpu: boolean, text: string): number {
   const before = texts.get(text);
   if (before !== undefined) return before;
   const quantity = parseQuantity(text);
-  const amount = isCpu ? quantityMilliValue(quantity) : quantityValue(quantity);
+  const amount = isCpu ? quantityMilliValue(quantity) : quantityWholeValue(quantity);
   texts.set(text, amount);
   return amount;
 }
@@ -40,25 +40,26 @@ function amountOf(isCpu: boolean, text: string): number {
  * Returns a Pod's effective requests: the sum of its containers, or the largest init container plus the sidecars before
  * it, whichever is greater (KEP-753).
  */
-export function podRequests(pod: Pod): Amounts {
+export function podRequests(pod: Pod): ResourceAmounts {
   const { spec, status } = pod;
-  const total: Amounts = {};
-  for (const container of spec?.containers ?? []) add(total, requestsOf(container, status?.containerStatuses, pod));
-  const peak: Amounts = {};
-  const sidecars: Amounts = {};
+  const total: ResourceAmounts = {};
+  for (const container of spec?.containers ?? [])
+    addResourceAmounts(total, requestsOf(container, status?.containerStatuses, pod));
+  const peak: ResourceAmounts = {};
+  const sidecars: ResourceAmounts = {};
   for (const container of spec?.initContainers ?? []) {
     const requests = requestsOf(container, status?.initContainerStatuses, pod);
     if (container.restartPolicy === 'Always') {
-      add(total, requests);
-      add(sidecars, requests);
+      addResourceAmounts(total, requests);
+      addResourceAmounts(sidecars, requests);
       max(peak, sidecars);
     } else {
       max(peak, sum(sidecars, requests));
     }
   }
   max(total, peak);
-  max(total, amountsOf(spec?.resources?.requests));
-  add(total, amountsOf(spec?.overhead));
+  max(total, parseResourceAmounts(spec?.resources?.requests));
+  addResourceAmounts(total, parseResourceAmounts(spec?.overhead));
   return total;
 }
 
@@ -70,34 +71,34 @@ function requestsOf(
   { name, resources }: Container,
   statuses: readonly ContainerStatus[] | undefined,
   pod: Pod,
-): Amounts {
-  const wanted = amountsOf(resources?.requests);
+): ResourceAmounts {
+  const wanted = parseResourceAmounts(resources?.requests);
   const status = statuses?.find((one) => one.name === name);
   if (status?.resources === undefined) return wanted;
-  const given = amountsOf(status.resources.requests);
-  max(given, amountsOf(status.allocatedResources));
+  const given = parseResourceAmounts(status.resources.requests);
+  max(given, parseResourceAmounts(status.allocatedResources));
   if (findCondition(pod.status?.conditions, 'PodResizePending')?.reason !== 'Infeasible') max(given, wanted);
   return given;
 }
 
-export function allocatable(node: Node): Amounts {
-  return amountsOf(node.status?.allocatable ?? node.status?.capacity);
+export function nodeAllocatable(node: Node): ResourceAmounts {
+  return parseResourceAmounts(node.status?.allocatable ?? node.status?.capacity);
 }
 
-export function add(to: Amounts, more: Amounts): void {
+export function addResourceAmounts(to: ResourceAmounts, more: ResourceAmounts): void {
   for (const name in more) to[name] = (to[name] ?? 0) + (more[name] ?? 0);
 }
 
-export function subtract(from: Amounts, less: Amounts): void {
+export function subtractResourceAmounts(from: ResourceAmounts, less: ResourceAmounts): void {
   for (const name in less) from[name] = (from[name] ?? 0) - (less[name] ?? 0);
 }
 
-function sum(a: Amounts, b: Amounts): Amounts {
+function sum(a: ResourceAmounts, b: ResourceAmounts): ResourceAmounts {
   const result = { ...a };
-  add(result, b);
+  addResourceAmounts(result, b);
   return result;
 }
 
-function max(to: Amounts, other: Amounts): void {
+function max(to: ResourceAmounts, other: ResourceAmounts): void {
   for (const name in other) to[name] = Math.max(to[name] ?? 0, other[name] ?? 0);
 }

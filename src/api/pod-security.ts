@@ -7,7 +7,7 @@ import type { Container, SecurityContext } from './objects/container.ts';
 import type { Pod, PodSecurityContext, PodSpec } from './objects/pod.ts';
 import { SAFE_SYSCTLS } from './scalars.ts';
 
-export interface Violation {
+export interface PodSecurityViolation {
   reason: string;
   /** The details of the violation; '' if the reason needs none. */
   detail: string;
@@ -24,20 +24,20 @@ interface Subject {
   minor: number;
 }
 
-export type SecurityLevel = 'privileged' | 'baseline' | 'restricted';
+export type PodSecurityLevel = 'privileged' | 'baseline' | 'restricted';
 
-export const MODES = ['enforce', 'audit', 'warn'] as const;
+export const POD_SECURITY_MODES = ['enforce', 'audit', 'warn'] as const;
 
-export type Mode = (typeof MODES)[number];
+export type PodSecurityMode = (typeof POD_SECURITY_MODES)[number];
 
-export interface Policy {
-  level: SecurityLevel;
+export interface PodSecurityPolicyLevel {
+  level: PodSecurityLevel;
   version: string;
 }
 
 export interface PodSecuritySettings {
   /** The policies for namespaces that lack the Pod Security label. */
-  defaults: Record<Mode, Policy>;
+  defaults: Record<PodSecurityMode, PodSecurityPolicyLevel>;
   exemptions: { usernames: readonly string[]; runtimeClasses: readonly string[]; namespaces: readonly string[] };
 }
 
@@ -47,7 +47,7 @@ interface Check {
   since: number;
   /** The minor version from which a stricter check replaces this one at the level `restricted`. */
   sharpenedSince?: number;
-  run: (subject: Subject) => Violation | undefined;
+  run: (subject: Subject) => PodSecurityViolation | undefined;
 }
 
 const CHECKS: readonly Check[] = [
@@ -72,7 +72,11 @@ const CHECKS: readonly Check[] = [
   { level: 'restricted', since: 19, run: restrictedSeccomp },
 ];
 
-export function violationsOf(level: 'baseline' | 'restricted', minor: number, pod: Pod): Violation[] {
+export function podSecurityViolations(
+  level: 'baseline' | 'restricted',
+  minor: number,
+  pod: Pod,
+): PodSecurityViolation[] {
   const { spec } = pod;
   if (spec === undefined) return [];
   const ephemeral = (spec as { ephemeralContainers?: Container[] }).ephemeralContainers ?? [];
@@ -139,7 +143,7 @@ function hasOwnUsers({ spec, minor }: Subject): boolean {
   return minor >= USER_NAMESPACE_EXEMPT_SINCE && (spec as { hostUsers?: boolean }).hostUsers === false;
 }
 
-function appArmorProfile(subject: Subject): Violation | undefined {
+function appArmorProfile(subject: Subject): PodSecurityViolation | undefined {
   const setters = [
     ...(subject.podContext.appArmorProfile?.type === 'Unconfined' ? ['pod'] : []),
     ...containersClause(namesWhere(subject, ({ appArmorProfile: own }) => own?.type === 'Unconfined')),
@@ -165,7 +169,7 @@ function containersClause(names: readonly string[]): string[] {
   return names.length === 0 ? [] : [containersNamed(names)];
 }
 
-function baselineCapabilities(subject: Subject): Violation | undefined {
+function baselineCapabilities(subject: Subject): PodSecurityViolation | undefined {
   const bad = ({ capabilities }: Context): string[] =>
     (capabilities?.add ?? []).filter((name) => !BASELINE_CAPABILITIES.has(name));
   const names = namesWhere(subject, (context) => bad(context).length > 0);
@@ -177,19 +181,19 @@ function baselineCapabilities(subject: Subject): Violation | undefined {
   };
 }
 
-function hostNamespaces({ spec }: Subject): Violation | undefined {
+function hostNamespaces({ spec }: Subject): PodSecurityViolation | undefined {
   const used = (['hostNetwork', 'hostPID', 'hostIPC'] as const).filter((field) => spec[field] === true);
   if (used.length === 0) return undefined;
   return { reason: 'host namespaces', detail: used.map((field) => `${field}=true`).join(', ') };
 }
 
-function hostPathVolumes({ spec }: Subject): Violation | undefined {
+function hostPathVolumes({ spec }: Subject): PodSecurityViolation | undefined {
   const names = (spec.volumes ?? []).filter((volume) => volume.hostPath !== undefined).map(({ name }) => name);
   if (names.length === 0) return undefined;
   return { reason: 'hostPath volumes', detail: `${plural(names.length, 'volume')} ${quoted(names)}` };
 }
 
-function hostPorts(subject: Subject): Violation | undefined {
+function hostPorts(subject: Subject): PodSecurityViolation | undefined {
   const used = (one: Container): number[] =>
     (one.ports ?? []).map((port) => port.hostPort ?? 0).filter((port) => port !== 0);
   const names = namesWhere(subject, (_context, one) => used(one).length > 0);
@@ -202,7 +206,7 @@ function hostPorts(subject: Subject): Violation | undefined {
   };
 }
 
-function hostProbes(subject: Subject): Violation | undefined {
+function hostProbes(subject: Subject): PodSecurityViolation | undefined {
   const hosts = (one: Container): string[] =>
     [one.livenessProbe, one.readinessProbe, one.startupProbe, one.lifecycle?.postStart, one.lifecycle?.preStop]
       .flatMap((handler) => [handler?.httpGet?.host ?? '', handler?.tcpSocket?.host ?? ''])
@@ -215,17 +219,17 @@ function hostProbes(subject: Subject): Violation | undefined {
   return { reason: 'probe or lifecycle host', detail: `${containersNamed(names)} ${verb} ${noun} ${quoted(found)}` };
 }
 
-function privileged(subject: Subject): Violation | undefined {
+function privileged(subject: Subject): PodSecurityViolation | undefined {
   const names = namesWhere(subject, (context) => context.privileged === true);
   if (names.length === 0) return undefined;
   return { reason: 'privileged', detail: `${containersNamed(names)} must not set securityContext.privileged=true` };
 }
 
-function baselineProcMount(subject: Subject): Violation | undefined {
+function baselineProcMount(subject: Subject): PodSecurityViolation | undefined {
   return hasOwnUsers(subject) ? undefined : procMount(subject);
 }
 
-function procMount(subject: Subject): Violation | undefined {
+function procMount(subject: Subject): PodSecurityViolation | undefined {
   const isBad = ({ procMount: mount }: Context): boolean => mount !== undefined && mount !== 'Default';
   const names = namesWhere(subject, isBad);
   if (names.length === 0) return undefined;
@@ -236,7 +240,7 @@ function procMount(subject: Subject): Violation | undefined {
   return { reason: 'procMount', detail };
 }
 
-function seLinuxOptions(subject: Subject): Violation | undefined {
+function seLinuxOptions(subject: Subject): PodSecurityViolation | undefined {
   const allowed = ['', 'container_t', 'container_init_t', 'container_kvm_t'];
   if (subject.minor >= 31) allowed.push('container_engine_t');
   const isBad = ({ seLinuxOptions: own }: Pick<Context, 'seLinuxOptions'>): boolean =>
@@ -256,7 +260,7 @@ function seLinuxOptions(subject: Subject): Violation | undefined {
   };
 }
 
-function seccompAnnotations({ pod, containers }: Subject): Violation | undefined {
+function seccompAnnotations({ pod, containers }: Subject): PodSecurityViolation | undefined {
   const keys = [SECCOMP_POD_ANNOTATION, ...containers.map(({ name }) => SECCOMP_ANNOTATION + name)];
   const bad = keys.flatMap((key) => {
     const value = pod.metadata?.annotations?.[key];
@@ -270,7 +274,7 @@ function seccompAnnotations({ pod, containers }: Subject): Violation | undefined
   };
 }
 
-function baselineSeccomp(subject: Subject): Violation | undefined {
+function baselineSeccomp(subject: Subject): PodSecurityViolation | undefined {
   if (subject.minor < SECCOMP_FIELD_SINCE) return seccompAnnotations(subject);
   const isBad = ({ seccompProfile: own }: Pick<Context, 'seccompProfile'>): boolean => own?.type === 'Unconfined';
   const setters = [...(isBad(subject.podContext) ? ['pod'] : []), ...containersClause(namesWhere(subject, isBad))];
@@ -279,14 +283,14 @@ function baselineSeccomp(subject: Subject): Violation | undefined {
   return { reason: 'seccompProfile', detail };
 }
 
-function sysctls({ podContext, minor }: Subject): Violation | undefined {
+function sysctls({ podContext, minor }: Subject): PodSecurityViolation | undefined {
   const allowed = new Set(SAFE_SYSCTLS.filter(([since]) => since <= minor).map(([, name]) => name));
   const bad = (podContext.sysctls ?? []).map(({ name }) => name).filter((name) => !allowed.has(name));
   if (bad.length === 0) return undefined;
   return { reason: 'forbidden sysctls', detail: bad.join(', ') };
 }
 
-function windowsHostProcess(subject: Subject): Violation | undefined {
+function windowsHostProcess(subject: Subject): PodSecurityViolation | undefined {
   const isBad = ({ windowsOptions: own }: Pick<Context, 'windowsOptions'>): boolean => own?.hostProcess === true;
   const setters = [...(isBad(subject.podContext) ? ['pod'] : []), ...containersClause(namesWhere(subject, isBad))];
   if (setters.length === 0) return undefined;
@@ -294,7 +298,7 @@ function windowsHostProcess(subject: Subject): Violation | undefined {
   return { reason: 'hostProcess', detail };
 }
 
-function allowPrivilegeEscalation(subject: Subject): Violation | undefined {
+function allowPrivilegeEscalation(subject: Subject): PodSecurityViolation | undefined {
   if (isWindows(subject)) return undefined;
   const names = namesWhere(subject, (context) => context.allowPrivilegeEscalation !== false);
   if (names.length === 0) return undefined;
@@ -304,7 +308,7 @@ function allowPrivilegeEscalation(subject: Subject): Violation | undefined {
   };
 }
 
-function restrictedCapabilities(subject: Subject): Violation | undefined {
+function restrictedCapabilities(subject: Subject): PodSecurityViolation | undefined {
   if (isWindows(subject)) return undefined;
   const undropped = namesWhere(subject, ({ capabilities }) => capabilities?.drop?.includes('ALL') !== true);
   const bad = ({ capabilities }: Context): string[] =>
@@ -321,7 +325,7 @@ function restrictedCapabilities(subject: Subject): Violation | undefined {
   return { reason: 'unrestricted capabilities', detail: details.join('; ') };
 }
 
-function restrictedVolumes({ spec }: Subject): Violation | undefined {
+function restrictedVolumes({ spec }: Subject): PodSecurityViolation | undefined {
   const bad = (spec.volumes ?? []).flatMap((volume) => {
     const type = Object.keys(volume).find((key) => key !== 'name') ?? '';
     return RESTRICTED_VOLUMES.has(type) ? [] : [{ name: volume.name, type }];
@@ -336,7 +340,7 @@ function restrictedVolumes({ spec }: Subject): Violation | undefined {
   };
 }
 
-function runAsNonRoot(subject: Subject): Violation | undefined {
+function runAsNonRoot(subject: Subject): PodSecurityViolation | undefined {
   if (hasOwnUsers(subject)) return undefined;
   const pod = subject.podContext.runAsNonRoot;
   const explicit = namesWhere(subject, (context) => context.runAsNonRoot === false);
@@ -350,7 +354,7 @@ function runAsNonRoot(subject: Subject): Violation | undefined {
   return { reason, detail: `pod or ${containersNamed(implicit)} must set securityContext.runAsNonRoot=true` };
 }
 
-function runAsUser(subject: Subject): Violation | undefined {
+function runAsUser(subject: Subject): PodSecurityViolation | undefined {
   if (hasOwnUsers(subject)) return undefined;
   const setters = [
     ...(subject.podContext.runAsUser === 0 ? ['pod'] : []),
@@ -360,7 +364,7 @@ function runAsUser(subject: Subject): Violation | undefined {
   return { reason: 'runAsUser=0', detail: `${setters.join(' and ')} must not set runAsUser=0` };
 }
 
-function restrictedSeccomp(subject: Subject): Violation | undefined {
+function restrictedSeccomp(subject: Subject): PodSecurityViolation | undefined {
   if (isWindows(subject)) return undefined;
   const isGood = (type: string | undefined): boolean => type === 'RuntimeDefault' || type === 'Localhost';
   const pod = subject.podContext.seccompProfile?.type;

@@ -1,6 +1,6 @@
 /** Encodes any object of the type table as `application/vnd.kubernetes.protobuf`. */
 import { ProtobufWriter } from '#src/base/protobuf.ts';
-import { typeOf, type FieldFacts } from './facts/facts.ts';
+import { requireTypeSchema, type FieldSchema } from './facts/facts.ts';
 import { typeNameOf } from './kinds.ts';
 
 /**
@@ -64,10 +64,10 @@ export function encodeProtobufEvent(type: string, object: Uint8Array): Uint8Arra
 }
 
 function struct(writer: ProtobufWriter, typeName: string, object: Record<string, unknown>): void {
-  for (const one of typeOf(typeName).declared) if (one.number > 0) field(writer, one, object);
+  for (const one of requireTypeSchema(typeName).declared) if (one.number > 0) field(writer, one, object);
 }
 
-function field(writer: ProtobufWriter, facts: FieldFacts, object: Record<string, unknown>): void {
+function field(writer: ProtobufWriter, facts: FieldSchema, object: Record<string, unknown>): void {
   const { number, type } = facts;
   if (facts.inline) {
     writer.message(number, () => struct(writer, type, object));

@@ -4,7 +4,7 @@
  */
 import { ApiError } from './api-error.ts';
 import { decodeObject } from './decode.ts';
-import { typeOf, type FieldFacts, type TypeFacts } from './facts/facts.ts';
+import { requireTypeSchema, type FieldSchema, type TypeSchema } from './facts/facts.ts';
 import { typeNameOf } from './kinds.ts';
 import { timeFromUnix, ScalarProblem } from './scalars.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
@@ -19,7 +19,7 @@ export interface DecodedProtobuf {
 }
 
 /** The type that the URL implies for a body. */
-export interface ExpectedType {
+export interface ExpectedBodyType {
   apiVersion: string;
   kind: string;
   /** Other versions of the group with the same meaning. */
@@ -40,7 +40,7 @@ export function isProtobufEnvelope(bytes: Uint8Array): boolean {
  * Decodes a protobuf request body. `fallback` is the type of a body whose envelope names no kind. @throws ApiError 400
  * for anything malformed or of an unknown type.
  */
-export function decodeProtobuf(bytes: Uint8Array, fallback?: ExpectedType): DecodedProtobuf {
+export function decodeProtobuf(bytes: Uint8Array, fallback?: ExpectedBodyType): DecodedProtobuf {
   try {
     return decodeEnvelope(bytes, fallback);
   } catch (error) {
@@ -55,7 +55,7 @@ export function decodeProtobuf(bytes: Uint8Array, fallback?: ExpectedType): Deco
 }
 
 /** Decodes the envelope runtime.Unknown: 1 typeMeta {1 apiVersion, 2 kind}, 2 raw, 3 contentEncoding, 4 contentType. */
-function decodeEnvelope(bytes: Uint8Array, fallback?: ExpectedType): DecodedProtobuf {
+function decodeEnvelope(bytes: Uint8Array, fallback?: ExpectedBodyType): DecodedProtobuf {
   if (!isProtobufEnvelope(bytes)) throw new ScalarProblem('it does not start with the magic number "k8s\\0"');
   let apiVersion = '';
   let kind = '';
@@ -86,7 +86,9 @@ function decodeEnvelope(bytes: Uint8Array, fallback?: ExpectedType): DecodedProt
     throw new ApiError(400, 'BadRequest', text);
   }
   const decoded =
-    contentType === 'application/json' ? (parseStrictJson(raw).value as object) : message(typeOf(typeName), raw, 0);
+    contentType === 'application/json'
+      ? (parseStrictJson(raw).value as object)
+      : message(requireTypeSchema(typeName), raw, 0);
   // The JSON decoder decides on order, omitted fields and canonical values, so that JSON and protobuf give the same object.
   const { object } = decodeObject({ ...decoded, apiVersion, kind }, typeName, { fieldValidation: 'Ignore' });
   return { apiVersion, kind, object };
@@ -98,7 +100,7 @@ function emptyMessage(): Message {
   return { __proto__: null } as unknown as Message;
 }
 
-function message(type: TypeFacts, bytes: Uint8Array, depth: number): Message {
+function message(type: TypeSchema, bytes: Uint8Array, depth: number): Message {
   if (depth > PROTOBUF_DEPTH_MAX)
     throw new ScalarProblem(`messages are nested deeper than ${PROTOBUF_DEPTH_MAX} levels`);
   const result = emptyMessage();
@@ -111,9 +113,9 @@ function message(type: TypeFacts, bytes: Uint8Array, depth: number): Message {
   return result;
 }
 
-function readField(field: FieldFacts, wire: ProtobufReader, into: Message, depth: number): void {
+function readField(field: FieldSchema, wire: ProtobufReader, into: Message, depth: number): void {
   if (field.inline) {
-    Object.assign(into, message(typeOf(field.type), wire.bytes(), depth + 1));
+    Object.assign(into, message(requireTypeSchema(field.type), wire.bytes(), depth + 1));
   } else if (field.shape === 'single') {
     // Leave the field absent if it decodes to nothing, as an empty Time does.
     const value = single(field.type, wire, depth);
@@ -191,7 +193,7 @@ function single(type: string, wire: ProtobufReader, depth: number): unknown {
     case 'FieldsV1':
       return rawJson(wire.bytes());
     default:
-      return message(typeOf(type), wire.bytes(), depth + 1);
+      return message(requireTypeSchema(type), wire.bytes(), depth + 1);
   }
 }
 

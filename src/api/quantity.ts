@@ -139,7 +139,7 @@ function formatBinary(units: bigint): string {
 }
 
 /** Returns a quantity in whole units, rounded up (such as bytes of memory). Exact up to 2^53. */
-export function quantityValue(quantity: Quantity): number {
+export function quantityWholeValue(quantity: Quantity): number {
   return Number(roundUp(quantity.nano, NANO));
 }
 
@@ -153,7 +153,7 @@ function roundUp(nano: bigint, unit: bigint): bigint {
 }
 
 /** Formats bytes in the largest binary unit that leaves no remainder. */
-export function binaryQuantity(bytes: number): string {
+export function formatBinaryQuantity(bytes: number): string {
   let value = Math.floor(bytes / 1024);
   let unit = 0;
   while (value > 0 && value % 1024 === 0 && unit < 3) [value, unit] = [value / 1024, unit + 1];

@@ -21,7 +21,7 @@ export const SERVICE_ACCOUNTS = core('serviceaccounts');
 export const EVENTS = core('events');
 export const PERSISTENT_VOLUMES = core('persistentvolumes');
 export const VOLUME_CLAIMS = core('persistentvolumeclaims');
-export const ATTRIBUTES_CLASSES: ResourceRef = {
+export const VOLUME_ATTRIBUTES_CLASSES: ResourceRef = {
   group: 'storage.k8s.io',
   version: 'v1',
   resource: 'volumeattributesclasses',
@@ -82,7 +82,7 @@ export function resourceName(resource: ResourceRef): string {
 }
 
 /** Splits a `namespace/name` key into the two arguments of an informer's `get`. */
-export function split(key: string): [string | undefined, string] {
+export function splitObjectKey(key: string): [string | undefined, string] {
   const slash = key.indexOf('/');
   return slash < 0 ? [undefined, key] : [key.slice(0, slash), key.slice(slash + 1)];
 }

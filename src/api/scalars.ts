@@ -83,7 +83,7 @@ function isPaddedBase64(text: string): boolean {
 }
 
 /** Returns true if the value is an integer of the given width. An int64 beyond 2^53 is a bigint (strict-json.ts). */
-export function isInteger(value: number | bigint, bits: 32 | 64): boolean {
+export function isIntegerOfWidth(value: number | bigint, bits: 32 | 64): boolean {
   if (bits === 32) return Number.isInteger(value) && value >= -2147483648 && value <= 2147483647;
   return isInt64(value);
 }
@@ -91,7 +91,7 @@ export function isInteger(value: number | bigint, bits: 32 | 64): boolean {
 const DURATION = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:ns|us|µs|ms|s|m|h)/;
 
 /** Returns true for a Go duration such as `1h30m`. Durations are stored as written. */
-export function isDuration(text: string): boolean {
+export function isGoDuration(text: string): boolean {
   let rest = text.replace(/^[+-]/, '');
   if (rest === '0') return true;
   while (rest !== '') {

@@ -5,7 +5,7 @@
  *   10.64.0.7 in fd00:10:64::/64  →  fd00:10:64::a40:7
  */
 import { formatIpv6 } from '#src/base/ip-numbers.ts';
-import { type Cidr, isWithin, parseCidr, specialRangeOf } from './cidr.ts';
+import { type Cidr, isCidrWithin, parseCidr, specialIpRangeOf } from './cidr.ts';
 
 /** The cluster's IPv6 ranges, which are the same on every node. */
 export interface Ipv6Ranges {
@@ -21,22 +21,22 @@ const PODS_PREFIX_MAX = 96;
 const SERVICES_PREFIX_MAX = 120;
 
 /** The first address of a range. */
-export function baseOf({ address, prefix, family }: Cidr): bigint {
+export function cidrBaseAddress({ address, prefix, family }: Cidr): bigint {
   const hostBits = BigInt((family === 6 ? ALL_BITS : 32) - prefix);
   return (address >> hostBits) << hostBits;
 }
 
 /** Derives the IPv6 address that corresponds to an IPv4 address. `range` must be one that `ipv6RangeFault` accepts. */
-export function secondAddress(range: string, ipv4: string): string {
+export function ipv6AddressFor(range: string, ipv4: string): string {
   const outer = parseCidr(range);
   const inner = parseCidr(`${ipv4}/32`);
-  return outer && inner ? formatIpv6(baseOf(outer) | inner.address) : '';
+  return outer && inner ? formatIpv6(cidrBaseAddress(outer) | inner.address) : '';
 }
 
 /** The IPv6 range of a node's Pods: `10.64.3.0/24` → `fd00:10:64::a40:300/120`. */
-export function secondRange(range: string, ipv4Range: string): string {
+export function ipv6PodRangeFor(range: string, ipv4Range: string): string {
   const [ip = '', bits = ''] = ipv4Range.split('/');
-  return `${secondAddress(range, ip)}/${ALL_BITS - Number(IPV4_BITS) + Number(bits)}`;
+  return `${ipv6AddressFor(range, ip)}/${ALL_BITS - Number(IPV4_BITS) + Number(bits)}`;
 }
 
 /** Returns the error message for an invalid IPv6 range setting; undefined if it is valid. */
@@ -45,11 +45,11 @@ export function ipv6RangeFault(name: keyof Ipv6Ranges, text: unknown): string | 
   const want = `an IPv6 range such as ${name === 'pods' ? 'fd00:10:64::/64' : 'fd00:10:65::/112'}, from /32 to /${max}`;
   const range = typeof text === 'string' ? parseCidr(text) : undefined;
   if (range?.family !== 6 || range.prefix < 32 || range.prefix > max) return want;
-  return specialRangeOf(formatIpv6(range.address)) === undefined ? undefined : want;
+  return specialIpRangeOf(formatIpv6(range.address)) === undefined ? undefined : want;
 }
 
-export function overlap(a: string, b: string): boolean {
+export function cidrsOverlap(a: string, b: string): boolean {
   const one = parseCidr(a);
   const other = parseCidr(b);
-  return one !== undefined && other !== undefined && (isWithin(one, other) || isWithin(other, one));
+  return one !== undefined && other !== undefined && (isCidrWithin(one, other) || isCidrWithin(other, one));
 }

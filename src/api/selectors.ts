@@ -1,18 +1,18 @@
 /** Label and field selectors: compiles a selector string or object into a matcher. */
 import { ApiError } from './api-error.ts';
-import type { Kind } from './kind.ts';
-import { isLabelValue, isQualifiedName } from './names.ts';
+import type { ApiKind } from './kind.ts';
+import { labelValueErrors, qualifiedNameErrors } from './names.ts';
 import type { KubeObject } from './object.ts';
 import type { LabelSelector } from './objects/reference.ts';
 
-export interface Requirement {
+export interface LabelRequirement {
   key: string;
   operator: 'In' | 'NotIn' | 'Exists' | 'DoesNotExist' | 'Gt' | 'Lt';
   values: string[];
 }
 
 export interface LabelMatcher {
-  readonly requirements: readonly Requirement[];
+  readonly requirements: readonly LabelRequirement[];
   /** True for the empty selector, which matches everything. */
   readonly everything: boolean;
   matches(labels: Record<string, string> | undefined): boolean;
@@ -20,7 +20,7 @@ export interface LabelMatcher {
 
 export interface FieldMatcher {
   readonly everything: boolean;
-  readonly terms: readonly FieldTerm[];
+  readonly terms: readonly FieldSelectorTerm[];
   /** Returns the value that the selector requires at a path, so that `metadata.name=x` can be answered with one get. */
   exact(path: string): string | undefined;
   matches(object: KubeObject): boolean;
@@ -30,9 +30,9 @@ export interface FieldMatcher {
  * The maximum length of a selector, as much as a URL can hold. Programs that look up many objects at once list
  * thousands of values.
  */
-export const SELECTOR_LENGTH_MAX = 1024 * 1024;
+export const API_SELECTOR_LENGTH_MAX = 1024 * 1024;
 
-function labelMatcher(requirements: Requirement[]): LabelMatcher {
+function labelMatcher(requirements: LabelRequirement[]): LabelMatcher {
   const sought = requirements.map((requirement) => ({ ...requirement, values: new Set(requirement.values) }));
   return {
     requirements,
@@ -42,7 +42,7 @@ function labelMatcher(requirements: Requirement[]): LabelMatcher {
 }
 
 /** A requirement with its values in a Set, for constant-time lookup. */
-type Sought = Omit<Requirement, 'values'> & { values: ReadonlySet<string> };
+type Sought = Omit<LabelRequirement, 'values'> & { values: ReadonlySet<string> };
 
 const NOTHING: LabelMatcher = { requirements: [], everything: false, matches: () => false };
 
@@ -81,7 +81,7 @@ class LabelParser {
   #at = 0;
 
   constructor(text: string) {
-    if (text.length > SELECTOR_LENGTH_MAX) throw unable(`a selector of ${text.length} characters is too long`);
+    if (text.length > API_SELECTOR_LENGTH_MAX) throw unable(`a selector of ${text.length} characters is too long`);
     TOKEN.lastIndex = 0;
     const whole = text.trimEnd();
     while (TOKEN.lastIndex < whole.length) {
@@ -91,8 +91,8 @@ class LabelParser {
     }
   }
 
-  requirements(): Requirement[] {
-    const list: Requirement[] = [];
+  requirements(): LabelRequirement[] {
+    const list: LabelRequirement[] = [];
     for (;;) {
       list.push(this.#requirement());
       const token = this.#next();
@@ -106,7 +106,7 @@ class LabelParser {
     return this.#tokens[this.#at++];
   }
 
-  #requirement(): Requirement {
+  #requirement(): LabelRequirement {
     let negated = false;
     let key = this.#next();
     if (key === '!') {
@@ -176,13 +176,13 @@ class LabelParser {
 }
 
 function checkKey(key: string): void {
-  const problems = isQualifiedName(key);
+  const problems = qualifiedNameErrors(key);
   if (problems.length > 0) throw unable(`key: Invalid value: "${key}": ${problems.join('; ')}`);
 }
 
-function checkValues(requirement: Requirement): Requirement {
+function checkValues(requirement: LabelRequirement): LabelRequirement {
   requirement.values.forEach((value, index) => {
-    const problems = isLabelValue(value);
+    const problems = labelValueErrors(value);
     if (problems.length > 0) {
       throw unable(`values[${index}][${requirement.key}]: Invalid value: "${value}": ${problems.join('; ')}`);
     }
@@ -200,7 +200,7 @@ function unable(problem: string): ApiError {
  */
 export function labelSelectorMatcher(selector: LabelSelector | undefined): LabelMatcher {
   if (selector === undefined) return NOTHING;
-  const requirements: Requirement[] = Object.entries(selector.matchLabels ?? {}).map(([key, value]) => ({
+  const requirements: LabelRequirement[] = Object.entries(selector.matchLabels ?? {}).map(([key, value]) => ({
     key,
     operator: 'In',
     values: [value],
@@ -241,20 +241,20 @@ export function formatLabels(labels: Record<string, string> | undefined): string
   return formatLabelSelector({ matchLabels: labels ?? {} });
 }
 
-export interface FieldTerm {
+export interface FieldSelectorTerm {
   path: string;
   equal: boolean;
   value: string;
 }
 
 /** Parses `status.phase=Running,spec.nodeName!=n1`. @throws ApiError 400 for paths that the kind does not offer. */
-export function parseFieldSelector(kind: Kind, text: string | undefined): FieldMatcher {
+export function parseFieldSelector(kind: ApiKind, text: string | undefined): FieldMatcher {
   const terms = splitTerms(text ?? '').map((term) => parseFieldTerm(kind, term, text ?? ''));
   return {
     everything: terms.length === 0,
     terms,
     exact: (path) => terms.find((term) => term.equal && term.path === path)?.value,
-    matches: (object) => terms.every((term) => (fieldValue(object, term.path) === term.value) === term.equal),
+    matches: (object) => terms.every((term) => (selectorFieldValue(object, term.path) === term.value) === term.equal),
   };
 }
 
@@ -267,12 +267,12 @@ const FIELD_TERM = /^((?:\\.|[^=!\\])*)(==|!=|=)(.*)$/s;
 
 /** Splits a selector at commas. A backslash escapes the next character. */
 function splitTerms(text: string): string[] {
-  if (text.length > SELECTOR_LENGTH_MAX)
+  if (text.length > API_SELECTOR_LENGTH_MAX)
     throw new ApiError(400, 'BadRequest', `a field selector of ${text.length} characters is too long`);
   return [...text.matchAll(/(?:\\.|[^,\\])+/gs)].map((match) => match[0]).filter((term) => term !== '');
 }
 
-function parseFieldTerm(kind: Kind, term: string, text: string): FieldTerm {
+function parseFieldTerm(kind: ApiKind, term: string, text: string): FieldSelectorTerm {
   const match = FIELD_TERM.exec(term);
   if (match === null) {
     throw new ApiError(400, 'BadRequest', `invalid selector: '${text}'; can't understand '${term}'`);
@@ -287,17 +287,17 @@ function parseFieldTerm(kind: Kind, term: string, text: string): FieldTerm {
 }
 
 /**
- * Returns the members that `fieldValue` reads for this path, as steps from the root. An object reduced to these members
+ * Returns the members that `selectorFieldValue` reads for this path, as steps from the root. An object reduced to these members
  * yields the same value.
  */
-export function fieldPaths(path: string): string[][] {
+export function selectorFieldPaths(path: string): string[][] {
   if (path === 'source') return [['source', 'component'], ['reportingComponent']];
   if (path === 'spec.host') return [['spec', 'nodeName']];
   return [(path === 'status.successful' ? 'status.succeeded' : path).split('.')];
 }
 
-/** The result of `fieldValue` for an absent member. */
-export function absentFieldValue(path: string): string {
+/** The result of `selectorFieldValue` for an absent member. */
+export function absentSelectorFieldValue(path: string): string {
   return ZERO_TEXTS[path] ?? '';
 }
 
@@ -305,7 +305,7 @@ export function absentFieldValue(path: string): string {
  * Returns the string that a field selector compares. An absent member yields '', or the text of its zero value if it
  * has one.
  */
-export function fieldValue(object: KubeObject, path: string): string {
+export function selectorFieldValue(object: KubeObject, path: string): string {
   // For an Event, `source` is the source's component, or the reporting controller in newer Events.
   if (path === 'source') {
     const { source, reportingComponent } = object as { source?: { component?: string }; reportingComponent?: string };
@@ -317,14 +317,14 @@ export function fieldValue(object: KubeObject, path: string): string {
   }
   let value: unknown = object;
   // Resolve aliases first: a Job's `status.successful` is stored as `status.succeeded`.
-  for (const step of fieldPaths(path)[0] ?? []) {
+  for (const step of selectorFieldPaths(path)[0] ?? []) {
     if (typeof value !== 'object' || value === null || !Object.hasOwn(value, step)) {
       value = undefined;
       break;
     }
     value = (value as Record<string, unknown>)[step];
   }
-  if (value === undefined || value === null) return absentFieldValue(path);
+  if (value === undefined || value === null) return absentSelectorFieldValue(path);
   return typeof value === 'object' ? JSON.stringify(value) : String(value as string | number | boolean);
 }
 

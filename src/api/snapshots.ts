@@ -16,29 +16,29 @@ export const SNAPSHOT_CLASSES = snapshot('volumesnapshotclasses');
 
 const PREFIX = 'snapshot.storage.kubernetes.io/';
 /** The finalizer that keeps a VolumeSnapshot while claims may be restored from it. */
-export const SNAPSHOT_IS_SOURCE = `${PREFIX}volumesnapshot-as-source-protection`;
+export const SNAPSHOT_SOURCE_FINALIZER = `${PREFIX}volumesnapshot-as-source-protection`;
 /**
  * The finalizer that keeps a VolumeSnapshot until its content is deleted, if the deletion policy deletes the content
  * too.
  */
-export const SNAPSHOT_IS_BOUND = `${PREFIX}volumesnapshot-bound-protection`;
+export const SNAPSHOT_BOUND_FINALIZER = `${PREFIX}volumesnapshot-bound-protection`;
 /** The finalizer that keeps a VolumeSnapshotContent until the driver has deleted the snapshot. */
-export const CONTENT_IS_BOUND = `${PREFIX}volumesnapshotcontent-bound-protection`;
+export const SNAPSHOT_CONTENT_FINALIZER = `${PREFIX}volumesnapshotcontent-bound-protection`;
 /** The finalizer that keeps a claim while a snapshot of it is being taken. */
-export const CLAIM_IS_SOURCE = `${PREFIX}pvc-as-source-protection`;
+export const CLAIM_SNAPSHOT_FINALIZER = `${PREFIX}pvc-as-source-protection`;
 
-export const DEFAULT_SNAPSHOT_CLASS = `${PREFIX}is-default-class`;
+export const DEFAULT_SNAPSHOT_CLASS_ANNOTATION = `${PREFIX}is-default-class`;
 /** The content annotation that means that CreateSnapshot was called and its result is not stored yet. */
-export const BEING_CREATED = `${PREFIX}volumesnapshot-being-created`;
+export const SNAPSHOT_CREATING_ANNOTATION = `${PREFIX}volumesnapshot-being-created`;
 /**
  * The content annotation that means that its VolumeSnapshot is deleted or terminating, so that the data may be deleted
  * with the content.
  */
-export const BEING_DELETED = `${PREFIX}volumesnapshot-being-deleted`;
+export const SNAPSHOT_DELETING_ANNOTATION = `${PREFIX}volumesnapshot-being-deleted`;
 /** The prefix of the content annotations (`-name` and `-namespace`) that name the Secret for its deletion. */
 export const SNAPSHOT_DELETION_SECRET = `${PREFIX}deletion-secret`;
 /** The content annotation that allows restoring it to a claim with a different volumeMode. */
-export const MAY_CHANGE_MODE = `${PREFIX}allow-volume-mode-change`;
+export const ALLOW_MODE_CHANGE_ANNOTATION = `${PREFIX}allow-volume-mode-change`;
 
 export interface SnapshotError {
   time?: string;
@@ -91,17 +91,19 @@ export interface VolumeSnapshotClass extends KubeObject {
 }
 
 /** Returns the name of the content that is created for a snapshot of a claim. */
-export const contentNameFor = ({ metadata }: VolumeSnapshot): string => `snapcontent-${metadata.uid}`;
+export const generatedSnapshotContentName = ({ metadata }: VolumeSnapshot): string => `snapcontent-${metadata.uid}`;
 
 /** The name of the content that a snapshot has, or is to have. */
-export const contentNameOf = (one: VolumeSnapshot): string =>
-  one.status?.boundVolumeSnapshotContentName ?? one.spec.source.volumeSnapshotContentName ?? contentNameFor(one);
+export const snapshotContentNameOf = (one: VolumeSnapshot): string =>
+  one.status?.boundVolumeSnapshotContentName ??
+  one.spec.source.volumeSnapshotContentName ??
+  generatedSnapshotContentName(one);
 
 /**
  * Returns true if the content refers to this snapshot. A pre-provisioned content may refer to it by name alone, without
  * a uid.
  */
-export function belongTogether(one: VolumeSnapshot, content: VolumeSnapshotContent): boolean {
+export function isContentOfSnapshot(one: VolumeSnapshot, content: VolumeSnapshotContent): boolean {
   const { name, namespace, uid = '' } = content.spec.volumeSnapshotRef;
   const { metadata } = one;
   return name === metadata.name && namespace === metadata.namespace && (uid === '' || uid === metadata.uid);
@@ -111,12 +113,15 @@ export function belongTogether(one: VolumeSnapshot, content: VolumeSnapshotConte
  * Returns true if the claim was created no later than the snapshot's deletion. A terminating snapshot waits only for
  * such claims.
  */
-export function isOlder({ metadata }: PersistentVolumeClaim, deletionTimestamp: string | undefined): boolean {
+export function isClaimCreatedBefore(
+  { metadata }: PersistentVolumeClaim,
+  deletionTimestamp: string | undefined,
+): boolean {
   return deletionTimestamp === undefined || (metadata.creationTimestamp ?? '') <= deletionTimestamp;
 }
 
 /** Returns the data source of a claim; undefined if it has none. `other` means that a volume populator fills it. */
-export function claimSourceOf({
+export function claimDataSourceOf({
   spec,
 }: PersistentVolumeClaim): { kind: 'snapshot' | 'claim'; name: string } | { kind: 'other'; name: string } | undefined {
   const source = spec?.dataSourceRef ?? spec?.dataSource;

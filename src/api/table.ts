@@ -2,7 +2,7 @@
  * `kubectl get`: objects as rows of a meta.k8s.io/v1 Table, with the columns of Kubernetes.
  * Read next: tables/ (the columns and cells of each kind).
  */
-import type { Kind, Cell, Column } from './kind.ts';
+import type { ApiKind, TableCell, TableColumn } from './kind.ts';
 import type { KubeObject } from './object.ts';
 
 export interface TableOptions {
@@ -17,15 +17,15 @@ export interface TableOptions {
   listMeta?: { resourceVersion?: string; continue?: string; remainingItemCount?: number };
 }
 
-export interface Table {
+export interface MetaTable {
   kind: 'Table';
   apiVersion: string;
   metadata: { resourceVersion?: string; continue?: string; remainingItemCount?: number };
-  columnDefinitions: readonly Column[];
-  rows: { cells: Cell[]; object?: unknown }[];
+  columnDefinitions: readonly TableColumn[];
+  rows: { cells: TableCell[]; object?: unknown }[];
 }
 
-export function tableOf(kind: Kind, objects: readonly KubeObject[], options: TableOptions): Table {
+export function buildMetaTable(kind: ApiKind, objects: readonly KubeObject[], options: TableOptions): MetaTable {
   const apiVersion = `meta.k8s.io/${options.version ?? 'v1'}`;
   return {
     kind: 'Table',
@@ -36,12 +36,12 @@ export function tableOf(kind: Kind, objects: readonly KubeObject[], options: Tab
       const cells = kind.cells(object, options.nowMs);
       if (options.includeObject === 'None') return { cells };
       if (options.includeObject === 'Object') return { cells, object };
-      return { cells, object: partialMetadata(object, apiVersion) };
+      return { cells, object: toPartialObjectMetadata(object, apiVersion) };
     }),
   };
 }
 
 /** An object reduced to its metadata. */
-export function partialMetadata(object: KubeObject, apiVersion = 'meta.k8s.io/v1'): KubeObject {
+export function toPartialObjectMetadata(object: KubeObject, apiVersion = 'meta.k8s.io/v1'): KubeObject {
   return { kind: 'PartialObjectMetadata', apiVersion, metadata: object.metadata };
 }

@@ -2,7 +2,7 @@
 import type { KubeObject, ObjectMeta } from './object.ts';
 
 /** An authentication.k8s.io/v1 TokenRequest. */
-export interface TokenRequest extends KubeObject {
+export interface TokenRequestObject extends KubeObject {
   metadata?: ObjectMeta;
   spec?: {
     audiences?: string[];

@@ -4,12 +4,12 @@
  */
 import { Fault } from '#src/base/fault.ts';
 import { isCount, isListOf, isShaped, isText, misfit, optional } from '#src/base/shape.ts';
-import { goDuration } from './human-duration.ts';
+import { formatGoDuration } from './human-duration.ts';
 import { formatTime, type KubeObject, type ObjectMeta } from './object.ts';
 import type { Pod } from './objects/pod.ts';
 import { formatQuantity } from './quantity.ts';
 
-export interface Usage {
+export interface CpuMemoryUsage {
   /** The CPU usage in nanocores, averaged over the window. */
   cpuNanos: number;
   memoryBytes: number;
@@ -20,12 +20,12 @@ export interface UsageReport {
   /** The wall time at the end of the window. */
   atMs: number;
   windowMs: number;
-  node?: Usage | undefined;
-  pods: { uid: string; containers: ({ name: string } & Usage)[] }[];
+  node?: CpuMemoryUsage | undefined;
+  pods: { uid: string; containers: ({ name: string } & CpuMemoryUsage)[] }[];
 }
 
 /** Requests the resource usage of a node and its Pods; undefined if the node does not respond. Never rejects. */
-export type MeasureNode = (node: string) => Promise<UsageReport | undefined>;
+export type FetchNodeUsage = (node: string) => Promise<UsageReport | undefined>;
 
 const PODS_MAX = 10_000;
 const CONTAINERS_MAX = 1000;
@@ -42,20 +42,20 @@ const REPORT = {
 };
 
 /** Validates a usage report received from a node. @throws Fault USAGE_REPORT. */
-export function checkedReport(value: unknown): UsageReport {
+export function validateUsageReport(value: unknown): UsageReport {
   const wrong = misfit(value, REPORT);
   if (wrong !== undefined) throw new Fault('USAGE_REPORT', `a report of usage has no good ${wrong}`, 'never');
   return value as UsageReport;
 }
 
 /** Builds a NodeMetrics object; undefined if the node has not been measured. */
-export function nodeMetrics(node: KubeObject, report: UsageReport | undefined): KubeObject | undefined {
+export function buildNodeMetrics(node: KubeObject, report: UsageReport | undefined): KubeObject | undefined {
   if (report?.node === undefined) return undefined;
   return { kind: 'NodeMetrics', ...measured(node, report), usage: quantities(report.node) } as KubeObject;
 }
 
 /** Builds a PodMetrics object; undefined if the Pod is not running or has not been measured. */
-export function podMetrics(pod: Pod, report: UsageReport | undefined): KubeObject | undefined {
+export function buildPodMetrics(pod: Pod, report: UsageReport | undefined): KubeObject | undefined {
   const found = report?.pods.find(({ uid }) => uid === pod.metadata.uid);
   if (report === undefined || found === undefined || pod.status?.phase !== 'Running') return undefined;
   const containers = found.containers.map(({ name, ...usage }) => ({ name, usage: quantities(usage) }));
@@ -71,10 +71,10 @@ function measured(object: KubeObject, { atMs, windowMs }: UsageReport): object {
     creationTimestamp: timestamp,
     ...(labels === undefined ? {} : { labels }),
   };
-  return { apiVersion: 'metrics.k8s.io/v1beta1', metadata, timestamp, window: goDuration(windowMs) };
+  return { apiVersion: 'metrics.k8s.io/v1beta1', metadata, timestamp, window: formatGoDuration(windowMs) };
 }
 
-function quantities({ cpuNanos, memoryBytes }: Usage): Record<string, string> {
+function quantities({ cpuNanos, memoryBytes }: CpuMemoryUsage): Record<string, string> {
   // Round to whole KiB, the unit that the kernel counts in.
   const bytes = BigInt(Math.round(memoryBytes / 1024) * 1024);
   return {

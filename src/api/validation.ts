@@ -10,37 +10,37 @@
  * compares an object with its stored version, or if Kontiki's own writes must obey it too. Do not move a check between the passes:
  * that changes the order of the messages, and whose writes are refused.
  */
-import { withImplied } from './always-written.ts';
+import { withImpliedValues } from './always-written.ts';
 import { ApiError, type StatusCause } from './api-error.ts';
 import { decodeObject } from './decode.ts';
-import type { Kind } from './kind.ts';
+import type { ApiKind } from './kind.ts';
 import { deepEqual, type KubeObject } from './object.ts';
 import type { Pod } from './objects/pod.ts';
-import { Causes, CAUSES_MAX } from './validation/causes.ts';
+import { VALIDATION_CAUSES_MAX, ValidationCauses } from './validation/causes.ts';
 import { validateEphemeralUpdate } from './validation/ephemeral.ts';
 import { valueAtPath } from './validation/field-path.ts';
 import { validateMetadata, validateMetadataUpdate } from './validation/metadata.ts';
-import { asReported } from './validation/reported.ts';
+import { toKubernetesCauses } from './validation/reported.ts';
 import { validateResize } from './validation/resize.ts';
-import { rulesOf } from './validation/rules.ts';
-import { checkChanges } from './validation/fields/changes.ts';
-import { checkFields } from './validation/fields/walk.ts';
-import { isInteger } from './scalars.ts';
+import { validatorsOfKind } from './validation/rules.ts';
+import { checkImmutableFields } from './validation/fields/changes.ts';
+import { checkFieldRules } from './validation/fields/walk.ts';
+import { isIntegerOfWidth } from './scalars.ts';
 
 /** The problems of a new object after defaulting; empty when it is valid. `metadata.name` must be set already. */
-export function validateCreate(kind: Kind, object: KubeObject): StatusCause[] {
-  const causes = new Causes();
+export function validateCreate(kind: ApiKind, object: KubeObject): StatusCause[] {
+  const causes = new ValidationCauses();
   validateMetadata(causes, kind, object.metadata ?? {});
   kind.custom?.validate(causes, object, undefined);
-  const { always, create } = rulesOf(kind);
+  const { always, create } = validatorsOfKind(kind);
   always?.(causes, object);
   create?.(causes, object);
   return causes.list;
 }
 
 /** Validates only the metadata of a new object whose other members are known to be valid. */
-export function validateNewMetadata(kind: Kind, object: KubeObject): StatusCause[] {
-  const causes = new Causes();
+export function validateNewMetadata(kind: ApiKind, object: KubeObject): StatusCause[] {
+  const causes = new ValidationCauses();
   validateMetadata(causes, kind, object.metadata ?? {});
   return causes.list;
 }
@@ -50,7 +50,7 @@ export function validateNewMetadata(kind: Kind, object: KubeObject): StatusCause
  * is undefined for a new object; values that it already has are accepted.
  */
 export function validateFields(
-  kind: Kind,
+  kind: ApiKind,
   object: KubeObject,
   {
     current,
@@ -58,17 +58,17 @@ export function validateFields(
     known = [],
   }: { current?: KubeObject | undefined; subresource?: string; known?: readonly StatusCause[] } = {},
 ): StatusCause[] {
-  const causes = new Causes();
+  const causes = new ValidationCauses();
   if (kind.custom !== undefined) {
     checkReplicas(causes, kind.custom.scale, { object, current });
     return causes.list;
   }
   const only = subresource === 'status' ? 'status' : undefined;
-  const rule = (found: Causes, one: KubeObject): void => checkFields(found, kind.typeName, one, only);
+  const rule = (found: ValidationCauses, one: KubeObject): void => checkFieldRules(found, kind.typeName, one, only);
   if (current === undefined) rule(causes, object);
   else {
     addNews(causes, rule, object, current);
-    checkChanges(causes, `${kind.apiVersion} ${kind.kind}`, object, current);
+    checkImmutableFields(causes, `${kind.apiVersion} ${kind.kind}`, object, current);
   }
   return causes.list.filter(
     (cause) => !known.some(({ field, reason }) => field === cause.field && reason === cause.reason),
@@ -80,14 +80,14 @@ export function validateFields(
  * does not constrain them.
  */
 function checkReplicas(
-  causes: Causes,
-  scale: NonNullable<Kind['custom']>['scale'],
+  causes: ValidationCauses,
+  scale: NonNullable<ApiKind['custom']>['scale'],
   { object, current }: { object: KubeObject; current: KubeObject | undefined },
 ): void {
   for (const path of scale === undefined ? [] : [scale.specReplicas, scale.statusReplicas]) {
     const field = `.${path.join('.')}`;
     const value = valueAt(object, field) ?? 0;
-    const isCount = typeof value === 'number' && value >= 0 && isInteger(value, 32);
+    const isCount = typeof value === 'number' && value >= 0 && isIntegerOfWidth(value, 32);
     if (!isCount && (current === undefined || !deepEqual(value, valueAt(current, field))))
       causes.invalid(field, value, 'should be a non-negative integer');
   }
@@ -99,7 +99,12 @@ const CHANGE_THE_SPEC = new Set(['', 'scale', 'ephemeralcontainers', 'resize']);
  * Validates an update. `subresource` is '', 'status', 'scale' and so on. Subresources such as status cannot change the
  * spec, so for them only the metadata is compared, and the status is checked by the kind's rules.
  */
-export function validateUpdate(kind: Kind, updated: KubeObject, current: KubeObject, subresource = ''): StatusCause[] {
+export function validateUpdate(
+  kind: ApiKind,
+  updated: KubeObject,
+  current: KubeObject,
+  subresource = '',
+): StatusCause[] {
   const causes = causesOfUpdate(kind, updated, current, subresource);
   if (causes.length === 0 || kind.custom !== undefined) return causes;
   // Treat empty and absent fields as equal, as Kubernetes' Semantic.DeepEqual does, and likewise an absent field and
@@ -109,23 +114,23 @@ export function validateUpdate(kind: Kind, updated: KubeObject, current: KubeObj
   return causes.filter(({ field }) => again.some((cause) => cause.field === field));
 }
 
-function decoded({ typeName }: Kind, object: KubeObject): KubeObject {
+function decoded({ typeName }: ApiKind, object: KubeObject): KubeObject {
   try {
-    return withImplied(typeName, decodeObject(object, typeName, { fieldValidation: 'Ignore' }).object);
+    return withImpliedValues(typeName, decodeObject(object, typeName, { fieldValidation: 'Ignore' }).object);
   } catch {
     return object; // Validate an undecodable object as it is.
   }
 }
 
-function causesOfUpdate(kind: Kind, updated: KubeObject, current: KubeObject, subresource: string): StatusCause[] {
-  const causes = new Causes();
+function causesOfUpdate(kind: ApiKind, updated: KubeObject, current: KubeObject, subresource: string): StatusCause[] {
+  const causes = new ValidationCauses();
   validateMetadata(causes, kind, updated.metadata ?? {});
   validateMetadataUpdate(causes, updated.metadata ?? {}, current.metadata ?? {});
   if (kind.custom !== undefined) {
     kind.custom.validate(causes, updated, current);
     return causes.list;
   }
-  const { always, update, status, approval } = rulesOf(kind);
+  const { always, update, status, approval } = validatorsOfKind(kind);
   if (always !== undefined && CHANGE_THE_SPEC.has(subresource)) addNews(causes, always, updated, current);
   if (subresource === '' || subresource === 'scale') update?.(causes, updated, current);
   else if (subresource === 'ephemeralcontainers') validateEphemeralUpdate(causes, updated as Pod, current as Pod);
@@ -140,20 +145,20 @@ function causesOfUpdate(kind: Kind, updated: KubeObject, current: KubeObject, su
  * it is invalid today, or the object could not be changed at all.
  */
 function addNews(
-  causes: Causes,
-  rule: (causes: Causes, object: KubeObject) => void,
+  causes: ValidationCauses,
+  rule: (causes: ValidationCauses, object: KubeObject) => void,
   updated: KubeObject,
   current: KubeObject,
 ): void {
-  const found = new Causes();
+  const found = new ValidationCauses();
   rule(found, updated);
   if (found.list.length === 0) return;
   // The list of causes is truncated, so new ones may be missing from it. Report all of them.
-  if (found.list.length >= CAUSES_MAX) {
+  if (found.list.length >= VALIDATION_CAUSES_MAX) {
     causes.list.push(...found.list);
     return;
   }
-  const before = new Causes();
+  const before = new ValidationCauses();
   rule(before, current);
   const isKnown = (cause: StatusCause): boolean =>
     before.list.some(({ field, message }) => field === cause.field && message === cause.message) &&
@@ -174,7 +179,7 @@ function valueAt(object: KubeObject, field = ''): unknown {
  * Builds the 422 error that kubectl prints: `Deployment.apps "x" is invalid: spec.selector: Required value`. `object`
  * is the rejected object.
  */
-export function invalid(
+export function invalidObjectError(
   kind: { group: string; kind: string; custom?: unknown },
   name: string,
   causes: StatusCause[],
@@ -186,7 +191,8 @@ export function invalid(
   const qualified = kind.group === '' ? kind.kind : `${kind.kind}.${kind.group}`;
   const list = [...texts];
   const text = list.length === 0 ? '' : `: ${list.length === 1 ? list[0] : `[${list.join(', ')}]`}`;
-  const reported = kind.custom === undefined ? asReported(`${kind.group}/${kind.kind}`, causes, object) : causes;
+  const reported =
+    kind.custom === undefined ? toKubernetesCauses(`${kind.group}/${kind.kind}`, causes, object) : causes;
   return new ApiError(422, 'Invalid', `${qualified} "${name}" is invalid${text}`, {
     details: { name, group: kind.group, kind: kind.kind, causes: reported },
   });

@@ -2,7 +2,7 @@
  * Rules for claims and volumes that binder, scheduler and kubelet share: names of annotations, and which volume fits which
  * claim. Source: kubernetes/component-helpers/storage/volume, 1.36.
  */
-import { matchesTerm } from './node-fit.ts';
+import { matchesNodeSelectorTerm } from './node-fit.ts';
 import type { Node } from './objects/node.ts';
 import type { Pod } from './objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim, StorageClass, TopologySelectorTerm } from './objects/storage.ts';
@@ -14,30 +14,30 @@ import { BETA_CLASS_ANNOTATION, HOSTNAME_LABEL } from './well-known.ts';
 /**
  * The provisioner for directories on the node of a claim's first Pod. Its volumes also use this as their driver name.
  */
-export const LOCAL_PATH = 'local-path.kontiki';
+export const LOCAL_PATH_DRIVER = 'local-path.kontiki';
 /** The driver of volumes with copies on several nodes (src/volumes). */
-export const REPLICATED = 'replicated.kontiki';
+export const REPLICATED_VOLUME_DRIVER = 'replicated.kontiki';
 /** This finalizer keeps a volume until its node has removed the directory. */
-export const DIRECTORY_FINALIZER = `${LOCAL_PATH}/directory`;
+export const LOCAL_PATH_FINALIZER = `${LOCAL_PATH_DRIVER}/directory`;
 /**
  * The marker for a local-path volume whose directory has existed. If the directory is missing later, the data is lost.
  */
-export const DIRECTORY_USED = `${LOCAL_PATH}/used`;
+export const LOCAL_PATH_USED_MARKER = `${LOCAL_PATH_DRIVER}/used`;
 /**
  * The annotation on a volume whose data a cluster restore has yet to bring back. No Pod can use the volume until then.
  */
-export const AWAITS_RESTORE = 'kontiki/awaits-restore';
+export const AWAITS_RESTORE_ANNOTATION = 'kontiki/awaits-restore';
 /** The key in `csi.volumeAttributes` that names the node with a local-path volume's directory. */
-export const NODE_ATTRIBUTE = 'node';
+export const LOCAL_PATH_NODE_ATTRIBUTE = 'node';
 /** Matches the handle of a local-path volume, which can never be a Pod's uid or a path. */
-export const CLAIM_HANDLE = /^pvc-[a-z0-9-]{1,200}$/;
+export const LOCAL_PATH_HANDLE_PATTERN = /^pvc-[a-z0-9-]{1,200}$/;
 /** The name of a local-path volume's data directory, inside a folder named after its handle. */
-export const CLAIM_DIRECTORY = 'data';
-export const VOLUME_PROTECTION = 'kubernetes.io/pv-protection';
-export const ATTRIBUTES_CLASS_PROTECTION = 'kubernetes.io/vac-protection';
-export const CLAIM_PROTECTION = 'kubernetes.io/pvc-protection';
+export const LOCAL_PATH_DATA_DIRECTORY = 'data';
+export const PV_PROTECTION_FINALIZER = 'kubernetes.io/pv-protection';
+export const ATTRIBUTES_CLASS_FINALIZER = 'kubernetes.io/vac-protection';
+export const PVC_PROTECTION_FINALIZER = 'kubernetes.io/pvc-protection';
 /** The annotation in which the scheduler records the chosen node on a claim that waits for its first Pod. */
-export const SELECTED_NODE = 'volume.kubernetes.io/selected-node';
+export const SELECTED_NODE_ANNOTATION = 'volume.kubernetes.io/selected-node';
 /**
  * The annotation that marks a claim's data as disposable, so that the copies of its replicated volume are not retained
  * after its deletion.
@@ -45,21 +45,21 @@ export const SELECTED_NODE = 'volume.kubernetes.io/selected-node';
 export const SCRATCH_ANNOTATION = 'kontiki/scratch';
 export const NO_PROVISIONER = 'kubernetes.io/no-provisioner';
 
-export function classOf({ metadata, spec }: PersistentVolumeClaim | PersistentVolume): string {
+export function storageClassNameOf({ metadata, spec }: PersistentVolumeClaim | PersistentVolume): string {
   return metadata.annotations?.[BETA_CLASS_ANNOTATION] ?? spec?.storageClassName ?? '';
 }
 
-export function waitsForPod(storageClass: StorageClass | undefined): boolean {
+export function waitsForFirstConsumer(storageClass: StorageClass | undefined): boolean {
   return storageClass?.volumeBindingMode === 'WaitForFirstConsumer';
 }
 
 /** Returns true if the claim names its volume and the binder has completed the binding. */
-export function isBound(claim: PersistentVolumeClaim): boolean {
+export function isClaimBound(claim: PersistentVolumeClaim): boolean {
   return claim.status?.phase === 'Bound' && (claim.spec?.volumeName ?? '') !== '';
 }
 
 /** Returns true if the volume's claimRef refers to this claim, or reserves the volume for a claim of this name. */
-export function isFor({ spec }: PersistentVolume, { metadata }: PersistentVolumeClaim): boolean {
+export function volumeRefersToClaim({ spec }: PersistentVolume, { metadata }: PersistentVolumeClaim): boolean {
   const { namespace, name, uid = '' } = spec?.claimRef ?? {};
   return name === metadata.name && namespace === metadata.namespace && (uid === '' || uid === metadata.uid);
 }
@@ -68,8 +68,8 @@ export function isFor({ spec }: PersistentVolume, { metadata }: PersistentVolume
  * Returns true if the volume was reserved or created for this claim and is large enough. Its class and access modes
  * then need not match.
  */
-export function isKeptFor(volume: PersistentVolume, claim: PersistentVolumeClaim): boolean {
-  if (volume.metadata.deletionTimestamp !== undefined || !isFor(volume, claim)) return false;
+export function isVolumeReservedFor(volume: PersistentVolume, claim: PersistentVolumeClaim): boolean {
+  if (volume.metadata.deletionTimestamp !== undefined || !volumeRefersToClaim(volume, claim)) return false;
   const isSameMode = (volume.spec?.volumeMode ?? 'Filesystem') === (claim.spec?.volumeMode ?? 'Filesystem');
   return isSameMode && compareQuantity(sizeOf(volume), requestOf(claim)) >= 0;
 }
@@ -81,27 +81,32 @@ const requestOf = ({ spec }: PersistentVolumeClaim) => parseQuantity(spec?.resou
  * Returns the reason why the volume does not fit the claim, phrased as the end of a sentence about the volume;
  * undefined if it fits.
  */
-export function mismatch(claim: PersistentVolumeClaim, volume: PersistentVolume): string | undefined {
+export function volumeMismatchReason(claim: PersistentVolumeClaim, volume: PersistentVolume): string | undefined {
   const [wanted = {}, offered = {}] = [claim.spec, volume.spec];
   if (compareQuantity(sizeOf(volume), requestOf(claim)) < 0) return 'requested PV is too small';
-  if (classOf(claim) !== classOf(volume)) return 'storageClassName does not match';
+  if (storageClassNameOf(claim) !== storageClassNameOf(volume)) return 'storageClassName does not match';
   if ((wanted.volumeMode ?? 'Filesystem') !== (offered.volumeMode ?? 'Filesystem')) return 'incompatible volumeMode';
   const modes = offered.accessModes ?? [];
   if (!(wanted.accessModes ?? []).every((mode) => modes.includes(mode))) return 'incompatible accessMode';
   return undefined;
 }
 
-export function reaches({ spec }: PersistentVolume, node: Node): boolean {
+export function isVolumeAccessibleFrom({ spec }: PersistentVolume, node: Node): boolean {
   const required = spec?.nodeAffinity?.required;
   if (required === undefined) return true;
   const { metadata } = node;
   // For a node without the hostname label, use its name.
   const labels = { [HOSTNAME_LABEL]: metadata.name ?? '', ...metadata.labels };
-  return required.nodeSelectorTerms.some((term) => matchesTerm(term, { ...node, metadata: { ...metadata, labels } }));
+  return required.nodeSelectorTerms.some((term) =>
+    matchesNodeSelectorTerm(term, { ...node, metadata: { ...metadata, labels } }),
+  );
 }
 
 /** Returns true if the class allows volumes on this node. The terms are alternatives, and an empty one matches no node. */
-export function isAllowed(terms: readonly TopologySelectorTerm[] = [], { metadata: { labels = {} } }: Node): boolean {
+export function isNodeInAllowedTopologies(
+  terms: readonly TopologySelectorTerm[] = [],
+  { metadata: { labels = {} } }: Node,
+): boolean {
   return (
     terms.length === 0 ||
     terms.some(
@@ -115,7 +120,7 @@ export function isAllowed(terms: readonly TopologySelectorTerm[] = [], { metadat
  * Finds the smallest available volume that fits the claim and, if `node` is given, is accessible from it. Without
  * `node`, volumes with fewer access modes come first, so that those with more remain for the claims that need them.
  */
-export function findVolume(
+export function findMatchingVolume(
   claim: PersistentVolumeClaim,
   volumes: readonly PersistentVolume[],
   { node, except }: { node?: Node | undefined; except?: ReadonlySet<PersistentVolume> } = {},
@@ -125,9 +130,9 @@ export function findVolume(
   let best: PersistentVolume | undefined;
   for (const volume of volumes) {
     if (volume.spec?.claimRef !== undefined || volume.metadata.deletionTimestamp !== undefined) continue;
-    if (except?.has(volume) === true || mismatch(claim, volume) !== undefined) continue;
+    if (except?.has(volume) === true || volumeMismatchReason(claim, volume) !== undefined) continue;
     if (selector?.matches(volume.metadata.labels) === false) continue;
-    if (node !== undefined && !reaches(volume, node)) continue;
+    if (node !== undefined && !isVolumeAccessibleFrom(volume, node)) continue;
     if (best === undefined || (modesOf(volume) - modesOf(best) || compareQuantity(sizeOf(volume), sizeOf(best))) < 0)
       best = volume;
   }
@@ -135,7 +140,7 @@ export function findVolume(
 }
 
 /** Returns the names of the claims that a Pod references, including those of its ephemeral volumes. */
-export function claimsOf(pod: Pod): string[] {
+export function volumeClaimNamesOf(pod: Pod): string[] {
   const names = (pod.spec?.volumes ?? []).flatMap((volume) => claimNameOf(pod, volume) ?? []);
   return [...new Set(names)];
 }
@@ -151,7 +156,7 @@ export const ephemeralClaimName = ({ metadata }: Pod, { name }: Volume): string 
 /**
  * Returns an error message if a claim has the name of one of the Pod's ephemeral claims but is not owned by the Pod.
  */
-export function strangerTo(pod: Pod, claim: PersistentVolumeClaim): string | undefined {
+export function foreignEphemeralClaimError(pod: Pod, claim: PersistentVolumeClaim): string | undefined {
   const { name = '', namespace = '', ownerReferences = [] } = claim.metadata;
   const isMade = (pod.spec?.volumes ?? []).some((one) => one.ephemeral && ephemeralClaimName(pod, one) === name);
   if (!isMade || ownerReferences.some(({ uid }) => uid === pod.metadata.uid)) return undefined;

@@ -2,8 +2,8 @@
  * Warnings about valid but discouraged fields, for `Warning` headers, which kubectl prints.
  * Source: Kubernetes 1.36 pkg/api/pod/warnings.go and WarningsOnCreate of pkg/registry/<group>/<kind>/strategy.go.
  */
-import type { Kind } from './kind.ts';
-import { isDns1123Label } from './names.ts';
+import type { ApiKind } from './kind.ts';
+import { dns1123LabelErrors } from './names.ts';
 import type { KubeObject } from './object.ts';
 import type { Container } from './objects/container.ts';
 import type { PodSpec, PodTemplateSpec } from './objects/pod.ts';
@@ -20,7 +20,7 @@ const INDEXED_COMPLETIONS = 100_000;
 const INDEXED_PARALLELISM = 10_000;
 
 type Warn = (text: string) => void;
-type Looker = (object: never, warn: Warn) => void;
+type WarningCheck = (object: never, warn: Warn) => void;
 
 interface Templated extends KubeObject {
   spec?: { template?: PodTemplateSpec };
@@ -33,7 +33,7 @@ const HOSTNAME =
   "metadata.name: this is used in the Pod's hostname, which can result in surprising behavior; a DNS label is recommended";
 
 function aboutName(object: KubeObject, text: string, warn: Warn): void {
-  const problems = isDns1123Label(object.metadata?.name ?? '');
+  const problems = dns1123LabelErrors(object.metadata?.name ?? '');
   if (problems.length > 0) warn(`${text}: [${problems.join(' ')}]`);
 }
 
@@ -42,7 +42,7 @@ function workload(object: Templated, warn: Warn): void {
   aboutPodSpec('spec.template.spec', object.spec?.template?.spec, warn);
 }
 
-const LOOKERS: Record<string, Looker> = {
+const WARNING_CHECKS: Record<string, WarningCheck> = {
   'v1 Pod': (object: KubeObject & { spec?: PodSpec }, warn) => {
     aboutName(object, HOSTNAME, warn);
     aboutPodSpec('spec', object.spec, warn);
@@ -92,13 +92,15 @@ const DEPRECATED: Readonly<Record<string, string>> = {
 };
 
 /** Returns the warning that is sent with every response about a deprecated kind. */
-export function deprecationOf({ apiVersion, kind }: Kind): string | undefined {
+export function kindDeprecationWarning({ apiVersion, kind }: ApiKind): string | undefined {
   return DEPRECATED[`${apiVersion} ${kind}`];
 }
 
 /** Returns the warnings for a new object, or one whose spec has changed. */
-export function warningsOf(kind: Kind, object: KubeObject): string[] {
-  const look = LOOKERS[`${kind.apiVersion} ${kind.kind}`] as ((object: KubeObject, warn: Warn) => void) | undefined;
+export function objectWarnings(kind: ApiKind, object: KubeObject): string[] {
+  const look = WARNING_CHECKS[`${kind.apiVersion} ${kind.kind}`] as
+    | ((object: KubeObject, warn: Warn) => void)
+    | undefined;
   const warnings: string[] = [];
   look?.(object, (text) => {
     if (warnings.length < WARNINGS_MAX) warnings.push(text);

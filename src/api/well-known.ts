@@ -9,7 +9,7 @@ export const BETA_ZONE_LABEL = 'failure-domain.beta.kubernetes.io/zone';
 export const BETA_REGION_LABEL = 'failure-domain.beta.kubernetes.io/region';
 export const HOSTNAME_LABEL = 'kubernetes.io/hostname';
 /** The label of the nodes that are servers. */
-export const SERVER_LABEL = 'node-role.kubernetes.io/control-plane';
+export const SERVER_NODE_LABEL = 'node-role.kubernetes.io/control-plane';
 /** The annotation on a server's Node with the address at which Pods reach its API. */
 export const API_ADDRESS_ANNOTATION = 'kontiki/api-address';
 /** The Node annotation with the seconds for which its kubelet may use a cached Secret or ConfigMap. */
@@ -28,7 +28,7 @@ export const REVISION_HASH_LABEL = 'controller-revision-hash';
  * The annotation of a mirror Pod, which represents a Pod that a kubelet runs by itself. Deleting the mirror does not
  * stop that Pod.
  */
-export const MIRROR_ANNOTATION = 'kubernetes.io/config.mirror';
+export const MIRROR_POD_ANNOTATION = 'kubernetes.io/config.mirror';
 export const INGRESS_CLASS_ANNOTATION = 'kubernetes.io/ingress.class';
 export const ACCOUNT_NAME_ANNOTATION = 'kubernetes.io/service-account.name';
 export const LAST_APPLIED_ANNOTATION = 'kubectl.kubernetes.io/last-applied-configuration';
@@ -38,29 +38,29 @@ export const PROVISIONED_BY_ANNOTATION = 'pv.kubernetes.io/provisioned-by';
 /** The legacy annotation for a claim's class, which predates spec.storageClassName. */
 export const BETA_CLASS_ANNOTATION = 'volume.beta.kubernetes.io/storage-class';
 /** The annotation on a federated object in its owner cluster that holds this cluster's share, as a JSON merge patch. */
-export const HERE_ANNOTATION = 'kontiki/here';
+export const LOCAL_SHARE_ANNOTATION = 'kontiki/here';
 /**
  * The annotation on a federated object that holds the status of this cluster's share, as JSON. `status` itself covers
  * all clusters.
  */
-export const STATUS_HERE_ANNOTATION = 'kontiki/status-here';
+export const LOCAL_STATUS_ANNOTATION = 'kontiki/status-here';
 /**
  * A condition of a federation binding that is present only while False. It means that the federation has no majority,
  * so other clusters' reports about the object are stale.
  */
-export const BINDING_CURRENT = 'Current';
+export const BINDING_CURRENT_CONDITION = 'Current';
 /** The label on a propagated copy that names the owner cluster, in which the original object was written. */
-export const HOME_LABEL = 'kontiki/home';
+export const OWNER_CLUSTER_LABEL = 'kontiki/home';
 /**
  * The annotation on a propagated copy that records user edits until all clusters have received them
  * (`src/api/copy-changes.ts`).
  */
-export const CHANGES_ANNOTATION = 'kontiki/changes';
+export const COPY_EDITS_ANNOTATION = 'kontiki/changes';
 /**
  * The annotation on an object in its owner cluster that records the last edit accepted from each cluster's copy
  * (`src/federation/workloads/edit-log.ts`).
  */
-export const TAKEN_ANNOTATION = 'kontiki/taken';
+export const ACCEPTED_EDITS_ANNOTATION = 'kontiki/taken';
 /** The field manager name of the federation's writes. */
 export const FEDERATION_MANAGER = 'kontiki-federation';
 export const DEFAULT_CLASS_ANNOTATION = 'storageclass.kubernetes.io/is-default-class';
@@ -89,13 +89,13 @@ export function isClusterDns({ metadata }: KubeObject): boolean {
  * Returns true if each node itself answers DNS queries at this Service's address, which it does unless the Service has
  * its own backends.
  */
-export function isAnsweredByNodes(service: Service, slices: readonly EndpointSlice[]): boolean {
+export function isDnsServedByNodes(service: Service, slices: readonly EndpointSlice[]): boolean {
   const { selector, type, clusterIP } = service.spec ?? {};
   const isPlain = Object.keys(selector ?? {}).length === 0 && type !== 'ExternalName' && clusterIP !== 'None';
   return isClusterDns(service) && isPlain && slices.every(({ endpoints }) => (endpoints ?? []).length === 0);
 }
 
-export const SERVICE_LABEL = 'multicluster.kubernetes.io/service-name';
+export const MULTICLUSTER_SERVICE_LABEL = 'multicluster.kubernetes.io/service-name';
 
 const RESERVED_LABEL = /^(?:[^/]+\.)?(?:kubernetes|k8s)\.io\//;
 const KUBELET_LABEL = /^(?:[^/]+\.)?(?:kubelet|node)\.kubernetes\.io\//;
@@ -112,8 +112,8 @@ const KUBELET_LABELS = [
  * Returns true if a node may set this label on itself. Other labels under kubernetes.io and k8s.io, such as roles, are
  * reserved for administrators.
  */
-export const isNodesOwnLabel = (label: string): boolean =>
+export const isKubeletSettableLabel = (label: string): boolean =>
   !RESERVED_LABEL.test(label) || KUBELET_LABEL.test(label) || KUBELET_LABELS.includes(label);
 
 /** The ConfigMap with the images that were loaded into the cluster. Every node reads it. */
-export const LOADED_IMAGES = { namespace: 'kube-system', name: 'kontiki-loaded-images' } as const;
+export const LOADED_IMAGES_CONFIG_MAP = { namespace: 'kube-system', name: 'kontiki-loaded-images' } as const;

@@ -3,7 +3,7 @@
  * restore. At the destination the archive is stored as a volume's content (volumes.ts), in full each time. Only servers may
  * call this.
  */
-import { CLAIM_DIRECTORY, CLAIM_HANDLE } from '#src/api/volume-binding.ts';
+import { LOCAL_PATH_DATA_DIRECTORY, LOCAL_PATH_HANDLE_PATTERN } from '#src/api/volume-binding.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { Archives, Volumes } from '#src/base/ports/volumes.ts';
@@ -22,9 +22,10 @@ export interface Directory {
 /** Registers the handlers with which every node packs and unpacks its own local-path directories. */
 export function offerClaimFiles(peers: Peers, { volumes, archives }: { volumes: Volumes; archives: Archives }): void {
   async function pathOf(id: unknown, mustExist: boolean): Promise<string> {
-    if (typeof id !== 'string' || !CLAIM_HANDLE.test(id))
+    if (typeof id !== 'string' || !LOCAL_PATH_HANDLE_PATTERN.test(id))
       throw new Fault('BACKUP_FILES', `${JSON.stringify(id)} is not the name of a volume`, 'never');
-    return (await volumes.makeEmptyDir({ podUid: id, name: CLAIM_DIRECTORY, medium: '', mustExist })).hostPath;
+    return (await volumes.makeEmptyDir({ podUid: id, name: LOCAL_PATH_DATA_DIRECTORY, medium: '', mustExist }))
+      .hostPath;
   }
   const serve = (stream: ByteStream, work: () => Promise<void>): void =>
     void work().then(

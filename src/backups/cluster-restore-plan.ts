@@ -4,13 +4,19 @@
  * Pods are scheduled again. It writes nothing.
  * Read next: cluster-restore.ts (fills the volumes once the node runs), cluster-restore-record.ts.
  */
-import { KINDS, type Kind } from '#src/api/kinds.ts';
+import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import { controllerOf, formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
-import { AWAITS_RESTORE, DIRECTORY_USED, LOCAL_PATH, NODE_ATTRIBUTE, REPLICATED } from '#src/api/volume-binding.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
+import {
+  AWAITS_RESTORE_ANNOTATION,
+  LOCAL_PATH_DRIVER,
+  LOCAL_PATH_NODE_ATTRIBUTE,
+  LOCAL_PATH_USED_MARKER,
+  REPLICATED_VOLUME_DRIVER,
+} from '#src/api/volume-binding.ts';
 import { HOSTNAME_LABEL } from '#src/api/well-known.ts';
 import { FIRST_KEY, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { isFault } from '#src/base/fault.ts';
@@ -128,7 +134,7 @@ async function planVolumes(facts: ClusterFacts): Promise<Part & { fates: VolumeF
     const { claimRef, csi } = volume.spec ?? {};
     if (claimRef === undefined || volume.metadata.deletionTimestamp !== undefined) continue;
     const from = csi?.volumeHandle ?? '';
-    const record = csi?.driver === REPLICATED ? records.get(from) : undefined;
+    const record = csi?.driver === REPLICATED_VOLUME_DRIVER ? records.get(from) : undefined;
     const claim = claims.get(keyOf({ metadata: claimRef }));
     const fate = await fateOf(volume, { claim, record, find: facts.find });
     fates.push(fate);
@@ -141,7 +147,7 @@ async function planVolumes(facts: ClusterFacts): Promise<Part & { fates: VolumeF
       ...(content && { from }),
       usedBytes: content?.usedBytes ?? 0,
     };
-    if (csi?.driver === REPLICATED) {
+    if (csi?.driver === REPLICATED_VOLUME_DRIVER) {
       // Give the volume a new id, so that an old copy on a disk that turns up later counts as a separate volume and is
       // never overwritten.
       const id = `pvc-${facts.uuid()}`;
@@ -155,7 +161,7 @@ async function planVolumes(facts: ClusterFacts): Promise<Part & { fates: VolumeF
         fills.push({ ...fill, to: { id: from, bytes: content.bytes, copies: 1, shared: false, node: facts.node } });
     }
     if (fills.at(-1)?.volume === fate.volume)
-      next.metadata.annotations = { ...next.metadata.annotations, [AWAITS_RESTORE]: '' };
+      next.metadata.annotations = { ...next.metadata.annotations, [AWAITS_RESTORE_ANNOTATION]: '' };
     operations.push(put('PersistentVolume', next));
   }
   for (const id of obsolete) operations.push({ type: 'delete', key: `/kontiki/volumes/${id}` });
@@ -182,7 +188,7 @@ async function fateOf(
       why: "volumes that were saved for --undo are not in backups; see '--forget'",
     };
   const isWanted = claim !== undefined && needsBackup(claim) && claimRef.namespace !== REHEARSAL_NAMESPACE;
-  if (csi?.driver !== REPLICATED && csi?.driver !== LOCAL_PATH) {
+  if (csi?.driver !== REPLICATED_VOLUME_DRIVER && csi?.driver !== LOCAL_PATH_DRIVER) {
     if (isWanted && (hostPath ?? local) !== undefined)
       return { ...about, fate: 'lost', why: 'it was a directory of a lost machine, which backups do not copy' };
     return { ...about, fate: 'untouched', why: 'its data is outside the cluster' };
@@ -195,22 +201,22 @@ async function fateOf(
     if (!isFault(error, 'BACKUP_BROKEN')) throw error;
     return { ...about, fate: 'lost', why: error.message };
   }
-  if (claim === undefined || (csi.driver === REPLICATED && record === undefined))
+  if (claim === undefined || (csi.driver === REPLICATED_VOLUME_DRIVER && record === undefined))
     return { ...about, fate: 'untouched', why: 'it was not in use' };
   if (!isWanted) return { ...about, fate: 'empty', why: 'its claim needs no backup' };
   const isUnused =
     record === undefined
-      ? volume.metadata.annotations?.[DIRECTORY_USED] === undefined
+      ? volume.metadata.annotations?.[LOCAL_PATH_USED_MARKER] === undefined
       : record.generation === 0 && record.source === undefined;
   if (isUnused) return { ...about, fate: 'empty', why: 'no Pod had used it' };
   return { ...about, fate: 'lost', why: whyNoContent(claim, volume) };
 }
 
 function moveDirectory({ metadata, spec }: PersistentVolume, to: { node: string; isEmpty: boolean }): void {
-  spec!.csi!.volumeAttributes = { ...spec!.csi!.volumeAttributes, [NODE_ATTRIBUTE]: to.node };
+  spec!.csi!.volumeAttributes = { ...spec!.csi!.volumeAttributes, [LOCAL_PATH_NODE_ATTRIBUTE]: to.node };
   const host = { key: HOSTNAME_LABEL, operator: 'In', values: [to.node] };
   spec!.nodeAffinity = { required: { nodeSelectorTerms: [{ matchExpressions: [host] }] } };
-  if (to.isEmpty) delete metadata.annotations?.[DIRECTORY_USED];
+  if (to.isEmpty) delete metadata.annotations?.[LOCAL_PATH_USED_MARKER];
 }
 
 /**
@@ -262,7 +268,7 @@ function planPods(facts: ClusterFacts): Part {
   const stranded: string[] = [];
   for (const pod of listed<Pod>(facts, 'Pod')) {
     const { nodeName, ...spec } = pod.spec ?? { containers: [] };
-    const isLeftAlone = hasEnded(pod) || pod.metadata.deletionTimestamp !== undefined;
+    const isLeftAlone = isPodTerminal(pod) || pod.metadata.deletionTimestamp !== undefined;
     if (nodeName === undefined || isLeftAlone || controllerOf(pod)?.kind === 'Node') continue;
     const isPinned = hasChosenNode(pod);
     if (isPinned && nodeName !== facts.node && controllerOf(pod) === undefined) stranded.push(keyOf(pod));
@@ -282,7 +288,7 @@ const hasChosenNode = ({ metadata }: Pod): boolean =>
       (fieldsV1 as { 'f:spec'?: Record<string, object> })?.['f:spec']?.['f:nodeName'] !== undefined,
   );
 
-const kindOf = (name: string): Kind => KINDS.find(({ kind }) => kind === name)!;
+const kindOf = (name: string): ApiKind => BUILT_IN_KINDS.find(({ kind }) => kind === name)!;
 const nameOf = ({ metadata }: KubeObject): string => metadata?.name ?? '';
 const keyOf = ({ metadata }: KubeObject): string => `${metadata?.namespace}/${metadata?.name}`;
 

@@ -1,7 +1,7 @@
 /**
  * The second half of `kontiki restore --cluster`, which runs on the restored node: it fills the volumes, unblocks Pods
  * and backups, and checks the result. A volume awaits its data while its PersistentVolume has the annotation
- * `AWAITS_RESTORE`, and no kubelet mounts it until then. So a run may be interrupted anywhere, and the next one does
+ * `AWAITS_RESTORE_ANNOTATION`, and no kubelet mounts it until then. So a run may be interrupted anywhere, and the next one does
  * the rest.
  * Read next: cluster-restore-plan.ts (the first half).
  */
@@ -10,9 +10,9 @@ import { findCondition, isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import { NAMESPACES, NODES, PERSISTENT_VOLUMES, PODS } from '#src/api/resources.ts';
-import { AWAITS_RESTORE, claimsOf } from '#src/api/volume-binding.ts';
+import { AWAITS_RESTORE_ANNOTATION, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -104,7 +104,7 @@ async function fillVolumes(options: ClusterRestoreOptions): Promise<Map<string, 
   const { client, restore, progress } = options;
   const volumes = await volumesByName(client);
   const waiting = restore.fills.filter(
-    ({ volume }) => volumes.get(volume)?.metadata.annotations?.[AWAITS_RESTORE] !== undefined,
+    ({ volume }) => volumes.get(volume)?.metadata.annotations?.[AWAITS_RESTORE_ANNOTATION] !== undefined,
   );
   const errors = new Map<string, string>();
   if (waiting.length === 0) return errors;
@@ -121,7 +121,7 @@ async function fillVolumes(options: ClusterRestoreOptions): Promise<Map<string, 
         // annotation.
         if (!isFault(error, 'VOLUME_FILLED')) throw error;
       });
-      const body = { metadata: { annotations: { [AWAITS_RESTORE]: null } } };
+      const body = { metadata: { annotations: { [AWAITS_RESTORE_ANNOTATION]: null } } };
       await client.patch(PERSISTENT_VOLUMES, volume, { type: 'merge', body });
       progress.steps.push(`volume ${count}: ${claim} is ${from === undefined ? 'created empty' : 'filled'}`);
     } catch (error) {
@@ -162,11 +162,13 @@ async function untilSettled({ client, clock }: ClusterRestoreOptions, without: R
 }
 
 const isAwaited = (pod: Pod): boolean =>
-  !hasEnded(pod) && pod.metadata.deletionTimestamp === undefined && !isConditionTrue(pod.status?.conditions, 'Ready');
+  !isPodTerminal(pod) &&
+  pod.metadata.deletionTimestamp === undefined &&
+  !isConditionTrue(pod.status?.conditions, 'Ready');
 
 /** Returns the reason why a Pod will not become ready by waiting; undefined if it may. */
 function obstacleOf(pod: Pod, without: ReadonlySet<string>): string | undefined {
-  const claim = claimsOf(pod).find((name) => without.has(`${pod.metadata.namespace}/${name}`));
+  const claim = volumeClaimNamesOf(pod).find((name) => without.has(`${pod.metadata.namespace}/${name}`));
   if (claim !== undefined) return `its claim ${claim} is not restored`;
   const scheduled = findCondition(pod.status?.conditions, 'PodScheduled');
   return scheduled?.status === 'False' ? (scheduled.message ?? 'it cannot be scheduled') : undefined;

@@ -4,7 +4,13 @@
  */
 import { controllerOf } from '#src/api/object.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import { DIRECTORY_USED, isBound, LOCAL_PATH, NODE_ATTRIBUTE, REPLICATED } from '#src/api/volume-binding.ts';
+import {
+  isClaimBound,
+  LOCAL_PATH_DRIVER,
+  LOCAL_PATH_NODE_ATTRIBUTE,
+  LOCAL_PATH_USED_MARKER,
+  REPLICATED_VOLUME_DRIVER,
+} from '#src/api/volume-binding.ts';
 import type { Directory } from './claim-files.ts';
 import { REHEARSAL_NAMESPACE } from './write-and-prune.ts';
 
@@ -15,10 +21,10 @@ import { REHEARSAL_NAMESPACE } from './write-and-prune.ts';
 export const BACKUP_ANNOTATION = 'kontiki/backup';
 
 export const wantsFiles = ({ metadata }: PersistentVolumeClaim, { spec }: PersistentVolume): boolean =>
-  spec?.csi?.driver === LOCAL_PATH && metadata.annotations?.[BACKUP_ANNOTATION] === 'files';
+  spec?.csi?.driver === LOCAL_PATH_DRIVER && metadata.annotations?.[BACKUP_ANNOTATION] === 'files';
 
 export const isCovered = (claim: PersistentVolumeClaim, volume: PersistentVolume): boolean =>
-  volume.spec?.csi?.driver === REPLICATED || wantsFiles(claim, volume);
+  volume.spec?.csi?.driver === REPLICATED_VOLUME_DRIVER || wantsFiles(claim, volume);
 
 /** Returns false for an ephemeral claim, and for one with `kontiki/backup=none`. */
 export const needsBackup = (claim: PersistentVolumeClaim): boolean =>
@@ -28,7 +34,7 @@ export const whyNoContent = (claim: PersistentVolumeClaim, volume: PersistentVol
   isCovered(claim, volume) ? 'the backup has no content of this volume' : whyNotCovered(volume);
 
 export const whyNotCovered = ({ spec }: PersistentVolume): string =>
-  spec?.csi?.driver === LOCAL_PATH
+  spec?.csi?.driver === LOCAL_PATH_DRIVER
     ? `a local-path claim is in backups only with the annotation ${BACKUP_ANNOTATION}=files`
     : 'only replicated and local-path volumes can be in backups';
 
@@ -49,14 +55,14 @@ export function coverageOf(claims: readonly PersistentVolumeClaim[], volumes: re
   for (const one of claims) {
     const { namespace, name } = one.metadata;
     const volume = byName.get(one.spec?.volumeName);
-    if (volume === undefined || !isBound(one) || namespace === REHEARSAL_NAMESPACE) continue;
+    if (volume === undefined || !isClaimBound(one) || namespace === REHEARSAL_NAMESPACE) continue;
     if (!needsBackup(one)) continue;
     const claim = `${namespace}/${name}`;
     const { volumeHandle: id = '', volumeAttributes = {} } = volume.spec?.csi ?? {};
     if (!isCovered(one, volume)) coverage.uncovered.push(claim);
     else if (!wantsFiles(one, volume)) coverage.replicated.push(claim);
-    else if (volume.metadata.annotations?.[DIRECTORY_USED] !== undefined)
-      coverage.directories.push({ claim, id, node: volumeAttributes[NODE_ATTRIBUTE] ?? '' });
+    else if (volume.metadata.annotations?.[LOCAL_PATH_USED_MARKER] !== undefined)
+      coverage.directories.push({ claim, id, node: volumeAttributes[LOCAL_PATH_NODE_ATTRIBUTE] ?? '' });
   }
   return coverage;
 }

@@ -1,7 +1,7 @@
 /** Reads one namespace from a backup: its objects, their volumes, and the cluster-scoped objects that they need. */
-import { kindsOfDefinition } from '#src/api/custom/custom-kinds.ts';
-import type { Definition } from '#src/api/custom/definition.ts';
-import { KINDS, type Kind } from '#src/api/kinds.ts';
+import { servedKindsOfCrd } from '#src/api/custom/custom-kinds.ts';
+import type { CustomResourceDefinition } from '#src/api/custom/definition.ts';
+import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ClusterRoleBinding, RoleBinding } from '#src/api/objects/access.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
@@ -51,7 +51,7 @@ export async function readNamespace(
   { header, body }: OpenBackup,
   { name, crypto, clusterKey }: { name: string; crypto: Crypto; clusterKey: string },
 ): Promise<NamespaceBackup> {
-  const around = KINDS.filter(({ resource, namespaced }) => !namespaced && AROUND.includes(resource));
+  const around = BUILT_IN_KINDS.filter(({ resource, namespaced }) => !namespaced && AROUND.includes(resource));
   const prefixes = ['/kontiki/seal', VOLUME_RECORDS, ...around.map((kind) => objectRange(kind, undefined).from)];
   const store = await storeFrom(
     body(),
@@ -59,7 +59,7 @@ export async function readNamespace(
   );
   const open = openerOf(store, crypto, clusterKey);
   // List without a limit, because an in-place restore deletes every object that the list lacks.
-  const listed = (kind: Kind, namespace?: string): Stored[] =>
+  const listed = (kind: ApiKind, namespace?: string): Stored[] =>
     store
       .range({ ...objectRange(kind, namespace), ...WHOLE_RANGE })
       .items.map(({ key, value }) => ({ kind, object: objectOf(kind, open(key, value)) }));
@@ -73,8 +73,8 @@ export async function readNamespace(
       .join(', ');
     throw new Fault('RESTORE_NO_NAMESPACE', `the backup has no namespace '${name}'; it has ${names}`, 'never');
   }
-  const custom = all<Definition>('customresourcedefinitions').flatMap((one) => kindsOfDefinition(one));
-  const objects = storedKinds([...KINDS, ...custom]).flatMap((kind) => listed(kind, name));
+  const custom = all<CustomResourceDefinition>('customresourcedefinitions').flatMap((one) => servedKindsOfCrd(one));
+  const objects = storedKinds([...BUILT_IN_KINDS, ...custom]).flatMap((kind) => listed(kind, name));
   const volumes = all<PersistentVolume>('persistentvolumes');
   const records = volumes.flatMap(
     ({ spec }) => getRecord<VolumeRecord>(store, VOLUME_RECORDS + (spec?.csi?.volumeHandle ?? '')) ?? [],

@@ -4,7 +4,7 @@
  * to one instance of an object: uid, addresses, a claim's volume. Velero does the same. Pure.
  * Read next: restore-plan.ts.
  */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import {
   controllerOf,
   deepCopy,
@@ -21,23 +21,23 @@ import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import {
   ACCOUNT_TOKEN_TYPE,
-  HOME_LABEL,
   JOB_UID_LABEL,
   LAST_APPLIED_ANNOTATION,
-  MIRROR_ANNOTATION,
+  MIRROR_POD_ANNOTATION,
+  OWNER_CLUSTER_LABEL,
 } from '#src/api/well-known.ts';
 import { SNAPSHOT_GROUP } from '#src/api/snapshots.ts';
 import { unpaused } from './paused.ts';
 
 /** An object as it is stored, with its kind. */
 export interface Stored {
-  kind: Kind;
+  kind: ApiKind;
   object: KubeObject;
 }
 
 /** An object of a restore, in the form in which it is created or compared. */
 export interface Item {
-  kind: Kind;
+  kind: ApiKind;
   /** The display name, such as `Deployment web` or `Certificate.cert-manager.io web`. */
   title: string;
   object: KubeObject & { metadata: ObjectMeta };
@@ -110,10 +110,10 @@ const placeOf = ({ kind, owners }: Item): number => {
 export const inOrder = (items: readonly Item[]): Item[] =>
   items.toSorted((a, b) => placeOf(a) - placeOf(b) || (a.title < b.title ? -1 : 1));
 
-export const isClaim = ({ kind }: { kind: Kind }): boolean =>
+export const isClaim = ({ kind }: { kind: ApiKind }): boolean =>
   kind.group === '' && kind.resource === 'persistentvolumeclaims';
-export const isPod = ({ kind }: { kind: Kind }): boolean => kind.group === '' && kind.resource === 'pods';
-export const isSnapshot = ({ kind }: { kind: Kind }): boolean =>
+export const isPod = ({ kind }: { kind: ApiKind }): boolean => kind.group === '' && kind.resource === 'pods';
+export const isSnapshot = ({ kind }: { kind: ApiKind }): boolean =>
   kind.group === SNAPSHOT_GROUP && kind.resource === 'volumesnapshots';
 
 /** Returns a key that identifies an owner across instances of the object and versions of its kind. */
@@ -125,7 +125,7 @@ export const keyOf = ({ kind, object }: Stored): string => `${kind.group}/${kind
  * Returns an object's display name. It includes the group of a custom kind, which may have the same name as another
  * kind.
  */
-export const titleOf = ({ kind, group, custom }: Kind, name = ''): string =>
+export const titleOf = ({ kind, group, custom }: ApiKind, name = ''): string =>
   `${kind}${custom === undefined ? '' : `.${group}`} ${name}`;
 
 export const titleOfStored = ({ kind, object }: Stored): string => titleOf(kind, object.metadata?.name);
@@ -161,8 +161,8 @@ export function itemsOf(stored: readonly Stored[], to: string): Item[] {
 }
 
 /** One version of each stored, namespaced kind: the storage version, if it is served. */
-export function storedKinds(kinds: readonly Kind[]): Kind[] {
-  const chosen = new Map<string, Kind>();
+export function storedKinds(kinds: readonly ApiKind[]): ApiKind[] {
+  const chosen = new Map<string, ApiKind>();
   for (const kind of kinds) {
     if (!kind.namespaced || !kind.verbs.includes('create') || !kind.verbs.includes('list')) continue;
     const isStored = kind.storedAs.apiVersion === kind.apiVersion && kind.storedAs.kind === kind.kind;
@@ -179,7 +179,7 @@ function isMadeByOthers({ kind, object }: Stored, withSelector: ReadonlySet<stri
   if (kind.resource === 'endpoints' && withSelector.has(name)) return true;
   if (OWN_SLICES.test(labels['endpointslice.kubernetes.io/managed-by'] ?? '')) return true;
   // Skip propagated copies and mirror Pods, which the federation and the node recreate.
-  if (labels[HOME_LABEL] !== undefined || annotations[MIRROR_ANNOTATION] !== undefined) return true;
+  if (labels[OWNER_CLUSTER_LABEL] !== undefined || annotations[MIRROR_POD_ANNOTATION] !== undefined) return true;
   const owner = controllerOf(object);
   if (owner === undefined) return false;
   // Restore other owned objects: a built-in controller would recreate a StatefulSet's claim empty, and would not
@@ -321,7 +321,7 @@ const METADATA = new Set(['metadata']);
 type Port = { name?: string; port: number; nodePort?: number };
 
 /** Applies the desired content to the live object. Its owners stay unchanged, and so does the spec of a claim. */
-export function updated(kind: Kind, wanted: Item['object'], live: KubeObject): KubeObject {
+export function updated(kind: ApiKind, wanted: Item['object'], live: KubeObject): KubeObject {
   const { labels, annotations, namespace = '' } = wanted.metadata;
   const { labels: _labels, annotations: before = {}, ...life } = live.metadata ?? {};
   const kept = Object.entries(before).filter(([key]) => /^(pv|volume(\.beta)?|deployment)\.kubernetes\.io\//.test(key));

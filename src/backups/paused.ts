@@ -2,7 +2,7 @@
  * Pauses a workload during a restore without deleting it, by scaling it to zero or suspending a Job. An annotation
  * keeps the previous values, so that an interrupted restore, and a backup taken meanwhile, still have them. Pure.
  */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 
 export const PAUSED = 'kontiki/paused-by-restore';
@@ -19,10 +19,10 @@ const FIELDS: Record<string, Record<string, unknown>> = {
 
 type Workload = KubeObject & { spec?: Record<string, unknown> };
 
-export const canPause = ({ custom, resource }: Kind): boolean => custom === undefined && resource in FIELDS;
+export const canPause = ({ custom, resource }: ApiKind): boolean => custom === undefined && resource in FIELDS;
 export const isPaused = ({ metadata }: KubeObject): boolean => metadata?.annotations?.[PAUSED] !== undefined;
 
-export function paused(kind: Kind, live: KubeObject): KubeObject {
+export function paused(kind: ApiKind, live: KubeObject): KubeObject {
   const object = unpaused(live) as Workload;
   const fields = FIELDS[kind.resource]!;
   const before = Object.fromEntries(Object.keys(fields).map((name) => [name, object.spec?.[name]]));

@@ -19,7 +19,7 @@ import {
   STORAGE_CLASSES,
   type ResourceRef,
 } from '#src/api/resources.ts';
-import { LOCAL_PATH } from '#src/api/volume-binding.ts';
+import { LOCAL_PATH_DRIVER } from '#src/api/volume-binding.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -170,7 +170,7 @@ async function shield(client: Client): Promise<void> {
     apiVersion: 'storage.k8s.io/v1',
     kind: 'StorageClass',
     metadata: { name: QUIET_CLASS },
-    provisioner: LOCAL_PATH,
+    provisioner: LOCAL_PATH_DRIVER,
     reclaimPolicy: 'Delete',
     volumeBindingMode: 'WaitForFirstConsumer',
   };

@@ -6,16 +6,16 @@ import { CSI_FINALIZER } from '#src/api/csi-volumes.ts';
 import { deepCopy } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
-import { compareQuantity, formatQuantity, parseQuantity, quantityValue } from '#src/api/quantity.ts';
-import { claimSourceOf } from '#src/api/snapshots.ts';
+import { compareQuantity, formatQuantity, parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
+import { claimDataSourceOf } from '#src/api/snapshots.ts';
 import {
-  classOf,
-  DIRECTORY_FINALIZER,
-  DIRECTORY_USED,
-  LOCAL_PATH,
-  NODE_ATTRIBUTE,
-  REPLICATED,
-  VOLUME_PROTECTION,
+  LOCAL_PATH_DRIVER,
+  LOCAL_PATH_FINALIZER,
+  LOCAL_PATH_NODE_ATTRIBUTE,
+  LOCAL_PATH_USED_MARKER,
+  PV_PROTECTION_FINALIZER,
+  REPLICATED_VOLUME_DRIVER,
+  storageClassNameOf,
 } from '#src/api/volume-binding.ts';
 import { HOSTNAME_LABEL, PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
 import { isCovered, needsBackup, whyNoContent } from './coverage.ts';
@@ -113,8 +113,10 @@ export function whyMissing(wanted: Item, plan: ClaimPlan, facts: ClaimFacts): st
     return undefined;
   const isEmpty = plan.type === 'create' && plan.fate.fate === 'empty';
   const { driver } = then.spec?.csi ?? {};
-  if (!isEmpty && (facts.keepsVolumes || (driver !== REPLICATED && driver !== LOCAL_PATH))) return undefined;
-  if (driver === LOCAL_PATH && then.metadata.annotations?.[DIRECTORY_USED] === undefined) return undefined;
+  if (!isEmpty && (facts.keepsVolumes || (driver !== REPLICATED_VOLUME_DRIVER && driver !== LOCAL_PATH_DRIVER)))
+    return undefined;
+  if (driver === LOCAL_PATH_DRIVER && then.metadata.annotations?.[LOCAL_PATH_USED_MARKER] === undefined)
+    return undefined;
   return (plan.type === 'keep' ? plan.why : plan.fate.why) ?? whyNoContent(claim, then);
 }
 
@@ -123,8 +125,8 @@ export function whyMissing(wanted: Item, plan: ClaimPlan, facts: ClaimFacts): st
  * outlived both.
  */
 function doubtAbout({ metadata, spec }: PersistentVolume, ready: readonly Node[]): Pick<ClaimFate, 'doubt'> {
-  if (spec?.csi?.driver !== LOCAL_PATH) return {};
-  const home = spec.csi.volumeAttributes?.[NODE_ATTRIBUTE] ?? '';
+  if (spec?.csi?.driver !== LOCAL_PATH_DRIVER) return {};
+  const home = spec.csi.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE] ?? '';
   const node = ready.find((one) => one.metadata.name === home);
   const doubt = `NOT CHECKED whether its directory is still on ${home}`;
   if (node === undefined) return { doubt: `${doubt}, which is not ready or was removed` };
@@ -166,7 +168,7 @@ function attached(wanted: Item, { metadata, spec }: PersistentVolume): Item {
 /** Removes a claim's data source, since that snapshot or claim has different content by now, or is deleted. */
 function withoutSource(item: Item): Item {
   const object = deepCopy(item.object) as PersistentVolumeClaim;
-  if (claimSourceOf(object)?.kind === 'other') return item;
+  if (claimDataSourceOf(object)?.kind === 'other') return item;
   delete object.spec?.dataSource;
   delete object.spec?.dataSourceRef;
   return { ...item, object };
@@ -186,16 +188,21 @@ function fillOf(
   const { driver = '', volumeHandle: from = '', fsType } = csi ?? {};
   const content = facts.contents.get(from);
   if (content === undefined) return whyNoContent(claim, then);
-  const provisioner = facts.classes.find(({ metadata }) => metadata.name === classOf(claim))?.provisioner ?? driver;
-  if (provisioner !== driver) return `in this cluster the class ${classOf(claim)} has the provisioner ${provisioner}`;
+  const provisioner =
+    facts.classes.find(({ metadata }) => metadata.name === storageClassNameOf(claim))?.provisioner ?? driver;
+  if (provisioner !== driver)
+    return `in this cluster the class ${storageClassNameOf(claim)} has the provisioner ${provisioner}`;
   const now = facts.volumes.get(present?.volumeName ?? '');
-  const node = driver === LOCAL_PATH ? nodeFor([now, then], facts.nodes) : undefined;
-  if (driver === LOCAL_PATH && node === undefined) return 'no node is ready to take its files';
+  const node = driver === LOCAL_PATH_DRIVER ? nodeFor([now, then], facts.nodes) : undefined;
+  if (driver === LOCAL_PATH_DRIVER && node === undefined) return 'no node is ready to take its files';
 
   const id = facts.newVolume(name);
   // The claim may have grown between the snapshot of its volume and the backup of the objects.
-  const asked = Number(quantityValue(parseQuantity(claim.spec?.resources?.requests?.['storage'] ?? '0')));
-  const bytes = Math.max(driver === REPLICATED ? content.bytes : 0, Math.ceil(asked / MEBIBYTE) * MEBIBYTE);
+  const asked = Number(quantityWholeValue(parseQuantity(claim.spec?.resources?.requests?.['storage'] ?? '0')));
+  const bytes = Math.max(
+    driver === REPLICATED_VOLUME_DRIVER ? content.bytes : 0,
+    Math.ceil(asked / MEBIBYTE) * MEBIBYTE,
+  );
   // Keep a Retain policy and extra copies that were added since the backup.
   const isRetained = [then, now].some((one) => one !== undefined && policyOf(one) === 'Retain');
   const copies = Math.max(
@@ -214,9 +221,9 @@ function fillOf(
       annotations: {
         [PROVISIONED_BY_ANNOTATION]: driver,
         [FILLED_BY_RESTORE]: '',
-        ...(node && { [DIRECTORY_USED]: 'yes' }),
+        ...(node && { [LOCAL_PATH_USED_MARKER]: 'yes' }),
       },
-      finalizers: [VOLUME_PROTECTION, node === undefined ? CSI_FINALIZER : DIRECTORY_FINALIZER],
+      finalizers: [PV_PROTECTION_FINALIZER, node === undefined ? CSI_FINALIZER : LOCAL_PATH_FINALIZER],
     },
     spec: {
       ...spec,
@@ -227,7 +234,7 @@ function fillOf(
         driver,
         volumeHandle: id,
         ...(fsType && { fsType }),
-        ...(node && { volumeAttributes: { [NODE_ATTRIBUTE]: nodeName } }),
+        ...(node && { volumeAttributes: { [LOCAL_PATH_NODE_ATTRIBUTE]: nodeName } }),
       },
       ...(node && { nodeAffinity: { required: { nodeSelectorTerms: [{ matchExpressions: [host] }] } } }),
     },
@@ -242,7 +249,7 @@ function fillOf(
  * them all, or else the first schedulable node.
  */
 function nodeFor(volumes: readonly (PersistentVolume | undefined)[], nodes: readonly Node[]): Node | undefined {
-  const homes = volumes.map((volume) => volume?.spec?.csi?.volumeAttributes?.[NODE_ATTRIBUTE]);
+  const homes = volumes.map((volume) => volume?.spec?.csi?.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE]);
   const [home] = homes.flatMap((name) => nodes.find(({ metadata }) => metadata.name === name) ?? []);
   return home ?? nodes.find(({ spec }) => spec?.unschedulable !== true && (spec?.taints ?? []).length === 0);
 }

@@ -8,7 +8,7 @@ import { controllerOf, deepEqual, type KubeObject, type OwnerReference } from '#
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { NAMESPACES, PERSISTENT_VOLUMES, PODS, type ResourceRef } from '#src/api/resources.ts';
-import { claimsOf, REPLICATED } from '#src/api/volume-binding.ts';
+import { REPLICATED_VOLUME_DRIVER, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -249,7 +249,7 @@ class Executor {
       return { ...one, spec: { ...one.spec, persistentVolumeReclaimPolicy: 'Delete' } };
     });
     // Delete the PersistentVolume last, so that the next restore can find whatever a failure here leaves behind.
-    if (volume?.spec?.csi?.driver === REPLICATED) await volumes.drop(id);
+    if (volume?.spec?.csi?.driver === REPLICATED_VOLUME_DRIVER) await volumes.drop(id);
     await found(client.delete(PERSISTENT_VOLUMES, name));
   }
 
@@ -292,7 +292,7 @@ class Executor {
    */
   async #stopPods(claims: readonly Target[]): Promise<void> {
     const names = new Set(claims.map(({ name }) => name));
-    const uses = (pod: Pod): boolean => claimsOf(pod).some((name) => names.has(name));
+    const uses = (pod: Pod): boolean => volumeClaimNamesOf(pod).some((name) => names.has(name));
     await this.#endPods(uses);
     await this.#until('claims are still in use', async () => {
       const left = await this.#left(claims);

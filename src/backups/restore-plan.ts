@@ -10,7 +10,7 @@ import { controllerOf, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import type { StatefulSet } from '#src/api/objects/workloads.ts';
-import { claimsOf } from '#src/api/volume-binding.ts';
+import { volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import type { NamespaceBackup } from './namespace-backup.ts';
 import {
   differencesOf,
@@ -194,7 +194,7 @@ function movesOf(wanted: readonly Item[], facts: RestoreFacts, notes: string[]):
 const heldIn = (volume: PersistentVolume | undefined, namespace: string): boolean =>
   volume !== undefined && setAsideOf(volume)?.namespace === namespace;
 const usesAny = (one: Stored, claims: ReadonlySet<string>): boolean =>
-  isPod(one) && claimsOf(one.object as Pod).some((name) => claims.has(name));
+  isPod(one) && volumeClaimNamesOf(one.object as Pod).some((name) => claims.has(name));
 
 function volumeStepsOf(moves: readonly Move[], { volumes, to, live = [] }: RestoreFacts) {
   const steps: Record<'unused' | 'retain' | 'reserve' | 'afterClaims' | 'release', Step[]> = {

@@ -3,14 +3,14 @@
  * else, so what happens is what was shown. Pure.
  * Read next: restore-plan.ts (which steps), restore-executor.ts (what each does).
  */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { isClaim, titleOfStored, type Change, type Item, type Stored } from './namespace.ts';
 
 /** One instance of an object in the namespace. */
 export interface Target {
-  kind: Kind;
+  kind: ApiKind;
   name: string;
   uid: string;
   title: string;

@@ -7,12 +7,12 @@
  * Read next: cache.ts, informer.ts, event-recorder.ts.
  */
 import { isApiError } from '#src/api/api-error.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject, ObjectList } from '#src/api/object.ts';
 import type { UserInfo } from '#src/api/objects/access.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { FieldValidation } from '#src/api/decode.ts';
-import type { TokenRequest } from '#src/api/token-request.ts';
+import type { TokenRequestObject } from '#src/api/token-request.ts';
 import { isFault } from '#src/base/fault.ts';
 
 /** The authenticated caller. */
@@ -148,7 +148,7 @@ interface BindingMore {
 export interface Client {
   readonly identity: Identity;
   /** Returns the currently served kinds, including custom resources, according to this node's local state. */
-  kinds(): readonly Kind[];
+  kinds(): readonly ApiKind[];
   /** The newest revision that this node has applied. */
   revision(): number;
   get<T extends KubeObject>(
@@ -178,7 +178,7 @@ export interface Client {
     options?: WriteOptions & { namespace?: string; subresource?: string },
   ): Promise<T>;
   /** POST serviceaccounts/NAME/token. */
-  requestToken(account: { namespace: string; name: string }, request: TokenRequest): Promise<TokenRequest>;
+  requestToken(account: { namespace: string; name: string }, request: TokenRequestObject): Promise<TokenRequestObject>;
   /** Deletes an object. Returns its updated state if finalizers delay the deletion, and otherwise its last state. */
   delete(resource: ResourceRef, name: string, options?: DeleteOptions & { namespace?: string }): Promise<KubeObject>;
   /**

@@ -6,7 +6,7 @@ import { controllerOf, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { claimSourceOf } from '#src/api/snapshots.ts';
+import { claimDataSourceOf } from '#src/api/snapshots.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 
 /** Indexes an object by the uids of all its owners. */
@@ -25,7 +25,7 @@ export const byNamespace = ({ metadata }: KubeObject): string[] => [metadata?.na
 
 /** Indexes an unbound claim by its data source, as `snapshot/NAMESPACE/NAME` or `claim/NAMESPACE/NAME`. */
 export const byVolumeSource = (claim: PersistentVolumeClaim): string[] => {
-  const source = ['Bound', 'Lost'].includes(claim.status?.phase ?? '') ? undefined : claimSourceOf(claim);
+  const source = ['Bound', 'Lost'].includes(claim.status?.phase ?? '') ? undefined : claimDataSourceOf(claim);
   return source === undefined ? [] : [`${source.kind}/${claim.metadata.namespace}/${source.name}`];
 };
 

@@ -6,7 +6,7 @@
 import { isApiError } from '#src/api/api-error.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
-import { LOADED_IMAGES } from '#src/api/well-known.ts';
+import { LOADED_IMAGES_CONFIG_MAP } from '#src/api/well-known.ts';
 import { Fault } from '#src/base/fault.ts';
 import { fullImageName, readImageReference } from '#src/base/image-reference.ts';
 import type { ImageReceipt } from '#src/base/ports/runtime.ts';
@@ -95,7 +95,11 @@ export function withImages(all: readonly LoadedImage[], added: readonly LoadedIm
 }
 
 const readMap = (client: Pick<Client, 'get'>): Promise<ConfigMap | undefined> =>
-  found(client.get<ConfigMap>(CONFIG_MAPS, LOADED_IMAGES.name, { namespace: LOADED_IMAGES.namespace }));
+  found(
+    client.get<ConfigMap>(CONFIG_MAPS, LOADED_IMAGES_CONFIG_MAP.name, {
+      namespace: LOADED_IMAGES_CONFIG_MAP.namespace,
+    }),
+  );
 
 function imagesIn(map: ConfigMap | undefined): LoadedImage[] {
   try {
@@ -104,7 +108,7 @@ function imagesIn(map: ConfigMap | undefined): LoadedImage[] {
   } catch {
     // The parse error is reported below.
   }
-  const place = `${KEY} of the ConfigMap ${LOADED_IMAGES.namespace}/${LOADED_IMAGES.name}`;
+  const place = `${KEY} of the ConfigMap ${LOADED_IMAGES_CONFIG_MAP.namespace}/${LOADED_IMAGES_CONFIG_MAP.name}`;
   throw new Fault(
     'KUBELET_IMAGE',
     `${place} is no list of images; restore it, or delete it and load the images again`,
@@ -124,7 +128,7 @@ export async function changeLoadedImages(
   for (let attempt = 1; ; attempt += 1) {
     const stored = await readMap(client);
     const next = change(imagesIn(stored));
-    const metadata = stored?.metadata ?? { ...LOADED_IMAGES };
+    const metadata = stored?.metadata ?? { ...LOADED_IMAGES_CONFIG_MAP };
     const map: ConfigMap = { apiVersion: 'v1', kind: 'ConfigMap', metadata, data: { [KEY]: JSON.stringify(next) } };
     try {
       await (stored === undefined ? client.create(CONFIG_MAPS, map) : client.update(CONFIG_MAPS, map));

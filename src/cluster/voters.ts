@@ -6,7 +6,7 @@
  * A change is made only while a majority of the current voters and a majority of the next voters respond. It can then
  * neither lose acknowledged writes nor leave the cluster stuck halfway (Raft §6).
  */
-import { humanDuration } from '#src/api/human-duration.ts';
+import { formatHumanDuration } from '#src/api/human-duration.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -119,7 +119,7 @@ export function decideVoters(view: VoterView): VoterDecision {
   if (lost.length > 0) {
     const replacements = chosen(fit, kept, lost.length, view);
     const shortestMs = Math.min(...lost.map(silentMs));
-    const duration = Number.isFinite(shortestMs) ? ` for ${humanDuration(shortestMs)}` : '';
+    const duration = Number.isFinite(shortestMs) ? ` for ${formatHumanDuration(shortestMs)}` : '';
     const who = `${listOf(lost)} ${lost.length === 1 ? 'has' : 'have'} been unreachable${duration}`;
     if (replacements.length === lost.length)
       return propose([...kept, ...replacements], `${who}; promoting ${listOf(replacements)}`);

@@ -2,7 +2,7 @@
  * GET /ui/api/along?uid=…&uid=…&in=…|namespace=…: previews the dependents that would be deleted together with the given
  * objects.
  */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
@@ -35,7 +35,7 @@ export async function owned(
 }
 
 /** The kinds that can be dependents. A kind with several versions or groups is listed once. */
-function ownedKinds(registry: Registry): Kind[] {
+function ownedKinds(registry: Registry): ApiKind[] {
   const kinds = new Map(registry.kinds.all().map((kind) => [kind.storagePrefix, kind]));
   return [...kinds.values()].filter(
     ({ verbs, resource }) => verbs.includes('list') && verbs.includes('delete') && resource !== 'events',

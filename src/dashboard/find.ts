@@ -1,5 +1,5 @@
 /** GET /ui/api/find?q=web: finds objects of any kind by a part of their name, among those that the user may list. Reads only keys. */
-import { findKind, type Kind } from '#src/api/kinds.ts';
+import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { SelfSubjectRulesReview } from '#src/api/objects/access.ts';
 import { NAMESPACES, PODS } from '#src/api/resources.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
@@ -44,7 +44,7 @@ export async function namespacesOf(
   identity: Identity,
   listed?: { group: string; resource: string },
 ): Promise<string[]> {
-  const namespaces = findKind(NAMESPACES);
+  const namespaces = findKindByResource(NAMESPACES);
   const of = listed ?? PODS;
   const kind = registry.kinds.all().find(({ group, resource }) => group === of.group && resource === of.resource);
   if (namespaces === undefined || kind === undefined) return [];
@@ -118,7 +118,7 @@ export function createFind(of: { registry: Registry; clock: Clock; view: () => S
   };
 }
 
-function* namesOf(kind: Kind, view: StoreView): Generator<[namespace: string | undefined, name: string]> {
+function* namesOf(kind: ApiKind, view: StoreView): Generator<[namespace: string | undefined, name: string]> {
   const range = objectRange(kind, undefined);
   for (const { key } of view.range({ ...range, ...WHOLE_RANGE, uncounted: true }).items) {
     const place = key.slice(range.from.length);
@@ -132,7 +132,7 @@ function* namesOf(kind: Kind, view: StoreView): Generator<[namespace: string | u
  * the name; otherwise the result is undefined.
  */
 function rankOf(
-  kind: Kind,
+  kind: ApiKind,
   { namespace = '', name, words }: { namespace: string | undefined; name: string; words: readonly string[] },
 ): number | undefined {
   const inName = words.filter((word) => name.includes(word));

@@ -1,5 +1,5 @@
 /** Finds out which objects a user may list, with one check for each namespace. */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { consulting } from '#src/server/apiserver/consult.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
@@ -11,7 +11,7 @@ import type { Registry } from '#src/server/registry/registry.ts';
 export async function askedListingOf(
   registry: Registry,
   identity: Identity,
-  kind: Kind,
+  kind: ApiKind,
   namespace = '',
 ): Promise<(namespace?: string) => boolean> {
   const verbs = registry.verbsFor(identity);
@@ -25,7 +25,7 @@ export async function askedListingOf(
 }
 
 /** Returns a function that tells whether the user may list this kind in a namespace, or in all of them if none is given. */
-export function listingOf(registry: Registry, identity: Identity, kind: Kind): (namespace?: string) => boolean {
+export function listingOf(registry: Registry, identity: Identity, kind: ApiKind): (namespace?: string) => boolean {
   const verbs = registry.verbsFor(identity);
   const answers = new Map<string | undefined, boolean>();
   const ask = (namespace: string | undefined): boolean => {

@@ -10,7 +10,7 @@ import type { ContainerStatus, Pod } from '#src/api/objects/pod.ts';
 import { certificateTroubles, type Served } from './certificates.ts';
 import { workloadFinder } from './workloads.ts';
 import { type Trouble } from './answers.ts';
-import { OWN_NETWORK_REASONS, problemsOf } from '#src/api/node-problems.ts';
+import { nodeProblemsOf, OWN_NETWORK_REASONS } from '#src/api/node-problems.ts';
 import { problemText } from '#src/base/problems.ts';
 
 /** The objects from which the overview is built, limited to those that the user may list. */
@@ -73,7 +73,7 @@ function nodeTroubles({ nodes }: Seen): Trouble[] {
       return [{ ...named, severity: 'bad', state, reason, sinceMs: timeOf(ready?.lastTransitionTime, node) }];
     }
     // Resource pressure has its own node condition, which is handled below.
-    const problems = problemsOf(node)
+    const problems = nodeProblemsOf(node)
       .filter(({ part }) => part !== 'pressure')
       .map((problem): Trouble => ({
         ...named,

@@ -2,7 +2,7 @@
  * GET /ui/api/overview: current problems, the changes of the last hour, and free capacity, from the objects that the user may
  * list. The objects come from the node's cache; its views are closed after a minute without requests.
  */
-import { findKind } from '#src/api/kinds.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import { isConditionTrue, controllerOf, findCondition, type KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -32,7 +32,7 @@ import { askedListingOf } from './listing.ts';
 import { OWN_IDENTITY, ownLists } from './lists.ts';
 import { type ObjectsNow, type NodeRoom, type Change } from './answers.ts';
 import { CORDONED, troublesIn, untakenBy, type Seen } from './object-problems.ts';
-import { add, allocatable, podRequests, type Amounts } from '#src/api/pod-requests.ts';
+import { addResourceAmounts, nodeAllocatable, podRequests, type ResourceAmounts } from '#src/api/pod-requests.ts';
 
 const LATELY_MS = 3_600_000;
 const REVISION = 'deployment.kubernetes.io/revision';
@@ -255,7 +255,7 @@ export function createObjects(of: { cache: Cache; clock: Clock; crypto: Crypto; 
     const hidden: string[] = [];
     const rights = await Promise.all(
       Object.entries(RESOURCES).map(async ([name, resource]) => {
-        const kind = findKind(resource);
+        const kind = findKindByResource(resource);
         const may = kind === undefined ? () => false : await askedListingOf(registry, identity, kind, namespace);
         return { name, resource, may };
       }),
@@ -321,13 +321,13 @@ const ENDED = ['Succeeded', 'Failed'];
 
 /** The capacity of the nodes, and the requests of their Pods. */
 export function roomOf(nodes: readonly Node[], pods: readonly Pod[]): NodeRoom[] {
-  const taken = new Map<string, Amounts>();
+  const taken = new Map<string, ResourceAmounts>();
   for (const pod of pods) {
     const node = pod.spec?.nodeName;
     if (!node || ENDED.includes(pod.status?.phase ?? '')) continue;
     const amounts = taken.get(node) ?? {};
     taken.set(node, amounts);
-    add(amounts, podRequests(pod));
+    addResourceAmounts(amounts, podRequests(pod));
     amounts['pods'] = (amounts['pods'] ?? 0) + 1;
   }
   return nodes
@@ -337,11 +337,11 @@ export function roomOf(nodes: readonly Node[], pods: readonly Pod[]): NodeRoom[]
         name,
         isReady: isConditionTrue(node.status?.conditions, 'Ready'),
         isCordoned: node.spec?.unschedulable === true,
-        has: threeOf(allocatable(node)),
+        has: threeOf(nodeAllocatable(node)),
         taken: threeOf(taken.get(name) ?? {}),
       };
     })
     .toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-const threeOf = ({ cpu = 0, memory = 0, pods = 0 }: Amounts): NodeRoom['has'] => ({ cpu, memory, pods });
+const threeOf = ({ cpu = 0, memory = 0, pods = 0 }: ResourceAmounts): NodeRoom['has'] => ({ cpu, memory, pods });

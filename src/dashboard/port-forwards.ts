@@ -5,7 +5,7 @@
  * request needs the permission for `kubectl port-forward`, and access ends with the dashboard session.
  */
 import { ApiError } from '#src/api/api-error.ts';
-import { findKind } from '#src/api/kinds.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { PODS } from '#src/api/resources.ts';
 import { isFromOtherSite } from '#src/server/apiserver/authenticate.ts';
@@ -86,7 +86,7 @@ export function createDoors(of: {
 
   /** Checks the port-forward permission and reads the Pod. @throws ApiError 403, 404. */
   async function podFor(identity: Identity, { namespace, name }: Place): Promise<Pod> {
-    const kind = findKind(PODS);
+    const kind = findKindByResource(PODS);
     if (kind === undefined) throw new ApiError(503, 'ServiceUnavailable', 'there are no Pods');
     registry.verbsFor(identity).require(kind, 'create', { namespace, name, subresource: 'portforward' });
     return await registry.clientFor(OWN_IDENTITY).get<Pod>(PODS, name, { namespace, resourceVersion: '0' });

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { problemsFrom } from '#src/api/node-problems.ts';
+import { parseNodeProblems } from '#src/api/node-problems.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Problem } from '#src/base/ports/problems.ts';
@@ -56,7 +56,7 @@ async function overwrite(path: string, text: string): Promise<void> {
 /** Reads the problems that the node of this directory last wrote. */
 export function readProblemsFile(data: string): Problem[] {
   try {
-    return problemsFrom(
+    return parseNodeProblems(
       (JSON.parse(readFileSync(join(data, PROBLEMS_FILE), 'utf8')) as { problems?: unknown }).problems,
     );
   } catch {

@@ -6,10 +6,10 @@
  *
  * The node controller decides whether to delete such Pods (actors/node), since it knows whether they can run elsewhere.
  */
-import { shortGraceMs } from '#src/api/node-grace.ts';
+import { shortNodeGraceMs } from '#src/api/node-grace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { isEnding } from '#src/api/pod-state.ts';
-import { claimsOf, REPLICATED } from '#src/api/volume-binding.ts';
+import { isPodBeingDeleted } from '#src/api/pod-state.ts';
+import { REPLICATED_VOLUME_DRIVER, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { KubeletParts } from './parts.ts';
@@ -41,7 +41,7 @@ export function createAbandonment(parts: {
 }): Abandonment {
   const { kubelet, workers } = parts;
   const { clock, log, csi, config, dataplane, events } = kubelet;
-  const patienceMs = shortGraceMs(config.leaseDurationSeconds * 1000) * ENGINE_SHARE;
+  const patienceMs = shortNodeGraceMs(config.leaseDurationSeconds * 1000) * ENGINE_SHARE;
   /** The fencing progress of each Pod, keyed by uid. A Pod whose fencing has begun may have lost some of its mounts. */
   const progress = new Map<string, 'begun' | 'done'>();
   let isStopped = false;
@@ -54,8 +54,8 @@ export function createAbandonment(parts: {
     const mounts = csi?.mounts().filter(({ podUid }) => podUid === uidOf(pod)) ?? [];
     return (
       mounts.length > 0 &&
-      mounts.length === claimsOf(pod).length &&
-      mounts.every(({ driver }) => driver === REPLICATED) &&
+      mounts.length === volumeClaimNamesOf(pod).length &&
+      mounts.every(({ driver }) => driver === REPLICATED_VOLUME_DRIVER) &&
       (pod.spec?.volumes ?? []).every(({ hostPath }) => hostPath === undefined)
     );
   }
@@ -83,14 +83,15 @@ export function createAbandonment(parts: {
   async function look(): Promise<void> {
     for (const uid of progress.keys()) if (!workers.has(uid)) progress.delete(uid);
     const stored = parts.stored();
-    const wanted = new Set(stored.filter((pod) => !isEnding(pod)).map(uidOf));
+    const wanted = new Set(stored.filter((pod) => !isPodBeingDeleted(pod)).map(uidOf));
     const deleted = workers.pods().filter((pod) => !isStatic(pod) && !wanted.has(uidOf(pod)));
     const due = deleted.filter((pod) =>
       progress.has(uidOf(pod)) ? progress.get(uidOf(pod)) === 'begun' : canBeFenced(pod),
     );
     // These Pods were bound to this node before it reported that its engine is down.
     const unstarted = stored.filter(
-      (pod) => isEnding(pod) && parts.hasListed() && !workers.has(uidOf(pod)) && pod.status?.startTime === undefined,
+      (pod) =>
+        isPodBeingDeleted(pod) && parts.hasListed() && !workers.has(uidOf(pod)) && pod.status?.startTime === undefined,
     );
     const results = await Promise.allSettled([...due.map(abandon), ...unstarted.map(remove)]);
     for (const result of results) if (result.status === 'rejected') throw result.reason;

@@ -2,12 +2,12 @@
  * Decides which Pods a node admits, wherever they come from. A Pod with `nodeName` bypassed the scheduler, and a node's
  * labels may have changed since scheduling. The order, reasons and messages are those of Kubernetes' kubelet 1.36.
  */
-import { hostPortsOf, isTaken } from '#src/api/host-ports.ts';
-import { matchesNodeSelection, toleratesAll } from '#src/api/node-fit.ts';
+import { hostPortsOf, isHostPortTaken } from '#src/api/host-ports.ts';
+import { matchesNodeSelection, toleratesAllTaints } from '#src/api/node-fit.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { qosClassOf } from '#src/api/pod-qos.ts';
-import { add, allocatable, type Amounts, podRequests } from '#src/api/pod-requests.ts';
+import { addResourceAmounts, nodeAllocatable, podRequests, type ResourceAmounts } from '#src/api/pod-requests.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
 import { isCritical } from './preemption.ts';
 import { checkSysctls } from './spec/sandbox-spec.ts';
@@ -43,7 +43,7 @@ function refusedForPressure(pod: Pod, pressures: readonly string[]): Refusal | u
   if (pressures.length === 0 || isCritical(pod)) return undefined;
   // Under memory pressure alone, a Pod that is not BestEffort is still admitted, as is one that tolerates the taint.
   const onlyMemory = pressures.every((type) => type === MEMORY_PRESSURE);
-  if (onlyMemory && (qosClassOf(pod) !== 'BestEffort' || toleratesAll(pod.spec?.tolerations, [MEMORY_TAINT])))
+  if (onlyMemory && (qosClassOf(pod) !== 'BestEffort' || toleratesAllTaints(pod.spec?.tolerations, [MEMORY_TAINT])))
     return undefined;
   return { reason: 'Evicted', message: `The node had condition: [${pressures.join(' ')}]. ` };
 }
@@ -84,18 +84,18 @@ function refusedPlace(pod: Pod, { node, others }: Place): Refusal | undefined {
   if (!matchesNodeSelection(pod, node))
     return failed('NodeAffinity', "node(s) didn't match Pod's node affinity/selector");
   const taken = new Map(others.flatMap(hostPortsOf).map((port) => [port, true]));
-  if (hostPortsOf(pod).some((port) => isTaken(port, taken)))
+  if (hostPortsOf(pod).some((port) => isHostPortTaken(port, taken)))
     return failed('NodePorts', "node(s) didn't have free ports for the requested pod ports");
   const barriers = (node.spec?.taints ?? []).filter(({ effect }) => effect === 'NoExecute');
-  if (!isStatic(pod) && !toleratesAll(pod.spec?.tolerations, barriers))
+  if (!isStatic(pod) && !toleratesAllTaints(pod.spec?.tolerations, barriers))
     return failed('TaintToleration', 'node(s) had untolerated taint(s)');
   return undefined;
 }
 
 function lackingResource(pod: Pod, node: Node, others: readonly Pod[]): Refusal | undefined {
-  const offered = allocatable(node);
-  const used: Amounts = {};
-  for (const other of others) add(used, podRequests(other));
+  const offered = nodeAllocatable(node);
+  const used: ResourceAmounts = {};
+  for (const other of others) addResourceAmounts(used, podRequests(other));
   const wanted = podRequests(pod);
   const lacks = (name: string, requested: number, has: number): Refusal | undefined => {
     const capacity = offered[name] ?? 0;

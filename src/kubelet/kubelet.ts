@@ -8,7 +8,7 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
-import { REPLICATED } from '#src/api/volume-binding.ts';
+import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -262,7 +262,8 @@ class NodeKubelet implements Kubelet {
       isGoingDown: () => this.#sync.isGoingDown,
       pluginResources: () => this.#devicePlugins?.resources(),
       volumesInUse: () => (this.#csi === undefined ? [] : this.#csi.inUse()),
-      hasReplicatedVolumes: () => this.#csi?.mounts().some(({ driver }) => driver === REPLICATED) === true,
+      hasReplicatedVolumes: () =>
+        this.#csi?.mounts().some(({ driver }) => driver === REPLICATED_VOLUME_DRIVER) === true,
       engineChecked: (isUp) => this.#abandonment.engineChecked(isUp),
       images: this.#nodeImages,
       port: () => this.#port,

@@ -3,7 +3,7 @@
  * The caller must have confirmed that the Pods are gone (pod-sync.ts).
  */
 import type { Pod } from '#src/api/objects/pod.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { SandboxState } from '#src/base/ports/runtime.ts';
@@ -115,7 +115,7 @@ function podsInUse(seen: RuntimeView, own: readonly Pod[], explained: ReadonlySe
   const running = new Set(seen.sandboxes.flatMap(({ podUid, state }) => (state === 'ready' ? podUid : [])));
   for (const pod of own) {
     const { uid = '' } = pod.metadata;
-    if (hasEnded(pod) && !running.has(uid)) inUse.delete(uid);
+    if (isPodTerminal(pod) && !running.has(uid)) inUse.delete(uid);
   }
   return inUse;
 }

@@ -3,11 +3,11 @@
  * kubelet keeps. Pure.
  */
 import {
-  bounded,
   NETWORK_UNAVAILABLE,
   OWN_NETWORK_REASONS,
   PROBLEM_CONDITION,
   problemCondition,
+  truncateNodeProblems,
 } from '#src/api/node-problems.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { NodeCondition, NodeStatus } from '#src/api/objects/node.ts';
@@ -63,7 +63,7 @@ export function ownConditions(before: readonly NodeCondition[], health: NodeHeal
     const lastTransitionTime = old?.status === status ? (old.lastTransitionTime ?? now) : now;
     return { type, status, lastHeartbeatTime: now, lastTransitionTime, reason, message };
   };
-  const all = problemCondition(bounded(health.problems));
+  const all = problemCondition(truncateNodeProblems(health.problems));
   const blocking = health.problems.filter(({ blocks }) => blocks === 'new-pods');
   const network =
     blocking.length > 0

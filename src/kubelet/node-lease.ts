@@ -3,7 +3,7 @@
  * that it never waits for the node's status, the container engine or an earlier request.
  */
 import { isApiError } from '#src/api/api-error.ts';
-import { shortGraceMs } from '#src/api/node-grace.ts';
+import { shortNodeGraceMs } from '#src/api/node-grace.ts';
 import { formatMicroTime } from '#src/api/object.ts';
 import type { Lease } from '#src/api/objects/namespace.ts';
 import { LEASES } from '#src/api/resources.ts';
@@ -44,7 +44,7 @@ export function createLeaseLoop(options: {
 }): LeaseLoop {
   const { client, clock, log, config } = options;
   const { leaseRenewMs, leaseDurationSeconds: wholeSeconds } = config;
-  const shortSeconds = Math.ceil(shortGraceMs(wholeSeconds * 1000) / 1000);
+  const shortSeconds = Math.ceil(shortNodeGraceMs(wholeSeconds * 1000) / 1000);
   const renew = createLeaseRenewal(client, clock, config.nodeName);
   let isExtended = false;
   /** True if the stored Lease may have the short duration. */

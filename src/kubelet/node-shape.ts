@@ -1,8 +1,13 @@
 /** Builds the desired Node object from the kubelet's settings and what was observed about the machine. Pure. */
-import { bounded, PROBLEMS_ANNOTATION } from '#src/api/node-problems.ts';
+import { PROBLEMS_ANNOTATION, truncateNodeProblems } from '#src/api/node-problems.ts';
 import type { Node, NodeStatus } from '#src/api/objects/node.ts';
-import { secondRange } from '#src/api/second-family.ts';
-import { CACHE_TTL_ANNOTATION, HOSTNAME_LABEL, isNodesOwnLabel, SERVER_LABEL } from '#src/api/well-known.ts';
+import { ipv6PodRangeFor } from '#src/api/second-family.ts';
+import {
+  CACHE_TTL_ANNOTATION,
+  HOSTNAME_LABEL,
+  isKubeletSettableLabel,
+  SERVER_NODE_LABEL,
+} from '#src/api/well-known.ts';
 import { allocatableOf, type KubeletConfig } from './config.ts';
 import type { PluginResources } from './device-plugins/device-plugins.ts';
 import { diskBytesMin } from './eviction/pressure.ts';
@@ -24,12 +29,12 @@ export interface NodeFacts {
 /** Builds the Node, keeping the fields that other programs wrote. `before` is undefined if there is no Node yet. */
 export function nodeOf(config: KubeletConfig, facts: NodeFacts, before: Node | undefined): Node {
   const { podCidr, secondPods, system } = config;
-  const podCIDRs = secondPods === undefined ? [podCidr] : [podCidr, secondRange(secondPods, podCidr)];
+  const podCIDRs = secondPods === undefined ? [podCidr] : [podCidr, ipv6PodRangeFor(secondPods, podCidr)];
   // The server label is dropped, because the name may have belonged to a server before.
-  const labelsBefore = Object.entries(before?.metadata.labels ?? {}).filter(([label]) => label !== SERVER_LABEL);
+  const labelsBefore = Object.entries(before?.metadata.labels ?? {}).filter(([label]) => label !== SERVER_NODE_LABEL);
   const limits = [...facts.health.limits, ...labelLimits(config, before)];
   const { [PROBLEMS_ANNOTATION]: _earlier, ...others } = before?.metadata.annotations ?? {};
-  const problems = bounded(facts.health.problems);
+  const problems = truncateNodeProblems(facts.health.problems);
   const annotations = {
     [CACHE_TTL_ANNOTATION]: '0',
     ...others,
@@ -49,7 +54,7 @@ export function nodeOf(config: KubeletConfig, facts: NodeFacts, before: Node | u
         'kubernetes.io/arch': system.architecture,
         [HOSTNAME_LABEL]: config.nodeName,
         'kubernetes.io/os': system.os,
-        ...(config.isAgent ? {} : { [SERVER_LABEL]: '' }),
+        ...(config.isAgent ? {} : { [SERVER_NODE_LABEL]: '' }),
         ...Object.fromEntries(Object.entries(config.labels).filter(([label]) => maySet(config, label))),
       },
       annotations,
@@ -59,7 +64,7 @@ export function nodeOf(config: KubeletConfig, facts: NodeFacts, before: Node | u
   };
 }
 
-const maySet = ({ isAgent }: KubeletConfig, label: string): boolean => !isAgent || isNodesOwnLabel(label);
+const maySet = ({ isAgent }: KubeletConfig, label: string): boolean => !isAgent || isKubeletSettableLabel(label);
 
 /**
  * Describes the configured labels that this node may not set. The API would reject the whole Node for one such label,

@@ -6,7 +6,7 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import { PODS } from '#src/api/resources.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop, type Loop, pause } from '#src/base/loop.ts';
@@ -243,7 +243,7 @@ export class PodSync {
     if (this.#isGoingDown) return;
     const { kubelet, workers, starts } = this.#parts;
     const { uid = '', name, deletionTimestamp } = pod.metadata;
-    if (hasEnded(pod) && seen.sandboxes.length === 0 && deletionTimestamp === undefined) return;
+    if (isPodTerminal(pod) && seen.sandboxes.length === 0 && deletionTimestamp === undefined) return;
     const worker = new PodWorker(kubelet, pod, seen);
     workers.set(uid, worker);
     if (seen.sandboxes.length > 0)

@@ -4,8 +4,8 @@
  * it. Pure.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
-import { isActive } from '#src/api/pod-state.ts';
-import { claimsOf } from '#src/api/volume-binding.ts';
+import { isPodActive } from '#src/api/pod-state.ts';
+import { volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import type { ContainerState } from '#src/base/ports/runtime.ts';
 import type { RuntimeView } from './runtime-view.ts';
 
@@ -30,12 +30,12 @@ export function othersOf(
 
 /** A message that explains why the Pod has to wait; undefined if it may start. */
 export function predecessorOf(pod: Pod, { left, strangers }: Others): string | undefined {
-  if (!isActive(pod)) return undefined;
-  const claims = new Set(claimsOf(pod));
+  if (!isPodActive(pod)) return undefined;
+  const claims = new Set(volumeClaimNamesOf(pod));
   const { namespace = '', name = '' } = pod.metadata;
   for (const one of left) {
     if (one.metadata.namespace !== namespace) continue;
-    const claim = claimsOf(one).find((candidate) => claims.has(candidate));
+    const claim = volumeClaimNamesOf(one).find((candidate) => claims.has(candidate));
     if (claim === undefined && one.metadata.name !== name) continue;
     const what = claim === undefined ? 'still runs' : `still uses the claim ${claim}`;
     return `Pod ${one.metadata.name}, which was deleted by force, ${what} on this node`;

@@ -5,7 +5,7 @@
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { qosClassOf } from '#src/api/pod-qos.ts';
-import { add, allocatable, type Amounts, podRequests } from '#src/api/pod-requests.ts';
+import { addResourceAmounts, nodeAllocatable, podRequests, type ResourceAmounts } from '#src/api/pod-requests.ts';
 import { isStatic } from './static-pods.ts';
 
 export const PREEMPTED = { reason: 'Preempting', message: 'Preempted in order to admit critical pod' };
@@ -23,14 +23,14 @@ export const isCritical = (pod: Pod): boolean => isStatic(pod) || (pod.spec?.pri
 
 const CLASSES = ['BestEffort', 'Burstable', 'Guaranteed'] as const;
 
-const needsOf = (pod: Pod): Amounts => ({ ...podRequests(pod), pods: 1 });
+const needsOf = (pod: Pod): ResourceAmounts => ({ ...podRequests(pod), pods: 1 });
 
 /** The Pods to preempt; empty if the Pod fits, or would not fit even without all the others. */
 export function podsToPreempt(pod: Pod, node: Node, others: readonly Pod[]): Pod[] {
   let missing = missingFor(pod, node, others);
   const candidates = others.filter((other) => !isCritical(other));
-  const freed: Amounts = {};
-  for (const other of candidates) add(freed, needsOf(other));
+  const freed: ResourceAmounts = {};
+  for (const other of candidates) addResourceAmounts(freed, needsOf(other));
   if (Object.entries(missing).some(([name, amount]) => amount > (freed[name] ?? 0))) return [];
   const chosen: Pod[] = [];
   for (const qos of CLASSES) {
@@ -53,11 +53,11 @@ export function podsToPreempt(pod: Pod, node: Node, others: readonly Pod[]): Pod
   return [...ending];
 }
 
-function missingFor(pod: Pod, node: Node, others: readonly Pod[]): Amounts {
-  const offered = allocatable(node);
-  const used: Amounts = {};
-  for (const other of others) add(used, needsOf(other));
-  const missing: Amounts = {};
+function missingFor(pod: Pod, node: Node, others: readonly Pod[]): ResourceAmounts {
+  const offered = nodeAllocatable(node);
+  const used: ResourceAmounts = {};
+  for (const other of others) addResourceAmounts(used, needsOf(other));
+  const missing: ResourceAmounts = {};
   for (const [name, amount] of Object.entries(needsOf(pod))) {
     const free = (offered[name] ?? Infinity) - (used[name] ?? 0);
     if (amount > 0 && amount > free) missing[name] = amount - Math.max(0, free);
@@ -65,13 +65,13 @@ function missingFor(pod: Pod, node: Node, others: readonly Pod[]): Amounts {
   return missing;
 }
 
-function without(missing: Amounts, freed: Amounts): Amounts {
+function without(missing: ResourceAmounts, freed: ResourceAmounts): ResourceAmounts {
   const left = Object.entries(missing).map(([name, amount]): [string, number] => [name, amount - (freed[name] ?? 0)]);
   return Object.fromEntries(left.filter(([, amount]) => amount > 0));
 }
 
 /** The Pod whose termination leaves the smallest shortfall; undefined if none of them helps. */
-function closest(pods: Pod[], missing: Amounts): Pod | undefined {
+function closest(pods: Pod[], missing: ResourceAmounts): Pod | undefined {
   let best: { pod: Pod; distance: number; size: number } | undefined;
   for (const pod of pods) {
     const needs = needsOf(pod);

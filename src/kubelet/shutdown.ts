@@ -5,7 +5,7 @@
  * this node stops responding.
  */
 import { controllerOf } from '#src/api/object.ts';
-import { isEnding, isReady } from '#src/api/pod-state.ts';
+import { isPodBeingDeleted, isPodReady } from '#src/api/pod-state.ts';
 import { pause } from '#src/base/loop.ts';
 import type { NodeKeeper } from './node-object.ts';
 import type { KubeletParts } from './parts.ts';
@@ -54,7 +54,8 @@ interface ShutdownParts {
  * Whether a Pod is terminated at shutdown. A Pod without a controller is left as it is, and runs again when the machine
  * is back.
  */
-const isReplaced = ({ pod }: PodWorker): boolean => controllerOf(pod) !== undefined || isStatic(pod) || isEnding(pod);
+const isReplaced = ({ pod }: PodWorker): boolean =>
+  controllerOf(pod) !== undefined || isStatic(pod) || isPodBeingDeleted(pod);
 const isCritical = ({ pod }: PodWorker): boolean => (pod.spec?.priority ?? 0) >= CRITICAL_PRIORITY;
 
 export async function shutDown(parts: ShutdownParts): Promise<void> {
@@ -84,7 +85,7 @@ class Shutdown {
 
   /** Removes the node from load balancers and these Pods from their Services, while they can still respond. */
   async withdraw(group: readonly PodWorker[]): Promise<void> {
-    const hasTraffic = group.some(({ pod }) => isReady(pod));
+    const hasTraffic = group.some(({ pod }) => isPodReady(pod));
     for (const worker of group) worker.withdraw();
     await this.#report(WITHDRAW_MS_MAX);
     if (hasTraffic) await pause(this.#parts.kubelet.clock, ROUTES_MS);
@@ -111,7 +112,7 @@ class Shutdown {
     const isReleased = ({ uid, pod }: PodWorker): boolean =>
       kubelet.csi?.mounts().some(({ podUid }) => podUid === uid) !== true &&
       // A StatefulSet waits until this kubelet has removed its deleted Pod from the API.
-      !(isEnding(pod) && workers.has(uid));
+      !(isPodBeingDeleted(pod) && workers.has(uid));
     if (await this.#until(leftMs(), () => group.every(isReleased))) return;
     const pods = group.filter((worker) => !isReleased(worker)).map(({ pod }) => pod.metadata.name);
     kubelet.log.warn('pods were not released in time; their volumes move when this node counts as lost', {

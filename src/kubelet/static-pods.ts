@@ -4,11 +4,11 @@
  */
 import { isApiError } from '#src/api/api-error.ts';
 import { applyDefaults } from '#src/api/defaults.ts';
-import { findKind } from '#src/api/kinds.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { validateCreate } from '#src/api/validation.ts';
-import { MIRROR_ANNOTATION } from '#src/api/well-known.ts';
+import { MIRROR_POD_ANNOTATION } from '#src/api/well-known.ts';
 import { NODES, PODS } from '#src/api/resources.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -37,7 +37,7 @@ export interface PodFile {
   error?: string;
 }
 
-export const isMirror = ({ metadata }: Pod): boolean => metadata.annotations?.[MIRROR_ANNOTATION] !== undefined;
+export const isMirror = ({ metadata }: Pod): boolean => metadata.annotations?.[MIRROR_POD_ANNOTATION] !== undefined;
 /**
  * Returns true for a static Pod. A Pod from the API can carry the same annotation, but it always has a resourceVersion.
  */
@@ -60,7 +60,7 @@ export function staticPodOf(object: unknown, nodeName: string): Pod | string {
   const given = structuredClone(object) as Partial<Pod> | null;
   if (typeof given !== 'object' || given === null || given.kind !== 'Pod' || given.apiVersion !== 'v1')
     return 'it holds no Pod of apiVersion v1';
-  const kind = findKind(PODS);
+  const kind = findKindByResource(PODS);
   if (!kind || typeof given.metadata?.name !== 'string') return 'metadata.name is missing';
   const digest = createSha256();
   digest.update(new TextEncoder().encode(`${nodeName} ${JSON.stringify(object)}`));
@@ -179,7 +179,7 @@ function createMirrors({ client, clock, log, stored }: StaticPodOptions): Mirror
    */
   const of = ({ metadata }: Pod): Pod | undefined =>
     stored().find(
-      (one) => isMirror(one) && one.metadata.annotations?.[MIRROR_ANNOTATION] === metadata.annotations?.[HASH],
+      (one) => isMirror(one) && one.metadata.annotations?.[MIRROR_POD_ANNOTATION] === metadata.annotations?.[HASH],
     );
 
   /**
@@ -195,7 +195,7 @@ function createMirrors({ client, clock, log, stored }: StaticPodOptions): Mirror
     const { uid: _uid, ...metadata } = pod.metadata;
     const annotations = {
       ...metadata.annotations,
-      [MIRROR_ANNOTATION]: metadata.annotations?.[HASH] ?? '',
+      [MIRROR_POD_ANNOTATION]: metadata.annotations?.[HASH] ?? '',
       'kubernetes.io/config.seen': formatTime(clock.wallMs()),
     };
     const { namespace = '' } = metadata;
@@ -213,7 +213,7 @@ function createMirrors({ client, clock, log, stored }: StaticPodOptions): Mirror
     try {
       const byHash = new Map(wanted.map((pod) => [pod.metadata.annotations?.[HASH], pod]));
       for (const mirror of stored().filter(isMirror)) {
-        const pod = byHash.get(mirror.metadata.annotations?.[MIRROR_ANNOTATION]);
+        const pod = byHash.get(mirror.metadata.annotations?.[MIRROR_POD_ANNOTATION]);
         if (pod && mirror.metadata.deletionTimestamp === undefined) continue;
         const { namespace = '', name = '' } = mirror.metadata;
         await client.delete(PODS, name, { namespace, gracePeriodSeconds: 0 }).catch(reportLater);

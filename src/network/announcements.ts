@@ -2,8 +2,8 @@
  * Decides which load balancer addresses a machine announces. Pure: every machine computes the same result from the same
  * objects, and when one machine fails its addresses are spread over the others.
  */
-import { type AddressRange, isInPool } from '#src/api/address-pool.ts';
-import { forTraffic } from '#src/api/node-problems.ts';
+import { type AddressRange, isInAddressPool } from '#src/api/address-pool.ts';
+import { nodesForExternalTraffic } from '#src/api/node-problems.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Endpoint, EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { fnvText } from '#src/base/fnv1a.ts';
@@ -21,12 +21,12 @@ interface AnnouncementFacts {
 /** Returns the addresses that the machine with the address `own` announces. */
 export function announcedBy(own: string | undefined, facts: AnnouncementFacts): string[] {
   if (own === undefined || facts.pool.length === 0) return [];
-  const healthy = forTraffic(
+  const healthy = nodesForExternalTraffic(
     facts.nodes.filter((node) => isAnswering(node) && node.metadata.labels?.[EXCLUDED] === undefined),
   );
   return facts.services.flatMap((service) => {
     const ips = (service.status?.loadBalancer?.ingress ?? []).flatMap(({ ip = '' }) =>
-      isInPool(facts.pool, ip) ? [ip] : [],
+      isInAddressPool(facts.pool, ip) ? [ip] : [],
     );
     if (ips.length === 0) return [];
     const nodes = able(service, healthy, facts);

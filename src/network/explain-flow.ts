@@ -2,16 +2,16 @@
  * Explains what decides whether one flow from a Pod to a Service or Pod is allowed: the Service's port, its endpoints,
  * the route, and the NetworkPolicies of both sides. Pure, and built on the same functions that generate the rules.
  */
-import { addressText } from '#src/api/address-pool.ts';
-import { isWithin, parseCidr } from '#src/api/cidr.ts';
+import { formatIpv4Number } from '#src/api/address-pool.ts';
+import { isCidrWithin, parseCidr } from '#src/api/cidr.ts';
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointHints, EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';
-import { baseOf } from '#src/api/second-family.ts';
-import { isAnsweredByNodes, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
+import { cidrBaseAddress } from '#src/api/second-family.ts';
+import { isDnsServedByNodes, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { PolicyRule } from '#src/base/ports/dataplane.ts';
 import { machineOf } from './node-facts.ts';
 import { waysFrom, WHY_TUNNELLED } from './pod-paths.ts';
@@ -105,7 +105,7 @@ function toService(facts: FlowFacts, sender: Pod, service: Service, asked: strin
   const isHeadless = spec?.clusterIP === 'None';
   const at = isHeadless ? 'its name leads to the Pods themselves' : `${spec?.clusterIP}:${port.port}`;
   const slices = slicesOf(facts, service);
-  if (isAnsweredByNodes(service, slices))
+  if (isDnsServedByNodes(service, slices))
     return { passes: true, steps: [`${title}: ${at}`], decides: `node ${sender.spec?.nodeName} answers there itself` };
   const receivers = receiversOf(facts, slices, port);
   const ready = receivers.filter(({ isReady }) => isReady);
@@ -218,7 +218,7 @@ function toReceiver(facts: FlowFacts, sender: Pod, receiver: Receiver): Verdict 
 function sourceOf({ nodes }: FlowFacts, { spec, status }: Pod): string {
   const node = spec?.hostNetwork ? nodes.find(({ metadata }) => metadata.name === spec.nodeName) : undefined;
   const range = parseCidr(node?.spec?.podCIDR ?? '');
-  return range ? addressText(Number(baseOf(range)) + 1) : (status?.podIP ?? '');
+  return range ? formatIpv4Number(Number(cidrBaseAddress(range)) + 1) : (status?.podIP ?? '');
 }
 
 function routeOf(
@@ -267,7 +267,7 @@ function letsThrough({ peers, ports }: PolicyRule, { ip, port, protocol }: Recei
   const address = parseCidr(`${ip}/${ip.includes(':') ? 128 : 32}`);
   const isIn = (cidr: string): boolean => {
     const range = parseCidr(cidr);
-    return address !== undefined && range !== undefined && isWithin(address, range);
+    return address !== undefined && range !== undefined && isCidrWithin(address, range);
   };
   const isPeer =
     peers === undefined ||

@@ -1,5 +1,5 @@
 /** Network information about a machine, which other machines read from the annotations of its Node objects. Pure. */
-import { isWithin, parseCidr, widestRanges } from '#src/api/cidr.ts';
+import { isCidrWithin, outermostCidrs, parseCidr } from '#src/api/cidr.ts';
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { API_ADDRESS_ANNOTATION, ZONE_LABEL } from '#src/api/well-known.ts';
@@ -92,7 +92,7 @@ export function rangesNeedingPodSource(nodes: readonly Node[], ownName: string):
   const ranges = nodes
     .filter((node) => node.metadata.annotations?.[NEEDS_POD_SOURCE] === 'true' && machineOf(node) !== own)
     .flatMap(({ spec }) => spec?.podCIDR ?? []);
-  return widestRanges(ranges).toSorted();
+  return outermostCidrs(ranges).toSorted();
 }
 
 /**
@@ -127,7 +127,7 @@ export function ableToAnnounce(ip: string, nodes: readonly Node[]): readonly Nod
   const near = nodes.filter((node) =>
     subnetsOf(node)?.some((text) => {
       const subnet = parseCidr(text);
-      return subnet !== undefined && address !== undefined && isWithin(address, subnet);
+      return subnet !== undefined && address !== undefined && isCidrWithin(address, subnet);
     }),
   );
   return near.length > 0 ? near : nodes.filter((node) => subnetsOf(node)?.join() !== '');

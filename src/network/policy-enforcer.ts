@@ -9,8 +9,8 @@
 import type { NetworkPod } from '#src/api/network-pod.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { NetworkPolicy } from '#src/api/objects/networking.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
-import { secondAddress } from '#src/api/second-family.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
+import { ipv6AddressFor } from '#src/api/second-family.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -144,7 +144,7 @@ function rulesFor(
   const rules = podPolicies(facts, unique);
   if (secondPods === undefined) return rules;
   const inIpv6 = (all: readonly Connected[]): Connected[] =>
-    all.map(({ ip, pod }) => ({ ip: secondAddress(secondPods, ip), pod }));
+    all.map(({ ip, pod }) => ({ ip: ipv6AddressFor(secondPods, ip), pod }));
   return [...rules, ...podPolicies({ ...facts, pods: inIpv6(connected), family: 6 }, inIpv6(unique))];
 }
 
@@ -176,5 +176,5 @@ async function within(clock: Clock, deadlineMs: number, work: Promise<unknown>):
 
 /** The fields of a Pod that policies depend on, as text. */
 function factsOf(pod: NetworkPod): string {
-  return JSON.stringify([pod.metadata.labels, pod.status?.podIP, hasEnded(pod), pod.spec?.nodeName]);
+  return JSON.stringify([pod.metadata.labels, pod.status?.podIP, isPodTerminal(pod), pod.spec?.nodeName]);
 }

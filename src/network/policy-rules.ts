@@ -4,13 +4,13 @@
  * unrestricted, and a selected Pod gets only the traffic that some rule allows. Host-network Pods are neither selected
  * nor matched as peers.
  */
-import { isWithin, parseCidr, widestRanges } from '#src/api/cidr.ts';
+import { isCidrWithin, outermostCidrs, parseCidr } from '#src/api/cidr.ts';
 import type { NetworkPod } from '#src/api/network-pod.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from '#src/api/objects/networking.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
-import { MIRROR_ANNOTATION } from '#src/api/well-known.ts';
+import { MIRROR_POD_ANNOTATION } from '#src/api/well-known.ts';
 import type { PodPolicy, PolicyPort, PolicyRule } from '#src/base/ports/dataplane.ts';
 
 export type Direction = 'ingress' | 'egress';
@@ -35,7 +35,7 @@ export interface PolicyFacts {
  * differs from that of its mirror Pod in the API.
  */
 export function nodeUidOf({ metadata }: NetworkPod): string {
-  const hash = metadata.annotations?.[MIRROR_ANNOTATION];
+  const hash = metadata.annotations?.[MIRROR_POD_ANNOTATION];
   return hash?.replace(/^(.{8})(.{4})(.{4})(.{4})(.{12})$/, '$1-$2-$3-$4-$5') ?? metadata.uid ?? '';
 }
 
@@ -49,7 +49,7 @@ export function connectedPods(
 ): Connected[] {
   const taken = new Set(known.values());
   return pods.flatMap((pod) => {
-    if (pod.spec?.hostNetwork || hasEnded(pod)) return [];
+    if (pod.spec?.hostNetwork || isPodTerminal(pod)) return [];
     const own = known.get(nodeUidOf(pod));
     if (own !== undefined) return [{ ip: own, pod }];
     const ip = pod.status?.podIP ?? '';
@@ -187,9 +187,9 @@ function blockOf(
   if (range?.family !== family) return undefined;
   const inside = except.filter((one) => {
     const parsed = parseCidr(one);
-    return parsed !== undefined && isWithin(parsed, range);
+    return parsed !== undefined && isCidrWithin(parsed, range);
   });
-  return { cidr, except: widestRanges(inside, family) };
+  return { cidr, except: outermostCidrs(inside, family) };
 }
 
 /**

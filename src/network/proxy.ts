@@ -7,7 +7,7 @@
  */
 import { deepEqual } from '#src/api/object.ts';
 import { parseAddressRange } from '#src/api/address-pool.ts';
-import { blocksTraffic, forTraffic } from '#src/api/node-problems.ts';
+import { nodeBlocksTraffic, nodesForExternalTraffic } from '#src/api/node-problems.ts';
 import type { NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
@@ -161,7 +161,7 @@ export function createProxy(options: ProxyOptions): Proxy {
       whenOther(() => rangesNeedingPodSource(nodes.list(), nodeName).join(), rules),
       whenOther(() => JSON.stringify(podRoutes(nodes.list(), nodeName)), routes),
       whenOther(
-        () => String(nodes.list().map((node) => [node.metadata.name, isAnswering(node), blocksTraffic(node)])),
+        () => String(nodes.list().map((node) => [node.metadata.name, isAnswering(node), nodeBlocksTraffic(node)])),
         balancers,
       ),
     ];
@@ -204,7 +204,7 @@ export function createProxy(options: ProxyOptions): Proxy {
 /** Returns the fields of a Node that the data plane reads. Node heartbeats change none of them. */
 function factsOf(node: Node): unknown[] {
   const { metadata, spec, status } = node;
-  return [metadata.labels, metadata.annotations, spec, status?.addresses, isAnswering(node), blocksTraffic(node)];
+  return [metadata.labels, metadata.annotations, spec, status?.addresses, isAnswering(node), nodeBlocksTraffic(node)];
 }
 
 /** Returns a function that calls `part.changed()` if the text differs from the previous one. */
@@ -300,7 +300,7 @@ function createBalancers(
       wasCutOff = isCutOff();
       if (pool.length > 0)
         await dataplane.announce(wasCutOff ? [] : announcedBy(own, { services, nodes, pool, slicesOf: ofService }));
-      const open = new Set(forTraffic(nodes).map(({ metadata }) => metadata.name));
+      const open = new Set(nodesForExternalTraffic(nodes).map(({ metadata }) => metadata.name));
       const names = new Set(hostNodesOf(nodes, nodeName).flatMap(({ name }) => (open.has(name) ? name : [])));
       await dataplane.applyHealthChecks(healthChecks(copies.services.list(), ofService, names));
     },

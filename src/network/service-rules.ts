@@ -1,7 +1,7 @@
 /** Computes, from Services and EndpointSlices, each Service port with the endpoints that serve it. Pure. */
-import { specialRangeOf, widestRanges } from '#src/api/cidr.ts';
-import { isAnsweredByNodes } from '#src/api/well-known.ts';
-import { isIpv4, isIpv6, isPortNumber } from '#src/api/names.ts';
+import { outermostCidrs, specialIpRangeOf } from '#src/api/cidr.ts';
+import { isDnsServedByNodes } from '#src/api/well-known.ts';
+import { isIpv4, isIpv6, portNumberErrors } from '#src/api/names.ts';
 import type { Endpoint, EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { formatIpv6, ipv6Number } from '#src/base/ip-numbers.ts';
 import { byService } from '#src/client/indices.ts';
@@ -66,7 +66,7 @@ function candidatesOf(
   const found: Candidate[] = [];
   for (const slice of slices) {
     const port = slice.ports?.find((p) => (p.name ?? '') === portName && (p.protocol ?? 'TCP') === protocol)?.port;
-    if (port === undefined || isPortNumber(port).length > 0 || slice.addressType !== family) continue;
+    if (port === undefined || portNumberErrors(port).length > 0 || slice.addressType !== family) continue;
     for (const endpoint of slice.endpoints ?? []) {
       const { addresses, conditions, nodeName, hints } = endpoint;
       const ready = conditions?.ready !== false;
@@ -221,12 +221,12 @@ function externalOf({ spec, status }: Service, family: Family): Pick<ServicePort
     family,
   );
   const all = [...ofFamily(spec?.externalIPs ?? [], family), ...balanced].filter(
-    (ip) => specialRangeOf(ip) === undefined,
+    (ip) => specialIpRangeOf(ip) === undefined,
   );
   if (all.length === 0) return {};
   const externalIps = [...new Set(all)];
   // As in kube-proxy, ranges of one family do not limit the other, which stays open.
-  const ranges = widestRanges(
+  const ranges = outermostCidrs(
     (spec?.loadBalancerSourceRanges ?? []).map((range) => range.trim()),
     family === 'IPv6' ? 6 : 4,
   );
@@ -251,7 +251,7 @@ function familyRules(
 ): ServicePort[] {
   const clusterIps = clusterIpsOf(service, family);
   const isOthers = service.metadata.labels?.[OTHER_PROXY_LABEL] !== undefined;
-  if (clusterIps.length === 0 || isOthers || isAnsweredByNodes(service, slices)) return [];
+  if (clusterIps.length === 0 || isOthers || isDnsServedByNodes(service, slices)) return [];
   const { spec } = service;
   const name = `${service.metadata.namespace}/${service.metadata.name}`;
   const affinitySeconds = spec?.sessionAffinityConfig?.clientIP?.timeoutSeconds;

@@ -2,7 +2,7 @@
  * The server side of agents: a server tracks their addresses, receives their reports, and serves their API requests.
  * Read next: agent/agent.ts (the other side), wire/links.ts (which requests agents may make).
  */
-import { bounded, problemsFrom } from '#src/api/node-problems.ts';
+import { parseNodeProblems, truncateNodeProblems } from '#src/api/node-problems.ts';
 import { deepEqual } from '#src/api/object.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
@@ -100,7 +100,11 @@ export function createAgentDoor(options: {
       agent.peerAddress !== report.peerAddress ||
       agent.apiAddress !== report.apiAddress;
     if (isNews) await records.registerStart(agent.name, report);
-    reports.set(from, { ...report, problems: bounded(problemsFrom(report.problems)), atMs: clock.monotonicMs() });
+    reports.set(from, {
+      ...report,
+      problems: truncateNodeProblems(parseNodeProblems(report.problems)),
+      atMs: clock.monotonicMs(),
+    });
     const keys = await renewedKeys({ ...options, nowMs: clock.wallMs() }, from, report.keys);
     if (keys === undefined) void noteCertificate(agent, report);
     const volumes = options.volumesMark();

@@ -1,5 +1,11 @@
 /** The settings `reserved` and `maxPods`: how much of its machine a node offers to Pods. Pure. */
-import { binaryQuantity, isQuantity, parseQuantity, quantityMilliValue, quantityValue } from '#src/api/quantity.ts';
+import {
+  formatBinaryQuantity,
+  isQuantity,
+  parseQuantity,
+  quantityMilliValue,
+  quantityWholeValue,
+} from '#src/api/quantity.ts';
 import { fail, integer, known, record } from './setting-values.ts';
 
 /** Kubernetes' default. */
@@ -30,7 +36,7 @@ export function reservedOf(input: unknown): Resources {
     return parseQuantity(text);
   };
   const memory = 'an amount of memory with its unit, such as 512Mi or 2Gi';
-  const memoryBytes = quantityValue(quantityOf('memory', memory));
+  const memoryBytes = quantityWholeValue(quantityOf('memory', memory));
   // Values below 1 MiB are rejected as mistakes: `512` would mean 512 bytes, and `512m` half a byte.
   if (memoryBytes > 0 && memoryBytes < MIB) fail('reserved.memory', given['memory'], memory);
   return { cpuMillis: quantityMilliValue(quantityOf('cpu', 'a number of cores, such as 1 or 500m')), memoryBytes };
@@ -59,6 +65,6 @@ export function requireRoomForPods(settings: Share, machine: Resources): void {
     fail('reserved.cpu', `${cpuMillis}m`, `less than the ${capacity.cpuMillis}m that this node has`);
   if (memoryBytes > 0 && memoryBytes >= capacity.memoryBytes) {
     const has = `${Math.floor(capacity.memoryBytes / MIB)}Mi`;
-    fail('reserved.memory', binaryQuantity(memoryBytes), `less than the ${has} that this node has`);
+    fail('reserved.memory', formatBinaryQuantity(memoryBytes), `less than the ${has} that this node has`);
   }
 }

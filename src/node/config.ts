@@ -2,13 +2,13 @@
  * The settings of one node. All settings are parsed here, and the error for an invalid one names the field, its value
  * and what is expected.
  */
-import { isInPool, parseAddressRange } from '#src/api/address-pool.ts';
-import { ipv6RangeFault, type Ipv6Ranges, overlap } from '#src/api/second-family.ts';
+import { isInAddressPool, parseAddressRange } from '#src/api/address-pool.ts';
+import { cidrsOverlap, ipv6RangeFault, type Ipv6Ranges } from '#src/api/second-family.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { IngressSettings } from '#src/network/ingress/messages.ts';
 import { AUDIT_LOG_DEFAULTS, type AuditLogSettings } from '#src/server/apiserver/audit/log-file.ts';
 import { parseAuditPolicy, type AuditPolicy } from '#src/server/apiserver/audit/policy.ts';
-import { isDns1123Subdomain, isIpv4, isIpv6, isLabelValue, isQualifiedName } from '#src/api/names.ts';
+import { dns1123SubdomainErrors, isIpv4, isIpv6, labelValueErrors, qualifiedNameErrors } from '#src/api/names.ts';
 import type { PolicyFiles, SchedulerSettings } from '#actors/scheduler/scheduler.ts';
 import type { ContainerDefaults } from '#src/kubelet/spec/security.ts';
 import type { ImageVerification } from '#src/base/ports/runtime.ts';
@@ -267,7 +267,7 @@ function apiNamesOf(input: unknown): string[] {
     fail('api.names', input, `a list of at most ${API_NAMES_MAX} names and addresses: [api.example.com, 192.0.2.10]`);
   return input.map((value: unknown, i) => {
     const name = typeof value === 'string' ? value.toLowerCase().replace(/\.$/, '') : '';
-    const isDnsName = /[^\d.]/.test(name) && isDns1123Subdomain(name.replace(/^\*\./, '')).length === 0;
+    const isDnsName = /[^\d.]/.test(name) && dns1123SubdomainErrors(name.replace(/^\*\./, '')).length === 0;
     if (!isDnsName && !isIpv4(name) && !isIpv6(name))
       fail(`api.names[${i}]`, value, 'a DNS name or an IP address, without https:// and without a port');
     return name;
@@ -318,7 +318,7 @@ function networkOf(input: unknown): NodeConfig['network'] {
     if (typeof range !== 'string' || !parseAddressRange(range)) fail(`network.loadBalancer.${i}`, range, want);
   const clients = given['clientAddress'];
   const isFree = (ip: string): boolean =>
-    !isInPool(
+    !isInAddressPool(
       (ranges as string[]).flatMap((range) => parseAddressRange(range) ?? []),
       ip,
     );
@@ -347,7 +347,8 @@ function ipv6Of(input: unknown): Ipv6Ranges {
     if (want !== undefined) fail(`network.ipv6.${name}`, given[name], want);
   }
   const { pods, services } = given as unknown as Ipv6Ranges;
-  if (overlap(pods, services)) fail('network.ipv6.services', services, `apart from the range of the Pods, ${pods}`);
+  if (cidrsOverlap(pods, services))
+    fail('network.ipv6.services', services, `apart from the range of the Pods, ${pods}`);
   return { pods, services };
 }
 
@@ -356,7 +357,10 @@ function labelsOf(input: unknown): Record<string, string> {
   for (const [key, value] of Object.entries(record(input ?? {}, 'labels'))) {
     // Labels are validated here, because otherwise the API would keep rejecting the Node object and the node would
     // never become ready.
-    const [wrong] = [...isQualifiedName(key), ...(typeof value === 'string' ? isLabelValue(value) : ['must be text'])];
+    const [wrong] = [
+      ...qualifiedNameErrors(key),
+      ...(typeof value === 'string' ? labelValueErrors(value) : ['must be text']),
+    ];
     if (wrong !== undefined) fail(`labels.${key}`, value, `a valid Kubernetes label: ${wrong}`);
     labels[key] = value as string;
   }
@@ -382,7 +386,7 @@ function dnsOf(input: unknown): DnsSettings {
   const stubDomains: DnsSettings['stubDomains'] = {};
   for (const [name, servers] of Object.entries(record(given['stubDomains'] ?? {}, 'dns.stubDomains'))) {
     const domain = name.toLowerCase().replace(/\.$/, '');
-    const [wrong] = isDns1123Subdomain(domain);
+    const [wrong] = dns1123SubdomainErrors(domain);
     if (wrong !== undefined) fail('dns.stubDomains', name, 'domains with a list of DNS servers each');
     stubDomains[domain] = serversOf(servers, `dns.stubDomains.${name}`);
   }

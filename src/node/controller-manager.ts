@@ -11,7 +11,7 @@ import {
 } from '#actors/controllers/controllers.ts';
 import { createScheduler, type PolicyReport, type SchedulerSetup } from '#actors/scheduler/scheduler.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
-import { REPLICATED } from '#src/api/volume-binding.ts';
+import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
 import type { Reader, StoreView } from '#src/base/store/view.ts';
 import type { Cache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
@@ -131,7 +131,7 @@ export function createControllerManager(setup: ControllerManagerSetup): Controll
 
 /** Returns the nodes that have a complete copy of a replicated volume; undefined for any other kind of volume. */
 function wholeCopiesOf({ spec }: PersistentVolume, view: StoreView): readonly string[] | undefined {
-  if (spec?.csi?.driver !== REPLICATED) return undefined;
+  if (spec?.csi?.driver !== REPLICATED_VOLUME_DRIVER) return undefined;
   const copies = recordIn(view, spec.csi.volumeHandle)?.copies ?? [];
   return copies.filter(({ state }) => state === 'whole').map(({ node }) => node);
 }

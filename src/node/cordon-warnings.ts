@@ -2,7 +2,7 @@
 import { findCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
-import { LOCAL_PATH, NODE_ATTRIBUTE, REPLICATED } from '#src/api/volume-binding.ts';
+import { LOCAL_PATH_DRIVER, LOCAL_PATH_NODE_ATTRIBUTE, REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
 import { snapshotsToKeep, type VolumeRecord } from '#src/volumes/record.ts';
 
 /** The maximum number of warnings, since clients limit the size of response headers. */
@@ -17,7 +17,7 @@ export function cordonWarnings(
   const isLast = (nodes: readonly string[]): boolean => nodes.includes(node) && !nodes.some((one) => others.has(one));
   const claimOf = ({ spec }: PersistentVolume): string | undefined =>
     spec?.claimRef && `${spec.claimRef.namespace}/${spec.claimRef.name}`;
-  const replicated = cluster.volumes.filter(({ spec }) => spec?.csi?.driver === REPLICATED);
+  const replicated = cluster.volumes.filter(({ spec }) => spec?.csi?.driver === REPLICATED_VOLUME_DRIVER);
   const claims = new Map(replicated.map((volume) => [volume.spec!.csi!.volumeHandle, claimOf(volume)]));
 
   const warnings = cluster.records.flatMap((record) => {
@@ -30,7 +30,7 @@ export function cordonWarnings(
   });
   for (const volume of cluster.volumes) {
     const { driver, volumeAttributes } = volume.spec?.csi ?? {};
-    if (driver !== LOCAL_PATH || volumeAttributes?.[NODE_ATTRIBUTE] !== node) continue;
+    if (driver !== LOCAL_PATH_DRIVER || volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE] !== node) continue;
     const name = claimOf(volume) ?? volume.metadata.name;
     if (volume.status?.phase === 'Bound')
       warnings.push(`${node} has the local-path volume of ${name}: its Pods cannot run on another node`);

@@ -4,7 +4,7 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import { NAMESPACES, NODES, PODS } from '#src/api/resources.ts';
 import { Fault } from '#src/base/fault.ts';
 import { fullImageName } from '#src/base/image-reference.ts';
@@ -139,7 +139,7 @@ async function podWith(
       ...[...containers, ...initContainers].map((one) => one.image),
       ...volumes.map((one) => one.image?.reference),
     ];
-    if (hasEnded(pod) || !named.some((one) => one !== undefined && fullImageName(one) === name)) return false;
+    if (isPodTerminal(pod) || !named.some((one) => one !== undefined && fullImageName(one) === name)) return false;
     return loadedFor(loaded, { image, namespace: pod.metadata.namespace ?? '' })?.namespace === namespace;
   };
   let next = '';

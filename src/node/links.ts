@@ -3,7 +3,7 @@
  * preparing its network.
  * Read next: bootstrap.ts.
  */
-import { type Ipv6Ranges, secondAddress, secondRange } from '#src/api/second-family.ts';
+import { ipv6AddressFor, ipv6PodRangeFor, type Ipv6Ranges } from '#src/api/second-family.ts';
 import { checkUsable, countBoot, memberNameOf, type Identity, type Start } from '#src/cluster/identity.ts';
 import { nodeAddressOf } from '#src/kubelet/addresses.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
@@ -135,8 +135,8 @@ function nodeNetworkOf(
 
 function secondNetwork({ pods, services }: Ipv6Ranges, podCidr: string): NonNullable<NodeNetwork['ipv6']> {
   return {
-    podCidr: secondRange(pods, podCidr),
-    nodeIp: secondAddress(pods, nodeAddressOf(podCidr)),
+    podCidr: ipv6PodRangeFor(pods, podCidr),
+    nodeIp: ipv6AddressFor(pods, nodeAddressOf(podCidr)),
     clusterPodCidr: pods,
     serviceCidr: services,
   };

@@ -3,7 +3,7 @@
  * logs in the Pods' namespaces (`get pods/log`). docs/reference/metrics.md lists the parameters.
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
-import { findKind, type Kind } from '#src/api/kinds.ts';
+import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import { EVENTS, NAMESPACES, PODS } from '#src/api/resources.ts';
 import { consulting } from '#src/server/apiserver/consult.ts';
@@ -185,8 +185,8 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
 const ownAnswers = (own: OwnHistory, answers: readonly { node: string; answer: unknown }[]): Promise<NodeAnswer[]> =>
   Promise.all(answers.map(async ({ node, answer }) => ({ node, answer: await own.lines(answer as LogAnswer) })));
 
-function kindOfPods(): Kind {
-  const kind = findKind(PODS);
+function kindOfPods(): ApiKind {
+  const kind = findKindByResource(PODS);
   assert(kind !== undefined, 'the kind of Pods is known');
   return kind;
 }

@@ -1,5 +1,10 @@
 /** The settings `podSecurity`, in the form of Kubernetes' PodSecurityConfiguration. Pure. */
-import { type Mode, MODES, type PodSecuritySettings, type Policy } from '#src/api/pod-security.ts';
+import {
+  POD_SECURITY_MODES,
+  type PodSecurityMode,
+  type PodSecurityPolicyLevel,
+  type PodSecuritySettings,
+} from '#src/api/pod-security.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import {
   isLevel,
@@ -21,9 +26,9 @@ export function podSecurityOf(input: unknown, fail: Fail): PodSecuritySettings {
       : fail(`${field}.${unknown}`, given[unknown], `left out; known settings here: ${names.join(', ')}`);
   };
   const given = fields(input, 'podSecurity', ['defaults', 'exemptions']);
-  const names = MODES.flatMap((mode) => [mode, `${mode}-version`]);
+  const names = POD_SECURITY_MODES.flatMap((mode) => [mode, `${mode}-version`]);
   const defaults = fields(given['defaults'] ?? {}, 'podSecurity.defaults', names);
-  const policyOf = (mode: Mode): Policy => {
+  const policyOf = (mode: PodSecurityMode): PodSecurityPolicyLevel => {
     const usual = POD_SECURITY_DEFAULTS.defaults[mode];
     const { [mode]: level = usual.level, [`${mode}-version`]: version = usual.version } = defaults;
     if (!isLevel(level)) return fail(`podSecurity.defaults.${mode}`, level, `one of ${LEVELS.join(', ')}`);

@@ -2,11 +2,11 @@
  * Prepares a backup's state for a rehearsal in a simulated cluster (src/lab/sim/rehearsal.ts). The trust roots are replaced
  * by simulated ones, once the real ones are shown to decrypt. Webhooks are removed, since nothing answers them there.
  */
-import { KINDS, type Kind } from '#src/api/kinds.ts';
+import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import { controllerOf, isConditionTrue, type KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { parseQuantity, quantityMilliValue, quantityValue } from '#src/api/quantity.ts';
+import { parseQuantity, quantityMilliValue, quantityWholeValue } from '#src/api/quantity.ts';
 import { validateCreate } from '#src/api/validation.ts';
 import { unhex } from '#src/cluster/join.ts';
 import { createTrust, openTrust, sealTrust } from '#src/cluster/pki.ts';
@@ -54,7 +54,7 @@ export function readState(store: Store, crypto: Crypto, clusterKey: string): Sto
   const owners = new Map<string, KubeObject>();
   const pods: Pod[] = [];
   const seen = new Set<string>();
-  for (const kind of KINDS) {
+  for (const kind of BUILT_IN_KINDS) {
     // Several versions of a kind may share one key range.
     const range = objectRange(kind, undefined);
     if (seen.has(range.from)) continue;
@@ -77,7 +77,7 @@ export function readState(store: Store, crypto: Crypto, clusterKey: string): Sto
 }
 
 function* objectsIn(
-  { store, kind, open }: { store: Store; kind: Kind; open: Open },
+  { store, kind, open }: { store: Store; kind: ApiKind; open: Open },
   state: StoredState,
 ): Generator<KubeObject> {
   const { items } = store.range({ ...objectRange(kind, undefined), limit: OBJECTS_MAX, bytesMax: Infinity });
@@ -116,7 +116,7 @@ function machineIn({ metadata, status }: Node): StoredState['nodes'][number] {
   return {
     name: metadata?.name ?? '',
     cpuMillis: quantityMilliValue(parseQuantity(cpu)),
-    memoryBytes: quantityValue(parseQuantity(memory)),
+    memoryBytes: quantityWholeValue(parseQuantity(memory)),
   };
 }
 
@@ -147,7 +147,9 @@ export async function replaceTrust(options: {
     throw new Fault('REHEARSAL_KEY', `the key does not decrypt the trust roots: ${messageOf(error)}`, 'never', error);
   }
   const sealed = toHex(await sealTrust(simulated, unhex(clusterKey), await createTrust(simulated)));
-  const hooks = KINDS.filter(({ resource }) => WEBHOOKS.includes(resource)).map((kind) => objectRange(kind, undefined));
+  const hooks = BUILT_IN_KINDS.filter(({ resource }) => WEBHOOKS.includes(resource)).map((kind) =>
+    objectRange(kind, undefined),
+  );
   applyAlone(
     store,
     term,

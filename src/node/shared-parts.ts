@@ -2,7 +2,7 @@
  * The context that all components of a node share: the API's registry, clients, the cache and metrics.
  * Read next: parts.ts.
  */
-import { checkedReport, type MeasureNode, type UsageReport } from '#src/api/usage.ts';
+import { type FetchNodeUsage, type UsageReport, validateUsageReport } from '#src/api/usage.ts';
 import { checkBackupSettings } from '#src/backups/settings.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { type Fault, messageOf } from '#src/base/fault.ts';
@@ -254,7 +254,7 @@ const ANSWER_TIMEOUT_MS = 5_000;
  * Returns a function that fetches a node's resource usage over the peer links. Results are cached briefly, since many
  * clients may ask at once.
  */
-function createNodeMeasure({ peers, clock, log }: { peers: Peers; clock: Clock; log: Log }): MeasureNode {
+function createNodeMeasure({ peers, clock, log }: { peers: Peers; clock: Clock; log: Log }): FetchNodeUsage {
   const asked = new BoundedCache<string, { untilMs: number; answer: Promise<UsageReport | undefined> }>({
     bytesMax: 64 * MIB,
     idle: { clock, ms: ANSWER_TIMEOUT_MS },
@@ -262,7 +262,7 @@ function createNodeMeasure({ peers, clock, log }: { peers: Peers; clock: Clock; 
 
   async function ask(node: string): Promise<UsageReport | undefined> {
     try {
-      return checkedReport(await peers.request(node, 'kubelet.usage', {}, { timeoutMs: ANSWER_TIMEOUT_MS }));
+      return validateUsageReport(await peers.request(node, 'kubelet.usage', {}, { timeoutMs: ANSWER_TIMEOUT_MS }));
     } catch (error) {
       log.debug('failed to get the resource usage of a node', { node, error: messageOf(error) });
       return undefined;

@@ -1,5 +1,5 @@
 /** The setting `store.quota`: the maximum size of the store on this server. Pure. */
-import { binaryQuantity, isQuantity, parseQuantity, quantityValue } from '#src/api/quantity.ts';
+import { formatBinaryQuantity, isQuantity, parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
 import { QUOTA_BYTES_MAX, QUOTA_BYTES_MIN } from '#src/cluster/store-limit.ts';
 import { fail, known, record } from './setting-values.ts';
 
@@ -15,9 +15,9 @@ export function storeSettingsOf(input: unknown): StoreSettings {
   const { quota } = given;
   if (quota === undefined) return {};
   const text = typeof quota === 'number' ? String(quota) : quota;
-  const quotaBytes = typeof text === 'string' && isQuantity(text) ? quantityValue(parseQuantity(text)) : NaN;
+  const quotaBytes = typeof text === 'string' && isQuantity(text) ? quantityWholeValue(parseQuantity(text)) : NaN;
   if (!(quotaBytes >= QUOTA_BYTES_MIN && quotaBytes <= QUOTA_BYTES_MAX)) {
-    const range = `${binaryQuantity(QUOTA_BYTES_MIN)} to ${binaryQuantity(QUOTA_BYTES_MAX)}`;
+    const range = `${formatBinaryQuantity(QUOTA_BYTES_MIN)} to ${formatBinaryQuantity(QUOTA_BYTES_MAX)}`;
     fail('store.quota', quota, `a size with its unit, from ${range}`);
   }
   return { quotaBytes };

@@ -6,7 +6,7 @@ import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { SNAPSHOT_CONTENTS, type VolumeSnapshotContent } from '#src/api/snapshots.ts';
-import { REPLICATED } from '#src/api/volume-binding.ts';
+import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
 import type { EventRecorder } from '#src/client/event-recorder.ts';
@@ -35,7 +35,7 @@ export function createVolumeNotices(options: {
 
   async function contents(): Promise<Map<string, VolumeSnapshotContent>> {
     const { items } = await client.list<VolumeSnapshotContent>(SNAPSHOT_CONTENTS, {});
-    const own = items.filter(({ spec }) => spec.driver === REPLICATED);
+    const own = items.filter(({ spec }) => spec.driver === REPLICATED_VOLUME_DRIVER);
     return new Map(own.map((content) => [content.status?.snapshotHandle ?? '', content]));
   }
 

@@ -13,7 +13,13 @@ import type {
 } from '#src/api/objects/storage.ts';
 import { findCondition } from '#src/api/object.ts';
 import { NODES, PERSISTENT_VOLUMES, STORAGE_CLASSES, VOLUME_ATTACHMENTS, VOLUME_CLAIMS } from '#src/api/resources.ts';
-import { classOf, isBound, LOCAL_PATH, NODE_ATTRIBUTE, REPLICATED } from '#src/api/volume-binding.ts';
+import {
+  isClaimBound,
+  LOCAL_PATH_DRIVER,
+  LOCAL_PATH_NODE_ATTRIBUTE,
+  REPLICATED_VOLUME_DRIVER,
+  storageClassNameOf,
+} from '#src/api/volume-binding.ts';
 import { ZONE_LABEL } from '#src/api/well-known.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
@@ -151,12 +157,14 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
         .list()
         .some(
           ({ spec, status }) =>
-            spec?.csi?.driver === REPLICATED && spec.csi.volumeHandle === id && status?.phase === 'Bound',
+            spec?.csi?.driver === REPLICATED_VOLUME_DRIVER && spec.csi.volumeHandle === id && status?.phase === 'Bound',
         ),
     isAttached: (id, node) =>
       attachments.list().some(({ spec }) => {
         const volume = volumes.get(undefined, spec.source.persistentVolumeName ?? '');
-        return spec.nodeName === node && spec.attacher === REPLICATED && volume?.spec?.csi?.volumeHandle === id;
+        return (
+          spec.nodeName === node && spec.attacher === REPLICATED_VOLUME_DRIVER && volume?.spec?.csi?.volumeHandle === id
+        );
       }),
   });
   const client = ground.clientOf('system:kube-controller-manager');
@@ -186,8 +194,10 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
   const isWanted = ({ records: known }: VolumesState): boolean => {
     if (known.length > 0) return true;
     isAwaited ??=
-      volumes.list().some(({ spec }) => spec?.csi?.driver === REPLICATED) ||
-      claims.list().some((claim) => classes.get(undefined, classOf(claim))?.provisioner === REPLICATED);
+      volumes.list().some(({ spec }) => spec?.csi?.driver === REPLICATED_VOLUME_DRIVER) ||
+      claims
+        .list()
+        .some((claim) => classes.get(undefined, storageClassNameOf(claim))?.provisioner === REPLICATED_VOLUME_DRIVER);
     return isAwaited;
   };
 
@@ -255,7 +265,11 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
     );
     if (missing.length === 0 || missing.length < places.length) return;
     for (const claim of claims.list()) {
-      if (isBound(claim) || classes.get(undefined, classOf(claim))?.provisioner !== REPLICATED) continue;
+      if (
+        isClaimBound(claim) ||
+        classes.get(undefined, storageClassNameOf(claim))?.provisioner !== REPLICATED_VOLUME_DRIVER
+      )
+        continue;
       const message = `no node can host replicated volumes: ${missing.join('; ')}`;
       const subject = { ...claim, apiVersion: 'v1', kind: 'PersistentVolumeClaim' };
       events.record(subject, { type: 'Warning', reason: 'ProvisioningFailed', message });
@@ -352,7 +366,8 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
       for (const copy of copies) copy.stop();
     },
     copiesOf({ spec }) {
-      const record = spec?.csi?.driver === REPLICATED ? records.localRecord(spec.csi.volumeHandle) : undefined;
+      const record =
+        spec?.csi?.driver === REPLICATED_VOLUME_DRIVER ? records.localRecord(spec.csi.volumeHandle) : undefined;
       return record && copiesNow(record);
     },
     async order(asked) {
@@ -389,7 +404,8 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
           'never',
         );
       const local = volumes.list().flatMap(({ spec }) => {
-        const isHere = spec?.csi?.driver === LOCAL_PATH && spec.csi.volumeAttributes?.[NODE_ATTRIBUTE] === node;
+        const isHere =
+          spec?.csi?.driver === LOCAL_PATH_DRIVER && spec.csi.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE] === node;
         return isHere && spec.claimRef
           ? [`the local-path volume of ${spec.claimRef.namespace}/${spec.claimRef.name}`]
           : [];
@@ -404,6 +420,8 @@ const claimsOf = (volumes: readonly PersistentVolume[]): Map<string, string> =>
   new Map(
     volumes.flatMap(({ spec }) => {
       const { namespace = '', name } = spec?.claimRef ?? {};
-      return spec?.csi?.driver === REPLICATED && name ? [[spec.csi.volumeHandle, `${namespace}/${name}`]] : [];
+      return spec?.csi?.driver === REPLICATED_VOLUME_DRIVER && name
+        ? [[spec.csi.volumeHandle, `${namespace}/${name}`]]
+        : [];
     }),
   );

@@ -4,7 +4,7 @@
  * Service without series of its own uses those of its Pods.
  */
 import { ApiError } from '#src/api/api-error.ts';
-import type { Kind } from '#src/api/kind.ts';
+import type { ApiKind } from '#src/api/kind.ts';
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { formatQuantity } from '#src/api/quantity.ts';
@@ -65,7 +65,11 @@ export function createMetricApis({ telemetry, client, clock }: Options): MetricA
     return new Map(samples.map(({ metric, value }) => [metric[question.by] ?? '', Number(value[1])]));
   }
 
-  async function namesOf(kind: Pick<Kind, 'group' | 'version' | 'resource'>, namespace?: string, labelSelector = '') {
+  async function namesOf(
+    kind: Pick<ApiKind, 'group' | 'version' | 'resource'>,
+    namespace?: string,
+    labelSelector = '',
+  ) {
     const { items } = await client.list<KubeObject>(kind, {
       labelSelector,
       resourceVersion: '0',
@@ -182,8 +186,8 @@ function historyOf(telemetry: Options['telemetry']): AskHistory {
 /** Resolves the object and the metric that a path names. @throws ApiError 404 if it names none. */
 function objectOf(
   { resource, namespace, name, subresource }: MetricPlace,
-  kinds: readonly Kind[],
-): { kind: Kind; namespace: string | undefined; name: string; metric: string } {
+  kinds: readonly ApiKind[],
+): { kind: ApiKind; namespace: string | undefined; name: string; metric: string } {
   // namespaces/NAME/metrics/METRIC is about the Namespace itself.
   const isWhole = resource === 'metrics' && namespace !== undefined && subresource === undefined;
   const [plural = '', ...group] = (isWhole ? 'namespaces' : resource).split('.');
@@ -199,7 +203,7 @@ function objectOf(
   return { kind, namespace, name: object, metric };
 }
 
-const qualified = ({ group, resource }: Kind): string => (group === '' ? resource : `${resource}.${group}`);
+const qualified = ({ group, resource }: ApiKind): string => (group === '' ? resource : `${resource}.${group}`);
 
 const notFound = (what: string): ApiError =>
   new ApiError(404, 'NotFound', `the server could not find the metric ${what}`);

@@ -5,7 +5,7 @@
  * `_total` is always a rate.
  */
 import { ApiError } from '#src/api/api-error.ts';
-import { parseLabelSelector, type Requirement } from '#src/api/selectors.ts';
+import { type LabelRequirement, parseLabelSelector } from '#src/api/selectors.ts';
 
 /** The window for rates. It holds four samples at a scrape interval of 30 seconds. */
 const RATE_WINDOW = '2m';
@@ -76,7 +76,7 @@ function matchersOf(selector: string | undefined): string[] {
 }
 
 /** Converts a selector requirement into a PromQL matcher. In PromQL a missing label equals an empty one. */
-function matcherOf({ key, operator, values }: Requirement): string {
+function matcherOf({ key, operator, values }: LabelRequirement): string {
   const name = quoted(key);
   const oneOf = quoted(values.map((value) => value.replaceAll('.', '\\.')).join('|'));
   switch (operator) {

@@ -6,10 +6,15 @@ import test from 'ava';
 import { planPersistentVolume, VOLUME_RECLAIM_DELAY_MS } from '#actors/persistent-volume/plan.ts';
 import { planVolumeClaim, type VolumeClaimInput } from '#actors/volume-claim/volume-claims.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import { CLAIM_PROTECTION, LOCAL_PATH, SELECTED_NODE, VOLUME_PROTECTION } from '#src/api/volume-binding.ts';
+import {
+  LOCAL_PATH_DRIVER,
+  PV_PROTECTION_FINALIZER,
+  PVC_PROTECTION_FINALIZER,
+  SELECTED_NODE_ANNOTATION,
+} from '#src/api/volume-binding.ts';
 
 const claimOf = (annotations: Record<string, string>, volumeName?: string): PersistentVolumeClaim => ({
-  metadata: { name: 'c', namespace: 'default', uid: 'u1', finalizers: [CLAIM_PROTECTION], annotations },
+  metadata: { name: 'c', namespace: 'default', uid: 'u1', finalizers: [PVC_PROTECTION_FINALIZER], annotations },
   spec: {
     accessModes: ['ReadWriteOnce'],
     resources: { requests: { storage: '1Gi' } },
@@ -18,20 +23,20 @@ const claimOf = (annotations: Record<string, string>, volumeName?: string): Pers
   },
 });
 const volumeOf = (uid: string, change: Partial<PersistentVolume> = {}): PersistentVolume => ({
-  metadata: { name: 'v', finalizers: [VOLUME_PROTECTION] },
+  metadata: { name: 'v', finalizers: [PV_PROTECTION_FINALIZER] },
   spec: {
     accessModes: ['ReadWriteOnce'],
     capacity: { storage: '1Gi' },
     storageClassName: 'local-path',
     persistentVolumeReclaimPolicy: 'Delete',
-    csi: { driver: LOCAL_PATH, volumeHandle: 'pvc-u1' },
+    csi: { driver: LOCAL_PATH_DRIVER, volumeHandle: 'pvc-u1' },
     claimRef: { name: 'c', namespace: 'default', uid },
   },
   ...change,
 });
 const storageClass = {
   metadata: { name: 'local-path' },
-  provisioner: LOCAL_PATH,
+  provisioner: LOCAL_PATH_DRIVER,
   volumeBindingMode: 'WaitForFirstConsumer',
 };
 const BOUND = { 'pv.kubernetes.io/bind-completed': 'yes' };
@@ -42,7 +47,7 @@ for (const [name, facts, state, intent] of [
   ['another claim has its volume', { claim: claimOf(BOUND, 'v'), volume: volumeOf('u2') }, 'lost', undefined],
   ['a leader ended between the two writes', { claim: claimOf({}), volumes: [volumeOf('u1')] }, 'binding', 'bindClaim'],
   ['the volume is of an earlier claim', { claim: claimOf({}), volumes: [volumeOf('u0')] }, 'waitingForPod', undefined],
-  ['the chosen node has left', { claim: claimOf({ [SELECTED_NODE]: 'n9' }) }, 'pending', 'forgetNode'],
+  ['the chosen node has left', { claim: claimOf({ [SELECTED_NODE_ANNOTATION]: 'n9' }) }, 'pending', 'forgetNode'],
 ] as const) {
   test(`claim: ${name}`, (t) => {
     const rest: Omit<VolumeClaimInput, 'claim'> = {

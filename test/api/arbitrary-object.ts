@@ -1,6 +1,6 @@
 /** Generates random objects of any type in the API type table, for property tests. */
 import fc from '#test/support/fast-check.ts';
-import { findType, typeOf, type FieldFacts } from '#src/api/facts/facts.ts';
+import { findTypeSchema, requireTypeSchema, type FieldSchema } from '#src/api/facts/facts.ts';
 
 const LEAVES: Record<string, () => fc.Arbitrary<unknown>> = {
   string: () => fc.constantFrom('', 'a', 'web', 'Ünïcode', '__proto__', 'x'.repeat(200)),
@@ -20,11 +20,11 @@ const LEAVES: Record<string, () => fc.Arbitrary<unknown>> = {
 };
 
 function arbitraryValue(type: string, depth: number): fc.Arbitrary<unknown> {
-  if (findType(type) === undefined) return LEAVES[type]!();
+  if (findTypeSchema(type) === undefined) return LEAVES[type]!();
   return arbitraryObject(type, depth - 1);
 }
 
-function arbitraryField(field: FieldFacts, depth: number): fc.Arbitrary<unknown> {
+function arbitraryField(field: FieldSchema, depth: number): fc.Arbitrary<unknown> {
   const value = arbitraryValue(field.type, depth);
   const list = fc.array(value, { minLength: 1, maxLength: 2 });
   if (field.shape === 'single') return value;
@@ -36,8 +36,8 @@ function arbitraryField(field: FieldFacts, depth: number): fc.Arbitrary<unknown>
 
 /** Generates objects that set a few random fields of the type, nested at most `depth` structs deep. */
 export function arbitraryObject(typeName: string, depth = 5): fc.Arbitrary<Record<string, unknown>> {
-  const fields = typeOf(typeName).fields.filter(
-    ({ name, type }) => name !== 'kind' && name !== 'apiVersion' && (depth > 0 || findType(type) === undefined),
+  const fields = requireTypeSchema(typeName).fields.filter(
+    ({ name, type }) => name !== 'kind' && name !== 'apiVersion' && (depth > 0 || findTypeSchema(type) === undefined),
   );
   if (fields.length === 0) return fc.constant({});
   return fc

@@ -1,12 +1,12 @@
 /** The basic checks that the rules of kinds and the tables by type share. The messages are those of Kubernetes. */
 import test from 'ava';
-import { Causes } from '#src/api/validation/causes.ts';
+import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { valueAtPath } from '#src/api/validation/field-path.ts';
 
 const NEGATIVE = 'must be greater than or equal to 0';
 const noCapitals = (text: string): string[] => (text === text.toLowerCase() ? [] : ['must be lowercase']);
 
-const CASES: [title: string, check: (causes: Causes) => void, messages: string[]][] = [
+const CASES: [title: string, check: (causes: ValidationCauses) => void, messages: string[]][] = [
   [
     'requiredAndValid reports an absent or empty value as required, and checks only others',
     (causes) => [undefined, '', 'a', 'A'].forEach((value) => causes.requiredAndValid('f', value, noCapitals)),
@@ -59,7 +59,7 @@ const CASES: [title: string, check: (causes: Causes) => void, messages: string[]
 
 for (const [title, check, messages] of CASES)
   test(title, (t) => {
-    const causes = new Causes();
+    const causes = new ValidationCauses();
     check(causes);
     t.deepEqual(
       causes.list.map(({ message }) => message),

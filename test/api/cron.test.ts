@@ -1,6 +1,6 @@
 /** Checks that cron schedules and CIDR ranges are accepted and rejected as by Kubernetes' parsers. */
 import test from 'ava';
-import { isWithin, parseCidr } from '#src/api/cidr.ts';
+import { isCidrWithin, parseCidr } from '#src/api/cidr.ts';
 import { parseCron } from '#src/api/cron.ts';
 
 test('parseCron parses steps, ranges, lists, names, @every and @hourly', (t) => {
@@ -42,5 +42,5 @@ const ranges: [string, string, boolean][] = [
 ];
 for (const [inner, outer, want] of ranges) {
   test(`the CIDR ${inner} is ${want ? '' : 'not '}within ${outer}`, (t) =>
-    t.is(isWithin(parseCidr(inner)!, parseCidr(outer)!), want));
+    t.is(isCidrWithin(parseCidr(inner)!, parseCidr(outer)!), want));
 }

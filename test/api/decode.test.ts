@@ -6,7 +6,7 @@ import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { decodeObject, type FieldValidation } from '#src/api/decode.ts';
-import { KINDS, typeNameOf } from '#src/api/kinds.ts';
+import { BUILT_IN_KINDS, typeNameOf } from '#src/api/kinds.ts';
 import { decodeProtobuf } from '#src/api/protobuf.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
 import { encodeProtobuf } from './protobuf-encoder.ts';
@@ -175,7 +175,7 @@ test('random or corrupted protobuf is either decoded or rejected with 400', (t) 
 test('random JSON for any kind is either decoded or rejected with 400', (t) => {
   fc.assert(
     fc.property(
-      fc.constantFrom(...KINDS),
+      fc.constantFrom(...BUILT_IN_KINDS),
       fc.jsonValue(),
       fc.constantFrom('metadata', 'spec', 'status', 'data'),
       (kind, value, key) => {

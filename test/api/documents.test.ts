@@ -4,22 +4,28 @@
  */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
-import { convertTo, convertToStored } from '#src/api/convert.ts';
-import { aggregatedDiscovery, apiGroup, apiGroupList, apiResourceList, apiVersions } from '#src/api/discovery.ts';
-import { findType, TYPES, typeOf } from '#src/api/facts/facts.ts';
-import { findKind, kindOf, KINDS, typeNameOf } from '#src/api/kinds.ts';
+import { convertToStored, convertToVersion } from '#src/api/convert.ts';
+import {
+  aggregatedDiscovery,
+  buildApiGroup,
+  buildApiGroupList,
+  buildApiResourceList,
+  buildApiVersions,
+} from '#src/api/discovery.ts';
+import { findTypeSchema, API_TYPE_SCHEMAS, requireTypeSchema } from '#src/api/facts/facts.ts';
+import { BUILT_IN_KINDS, findKindByName, findKindByResource, typeNameOf } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { openApiV3, openApiV3Parts, openApiV3Paths } from '#src/api/openapi.ts';
+import { buildOpenApiV3Document, openApiV3Parts, openApiV3Paths } from '#src/api/openapi.ts';
 import { objectsSources } from '#test/scripts/objects.ts';
 
 type Json = Record<string, unknown>;
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
 
 test('every struct type that a field refers to is in the type table, and no type repeats a protobuf field number', (t) => {
-  for (const type of TYPES.values()) {
+  for (const type of API_TYPE_SCHEMAS.values()) {
     for (const field of type.declared) {
       if (field.type.includes('.'))
-        t.truthy(findType(field.type), `${type.name}.${field.name} is of unknown type ${field.type}`);
+        t.truthy(findTypeSchema(field.type), `${type.name}.${field.name} is of unknown type ${field.type}`);
     }
     t.is(type.byNumber.size, type.declared.filter(({ number }) => number > 0).length, type.name);
     t.is(type.byName.size, type.fields.length, type.name);
@@ -27,9 +33,9 @@ test('every struct type that a field refers to is in the type table, and no type
 });
 
 test("every list map key and merge key in the type table is a field of the list's items", (t) => {
-  for (const type of TYPES.values()) {
+  for (const type of API_TYPE_SCHEMAS.values()) {
     for (const field of type.fields) {
-      const item = findType(field.type);
+      const item = findTypeSchema(field.type);
       const keys = [...field.mapKeys, ...(field.mergeKey === undefined ? [] : [field.mergeKey])];
       for (const key of keys) t.true(item?.byName.has(key) === true, `${type.name}.${field.name} is keyed by ${key}`);
     }
@@ -37,7 +43,7 @@ test("every list map key and merge key in the type table is a field of the list'
 });
 
 test('the type table has the expected schema for Container.ports, ContainerPort.protocol, Probe and DeploymentSpec.replicas', (t) => {
-  const ports = typeOf('io.k8s.api.core.v1.Container').byName.get('ports');
+  const ports = requireTypeSchema('io.k8s.api.core.v1.Container').byName.get('ports');
   t.like(ports, {
     number: 6,
     shape: 'list',
@@ -47,23 +53,24 @@ test('the type table has the expected schema for Container.ports, ContainerPort.
     required: false,
   });
   t.deepEqual(ports?.mapKeys, ['containerPort', 'protocol']);
-  t.like(typeOf('io.k8s.api.core.v1.ContainerPort').byName.get('protocol'), {
+  t.like(requireTypeSchema('io.k8s.api.core.v1.ContainerPort').byName.get('protocol'), {
     default: 'TCP',
     enum: ['TCP', 'UDP', 'SCTP'],
   });
-  t.true(typeOf('io.k8s.api.core.v1.Probe').byName.has('httpGet'), 'inlined handler');
-  t.true(typeOf('io.k8s.api.apps.v1.DeploymentSpec').byName.get('replicas')?.pointer);
+  t.true(requireTypeSchema('io.k8s.api.core.v1.Probe').byName.has('httpGet'), 'inlined handler');
+  t.true(requireTypeSchema('io.k8s.api.apps.v1.DeploymentSpec').byName.get('replicas')?.pointer);
 });
 
 test('every kind can be looked up by resource and by name, and its types are in the type table', (t) => {
-  for (const kind of KINDS) {
-    t.is(findKind(kind), kind);
-    t.is(kindOf(kind.apiVersion, kind.kind), kind);
-    t.truthy(findType(kind.typeName), kind.typeName);
-    if (kind.verbs.includes('list')) t.truthy(findType(`${kind.typeName}List`), kind.typeName);
-    for (const { typeName } of kind.subresources) if (typeName !== undefined) t.truthy(findType(typeName), typeName);
+  for (const kind of BUILT_IN_KINDS) {
+    t.is(findKindByResource(kind), kind);
+    t.is(findKindByName(kind.apiVersion, kind.kind), kind);
+    t.truthy(findTypeSchema(kind.typeName), kind.typeName);
+    if (kind.verbs.includes('list')) t.truthy(findTypeSchema(`${kind.typeName}List`), kind.typeName);
+    for (const { typeName } of kind.subresources)
+      if (typeName !== undefined) t.truthy(findTypeSchema(typeName), typeName);
   }
-  t.is(findKind({ group: '', version: 'v1', resource: 'widgets' }), undefined);
+  t.is(findKindByResource({ group: '', version: 'v1', resource: 'widgets' }), undefined);
   t.is(typeNameOf('apps/v1', 'DeleteOptions'), 'io.k8s.apimachinery.pkg.apis.meta.v1.DeleteOptions');
   t.is(typeNameOf('__proto__/v1', 'Pod'), undefined);
 });
@@ -74,7 +81,7 @@ test('in OpenAPI, a field without its own description gets the description of it
     'io.k8s.api.apps.v1.DeploymentSpec.template': 'Its own.',
     'io.k8s.api.core.v1.PodTemplateSpec.': 'Of the type.',
   };
-  const { components } = openApiV3('apis/apps/v1', (type, field) => texts[`${type}.${field}`]) as {
+  const { components } = buildOpenApiV3Document('apis/apps/v1', (type, field) => texts[`${type}.${field}`]) as {
     components: { schemas: Record<string, { properties: Record<string, { description?: string }> }> };
   };
   const of = (type: string, field: string): string | undefined =>
@@ -129,21 +136,21 @@ test('discovery serves the aggregated documents in v2 and v2beta1, and the legac
       'metrics.k8s.io',
     ],
   );
-  t.like(apiVersions('10.0.0.1:6443'), { kind: 'APIVersions', versions: ['v1'] });
-  t.is((apiGroupList()['groups'] as unknown[]).length, 21);
-  t.like(apiGroup('apps'), { name: 'apps', preferredVersion: { groupVersion: 'apps/v1', version: 'v1' } });
-  t.is(apiGroup('nope'), undefined);
-  const resources = (apiResourceList('apps', 'v1') as { resources: Json[] }).resources;
+  t.like(buildApiVersions('10.0.0.1:6443'), { kind: 'APIVersions', versions: ['v1'] });
+  t.is((buildApiGroupList()['groups'] as unknown[]).length, 21);
+  t.like(buildApiGroup('apps'), { name: 'apps', preferredVersion: { groupVersion: 'apps/v1', version: 'v1' } });
+  t.is(buildApiGroup('nope'), undefined);
+  const resources = (buildApiResourceList('apps', 'v1') as { resources: Json[] }).resources;
   t.like(
     resources.find(({ name }) => name === 'deployments/scale'),
     { group: 'autoscaling', version: 'v1', kind: 'Scale' },
   );
-  t.is(apiResourceList('apps', 'v9'), undefined);
+  t.is(buildApiResourceList('apps', 'v9'), undefined);
 });
 
 for (const path of openApiV3Paths()) {
   test(`the OpenAPI document of ${path} has no dangling $ref, and every write has fieldValidation and dryRun parameters`, (t) => {
-    const document = openApiV3(path, (type, field) => `${type}/${field}`) as {
+    const document = buildOpenApiV3Document(path, (type, field) => `${type}/${field}`) as {
       paths: Record<string, Record<string, { parameters?: { name: string }[]; 'x-kubernetes-action'?: string }>>;
       components: { schemas: Record<string, Json> };
     };
@@ -159,7 +166,7 @@ for (const path of openApiV3Paths()) {
           t.true(names.includes('fieldValidation') && names.includes('dryRun'), `${method} ${url}`);
       }
     }
-    t.is(JSON.stringify(document), JSON.stringify(openApiV3(path, (type, field) => `${type}/${field}`)));
+    t.is(JSON.stringify(document), JSON.stringify(buildOpenApiV3Document(path, (type, field) => `${type}/${field}`)));
     const parts = [...(openApiV3Parts(path, (type, field) => `${type}/${field}`) ?? [])];
     t.is(parts.join(''), JSON.stringify(document));
   });
@@ -167,7 +174,9 @@ for (const path of openApiV3Paths()) {
 
 test("OpenAPI operationIds are unique and match Kubernetes', because clients are generated from them", (t) => {
   const all = openApiV3Paths().flatMap((path) => {
-    const { paths } = openApiV3(path) as { paths: Record<string, Record<string, { operationId?: string }>> };
+    const { paths } = buildOpenApiV3Document(path) as {
+      paths: Record<string, Record<string, { operationId?: string }>>;
+    };
     return Object.values(paths).flatMap((item) => Object.values(item).flatMap(({ operationId }) => operationId ?? []));
   });
   t.is(new Set(all).size, all.length, 'each once');
@@ -195,7 +204,7 @@ test("OpenAPI operationIds are unique and match Kubernetes', because clients are
 });
 
 test('OpenAPI schemas include the required fields, list keys and defaults of the type table', (t) => {
-  const { components } = openApiV3('api/v1') as {
+  const { components } = buildOpenApiV3Document('api/v1') as {
     components: { schemas: Record<string, { properties: Record<string, Json>; required?: string[] }> };
   };
   const container = components.schemas['io.k8s.api.core.v1.Container'];
@@ -216,11 +225,11 @@ test('OpenAPI schemas include the required fields, list keys and defaults of the
   t.like(components.schemas['io.k8s.api.core.v1.Pod'], {
     'x-kubernetes-group-version-kind': [{ group: '', kind: 'Pod', version: 'v1' }],
   });
-  t.is(openApiV3('apis/nope/v1'), undefined);
+  t.is(buildOpenApiV3Document('apis/nope/v1'), undefined);
 });
 
 test('a field described by its type uses a plain $ref in OpenAPI, so kubectl explain prints the description once', (t) => {
-  const { components } = openApiV3('apis/apps/v1', (type, field) => (field === '' ? type : undefined)) as {
+  const { components } = buildOpenApiV3Document('apis/apps/v1', (type, field) => (field === '' ? type : undefined)) as {
     components: { schemas: Record<string, { properties: Record<string, Json>; description?: string }> };
   };
   const name = 'io.k8s.api.apps.v1.DeploymentStrategy';
@@ -234,8 +243,8 @@ test('a field described by its type uses a plain $ref in OpenAPI, so kubectl exp
 });
 
 test('an Event converts between core/v1 and events.k8s.io/v1 without loss', (t) => {
-  const core = kindOf('v1', 'Event')!;
-  const events = kindOf('events.k8s.io/v1', 'Event')!;
+  const core = findKindByName('v1', 'Event')!;
+  const events = findKindByName('events.k8s.io/v1', 'Event')!;
   t.is(core.storagePrefix, events.storagePrefix);
   const given = {
     apiVersion: 'events.k8s.io/v1',
@@ -256,8 +265,12 @@ test('an Event converts between core/v1 and events.k8s.io/v1 without loss', (t) 
     count: 2,
   } as object);
   const empties = { deprecatedFirstTimestamp: null, deprecatedLastTimestamp: null, deprecatedSource: {} };
-  t.deepEqual(plain(convertTo(events, stored)), { ...(plain(given) as object), ...empties, reportingInstance: '' });
-  t.is(convertTo(core, stored), stored);
+  t.deepEqual(plain(convertToVersion(events, stored)), {
+    ...(plain(given) as object),
+    ...empties,
+    reportingInstance: '',
+  });
+  t.is(convertToVersion(core, stored), stored);
 });
 
 test('src/api/objects/ matches what test/scripts/objects.ts generates from the type table', (t) => {
@@ -268,7 +281,7 @@ test('src/api/objects/ matches what test/scripts/objects.ts generates from the t
 });
 
 test("OpenAPI allows any type for a CRD schema's default, because kubectl validates lists of CRDs against it", (t) => {
-  const { components } = plain(openApiV3('apis/apiextensions.k8s.io/v1')) as {
+  const { components } = plain(buildOpenApiV3Document('apis/apiextensions.k8s.io/v1')) as {
     components: { schemas: Record<string, Json> };
   };
   const any = 'io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSON';

@@ -3,20 +3,20 @@
  * up to date.
  */
 import test from 'ava';
-import { TABLES, type Effect } from '#src/api/effects/effects.ts';
-import { fieldsPart } from '#src/api/effects/page.ts';
-import { findType } from '#src/api/facts/facts.ts';
+import { FIELD_SUPPORT_TABLES, type FieldSupport } from '#src/api/effects/effects.ts';
+import { renderFieldSupportDocs } from '#src/api/effects/page.ts';
+import { findTypeSchema } from '#src/api/facts/facts.ts';
 import { partOf } from '#test/support/page-part.ts';
 
 const CORE = 'io.k8s.api.core.v1.';
 
-for (const { title, root, types } of TABLES) {
+for (const { title, root, types } of FIELD_SUPPORT_TABLES) {
   /** The types that are reachable from the root through fields that have an effect in Kontiki. */
   const reached = new Set([root]);
   for (const type of reached) {
-    for (const field of findType(`${CORE}${type}`)?.fields ?? []) {
+    for (const field of findTypeSchema(`${CORE}${type}`)?.fields ?? []) {
       const row = types[type]?.[field.name];
-      const effects: Effect[] = row === undefined ? [] : 'is' in row ? [row] : [row.docker, row.process];
+      const effects: FieldSupport[] = row === undefined ? [] : 'is' in row ? [row] : [row.docker, row.process];
       if (field.type.startsWith(CORE) && effects.some(({ is }) => is === 'works'))
         reached.add(field.type.slice(CORE.length));
     }
@@ -24,7 +24,7 @@ for (const { title, root, types } of TABLES) {
 
   test(`${title}: the effects table has a row for every field of ${root} and of its nested types`, (t) => {
     for (const type of reached) {
-      const fields = findType(`${CORE}${type}`)?.fields.map(({ name }) => name) ?? [];
+      const fields = findTypeSchema(`${CORE}${type}`)?.fields.map(({ name }) => name) ?? [];
       t.deepEqual(Object.keys(types[type] ?? {}).toSorted(), fields.toSorted(), type);
     }
   });
@@ -38,5 +38,5 @@ for (const { title, root, types } of TABLES) {
 }
 
 test('docs/reference/fields.md matches the effects tables (regenerate with node test/scripts/fields.ts)', (t) => {
-  t.is(partOf('fields.ts'), fieldsPart());
+  t.is(partOf('fields.ts'), renderFieldSupportDocs());
 });

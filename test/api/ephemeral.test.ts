@@ -1,11 +1,11 @@
 /** Tests which changes the ephemeralcontainers subresource allows, with Kubernetes' error messages. */
 import test from 'ava';
-import { findKind } from '#src/api/kinds.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import type { EphemeralContainer } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { validateCreate, validateUpdate } from '#src/api/validation.ts';
 
-const KIND = findKind({ group: '', version: 'v1', resource: 'pods' });
+const KIND = findKindByResource({ group: '', version: 'v1', resource: 'pods' });
 if (KIND === undefined) throw new Error('Pods are not served');
 const pods = KIND;
 

@@ -1,26 +1,26 @@
 /** Tests the tables of validation rules per type and field. kube-apiserver 1.34 rejects each of these objects. */
 import test from 'ava';
-import { findType, TYPES } from '#src/api/facts/facts.ts';
-import { KINDS } from '#src/api/kinds.ts';
+import { API_TYPE_SCHEMAS, findTypeSchema } from '#src/api/facts/facts.ts';
+import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { validateFields } from '#src/api/validation.ts';
-import { known } from '#src/api/validation/fields/checks.ts';
-import { RULE_TABLES } from '#src/api/validation/fields/walk.ts';
+import { checkEnumValue } from '#src/api/validation/fields/checks.ts';
+import { FIELD_RULE_TABLES } from '#src/api/validation/fields/walk.ts';
 
 function fieldsRefused(kindName: string, object: object, more: Parameters<typeof validateFields>[2] = {}): string {
-  const kind = KINDS.find((one) => one.kind === kindName || `${one.apiVersion} ${one.kind}` === kindName)!;
+  const kind = BUILT_IN_KINDS.find((one) => one.kind === kindName || `${one.apiVersion} ${one.kind}` === kindName)!;
   const causes = validateFields(kind, { metadata: { name: 'x', namespace: 'default' }, ...object }, more);
   return [...new Set(causes.map(({ field }) => field))].join(' ');
 }
 
 test('every row of the validation rule tables names an existing type and existing fields', (t) => {
-  for (const [end, { fields = {} }] of RULE_TABLES.flatMap((table) => Object.entries(table))) {
-    const type = findType([...TYPES.keys()].find((name) => name.endsWith(`.${end}`)) ?? '');
+  for (const [end, { fields = {} }] of FIELD_RULE_TABLES.flatMap((table) => Object.entries(table))) {
+    const type = findTypeSchema([...API_TYPE_SCHEMAS.keys()].find((name) => name.endsWith(`.${end}`)) ?? '');
     t.truthy(type, end);
     for (const [names, rules] of Object.entries(fields))
       for (const name of names.split(' ')) {
         t.truthy(type?.byName.get(name), `${end}.${name}`);
-        if (rules.includes(known)) t.truthy(type?.byName.get(name)?.enum, `${end}.${name} lists its values`);
+        if (rules.includes(checkEnumValue)) t.truthy(type?.byName.get(name)?.enum, `${end}.${name} lists its values`);
       }
   }
 });

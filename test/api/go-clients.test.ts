@@ -6,8 +6,8 @@
 import { spawnSync } from 'node:child_process';
 import { isApiError } from '#src/api/api-error.ts';
 import { decodeObject } from '#src/api/decode.ts';
-import { findType, typeOf } from '#src/api/facts/facts.ts';
-import { KINDS } from '#src/api/kinds.ts';
+import { findTypeSchema, requireTypeSchema } from '#src/api/facts/facts.ts';
+import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import { kubectls } from '#test/support/kubectls.ts';
 import { needs } from '#test/support/needs.ts';
 
@@ -40,11 +40,11 @@ const EDGES: Record<string, unknown[]> = {
  * valid value.
  */
 function filled(typeName: string, round: number, above: readonly string[] = []): Record<string, unknown> {
-  const members = typeOf(typeName).fields.flatMap(({ name, type, shape }): [string, unknown][] => {
+  const members = requireTypeSchema(typeName).fields.flatMap(({ name, type, shape }): [string, unknown][] => {
     const shaped = (item: unknown) =>
       shape === 'single' ? item : shape === 'list' ? [item] : { a: shape === 'map' ? item : [item] };
     if (above.includes(type)) return [];
-    if (findType(type) !== undefined) return [[name, shaped(filled(type, round, [...above, type]))]];
+    if (findTypeSchema(type) !== undefined) return [[name, shaped(filled(type, round, [...above, type]))]];
     const edge = shaped(EDGES[type]![round] ?? EDGES[type]![0]);
     return [[name, isTaken(typeName, { [name]: edge }) ? edge : shaped(EDGES[type]![0])]];
   });
@@ -70,7 +70,7 @@ needs('kubectl', kubectl !== undefined)(
   'kubectl can decode every value that the API server accepts, in every field of every built-in kind',
   (t) => {
     // The Go types of the other groups are not part of kubectl.
-    const kinds = KINDS.filter(
+    const kinds = BUILT_IN_KINDS.filter(
       ({ group, verbs, version }) =>
         verbs.includes('update') && !/^api(extensions|registration)/.test(group) && !version.includes('alpha'),
     );

@@ -1,15 +1,15 @@
 /** Property tests that hold for objects of every kind, with any content. */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
-import { convertTo, convertToStored } from '#src/api/convert.ts';
+import { convertToStored, convertToVersion } from '#src/api/convert.ts';
 import { decodeObject } from '#src/api/decode.ts';
 import { applyDefaults } from '#src/api/defaults.ts';
-import { KINDS, type Kind } from '#src/api/kinds.ts';
+import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { decodeProtobuf } from '#src/api/protobuf.ts';
-import { tableOf } from '#src/api/table.ts';
+import { buildMetaTable } from '#src/api/table.ts';
 import { validateCreate, validateUpdate } from '#src/api/validation.ts';
-import { warningsOf } from '#src/api/warnings.ts';
+import { objectWarnings } from '#src/api/warnings.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
 import { kindNamed, type Json } from '#test/support/api-object.ts';
 import { arbitraryObject } from './arbitrary-object.ts';
@@ -19,14 +19,14 @@ import { isLong } from '../lab/sim/seeds.ts';
 
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
 
-function decoded(kind: Kind, random: Json): KubeObject {
+function decoded(kind: ApiKind, random: Json): KubeObject {
   const given = { ...random, apiVersion: kind.apiVersion, kind: kind.kind };
   return decodeObject(given, kind.typeName, { fieldValidation: 'Strict' }).object as KubeObject;
 }
 
 const RUNS = isLong ? 100 : 10;
 
-for (const kind of KINDS) {
+for (const kind of BUILT_IN_KINDS) {
   const name = `${kind.apiVersion} ${kind.kind}`;
 
   test(`${name}: a decoded object is unchanged by a round trip through JSON and through protobuf`, (t) => {
@@ -38,7 +38,7 @@ for (const kind of KINDS) {
         const fromProtobuf = decodeProtobuf(encodeProtobuf(kind.typeName, kind, object as Json));
         equal(t, [fromProtobuf.kind, plain(fromProtobuf.object)], [kind.kind, plain(object)]);
         // Converting to the served version and back does not change the stored form.
-        equal(t, convertToStored(kind, convertTo(kind, object)), convertToStored(kind, object));
+        equal(t, convertToStored(kind, convertToVersion(kind, object)), convertToStored(kind, object));
       }),
       { numRuns: RUNS },
     );
@@ -55,11 +55,11 @@ for (const kind of KINDS) {
         applyDefaults(kind, object);
         equal(t, plain(object), once);
         t.true(Array.isArray(validateCreate(kind, object)));
-        t.true(Array.isArray(warningsOf(kind, object)));
+        t.true(Array.isArray(objectWarnings(kind, object)));
         for (const subresource of ['', ...kind.subresources.map((known) => known.name)]) {
           t.true(Array.isArray(validateUpdate(kind, object, other, subresource)));
         }
-        const { rows } = tableOf(kind, [object], { nowMs: 0, includeObject: 'None' });
+        const { rows } = buildMetaTable(kind, [object], { nowMs: 0, includeObject: 'None' });
         t.is(rows[0]?.cells.length, kind.columns.length);
         t.false(rows[0]?.cells.includes(undefined as never));
       }),
@@ -133,7 +133,7 @@ test('an autoscaling/v2 HorizontalPodAutoscaler is unchanged by a round trip thr
           },
         });
         applyDefaults(v2, object);
-        const asV1 = convertTo(v1, object);
+        const asV1 = convertToVersion(v1, object);
         t.is(asV1.apiVersion, 'autoscaling/v1');
         t.deepEqual(validateCreate(v1, { ...asV1, metadata: { ...asV1.metadata, namespace: 'default' } }), []);
         const sent = decoded(v1, plain(asV1) as Json);

@@ -1,7 +1,7 @@
 /** Checks that the `kubectl get` rows of the built-in kinds match what Kubernetes prints. */
 import test from 'ava';
-import { kindOf } from '#src/api/kinds.ts';
-import { tableOf } from '#src/api/table.ts';
+import { findKindByName } from '#src/api/kinds.ts';
+import { buildMetaTable } from '#src/api/table.ts';
 import type { Json } from '#test/support/api-object.ts';
 
 const NOW = Date.parse('2026-11-23T10:00:00Z');
@@ -9,10 +9,10 @@ const ago = (seconds: number): string => new Date(NOW - seconds * 1000).toISOStr
 
 /** Returns the cells of an object's row by column name, including the `-o wide` columns. */
 function row(apiVersion: string, kind: string, fields: Json): Json {
-  const found = kindOf(apiVersion, kind)!;
+  const found = findKindByName(apiVersion, kind)!;
   const metadata = { name: 'x', creationTimestamp: ago(300), ...(fields['metadata'] as Json) };
   const object = { apiVersion, kind, ...fields, metadata };
-  const table = tableOf(found, [object], { nowMs: NOW, includeObject: 'None' });
+  const table = buildMetaTable(found, [object], { nowMs: NOW, includeObject: 'None' });
   return Object.fromEntries(table.columnDefinitions.map(({ name }, index) => [name, table.rows[0]?.cells[index]]));
 }
 

@@ -2,26 +2,26 @@
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { isApiError } from '#src/api/api-error.ts';
-import { kindOf, type Kind } from '#src/api/kinds.ts';
-import { applyConfiguration, managedAfterUpdate } from '#src/api/managed-fields/managed-fields.ts';
+import { findKindByName, type ApiKind } from '#src/api/kinds.ts';
+import { applyConfiguration, managedFieldsAfterUpdate } from '#src/api/managed-fields/managed-fields.ts';
 import {
-  difference,
-  emptySet,
+  fieldSetDifference,
+  emptyFieldSet,
   fromFieldsV1,
-  insert,
-  intersection,
-  pathsOf,
-  pathText,
+  insertFieldPath,
+  fieldSetIntersection,
+  fieldSetPaths,
+  formatFieldPath,
   toFieldsV1,
-  union,
+  fieldSetUnion,
   type FieldSet,
 } from '#src/api/managed-fields/field-set.ts';
-import { fieldsOf as fieldsOfValue } from '#src/api/managed-fields/walk.ts';
+import { fieldSetOfValue } from '#src/api/managed-fields/walk.ts';
 import type { KubeObject } from '#src/api/object.ts';
 
-const DEPLOYMENT = kindOf('apps/v1', 'Deployment') as Kind;
-const CONFIGMAP = kindOf('v1', 'ConfigMap') as Kind;
-const POD = kindOf('v1', 'Pod') as Kind;
+const DEPLOYMENT = findKindByName('apps/v1', 'Deployment') as ApiKind;
+const CONFIGMAP = findKindByName('v1', 'ConfigMap') as ApiKind;
+const POD = findKindByName('v1', 'Pod') as ApiKind;
 const AT = '2026-11-23T10:00:00Z';
 const LATER = '2026-11-23T11:00:00Z';
 
@@ -38,7 +38,7 @@ const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
 function updated(kind: typeof POD, live: KubeObject | undefined, object: KubeObject, by = writer('kubectl-create')) {
   const { managedFields: _old, ...metadata } = object.metadata ?? {};
   const bare = { ...object, metadata };
-  return { ...bare, metadata: { ...metadata, managedFields: managedAfterUpdate(kind, live, bare, by) } };
+  return { ...bare, metadata: { ...metadata, managedFields: managedFieldsAfterUpdate(kind, live, bare, by) } };
 }
 
 function fieldsOf(object: KubeObject, manager: string): unknown {
@@ -307,12 +307,12 @@ test('fields of an object without managedFields are assigned to before-first-app
 const path = fc.array(fc.constantFrom('f:a', 'f:b', 'k:{"n":1}', 'v:"x"'), { minLength: 1, maxLength: 3 });
 const paths = fc.array(path, { maxLength: 8 });
 const setOf = (list: string[][]): FieldSet => {
-  const set = emptySet();
-  for (const one of list) insert(set, one);
+  const set = emptyFieldSet();
+  for (const one of list) insertFieldPath(set, one);
   return set;
 };
 const texts = (set: FieldSet): string[] =>
-  pathsOf(set)
+  fieldSetPaths(set)
     .map((one) => JSON.stringify(one))
     .toSorted();
 
@@ -323,13 +323,13 @@ test('FieldSet union, intersection and difference agree with plain sets, and Fie
       const b = setOf(right);
       const x = new Set(left.map((one) => JSON.stringify(one)));
       const y = new Set(right.map((one) => JSON.stringify(one)));
-      t.deepEqual(texts(union(a, b)), [...x.union(y)].toSorted());
-      t.deepEqual(texts(intersection(a, b)), [...x.intersection(y)].toSorted());
-      t.deepEqual(texts(difference(a, b)), [...x.difference(y)].toSorted());
-      t.deepEqual(texts(fromFieldsV1(JSON.parse(JSON.stringify(toFieldsV1(a)))) ?? emptySet()), texts(a));
+      t.deepEqual(texts(fieldSetUnion(a, b)), [...x.union(y)].toSorted());
+      t.deepEqual(texts(fieldSetIntersection(a, b)), [...x.intersection(y)].toSorted());
+      t.deepEqual(texts(fieldSetDifference(a, b)), [...x.difference(y)].toSorted());
+      t.deepEqual(texts(fromFieldsV1(JSON.parse(JSON.stringify(toFieldsV1(a)))) ?? emptyFieldSet()), texts(a));
     }),
   );
-  t.is(pathText(['f:spec', 'k:{"name":"a"}', 'f:image']), '.spec[name="a"].image');
+  t.is(formatFieldPath(['f:spec', 'k:{"name":"a"}', 'f:image']), '.spec[name="a"].image');
 });
 
 type Act = { manager: string; data: Record<string, string>; apply: boolean };
@@ -396,7 +396,7 @@ test('any sequence of forced applies and updates gives the same data and ownersh
         for (const [name, keys] of state.owned) {
           const [manager, operation] = name.split('/');
           const entry = live.metadata?.managedFields?.find((e) => e.manager === manager && e.operation === operation);
-          const found = pathsOf(fromFieldsV1(entry?.fieldsV1 ?? {}) ?? emptySet())
+          const found = fieldSetPaths(fromFieldsV1(entry?.fieldsV1 ?? {}) ?? emptyFieldSet())
             .filter((one) => one.length === 2 && one[0] === 'f:data')
             .map((one) => one[1]?.slice(2));
           t.deepEqual(new Set(found).symmetricDifference(keys), new Set(), name);
@@ -429,7 +429,7 @@ test('a struct that its only applier stops applying is removed together with its
 });
 
 test('an applier owns a schemaless object itself as well as its members', (t) => {
-  const set = fieldsOfValue({ a: { b: 1 } }, { shape: 'untyped' });
+  const set = fieldSetOfValue({ a: { b: 1 } }, { shape: 'untyped' });
   t.deepEqual(toFieldsV1(set), { 'f:a': { '.': {}, 'f:b': {} } });
 });
 
@@ -457,7 +457,7 @@ test('list items with a duplicate key have one manager, and an apply keeps or re
 });
 
 test('a map entry is removed when its last owner stops applying it, even if another manager changed a field in it', (t) => {
-  const kind = { ...CONFIGMAP, custom: { managedSchema: { shape: 'untyped' } } } as Kind;
+  const kind = { ...CONFIGMAP, custom: { managedSchema: { shape: 'untyped' } } } as ApiKind;
   const withRooms = (rooms: object) => ({ metadata: { name: 'x' }, rooms }) as KubeObject;
   const applied = applyConfiguration(kind, undefined, withRooms({ a: 1, b: { c: 3 } }), writer('ann'));
   const changed = updated(kind, applied, withRooms({ a: 1, b: { c: 3, d: 4 } }), writer('bob'));

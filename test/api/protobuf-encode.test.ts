@@ -5,7 +5,7 @@
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import { decodeObject } from '#src/api/decode.ts';
-import { KINDS } from '#src/api/kinds.ts';
+import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import { decodeProtobuf } from '#src/api/protobuf.ts';
 import { encodeProtobufEvent, encodeProtobufObject } from '#src/api/protobuf-encode.ts';
 import { isLong } from '../lab/sim/seeds.ts';
@@ -14,7 +14,7 @@ import { arbitraryObject } from './arbitrary-object.ts';
 
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
 
-for (const kind of KINDS) {
+for (const kind of BUILT_IN_KINDS) {
   const { apiVersion } = kind;
   if (kind.group === 'apiextensions.k8s.io') {
     test(`encodeProtobufObject returns undefined for ${apiVersion} ${kind.kind}`, (t) => {

@@ -1,5 +1,5 @@
 /** An independent protobuf encoder for tests. It uses the type table to write objects as Go's generated code does. */
-import { typeOf, type FieldFacts } from '#src/api/facts/facts.ts';
+import { requireTypeSchema, type FieldSchema } from '#src/api/facts/facts.ts';
 
 const utf8 = (text: string) => new TextEncoder().encode(text);
 
@@ -63,7 +63,7 @@ function encodeSingle(type: string, number: number, value: unknown): number[] {
   }
 }
 
-function encodeField(field: FieldFacts, object: Record<string, unknown>): number[] {
+function encodeField(field: FieldSchema, object: Record<string, unknown>): number[] {
   if (field.number === 0) return [];
   if (field.inline) return lengthDelimited(field.number, encodeStruct(field.type, object));
   const value = object[field.name];
@@ -88,7 +88,7 @@ function encodeField(field: FieldFacts, object: Record<string, unknown>): number
 }
 
 function encodeStruct(typeName: string, object: Record<string, unknown>): number[] {
-  return typeOf(typeName).declared.flatMap((field) => encodeField(field, object));
+  return requireTypeSchema(typeName).declared.flatMap((field) => encodeField(field, object));
 }
 
 /** Encodes an object inside the `k8s\0` prefix and the runtime.Unknown envelope. */

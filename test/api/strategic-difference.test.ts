@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
-import { strategicDifference } from '#src/api/patch/strategic-difference.ts';
+import { computeStrategicMergePatch } from '#src/api/patch/strategic-difference.ts';
 import { applyStrategicMerge } from '#src/api/patch/strategic-merge.ts';
 import { arbitraryObject } from './arbitrary-object.ts';
 
@@ -15,7 +15,7 @@ const web = (container: object, more: object[] = []): Record<string, unknown> =>
 });
 
 test("a computed patch that changes one container preserves other writers' changes to the container list", (t) => {
-  const change = strategicDifference(web({}), web({ image: 'two' }), DEPLOYMENT);
+  const change = computeStrategicMergePatch(web({}), web({ image: 'two' }), DEPLOYMENT);
   const others = web({ env: [{ name: 'X', value: '1' }] }, [{ name: 'side', image: 'car' }]);
   const both = web({ image: 'two', env: [{ name: 'X', value: '1' }] }, [{ name: 'side', image: 'car' }]);
   t.deepEqual(applyStrategicMerge(others, change, DEPLOYMENT), both);
@@ -24,8 +24,8 @@ test("a computed patch that changes one container preserves other writers' chang
 test('a computed patch removes a deleted container and preserves the order of the list', (t) => {
   const before = web({}, [{ name: 'a' }, { name: 'b' }]);
   const after = web({}, [{ name: 'b' }, { name: 'c' }]);
-  t.deepEqual(applyStrategicMerge(before, strategicDifference(before, after, DEPLOYMENT), DEPLOYMENT), after);
-  t.is(strategicDifference(after, structuredClone(after), DEPLOYMENT), undefined);
+  t.deepEqual(applyStrategicMerge(before, computeStrategicMergePatch(before, after, DEPLOYMENT), DEPLOYMENT), after);
+  t.is(computeStrategicMergePatch(after, structuredClone(after), DEPLOYMENT), undefined);
 });
 
 /**
@@ -44,7 +44,7 @@ test('applying strategicDifference(a, b) to a gives b, for any two objects', (t)
     const pairs = fc.tuple(arbitraryObject(type, 6), arbitraryObject(type, 6));
     fc.assert(
       fc.property(pairs, ([from, to]) => {
-        const patch = strategicDifference(from, to, type);
+        const patch = computeStrategicMergePatch(from, to, type);
         const made = patch === undefined ? from : applyStrategicMerge(from, patch, type);
         t.deepEqual(ordered(made), ordered(to));
       }),

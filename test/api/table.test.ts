@@ -2,23 +2,23 @@
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { decodeObject } from '#src/api/decode.ts';
-import { KINDS, kindOf } from '#src/api/kinds.ts';
+import { BUILT_IN_KINDS, findKindByName } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { tableOf } from '#src/api/table.ts';
+import { buildMetaTable } from '#src/api/table.ts';
 import { arbitraryObject } from './arbitrary-object.ts';
 
 const NOW = Date.parse('2026-11-23T10:00:00Z');
 const ago = (seconds: number) => new Date(NOW - seconds * 1000).toISOString();
 
 function row(apiVersion: string, kind: string, fields: Record<string, unknown>) {
-  const found = kindOf(apiVersion, kind)!;
+  const found = findKindByName(apiVersion, kind)!;
   const object = {
     apiVersion,
     kind,
     ...fields,
     metadata: { name: 'x', creationTimestamp: ago(300), ...(fields['metadata'] as object) },
   };
-  const table = tableOf(found, [object], { nowMs: NOW, includeObject: 'None' });
+  const table = buildMetaTable(found, [object], { nowMs: NOW, includeObject: 'None' });
   return Object.fromEntries(table.columnDefinitions.map(({ name }, index) => [name, table.rows[0]?.cells[index]]));
 }
 
@@ -350,11 +350,11 @@ for (const [what, apiVersion, kind, fields, want] of rows) {
 test('a Table row has one cell per column, for any object of any kind', (t) => {
   fc.assert(
     fc.property(
-      fc.constantFrom(...KINDS).chain((kind) => fc.tuple(fc.constant(kind), arbitraryObject(kind.typeName))),
+      fc.constantFrom(...BUILT_IN_KINDS).chain((kind) => fc.tuple(fc.constant(kind), arbitraryObject(kind.typeName))),
       ([kind, random]) => {
         const given = { ...random, apiVersion: kind.apiVersion, kind: kind.kind };
         const object = decodeObject(given, kind.typeName, { fieldValidation: 'Strict' }).object as KubeObject;
-        const table = tableOf(kind, [object], { nowMs: NOW, includeObject: 'None' });
+        const table = buildMetaTable(kind, [object], { nowMs: NOW, includeObject: 'None' });
         t.is(table.rows[0]?.cells.length, kind.columns.length);
         t.true(table.rows[0]?.cells.every((cell) => cell !== undefined));
       },
@@ -364,9 +364,9 @@ test('a Table row has one cell per column, for any object of any kind', (t) => {
 });
 
 test('a Table has the requested version and list metadata, and its rows include what includeObject asks for', (t) => {
-  const pods = kindOf('v1', 'Pod')!;
+  const pods = findKindByName('v1', 'Pod')!;
   const pod = { metadata: { name: 'x' }, spec: { containers: [] } };
-  const metadata = tableOf(pods, [pod], {
+  const metadata = buildMetaTable(pods, [pod], {
     nowMs: NOW,
     includeObject: 'Metadata',
     version: 'v1beta1',
@@ -379,6 +379,9 @@ test('a Table has the requested version and list metadata, and its rows include 
     apiVersion: 'meta.k8s.io/v1beta1',
     metadata: { name: 'x' },
   });
-  t.is(tableOf(pods, [pod], { nowMs: NOW, includeObject: 'Object' }).rows[0]?.object, pod);
-  t.deepEqual(tableOf(pods, [pod], { nowMs: NOW, includeObject: 'None', withColumns: false }).columnDefinitions, []);
+  t.is(buildMetaTable(pods, [pod], { nowMs: NOW, includeObject: 'Object' }).rows[0]?.object, pod);
+  t.deepEqual(
+    buildMetaTable(pods, [pod], { nowMs: NOW, includeObject: 'None', withColumns: false }).columnDefinitions,
+    [],
+  );
 });

@@ -3,22 +3,22 @@ import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { decodeObject } from '#src/api/decode.ts';
 import { applyDefaults } from '#src/api/defaults.ts';
-import { KINDS, kindOf, type Kind } from '#src/api/kinds.ts';
+import { BUILT_IN_KINDS, findKindByName, type ApiKind } from '#src/api/kinds.ts';
 import { deepCopy, type KubeObject } from '#src/api/object.ts';
-import { invalid, validateCreate, validateUpdate } from '#src/api/validation.ts';
+import { invalidObjectError, validateCreate, validateUpdate } from '#src/api/validation.ts';
 import { arbitraryObject } from './arbitrary-object.ts';
 
 type Json = Record<string, unknown>;
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
 
-function kindNamed(apiVersion: string, kind: string): Kind {
-  const found = kindOf(apiVersion, kind);
+function kindNamed(apiVersion: string, kind: string): ApiKind {
+  const found = findKindByName(apiVersion, kind);
   if (found === undefined) throw new Error(`${apiVersion} ${kind} is not served`);
   return found;
 }
 
 /** Builds an object that is decoded and defaulted, as the registry passes it to validation. */
-function make(kind: Kind, fields: Json): KubeObject {
+function make(kind: ApiKind, fields: Json): KubeObject {
   const metadata = { name: 'x', ...(kind.namespaced ? { namespace: 'default' } : {}), ...(fields['metadata'] as Json) };
   const given = { apiVersion: kind.apiVersion, kind: kind.kind, ...fields, metadata };
   const object = decodeObject(given, kind.typeName, { fieldValidation: 'Strict' }).object as KubeObject;
@@ -118,7 +118,7 @@ test('workloads, Services, Namespaces and Secrets get their defaults', (t) => {
 test('applying defaults to an object twice gives the same result as once', (t) => {
   fc.assert(
     fc.property(
-      fc.constantFrom(...KINDS).chain((kind) => fc.tuple(fc.constant(kind), arbitraryObject(kind.typeName))),
+      fc.constantFrom(...BUILT_IN_KINDS).chain((kind) => fc.tuple(fc.constant(kind), arbitraryObject(kind.typeName))),
       ([kind, random]) => {
         const given = { ...random, apiVersion: kind.apiVersion, kind: kind.kind };
         const object = decodeObject(given, kind.typeName, { fieldValidation: 'Strict' }).object as KubeObject;
@@ -136,7 +136,7 @@ test('validating a random object returns a list of causes and never throws', (t)
   fc.assert(
     fc.property(
       fc
-        .constantFrom(...KINDS)
+        .constantFrom(...BUILT_IN_KINDS)
         .chain((kind) => fc.tuple(fc.constant(kind), arbitraryObject(kind.typeName), arbitraryObject(kind.typeName))),
       ([kind, first, second]) => {
         const [a, b] = [first, second].map((random) => {
@@ -157,7 +157,7 @@ const spec = (change: Json): Json => ({ spec: { containers: [container], ...chan
 const inContainer = (change: Json): Json => spec({ containers: [{ ...container, ...change }] });
 const deployment = (change: Json): Json => ({ spec: { selector, template, ...change } });
 
-const refusals: [string, Kind, Json, string][] = [
+const refusals: [string, ApiKind, Json, string][] = [
   ['no containers', POD, { spec: {} }, 'Pod "x" is invalid: spec.containers: Required value'],
   [
     'no image',
@@ -360,11 +360,11 @@ const refusals: [string, Kind, Json, string][] = [
 for (const [what, kind, fields, message] of refusals) {
   test(`validation rejects a ${kind.kind} with the expected message: ${what}`, (t) => {
     const object = make(kind, fields);
-    t.is(invalid(kind, object.metadata?.name ?? '', validateCreate(kind, object)).message, message);
+    t.is(invalidObjectError(kind, object.metadata?.name ?? '', validateCreate(kind, object)).message, message);
   });
 }
 
-const fine: [string, Kind, Json][] = [
+const fine: [string, ApiKind, Json][] = [
   ['a Pod', POD, spec({})],
   ['a Deployment', DEPLOYMENT, deployment({})],
   ['a Service', SERVICE, { spec: { ports: [{ port: 80, targetPort: 'http' }] } }],
@@ -447,10 +447,10 @@ test("a Service's loadBalancer.ingress must have valid addresses, and is allowed
   t.deepEqual(why('ClusterIP', { ip: '192.0.2.1' }), [field]);
 });
 
-function updated(kind: Kind, before: Json, after: Json): string {
+function updated(kind: ApiKind, before: Json, after: Json): string {
   const current = make(kind, before);
   const causes = validateUpdate(kind, make(kind, after), current);
-  return causes.length === 0 ? '' : invalid(kind, 'x', causes).message;
+  return causes.length === 0 ? '' : invalidObjectError(kind, 'x', causes).message;
 }
 
 test('a Pod update may change images, but not the hostname or the set of containers', (t) => {
@@ -500,7 +500,7 @@ test('a finalizer cannot be added to an object that is being deleted', (t) => {
   const after = deepCopy(current);
   after.metadata!.finalizers = ['a/b', 'a/c'];
   t.is(
-    invalid(CONFIG_MAP, 'x', validateUpdate(CONFIG_MAP, after, current)).message,
+    invalidObjectError(CONFIG_MAP, 'x', validateUpdate(CONFIG_MAP, after, current)).message,
     'ConfigMap "x" is invalid: metadata.finalizers: Forbidden: no new finalizers can be added if the object is being deleted, found new finalizers []string{"a/c"}',
   );
 });

@@ -1,20 +1,20 @@
 /** Tests the parsing and exact formatting of quantities, names, selectors and ages. */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
-import { ageOf, goDuration, humanDuration } from '#src/api/human-duration.ts';
+import { formatGoDuration, formatHumanDuration, formatObjectAge } from '#src/api/human-duration.ts';
 import { resolvePercent } from '#src/api/int-or-string.ts';
-import { findKind } from '#src/api/kinds.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import { deepCopy, deepEqual, withCondition, type ConditionLike } from '#src/api/object.ts';
 import {
-  generatedName,
-  isDns1035Label,
-  isDns1123Label,
-  isDns1123Subdomain,
+  dns1035LabelErrors,
+  dns1123LabelErrors,
+  dns1123SubdomainErrors,
+  generateObjectName,
   isIpv4,
   isIpv6,
-  isLabelValue,
-  isPortName,
-  isQualifiedName,
+  labelValueErrors,
+  portNameErrors,
+  qualifiedNameErrors,
 } from '#src/api/names.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import {
@@ -23,7 +23,7 @@ import {
   formatQuantity,
   parseQuantity,
   quantityMilliValue,
-  quantityValue,
+  quantityWholeValue,
 } from '#src/api/quantity.ts';
 import {
   formatLabelSelector,
@@ -54,7 +54,7 @@ for (const [text, canonical, value, milli] of quantities) {
   test(`the quantity ${text} has the canonical form ${canonical}`, (t) => {
     const quantity = parseQuantity(text);
     t.is(formatQuantity(quantity), canonical);
-    t.is(quantityValue(quantity), value);
+    t.is(quantityWholeValue(quantity), value);
     t.is(quantityMilliValue(quantity), milli);
   });
 }
@@ -85,13 +85,13 @@ test('quantities add and compare across formats, and the canonical text parses t
 const LABEL_TEXT =
   "a lowercase RFC 1123 label must consist of lower case alphanumeric characters or '-', and must start and end with an alphanumeric character (e.g. 'my-name',  or '123-abc', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?')";
 const nameCases: [string, (value: string) => string[], string, string[]][] = [
-  ['label', isDns1123Label, 'web-1', []],
-  ['label', isDns1123Label, 'Web', [LABEL_TEXT]],
-  ['label', isDns1123Label, 'a.b', ['must not contain dots']],
-  ['label', isDns1123Label, 'a'.repeat(64), ['must be no more than 63 characters']],
+  ['label', dns1123LabelErrors, 'web-1', []],
+  ['label', dns1123LabelErrors, 'Web', [LABEL_TEXT]],
+  ['label', dns1123LabelErrors, 'a.b', ['must not contain dots']],
+  ['label', dns1123LabelErrors, 'a'.repeat(64), ['must be no more than 63 characters']],
   [
     'subdomain',
-    isDns1123Subdomain,
+    dns1123SubdomainErrors,
     'A',
     [
       "a lowercase RFC 1123 subdomain must consist of lower case alphanumeric characters, '-' or '.', and must start and end with an alphanumeric character (e.g. 'example.com', regex used for validation is '[a-z0-9]([-a-z0-9]*[a-z0-9])?(\\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*')",
@@ -99,17 +99,17 @@ const nameCases: [string, (value: string) => string[], string, string[]][] = [
   ],
   [
     'the plural of a definition',
-    isDns1035Label,
+    dns1035LabelErrors,
     '1a',
     [
       "a DNS-1035 label must consist of lower case alphanumeric characters or '-', start with an alphabetic character, and end with an alphanumeric character (e.g. 'my-name',  or 'abc-123', regex used for validation is '[a-z]([-a-z0-9]*[a-z0-9])?')",
     ],
   ],
-  ['label key', isQualifiedName, 'example.com/app', []],
-  ['label key', isQualifiedName, '/app', ['prefix part must be non-empty']],
-  ['label value', isLabelValue, '', []],
-  ['port name', isPortName, 'http--1', ['must not contain consecutive hyphens']],
-  ['port name', isPortName, '80', ['must contain at least one letter (a-z)']],
+  ['label key', qualifiedNameErrors, 'example.com/app', []],
+  ['label key', qualifiedNameErrors, '/app', ['prefix part must be non-empty']],
+  ['label value', labelValueErrors, '', []],
+  ['port name', portNameErrors, 'http--1', ['must not contain consecutive hyphens']],
+  ['port name', portNameErrors, '80', ['must contain at least one letter (a-z)']],
 ];
 for (const [what, check, value, texts] of nameCases) {
   test(`${what} ${value.slice(0, 20)}: ${texts.length === 0 ? 'right' : 'refused with its text'}`, (t) =>
@@ -125,8 +125,8 @@ test('isIpv4 and isIpv6 accept valid addresses and reject malformed ones', (t) =
 });
 
 test('a generated name is its base and five characters of a vowel-free alphabet', (t) => {
-  t.is(generatedName('web-', Uint8Array.of(0, 1, 26, 27, 255, 9)), 'web-bc9bq');
-  t.is(generatedName('x'.repeat(100), new Uint8Array(5)).length, 63);
+  t.is(generateObjectName('web-', Uint8Array.of(0, 1, 26, 27, 255, 9)), 'web-bc9bq');
+  t.is(generateObjectName('x'.repeat(100), new Uint8Array(5)).length, 63);
 });
 
 const ages: [number, string][] = [
@@ -146,8 +146,9 @@ const ages: [number, string][] = [
   [9 * 365 * 86400, '9y'],
 ];
 for (const [seconds, text] of ages)
-  test(`humanDuration formats an age of ${seconds} s as ${text}`, (t) => t.is(humanDuration(seconds * 1000), text));
-test('ageOf returns <unknown> for a missing timestamp', (t) => t.is(ageOf(undefined, 0), '<unknown>'));
+  test(`humanDuration formats an age of ${seconds} s as ${text}`, (t) =>
+    t.is(formatHumanDuration(seconds * 1000), text));
+test('ageOf returns <unknown> for a missing timestamp', (t) => t.is(formatObjectAge(undefined, 0), '<unknown>'));
 
 const labelCases: [string, boolean][] = [
   ['', true],
@@ -177,7 +178,7 @@ for (const [ms, text] of [
   [300_000, '5m0s'],
   [3_600_000, '1h0m0s'],
 ] as const)
-  test(`goDuration formats ${ms} ms as ${text}`, (t) => t.is(goDuration(ms), text));
+  test(`goDuration formats ${ms} ms as ${text}`, (t) => t.is(formatGoDuration(ms), text));
 for (const [selector, message] of [
   ['a b', "unable to parse requirement: found 'b', expected: in, notin, =, ==, !=, gt, lt"],
   ['a in x', "unable to parse requirement: found 'x', expected: '('"],
@@ -197,7 +198,7 @@ test('an absent LabelSelector matches nothing, an empty one matches everything, 
 });
 
 test('field selectors match the supported fields of a kind and reject other fields', (t) => {
-  const pods = findKind({ group: '', version: 'v1', resource: 'pods' })!;
+  const pods = findKindByResource({ group: '', version: 'v1', resource: 'pods' })!;
   const pod = {
     metadata: { name: 'a', namespace: 'b' },
     spec: { nodeName: 'n1', containers: [] },

@@ -1,6 +1,6 @@
 /** Tests which objects are accepted with a warning. */
 import test from 'ava';
-import { warningsOf } from '#src/api/warnings.ts';
+import { objectWarnings } from '#src/api/warnings.ts';
 import { kindNamed, makeObject, type Json } from '#test/support/api-object.ts';
 
 const LABEL = 'must not contain dots';
@@ -66,6 +66,6 @@ const rows: [string, string, Json, string[]][] = [
 for (const [index, [apiVersion, name, fields, want]] of rows.entries()) {
   test(`${index}: a ${name} is accepted with ${want.length} warnings`, (t) => {
     const kind = kindNamed(apiVersion, name);
-    t.deepEqual(warningsOf(kind, makeObject(kind, fields)), want);
+    t.deepEqual(objectWarnings(kind, makeObject(kind, fields)), want);
   });
 }

@@ -6,7 +6,7 @@ import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
-import { AWAITS_RESTORE, DIRECTORY_USED } from '#src/api/volume-binding.ts';
+import { AWAITS_RESTORE_ANNOTATION, LOCAL_PATH_USED_MARKER } from '#src/api/volume-binding.ts';
 import { planClusterRestore, type ClusterPlan } from '#src/backups/cluster-restore-plan.ts';
 import { isRestoreRunning, readClusterRestore, RESTORING_TAINT } from '#src/backups/cluster-restore-record.ts';
 import { runClusterRestore, type ClusterOutcome } from '#src/backups/cluster-restore.ts';
@@ -43,7 +43,7 @@ async function lostCluster(): Promise<{ world: RestoreWorld; plan: ClusterPlan }
     claimOf.set(id, claim);
     const record = { id, bytes: 2 ** 30, wanted: 3, generation: 1, copies: [], snapshots: [] };
     if (world.copies.has(id)) await propose(world, [putRecord(`/kontiki/volumes/${id}`, record)]);
-    else await world.patch('PersistentVolume', id, { metadata: { annotations: { [DIRECTORY_USED]: 'yes' } } });
+    else await world.patch('PersistentVolume', id, { metadata: { annotations: { [LOCAL_PATH_USED_MARKER]: 'yes' } } });
   }
   const found = { id: 'pvc-found', bytes: 2 ** 30, wanted: 1, generation: 1, copies: [], snapshots: [], isFound: true };
   await propose(world, [putRecord('/kontiki/volumes/pvc-found', found)]);
@@ -84,11 +84,11 @@ test('a cluster restore plan names each volume without data, moves the others to
   const data = await volumeOf(world, 'data');
   t.not(data.spec?.csi?.volumeHandle, data.metadata.name, 'a disk that turns up later is not overwritten');
   t.like(await volumeOf(world, 'files'), {
-    metadata: { annotations: { [AWAITS_RESTORE]: '', [DIRECTORY_USED]: 'yes' } },
+    metadata: { annotations: { [AWAITS_RESTORE_ANNOTATION]: '', [LOCAL_PATH_USED_MARKER]: 'yes' } },
     spec: { csi: { volumeAttributes: { node: 'new' } } },
   });
   t.like(await volumeOf(world, 'cache'), {
-    metadata: { annotations: { [AWAITS_RESTORE]: undefined, [DIRECTORY_USED]: undefined } },
+    metadata: { annotations: { [AWAITS_RESTORE_ANNOTATION]: undefined, [LOCAL_PATH_USED_MARKER]: undefined } },
   });
 });
 
@@ -129,7 +129,7 @@ test('a cluster restore with a failed volume stays unfinished, and the next run 
 
   t.like(await attempt(replicated.id), { restored: 1, failed: ['shop/data: no room'] });
   t.true(await run(isRestoreRunning(client)));
-  t.is((await volumeOf(world, 'data')).metadata.annotations?.[AWAITS_RESTORE], '');
+  t.is((await volumeOf(world, 'data')).metadata.annotations?.[AWAITS_RESTORE_ANNOTATION], '');
   t.false((await world.get<Node>('Node', 'new'))?.spec?.taints?.some(({ key }) => key === RESTORING_TAINT) ?? false);
 
   const outcome = await attempt('');

@@ -6,19 +6,19 @@
 import { readFileSync } from 'node:fs';
 import { parseAllDocuments } from 'yaml';
 import { CSI_FINALIZER } from '#src/api/csi-volumes.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { PERSISTENT_VOLUMES, PODS, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import {
-  claimsOf,
-  classOf,
-  DIRECTORY_FINALIZER,
-  isBound,
-  REPLICATED,
-  SELECTED_NODE,
-  VOLUME_PROTECTION,
+  isClaimBound,
+  LOCAL_PATH_FINALIZER,
+  PV_PROTECTION_FINALIZER,
+  REPLICATED_VOLUME_DRIVER,
+  SELECTED_NODE_ANNOTATION,
+  storageClassNameOf,
+  volumeClaimNamesOf,
 } from '#src/api/volume-binding.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -101,7 +101,7 @@ export class RestoreWorld<P extends Plane = ControlPlane> {
 
   readonly uuid = (): string => `id-${(this.#count += 1)}`;
 
-  kind(name: string): Kind {
+  kind(name: string): ApiKind {
     return this.plane.admin.kinds().find(({ kind }) => kind === name)!;
   }
 
@@ -143,7 +143,7 @@ export class RestoreWorld<P extends Plane = ControlPlane> {
   /** Sets the content of each bound claim to its name followed by `word`. */
   async write(word: string): Promise<void> {
     for (const claim of await this.list<PersistentVolumeClaim>('PersistentVolumeClaim'))
-      if (isBound(claim)) this.content.set(claim.spec?.volumeName ?? '', `${claim.metadata.name} ${word}`);
+      if (isClaimBound(claim)) this.content.set(claim.spec?.volumeName ?? '', `${claim.metadata.name} ${word}`);
   }
 
   async backUp(): Promise<Backup> {
@@ -211,14 +211,18 @@ export class RestoreWorld<P extends Plane = ControlPlane> {
 
   async #provision({ metadata, spec = {} }: PersistentVolumeClaim): Promise<void> {
     const { namespace, name, uid, annotations = {} } = metadata;
-    if (spec.volumeName !== undefined || annotations['volume.kubernetes.io/storage-provisioner'] !== REPLICATED) return;
+    if (
+      spec.volumeName !== undefined ||
+      annotations['volume.kubernetes.io/storage-provisioner'] !== REPLICATED_VOLUME_DRIVER
+    )
+      return;
     const id = `pvc-${uid}`;
     await this.plane.admin.create(PERSISTENT_VOLUMES, {
       apiVersion: 'v1',
       kind: 'PersistentVolume',
       metadata: {
         name: id,
-        annotations: { 'pv.kubernetes.io/provisioned-by': REPLICATED },
+        annotations: { 'pv.kubernetes.io/provisioned-by': REPLICATED_VOLUME_DRIVER },
         finalizers: [CSI_FINALIZER],
       },
       spec: {
@@ -227,7 +231,7 @@ export class RestoreWorld<P extends Plane = ControlPlane> {
         storageClassName: 'replicated',
         persistentVolumeReclaimPolicy: 'Delete',
         claimRef: { namespace, name, uid },
-        csi: { driver: REPLICATED, volumeHandle: id, volumeAttributes: {} },
+        csi: { driver: REPLICATED_VOLUME_DRIVER, volumeHandle: id, volumeAttributes: {} },
       },
     } as KubeObject);
     this.copies.set(id, 2);
@@ -235,9 +239,9 @@ export class RestoreWorld<P extends Plane = ControlPlane> {
 
   async #reclaim({ metadata, spec }: PersistentVolume): Promise<void> {
     const { name = '', finalizers = [], deletionTimestamp } = metadata;
-    if (deletionTimestamp === undefined || finalizers.includes(VOLUME_PROTECTION)) return;
+    if (deletionTimestamp === undefined || finalizers.includes(PV_PROTECTION_FINALIZER)) return;
     if (spec?.persistentVolumeReclaimPolicy === 'Delete') this.content.delete(name);
-    const body = { metadata: { '$deleteFromPrimitiveList/finalizers': [CSI_FINALIZER, DIRECTORY_FINALIZER] } };
+    const body = { metadata: { '$deleteFromPrimitiveList/finalizers': [CSI_FINALIZER, LOCAL_PATH_FINALIZER] } };
     await this.plane.admin.patch(PERSISTENT_VOLUMES, name, { type: 'strategic', body });
   }
 }
@@ -249,12 +253,16 @@ async function schedule(
 ): Promise<void> {
   const { namespace = '', name = '', uid = '', deletionTimestamp } = pod.metadata;
   if ((pod.spec?.nodeName ?? deletionTimestamp) !== undefined) return;
-  const claims = claimsOf(pod).map(claimOf);
+  const claims = volumeClaimNamesOf(pod).map(claimOf);
   if (claims.some((claim) => claim === undefined || claim.metadata.deletionTimestamp !== undefined)) return;
-  const waiting = (claims as PersistentVolumeClaim[]).filter((claim) => !isBound(claim));
+  const waiting = (claims as PersistentVolumeClaim[]).filter((claim) => !isClaimBound(claim));
   for (const claim of waiting) {
-    if (classOf(claim) === 'replicated' || claim.metadata.annotations?.[SELECTED_NODE] !== undefined) continue;
-    const body = { metadata: { annotations: { [SELECTED_NODE]: 'n1' } } };
+    if (
+      storageClassNameOf(claim) === 'replicated' ||
+      claim.metadata.annotations?.[SELECTED_NODE_ANNOTATION] !== undefined
+    )
+      continue;
+    const body = { metadata: { annotations: { [SELECTED_NODE_ANNOTATION]: 'n1' } } };
     await client.patch(VOLUME_CLAIMS, claim.metadata.name ?? '', { type: 'merge', body }, { namespace });
   }
   if (waiting.length === 0) await client.batch([{ verb: 'bind', namespace, name, uid, node: 'n1' }]);

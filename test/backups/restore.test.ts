@@ -2,7 +2,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { parseAllDocuments } from 'yaml';
 import type { KubeObject } from '#src/api/object.ts';
-import { kindOf } from '#src/api/kinds.ts';
+import { findKindByName } from '#src/api/kinds.ts';
 import { backupChunks, openBackup } from '#src/backups/backup.ts';
 import {
   planRestore,
@@ -73,7 +73,7 @@ const NO_VOLUMES: VolumeContents = {
 async function applied(plane: ControlPlane, text: string): Promise<void> {
   for (const document of parseAllDocuments(text)) {
     const object = document.toJS() as KubeObject;
-    const kind = kindOf(object.apiVersion!, object.kind!)!;
+    const kind = findKindByName(object.apiVersion!, object.kind!)!;
     await plane.run(
       plane.admin.create(kind, object, object.metadata?.namespace ? { namespace: object.metadata.namespace } : {}),
     );
@@ -114,10 +114,10 @@ const get = async <T = Record<string, unknown>>(
   kind: string,
   name: string,
   namespace = 'shop',
-): Promise<T> => (await plane.run(plane.admin.get(kindOf(apiVersion, kind)!, name, { namespace }))) as T;
+): Promise<T> => (await plane.run(plane.admin.get(findKindByName(apiVersion, kind)!, name, { namespace }))) as T;
 type Pods = { items: { metadata: { name: string; ownerReferences: { uid: string }[] }; status: { phase: string } }[] };
 const pods = async (plane: ControlPlane, namespace = 'shop'): Promise<Pods['items']> =>
-  ((await plane.run(plane.admin.list(kindOf('v1', 'Pod')!, { namespace }))) as unknown as Pods).items;
+  ((await plane.run(plane.admin.list(findKindByName('v1', 'Pod')!, { namespace }))) as unknown as Pods).items;
 
 async function begun(t: ExecutionContext): Promise<{ plane: ControlPlane; source: Parameters<typeof openBackup>[0] }> {
   const plane = await controlPlane();
@@ -141,14 +141,14 @@ const ALL = [
 
 test('restoring a deleted namespace brings back every object that users created', async (t) => {
   const { plane, source } = await begun(t);
-  await plane.run(plane.admin.delete(kindOf('v1', 'Namespace')!, 'shop'));
+  await plane.run(plane.admin.delete(findKindByName('v1', 'Namespace')!, 'shop'));
   await plane.pass(30_000);
   await t.throwsAsync(get(plane, 'apps/v1', 'Deployment', 'web'), { message: /not found/ });
   const { plan, troubles } = await restored(plane, source);
   t.deepEqual(troubles, []);
   t.deepEqual(shown(plan), ALL);
   t.deepEqual((await get<{ data: object }>(plane, 'v1', 'Secret', 'password')).data, { password: btoa('open-sesame') });
-  t.like(await plane.run(plane.admin.get(kindOf('v1', 'Namespace')!, 'shop')), {
+  t.like(await plane.run(plane.admin.get(findKindByName('v1', 'Namespace')!, 'shop')), {
     metadata: { labels: { team: 'sales' } },
   });
   t.is((await pods(plane)).length, 3);
@@ -171,13 +171,15 @@ test('an in-place restore changes only the objects that differ, and deletes thos
   const { plane, source } = await begun(t);
   const { admin } = plane;
   const namespace = { namespace: 'shop' };
-  const deployments = kindOf('apps/v1', 'Deployment')!;
+  const deployments = findKindByName('apps/v1', 'Deployment')!;
   const before = await get<{ metadata: { uid: string } }>(plane, 'apps/v1', 'Deployment', 'web');
   const body = { spec: { replicas: 5, template: { spec: { containers: [{ name: 'c', image: 'web:2' }] } } } };
   await plane.run(admin.patch(deployments, 'web', { type: 'strategic', body }, namespace));
   const password = { data: { password: btoa('changed') } };
-  await plane.run(admin.patch(kindOf('v1', 'Secret')!, 'password', { type: 'merge', body: password }, namespace));
-  await plane.run(admin.delete(kindOf('v1', 'ServiceAccount')!, 'web', namespace));
+  await plane.run(
+    admin.patch(findKindByName('v1', 'Secret')!, 'password', { type: 'merge', body: password }, namespace),
+  );
+  await plane.run(admin.delete(findKindByName('v1', 'ServiceAccount')!, 'web', namespace));
   await applied(plane, 'apiVersion: v1\nkind: ConfigMap\nmetadata: { name: late, namespace: shop }\n');
   await plane.pass(10_000);
   const { plan, troubles } = await restored(plane, source);
@@ -354,13 +356,15 @@ test('a restore rehearsal creates an isolated copy of a namespace, waits for its
       'NetworkPolicy rehearsal',
     ],
   );
-  await t.throwsAsync(plane.run(client.get(kindOf('v1', 'Namespace')!, 'kontiki-rehearsal')), { message: /not found/ });
+  await t.throwsAsync(plane.run(client.get(findKindByName('v1', 'Namespace')!, 'kontiki-rehearsal')), {
+    message: /not found/,
+  });
 });
 
 test('a restore brings back a custom resource that validation would now reject, such as one with an integer above 2^63', async (t) => {
   const { plane } = await begun(t);
   const { admin, run } = plane;
-  const DEFINITIONS = kindOf('apiextensions.k8s.io/v1', 'CustomResourceDefinition')!;
+  const DEFINITIONS = findKindByName('apiextensions.k8s.io/v1', 'CustomResourceDefinition')!;
   const BOATS = { group: 'example.com', version: 'v1', resource: 'boats' };
   const versionsWith = (type: string) => {
     const openAPIV3Schema = { type: 'object', properties: { weight: { type } } };

@@ -4,7 +4,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import test from 'ava';
 import { parseAllDocuments } from 'yaml';
-import type { Definition } from '#src/api/custom/definition.ts';
+import type { CustomResourceDefinition } from '#src/api/custom/definition.ts';
 import type { JsonSchema } from '#src/api/custom/schema.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
@@ -147,7 +147,7 @@ function knownTo(section: Section, value: object): string[] {
   return [];
 }
 
-const { versions } = (OBJECTS[0] as Definition).spec;
+const { versions } = (OBJECTS[0] as CustomResourceDefinition).spec;
 const schemaAt = (path: string): JsonSchema | undefined =>
   path
     .split('.')

@@ -6,7 +6,7 @@
 import { request } from 'node:http';
 import { join } from 'node:path';
 import { parseAllDocuments } from 'yaml';
-import { kindOf } from '#src/api/kinds.ts';
+import { findKindByName } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { background, eventually, kubectlPath, type Lab } from '#test/support/lab.ts';
@@ -68,7 +68,7 @@ async function ask(lab: Lab, { path, node = '', as, body }: By & { path: string;
 export async function make(lab: Lab, yaml: string): Promise<void> {
   for (const document of parseAllDocuments(yaml)) {
     const body = document.toJS() as KubeObject;
-    const kind = kindOf(body.apiVersion ?? '', body.kind ?? '');
+    const kind = findKindByName(body.apiVersion ?? '', body.kind ?? '');
     if (kind === undefined) throw new Error(`${body.apiVersion} ${body.kind} is not built in`);
     const root = kind.group === '' ? '/api/v1' : `/apis/${kind.apiVersion}`;
     const place = kind.namespaced ? `/namespaces/${body.metadata?.namespace ?? 'default'}` : '';

@@ -6,7 +6,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Volume } from '#src/api/objects/volume.ts';
 import { NODES } from '#src/api/resources.ts';
-import { REPLICATED } from '#src/api/volume-binding.ts';
+import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
 import { app } from './bench.ts';
 import { csiLab } from './csi-lab.ts';
 
@@ -16,7 +16,7 @@ const claim = (claimName: string): Volume => ({ name: claimName, persistentVolum
  * Sets up a running Pod `p` with a replicated volume and the volumes in `more`, then takes the container engine down.
  */
 async function withoutEngine(t: ExecutionContext, more: Volume[] = []) {
-  const l = await csiLab(t, REPLICATED);
+  const l = await csiLab(t, REPLICATED_VOLUME_DRIVER);
   await l.addVolume('data');
   await l.addVolume('foreign', l.slow);
   await l.create({ containers: [app()], volumes: [claim('data'), ...more] });

@@ -7,7 +7,12 @@ import { ApiError, isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import { AWAITS_RESTORE, DIRECTORY_FINALIZER, DIRECTORY_USED, LOCAL_PATH } from '#src/api/volume-binding.ts';
+import {
+  AWAITS_RESTORE_ANNOTATION,
+  LOCAL_PATH_DRIVER,
+  LOCAL_PATH_FINALIZER,
+  LOCAL_PATH_USED_MARKER,
+} from '#src/api/volume-binding.ts';
 import { EVENTS, PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 import { app, bench, type Bench } from './bench.ts';
@@ -33,21 +38,21 @@ async function addBound(b: Bench, name: string, spec: Partial<PersistentVolume['
     b.admin.create<PersistentVolume>(PERSISTENT_VOLUMES, {
       apiVersion: 'v1',
       kind: 'PersistentVolume',
-      metadata: { name, finalizers: [DIRECTORY_FINALIZER] },
+      metadata: { name, finalizers: [LOCAL_PATH_FINALIZER] },
       spec: {
         ...common,
         capacity: { storage: '1Gi' },
         claimRef: { ...place, name, uid: claim.metadata.uid ?? '' },
         persistentVolumeReclaimPolicy: 'Delete',
         ...(spec?.hostPath === undefined && spec?.local === undefined
-          ? { csi: { driver: LOCAL_PATH, volumeHandle, volumeAttributes: { node: 'n1' } } }
+          ? { csi: { driver: LOCAL_PATH_DRIVER, volumeHandle, volumeAttributes: { node: 'n1' } } }
           : {}),
         ...spec,
       },
     }),
   );
   // No volume controller runs in this test to remove the protection finalizer of a deleted volume, so drop it now.
-  const change = { metadata: { finalizers: [DIRECTORY_FINALIZER] } };
+  const change = { metadata: { finalizers: [LOCAL_PATH_FINALIZER] } };
   await b.run(b.admin.patch(PERSISTENT_VOLUMES, name, { type: 'merge', body: change }));
 }
 
@@ -119,7 +124,7 @@ test('the kubelet retries marking a PersistentVolume as used when the API reject
   await b.create(using('data'));
   const isMarked = async (): Promise<boolean> => {
     const { metadata } = await b.run(b.admin.get<PersistentVolume>(PERSISTENT_VOLUMES, 'data'));
-    return metadata.annotations?.[DIRECTORY_USED] !== undefined;
+    return metadata.annotations?.[LOCAL_PATH_USED_MARKER] !== undefined;
   };
   await b.pass(5_000);
   t.is((await b.pod()).status?.phase, 'Running');
@@ -202,7 +207,7 @@ test('taking the cluster down removes emptyDirs but keeps the directories of cla
 test('a Pod whose volume cannot be mounted stays Pending, and an Event gives the reason', async (t) => {
   const b = await bench(t);
   const csi = (volumeHandle: string, node: string) => ({
-    csi: { driver: LOCAL_PATH, volumeHandle, volumeAttributes: { node } },
+    csi: { driver: LOCAL_PATH_DRIVER, volumeHandle, volumeAttributes: { node } },
   });
   await addBound(b, 'far', csi('pvc-far', 'n2'));
   await addBound(b, 'sly', csi('../../etc', 'n1'));
@@ -229,7 +234,7 @@ test('a node may change only its own finalizer and the in-use annotation, and on
   const b = await bench(t);
   await addBound(b, 'mine');
   await addBound(b, 'other', {
-    csi: { driver: LOCAL_PATH, volumeHandle: 'pvc-other', volumeAttributes: { node: 'n2' } },
+    csi: { driver: LOCAL_PATH_DRIVER, volumeHandle: 'pvc-other', volumeAttributes: { node: 'n2' } },
   });
   const node = b.registry.clientFor({ user: 'system:node:n1', groups: ['system:nodes', 'system:authenticated'] });
   const patch = async (name: string, body: object): Promise<string> => {
@@ -242,9 +247,9 @@ test('a node may change only its own finalizer and the in-use annotation, and on
   };
   t.is(await patch('mine', { spec: { persistentVolumeReclaimPolicy: 'Retain' } }), 'forbidden');
   t.is(await patch('other', { metadata: { finalizers: null } }), 'forbidden');
-  t.is(await patch('other', { metadata: { annotations: { [DIRECTORY_USED]: 'yes' } } }), 'forbidden');
+  t.is(await patch('other', { metadata: { annotations: { [LOCAL_PATH_USED_MARKER]: 'yes' } } }), 'forbidden');
   t.is(await patch('mine', { metadata: { annotations: { note: 'yes' } } }), 'forbidden');
-  t.is(await patch('mine', { metadata: { annotations: { [DIRECTORY_USED]: 'yes' } } }), 'done');
+  t.is(await patch('mine', { metadata: { annotations: { [LOCAL_PATH_USED_MARKER]: 'yes' } } }), 'done');
   t.is(await patch('mine', { metadata: { finalizers: null } }), 'done');
 });
 
@@ -304,7 +309,7 @@ test('a Pod stays Pending while its volume is still being filled by a cluster re
   const b = await bench(t);
   await addBound(b, 'data');
   const annotate = (value: string | null): Promise<unknown> => {
-    const body = { metadata: { annotations: { [AWAITS_RESTORE]: value } } };
+    const body = { metadata: { annotations: { [AWAITS_RESTORE_ANNOTATION]: value } } };
     return b.run(b.admin.patch(PERSISTENT_VOLUMES, 'data', { type: 'merge', body }));
   };
   await annotate('');

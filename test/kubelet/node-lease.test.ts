@@ -2,7 +2,7 @@ import test from 'ava';
 import type { Lease } from '#src/api/objects/namespace.ts';
 import type { Client } from '#src/client/client.ts';
 import { LEASES } from '#src/api/resources.ts';
-import { REPLICATED } from '#src/api/volume-binding.ts';
+import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
 import { pauseOf } from '#src/kubelet/node-lease.ts';
 import { bench } from './bench.ts';
 import { csiLab } from './csi-lab.ts';
@@ -48,7 +48,7 @@ for (const [what, resource, hangsMax] of [
   });
 
 test('a node with a replicated volume uses a 20 s Lease and renews it twice as often, until it announces its shutdown', async (t) => {
-  const l = await csiLab(t, REPLICATED);
+  const l = await csiLab(t, REPLICATED_VOLUME_DRIVER);
   const lease = async () => (await l.run(l.admin.get<Lease>(LEASES, 'n1', { namespace: 'kube-node-lease' }))).spec;
   await l.addVolume('other', l.slow);
   await l.addPod('other', 'other');

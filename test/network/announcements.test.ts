@@ -1,7 +1,7 @@
 /** Tests of LoadBalancer addresses: which Service gets which address, and which machine announces it. */
 import test from 'ava';
 import { planLoadBalancerAddresses } from '#actors/service/load-balancers.ts';
-import { freeAddress, isInPool, parseAddressRange } from '#src/api/address-pool.ts';
+import { findFreePoolAddress, isInAddressPool, parseAddressRange } from '#src/api/address-pool.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service, ServiceSpec } from '#src/api/objects/service.ts';
 import { gratuitousArp } from '#src/drivers/dataplane/arp.ts';
@@ -19,9 +19,9 @@ for (const [text, first, last] of [
 ] as const) {
   test(`the address range ${text} spans ${first} to ${last}`, (t) => {
     const range = parseAddressRange(text)!;
-    t.is(freeAddress([range], new Set()), first);
-    t.true(isInPool([range], last));
-    t.false(isInPool([{ ...range, last: range.last - 1 }], last));
+    t.is(findFreePoolAddress([range], new Set()), first);
+    t.true(isInAddressPool([range], last));
+    t.false(isInAddressPool([{ ...range, last: range.last - 1 }], last));
   });
 }
 

@@ -1,7 +1,7 @@
 /** Tests that a user who drains a node is warned about data that no other schedulable node has. */
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
-import { LOCAL_PATH, NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
+import { LOCAL_PATH_DRIVER, LOCAL_PATH_NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
 import { cordonWarnings } from '#src/node/cordon-warnings.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 
@@ -41,7 +41,7 @@ test("cordon warnings name the node's local-path volumes that are bound or retai
     status: { phase },
     spec: {
       persistentVolumeReclaimPolicy: policy,
-      csi: { driver: LOCAL_PATH, volumeAttributes: { [NODE_ATTRIBUTE]: 'a' } },
+      csi: { driver: LOCAL_PATH_DRIVER, volumeAttributes: { [LOCAL_PATH_NODE_ATTRIBUTE]: 'a' } },
     },
   });
   const volumes = [

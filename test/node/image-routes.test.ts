@@ -1,6 +1,6 @@
 /** Tests of the permissions for /cluster/v1/images and for the list of loaded images behind it. */
 import test from 'ava';
-import { LOADED_IMAGES } from '#src/api/well-known.ts';
+import { LOADED_IMAGES_CONFIG_MAP } from '#src/api/well-known.ts';
 import { readManifests } from '#src/host/manifests.ts';
 import { architectureWarnings, imageRoutes } from '#src/node/image-routes.ts';
 import { findRoute, type Permissions } from '#src/server/apiserver/route.ts';
@@ -36,9 +36,9 @@ test("the image-loader role in a namespace may list, load and remove only that n
 
 test('a node may read the list of loaded images, and may not change it', (t) => {
   const may = (verb: string, name: string): boolean =>
-    nodeRuleOf('a1', { verb, resource: CONFIG_MAPS, ...LOADED_IMAGES, name }) !== undefined;
+    nodeRuleOf('a1', { verb, resource: CONFIG_MAPS, ...LOADED_IMAGES_CONFIG_MAP, name }) !== undefined;
   t.deepEqual(
-    [may('get', LOADED_IMAGES.name), may('update', LOADED_IMAGES.name), may('get', 'backups')],
+    [may('get', LOADED_IMAGES_CONFIG_MAP.name), may('update', LOADED_IMAGES_CONFIG_MAP.name), may('get', 'backups')],
     [true, false, false],
   );
 });

@@ -1,6 +1,6 @@
 /** Tests of the cluster setting `omitDefinitions`, with the real manifests and controllers, in virtual time. */
 import test from 'ava';
-import type { Definition } from '#src/api/custom/definition.ts';
+import type { CustomResourceDefinition } from '#src/api/custom/definition.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { API_SERVICES, CUSTOM_RESOURCE_DEFINITIONS } from '#src/api/resources.ts';
 import { SNAPSHOT_CLASSES, SNAPSHOT_GROUP, SNAPSHOTS } from '#src/api/snapshots.ts';
@@ -14,7 +14,9 @@ import { controlPlane } from '#test/support/control-plane.ts';
 
 const objects = (await readManifests()).filter((one) => /snapshot|settings/i.test(`${one.kind} ${one.metadata?.name}`));
 const manifests = { read: () => structuredClone(objects), version: '1' };
-const builtIn = objects.filter(({ metadata }) => metadata?.name?.endsWith(SNAPSHOT_GROUP)) as Definition[];
+const builtIn = objects.filter(({ metadata }) =>
+  metadata?.name?.endsWith(SNAPSHOT_GROUP),
+) as CustomResourceDefinition[];
 
 async function lab() {
   const plane = await controlPlane();
@@ -41,7 +43,7 @@ async function lab() {
       await pass(15_000);
     },
     async definitions() {
-      const { items } = await run(client.list<Definition>(CUSTOM_RESOURCE_DEFINITIONS));
+      const { items } = await run(client.list<CustomResourceDefinition>(CUSTOM_RESOURCE_DEFINITIONS));
       return items.filter(({ spec }) => spec.group === SNAPSHOT_GROUP).length;
     },
     classes: async () => (await run(client.list(SNAPSHOT_CLASSES))).items.map(({ metadata }) => metadata?.name),

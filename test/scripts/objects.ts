@@ -4,7 +4,7 @@
  */
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { findType, typeOf, type FieldFacts } from '#src/api/facts/facts.ts';
+import { findTypeSchema, requireTypeSchema, type FieldSchema } from '#src/api/facts/facts.ts';
 
 const META = 'io.k8s.apimachinery.pkg.apis.meta.v1';
 
@@ -127,10 +127,10 @@ export function interfaceName(typeName: string): string {
 }
 
 function valueType(type: string): string {
-  return findType(type) === undefined ? (LEAVES[type] ?? 'string') : interfaceName(type);
+  return findTypeSchema(type) === undefined ? (LEAVES[type] ?? 'string') : interfaceName(type);
 }
 
-function fieldLine(field: FieldFacts, isKind: boolean): string {
+function fieldLine(field: FieldSchema, isKind: boolean): string {
   const value = valueType(field.type);
   const item = value.includes(' ') ? `(${value})` : value;
   const types = {
@@ -145,7 +145,7 @@ function fieldLine(field: FieldFacts, isKind: boolean): string {
 }
 
 function interfaceOf(typeName: string): string {
-  const { fields, byName } = typeOf(typeName);
+  const { fields, byName } = requireTypeSchema(typeName);
   const isKind = byName.has('kind') && byName.has('metadata');
   const lines = fields.map((field) => fieldLine(field, isKind));
   // TypeMeta lists kind first, but manifests usually list apiVersion first.
@@ -156,15 +156,15 @@ function interfaceOf(typeName: string): string {
 
 /** Records each type once, before the types of its fields. */
 function visit(typeName: string, seen: Map<string, string>, file: string): void {
-  if (seen.has(typeName) || typeName === OBJECT_META || findType(typeName) === undefined) return;
+  if (seen.has(typeName) || typeName === OBJECT_META || findTypeSchema(typeName) === undefined) return;
   seen.set(typeName, file);
-  for (const field of typeOf(typeName).fields) visit(field.type, seen, file);
+  for (const field of requireTypeSchema(typeName).fields) visit(field.type, seen, file);
 }
 
 /** Returns the import lines of a file: the types that it uses from earlier files, and the metadata type. */
 function importsOf(file: string, types: readonly string[], homes: ReadonlyMap<string, string>): string[] {
   const used = new Map<string, Set<string>>();
-  for (const field of types.flatMap((name) => typeOf(name).fields)) {
+  for (const field of types.flatMap((name) => requireTypeSchema(name).fields)) {
     const home = field.type === OBJECT_META ? 'object.ts' : homes.get(field.type);
     if (home === undefined || home === file) continue;
     used.set(home, (used.get(home) ?? new Set()).add(interfaceName(field.type)));

@@ -1,5 +1,5 @@
 /** Generates the text of docs/reference/commands.md: each command's `--help` text with its example. */
-import { wrapped } from '#src/api/effects/page.ts';
+import { wrapDocText } from '#src/api/effects/page.ts';
 import { describeCommands } from '#src/cli/cli.ts';
 import { EXAMPLES } from '#src/cli/examples.ts';
 import { flagLines, type Form } from '#src/cli/help.ts';
@@ -53,7 +53,7 @@ export async function commandsPage(): Promise<string> {
     const told = same === undefined ? `\`\`\`\n${usage}\n\`\`\`` : `It takes the flags of [\`${same}\`](#${same}).`;
     return [
       `## ${name}`,
-      wrapped([first, ...(about === undefined ? [] : [about])].join(' ')),
+      wrapDocText([first, ...(about === undefined ? [] : [about])].join(' ')),
       // Omit a usage line that has no arguments, because the example already shows it.
       ...(usage === `kontiki ${name}` ? [] : [told]),
       `\`\`\`\n${text.trim()}\n\`\`\``,

@@ -4,7 +4,7 @@
  * measured process does only a leader's work for them.
  */
 import { formatMicroTime, formatTime, type KubeObject } from '#src/api/object.ts';
-import { findKind, type Kind } from '#src/api/kinds.ts';
+import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { Pod, PodStatus } from '#src/api/objects/pod.ts';
 import { LEASES, PODS } from '#src/api/resources.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -148,8 +148,8 @@ function put(key: string, object: KubeObject & { spec?: object; status?: object 
   return { type: 'put', key, ...splitAroundRevision(object) };
 }
 
-function kindOf(resource: typeof PODS): Kind {
-  const kind = findKind(resource);
+function kindOf(resource: typeof PODS): ApiKind {
+  const kind = findKindByResource(resource);
   assert(kind !== undefined, `${resource.resource} is no kind`);
   return kind;
 }

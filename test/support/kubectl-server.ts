@@ -7,7 +7,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'n
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseAllDocuments } from 'yaml';
-import { kindOf } from '#src/api/kinds.ts';
+import { findKindByName } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { createRandom } from '#src/drivers/random.ts';
@@ -36,7 +36,7 @@ export function manifests(): KubeObject[] {
     .sort()
     .flatMap((name) => parseAllDocuments(readFileSync(new URL(name, MANIFESTS), 'utf8')))
     .map((document) => document.toJS() as KubeObject)
-    .filter(({ apiVersion = '', kind = '' }) => kindOf(apiVersion, kind) !== undefined);
+    .filter(({ apiVersion = '', kind = '' }) => findKindByName(apiVersion, kind) !== undefined);
   return structuredClone(parsed);
 }
 

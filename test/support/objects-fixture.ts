@@ -4,7 +4,7 @@
  * and suits tests of components that only read.
  */
 import { formatTime, type KubeObject } from '#src/api/object.ts';
-import { findKind, kindOf, KINDS, type Kind } from '#src/api/kinds.ts';
+import { findKindByResource, findKindByName, BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import { assert } from '#src/base/fault.ts';
 import type { StoreView } from '#src/base/store/view.ts';
@@ -41,10 +41,10 @@ export interface ObjectsFixture {
 
 /** The served kinds, which are only the built-in ones. Use `apiFixture` for custom resources. */
 const BUILT_IN: ServedKinds = {
-  all: () => KINDS,
-  find: findKind,
-  lookup: (ref) => Promise.resolve(findKind(ref)),
-  of: kindOf,
+  all: () => BUILT_IN_KINDS,
+  find: findKindByResource,
+  lookup: (ref) => Promise.resolve(findKindByResource(ref)),
+  of: findKindByName,
 };
 
 interface Place {
@@ -67,15 +67,20 @@ export function objectsFixture(): ObjectsFixture {
 }
 
 function verbsOf(core: RegistryCore): Verbs {
-  const keyOf = (kind: Kind, { namespace, name }: Place): string =>
+  const keyOf = (kind: ApiKind, { namespace, name }: Place): string =>
     objectKey(kind, kind.namespaced ? namespace : undefined, name);
-  const put = (kind: Kind, object: NamedObject, outcome: Plan['outcome'], condition: Plan['conditions'][0]): Plan => {
+  const put = (
+    kind: ApiKind,
+    object: NamedObject,
+    outcome: Plan['outcome'],
+    condition: Plan['conditions'][0],
+  ): Plan => {
     const { name = '', namespace } = object.metadata;
     const key = keyOf(kind, { name, namespace });
     const operations: Plan['operations'] = [{ type: 'put', key, ...splitAroundRevision(object) }];
     return { resource: kind, name, outcome, object, conditions: [condition], operations, warnings: [] };
   };
-  const found = (view: StoreView, kind: Kind, place: Place) => {
+  const found = (view: StoreView, kind: ApiKind, place: Place) => {
     const value = view.get(keyOf(kind, place));
     if (value === undefined) throw notFound(kind, place.name);
     const condition = { type: 'modRevision' as const, key: keyOf(kind, place), revision: value.modRevision };
@@ -83,7 +88,7 @@ function verbsOf(core: RegistryCore): Verbs {
   };
 
   const created = (
-    kind: Kind,
+    kind: ApiKind,
     { namespace, object }: { namespace?: string | undefined; object: KubeObject },
   ): Planner => {
     const own = { uid: core.random.uuid(), creationTimestamp: formatTime(core.clock.wallMs()) };

@@ -2,12 +2,12 @@
  * Reports attached volumes in `status.volumesAttached` of their Node, which tools wait on during a drain, and as Events
  * of their Pods.
  */
-import { volumeInUse } from '#src/api/csi-volumes.ts';
+import { csiVolumeInUseName } from '#src/api/csi-volumes.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { PersistentVolume, VolumeAttachment } from '#src/api/objects/storage.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import { NODES, PERSISTENT_VOLUMES, VOLUME_ATTACHMENTS } from '#src/api/resources.ts';
-import { claimsOf } from '#src/api/volume-binding.ts';
+import { volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import type { ControllerContext } from '../context.ts';
 import { createKeyedLoop, type ControlLoop } from '../control-loop.ts';
 import { NODE_INDEX } from '../informers.ts';
@@ -25,7 +25,8 @@ export function reportAttachedVolumes(context: ControllerContext): ControlLoop {
       if (spec.nodeName !== node || status?.attached !== true) continue;
       const volume = volumes.get(undefined, spec.source.persistentVolumeName ?? '');
       const csi = volume?.spec?.csi;
-      if (volume !== undefined && csi !== undefined) attached.set(volumeInUse(csi.driver, csi.volumeHandle), volume);
+      if (volume !== undefined && csi !== undefined)
+        attached.set(csiVolumeInUseName(csi.driver, csi.volumeHandle), volume);
     }
     return attached;
   };
@@ -35,7 +36,7 @@ export function reportAttachedVolumes(context: ControllerContext): ControlLoop {
     const note = { type: 'Normal', reason: 'SuccessfulAttachVolume', message } as const;
     const { namespace, name = '' } = spec?.claimRef ?? {};
     for (const pod of pods.byIndex(NODE_INDEX, node)) {
-      if (pod.metadata.namespace === namespace && !hasEnded(pod) && claimsOf(pod).includes(name))
+      if (pod.metadata.namespace === namespace && !isPodTerminal(pod) && volumeClaimNamesOf(pod).includes(name))
         context.recorder('attachdetach-controller').record({ ...pod, apiVersion: 'v1', kind: 'Pod' }, note);
     }
   };

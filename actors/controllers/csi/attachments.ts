@@ -3,19 +3,25 @@
  * released it. The attach call itself is made by calls.ts, or by the driver's csi-attacher.
  */
 import { isApiError } from '#src/api/api-error.ts';
-import { attachmentName, volumeInUse } from '#src/api/csi-volumes.ts';
-import { claimsOf, LOCAL_PATH, REPLICATED } from '#src/api/volume-binding.ts';
+import { attachmentName, csiVolumeInUseName } from '#src/api/csi-volumes.ts';
+import { LOCAL_PATH_DRIVER, REPLICATED_VOLUME_DRIVER, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import { findCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { CSIDriver, PersistentVolume, PersistentVolumeClaim, VolumeAttachment } from '#src/api/objects/storage.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import { OUT_OF_SERVICE_TAINT } from '#src/api/well-known.ts';
 import type { ControllerContext } from '../context.ts';
 import { createKeyedLoop, type ControlLoop } from '../control-loop.ts';
 import { NAMESPACE_INDEX, NODE_INDEX } from '../informers.ts';
 import type { Informer } from '#src/client/informer.ts';
-import { CSI_DRIVERS, PERSISTENT_VOLUMES, split, VOLUME_ATTACHMENTS, VOLUME_CLAIMS } from '#src/api/resources.ts';
+import {
+  CSI_DRIVERS,
+  PERSISTENT_VOLUMES,
+  splitObjectKey,
+  VOLUME_ATTACHMENTS,
+  VOLUME_CLAIMS,
+} from '#src/api/resources.ts';
 import { isOwnAttachment } from './calls.ts';
 
 /**
@@ -54,9 +60,9 @@ export function createAttachDetachController(context: ControllerContext): Contro
     if (metadata.deletionTimestamp !== undefined) return;
     const leftMs = inUseForMs(
       informers.nodes.get(undefined, spec.nodeName),
-      volumeInUse(spec.attacher, handle),
+      csiVolumeInUseName(spec.attacher, handle),
       clock.wallMs(),
-      spec.attacher === REPLICATED ? 0 : FORCE_DETACH_MS,
+      spec.attacher === REPLICATED_VOLUME_DRIVER ? 0 : FORCE_DETACH_MS,
     );
     // If `leftMs` is infinite, no timer is needed: the Node's status changes when it releases the volume.
     if (leftMs === 0) {
@@ -66,7 +72,7 @@ export function createAttachDetachController(context: ControllerContext): Contro
   };
 
   const handle = async (key: string, term: number): Promise<void> => {
-    const [node = '', name] = split(key);
+    const [node = '', name] = splitObjectKey(key);
     const volume = volumes.get(undefined, name);
     if (volume === undefined) {
       const orphan = attachments.list().find((one) => keyOf(one) === key && isOwnAttachment(one));
@@ -98,10 +104,10 @@ export function createAttachDetachController(context: ControllerContext): Contro
 function pairsOf({ claims, volumes }: AttachmentInformers, pod: Pod): string[] {
   const node = pod.spec?.nodeName ?? '';
   if (node === '') return [];
-  return claimsOf(pod).flatMap((name) => {
+  return volumeClaimNamesOf(pod).flatMap((name) => {
     const volume = claims.get(pod.metadata.namespace, name)?.spec?.volumeName ?? '';
     const driver = volumes.get(undefined, volume)?.spec?.csi?.driver;
-    return driver === undefined || driver === LOCAL_PATH ? [] : [`${node}/${volume}`];
+    return driver === undefined || driver === LOCAL_PATH_DRIVER ? [] : [`${node}/${volume}`];
   });
 }
 
@@ -109,7 +115,7 @@ function pairsOf({ claims, volumes }: AttachmentInformers, pod: Pod): string[] {
 const userOf = (copies: AttachmentInformers, node: string, volume: string): Pod | undefined =>
   copies.informers.pods
     .byIndex(NODE_INDEX, node)
-    .find((pod) => !hasEnded(pod) && pairsOf(copies, pod).includes(`${node}/${volume}`));
+    .find((pod) => !isPodTerminal(pod) && pairsOf(copies, pod).includes(`${node}/${volume}`));
 
 async function attach(
   context: ControllerContext,
@@ -171,7 +177,7 @@ async function isStored({ client }: ControllerContext, { spec }: VolumeAttachmen
 /** Returns the CSI volume handle for a deleted PersistentVolume if the node still reports it in use, otherwise ''. */
 function handleOf({ metadata, spec }: VolumeAttachment, node: Node | undefined): string {
   const { attacher: driver, nodeName } = spec;
-  const prefix = volumeInUse(driver, '');
+  const prefix = csiVolumeInUseName(driver, '');
   const handles = (node?.status?.volumesInUse ?? []).flatMap((one) =>
     one.startsWith(prefix) ? [one.slice(prefix.length)] : [],
   );
@@ -186,7 +192,8 @@ function follow(copies: AttachmentInformers, look: (key: string) => void): void 
   };
   informers.pods.onChange((_type, pod) => lookAt(pod));
   const lookAtUsers = ({ namespace = '', name = '' }: { namespace?: string; name?: string }): void => {
-    for (const pod of informers.pods.byIndex(NAMESPACE_INDEX, namespace)) if (claimsOf(pod).includes(name)) lookAt(pod);
+    for (const pod of informers.pods.byIndex(NAMESPACE_INDEX, namespace))
+      if (volumeClaimNamesOf(pod).includes(name)) lookAt(pod);
   };
   claims.onChange((_type, { metadata, status }, previous) => {
     if (status?.phase === 'Bound' && previous?.status?.phase !== 'Bound') lookAtUsers(metadata);

@@ -5,8 +5,8 @@
  */
 import { ATTACHMENT_FINALIZER } from '#actors/volume-attachment/plan.ts';
 import {
-  abilitiesOf,
-  type ControllerAbility,
+  csiControllerCapabilities,
+  type CsiControllerCapability,
   isAttachmentName,
   capabilityForDriver,
   type VolumeCapability,
@@ -22,8 +22,12 @@ import type {
   VolumeAttachment,
 } from '#src/api/objects/storage.ts';
 import { CSI_NODES, SECRETS } from '#src/api/resources.ts';
-import { isAllowed, reaches, REPLICATED } from '#src/api/volume-binding.ts';
-import { SERVER_LABEL } from '#src/api/well-known.ts';
+import {
+  isNodeInAllowedTopologies,
+  isVolumeAccessibleFrom,
+  REPLICATED_VOLUME_DRIVER,
+} from '#src/api/volume-binding.ts';
+import { SERVER_NODE_LABEL } from '#src/api/well-known.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { ControllerContext } from '../context.ts';
 import type { Informers } from '../informers.ts';
@@ -39,7 +43,7 @@ export function chooseCsiDriverNode(
   informers: Informers,
   of: {
     driver: string;
-    ability: ControllerAbility;
+    ability: CsiControllerCapability;
     sidecar?: CsiSidecar | undefined;
     preferred?: string | undefined;
     allowed?: readonly TopologySelectorTerm[] | undefined;
@@ -47,11 +51,14 @@ export function chooseCsiDriverNode(
     volume?: PersistentVolume | undefined;
   },
 ): string | undefined {
-  const holders = of.driver === REPLICATED ? undefined : holdersOf(informers, of.volume);
+  const holders = of.driver === REPLICATED_VOLUME_DRIVER ? undefined : holdersOf(informers, of.volume);
   const able = informers
     .whole<CSINode>(CSI_NODES)
     .list()
-    .filter((one) => abilitiesOf(one, of.driver).includes(of.ability) && isReady(informers, one.metadata.name ?? ''))
+    .filter(
+      (one) =>
+        csiControllerCapabilities(one, of.driver).includes(of.ability) && isReady(informers, one.metadata.name ?? ''),
+    )
     .map(({ metadata }) => metadata.name ?? '')
     .filter((name) => holders?.has(name) ?? true)
     .toSorted();
@@ -59,13 +66,13 @@ export function chooseCsiDriverNode(
     return undefined;
   const isInPlace = (name: string): boolean => {
     const node = informers.nodes.get(undefined, name);
-    return node !== undefined && isAllowed(of.allowed, node);
+    return node !== undefined && isNodeInAllowedTopologies(of.allowed, node);
   };
   // Prefer a server for replicated volumes: agents may create and delete them only if no server can
   // (src/volumes/records/records.ts).
   const isServer = (name: string): boolean =>
-    informers.nodes.get(undefined, name)?.metadata.labels?.[SERVER_LABEL] !== undefined;
-  const server = of.driver === REPLICATED ? able.find((name) => isServer(name)) : undefined;
+    informers.nodes.get(undefined, name)?.metadata.labels?.[SERVER_NODE_LABEL] !== undefined;
+  const server = of.driver === REPLICATED_VOLUME_DRIVER ? able.find((name) => isServer(name)) : undefined;
   return server ?? able.find((name) => name === of.preferred) ?? able.find(isInPlace) ?? able[0];
 }
 
@@ -76,7 +83,9 @@ export function chooseCsiDriverNode(
  */
 function holdersOf({ nodes }: Informers, volume: PersistentVolume | undefined): Set<string> | undefined {
   if (volume?.spec?.nodeAffinity === undefined) return undefined;
-  const names = nodes.list().flatMap((node) => (reaches(volume, node) ? (node.metadata.name ?? '') : []));
+  const names = nodes
+    .list()
+    .flatMap((node) => (isVolumeAccessibleFrom(volume, node) ? (node.metadata.name ?? '') : []));
   return names.length === 0 ? undefined : new Set(names);
 }
 
@@ -103,7 +112,10 @@ export function capabilityOnNode(
   capability: VolumeCapability,
 ): VolumeCapability {
   const csiNode = informers.whole<CSINode>(CSI_NODES).get(undefined, node);
-  return capabilityForDriver(capability, csiNode !== undefined && abilitiesOf(csiNode, driver).includes('onePod'));
+  return capabilityForDriver(
+    capability,
+    csiNode !== undefined && csiControllerCapabilities(csiNode, driver).includes('onePod'),
+  );
 }
 
 export async function callDriver(

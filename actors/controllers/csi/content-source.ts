@@ -2,22 +2,22 @@
  * Resolves the data source of a new volume: a snapshot or another claim in the same namespace. It makes the same checks
  * as external-provisioner, since a driver knows neither claim sizes nor namespaces.
  */
-import { abilitiesOf } from '#src/api/csi-volumes.ts';
+import { csiControllerCapabilities } from '#src/api/csi-volumes.ts';
 import type { CSINode, PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import { parseQuantity, quantityValue } from '#src/api/quantity.ts';
+import { parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
 import { CSI_NODES, PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import {
-  belongTogether,
-  claimSourceOf,
-  contentNameOf,
-  isOlder,
-  MAY_CHANGE_MODE,
+  ALLOW_MODE_CHANGE_ANNOTATION,
+  claimDataSourceOf,
+  isClaimCreatedBefore,
+  isContentOfSnapshot,
   SNAPSHOT_CONTENTS,
+  snapshotContentNameOf,
   SNAPSHOTS,
   type VolumeSnapshot,
   type VolumeSnapshotContent,
 } from '#src/api/snapshots.ts';
-import { isBound } from '#src/api/volume-binding.ts';
+import { isClaimBound } from '#src/api/volume-binding.ts';
 import type { ControllerContext } from '../context.ts';
 import { findStoredObject } from '../find-stored.ts';
 
@@ -38,7 +38,7 @@ export async function resolveVolumeContentSource(
   context: ControllerContext,
   wanted: Wanted,
 ): Promise<ContentSource | undefined> {
-  const source = claimSourceOf(wanted.claim);
+  const source = claimDataSourceOf(wanted.claim);
   if (source === undefined) return undefined;
   const { driver, node, claim } = wanted;
   const elsewhere = claim.spec?.dataSourceRef?.namespace ?? '';
@@ -46,7 +46,7 @@ export async function resolveVolumeContentSource(
     throw new Error(`dataSourceRef.namespace is ${elsewhere}, but a source is in the namespace of its claim`);
   const ability = source.kind === 'claim' ? 'clone' : 'snapshot';
   const csiNode = context.informers.whole<CSINode>(CSI_NODES).get(undefined, node);
-  if (csiNode === undefined || !abilitiesOf(csiNode, driver).includes(ability))
+  if (csiNode === undefined || !csiControllerCapabilities(csiNode, driver).includes(ability))
     throw new Error(`the driver ${driver} makes no volumes from a ${source.kind === 'claim' ? 'volume' : 'snapshot'}`);
   return source.kind === 'claim'
     ? ofClaim(context, wanted, source.name)
@@ -64,19 +64,19 @@ async function ofSnapshot(
   const refuse = (why: string): never => {
     throw new Error(`snapshot ${namespace}/${name} ${why}`);
   };
-  if (!isOlder(claim, snapshot.metadata.deletionTimestamp)) refuse('is being deleted');
+  if (!isClaimCreatedBefore(claim, snapshot.metadata.deletionTimestamp)) refuse('is being deleted');
   if (snapshot.status?.readyToUse !== true) refuse('is not ready to use yet');
   const content = await findStoredObject<VolumeSnapshotContent>(client, SNAPSHOT_CONTENTS, {
-    name: contentNameOf(snapshot),
+    name: snapshotContentNameOf(snapshot),
   });
   if (content === undefined) return refuse('has no content any more');
-  if (!belongTogether(snapshot, content)) refuse('names a content that is for another snapshot');
+  if (!isContentOfSnapshot(snapshot, content)) refuse('names a content that is for another snapshot');
   if (content.spec.driver !== driver)
     refuse(`is from the driver ${content.spec.driver}, and the class names ${driver}`);
   const { snapshotHandle, restoreSize = 0 } = content.status ?? {};
   if (snapshotHandle === undefined) return refuse('has no id at its driver yet');
   refuseSmaller(claim, Number(restoreSize), `snapshot ${name}`);
-  if (content.metadata.annotations?.[MAY_CHANGE_MODE] !== 'true')
+  if (content.metadata.annotations?.[ALLOW_MODE_CHANGE_ANNOTATION] !== 'true')
     refuseOtherMode(claim, content.spec.sourceVolumeMode, `snapshot ${name}`);
   return { snapshot: { snapshotId: snapshotHandle } };
 }
@@ -85,17 +85,18 @@ function ofClaim({ informers }: ControllerContext, { claim, driver }: Wanted, na
   const source = informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS).get(claim.metadata.namespace, name);
   if (source === undefined) throw new Error(`persistentvolumeclaim "${name}" of the dataSource not found`);
   const volume = informers.whole<PersistentVolume>(PERSISTENT_VOLUMES).get(undefined, source.spec?.volumeName ?? '');
-  if (!isBound(source) || volume === undefined) throw new Error(`the PVC ${name} of the dataSource is not bound yet`);
+  if (!isClaimBound(source) || volume === undefined)
+    throw new Error(`the PVC ${name} of the dataSource is not bound yet`);
   const { csi, capacity, volumeMode = 'Filesystem' } = volume.spec ?? {};
   if (csi?.driver !== driver)
     throw new Error(`the volume of the PVC ${name} is not from the driver ${driver}, which the class names`);
-  refuseSmaller(claim, quantityValue(parseQuantity(capacity?.['storage'] ?? '0')), `PVC ${name}`);
+  refuseSmaller(claim, quantityWholeValue(parseQuantity(capacity?.['storage'] ?? '0')), `PVC ${name}`);
   refuseOtherMode(claim, volumeMode, `PVC ${name}`);
   return { volume: { volumeId: csi.volumeHandle } };
 }
 
 function refuseSmaller({ spec }: PersistentVolumeClaim, bytes: number, source: string): void {
-  const wanted = quantityValue(parseQuantity(spec?.resources?.requests?.['storage'] ?? '0'));
+  const wanted = quantityWholeValue(parseQuantity(spec?.resources?.requests?.['storage'] ?? '0'));
   if (wanted < bytes)
     throw new Error(`requested volume size ${wanted} is less than the size ${bytes} for the source ${source}`);
 }

@@ -2,7 +2,7 @@
  * Provisions a volume for a claim through a CSI driver, with the same request and the same PersistentVolume as
  * external-provisioner.
  */
-import { abilitiesOf, capabilitiesOf, CSI_FINALIZER } from '#src/api/csi-volumes.ts';
+import { CSI_FINALIZER, csiControllerCapabilities, volumeCapabilitiesFor } from '#src/api/csi-volumes.ts';
 import type {
   CSINode,
   PersistentVolume,
@@ -11,9 +11,14 @@ import type {
   StorageClass,
   TopologySelectorTerm,
 } from '#src/api/objects/storage.ts';
-import { formatQuantity, parseQuantity, quantityValue } from '#src/api/quantity.ts';
+import { formatQuantity, parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
 import { CSI_NODES } from '#src/api/resources.ts';
-import { REPLICATED, SCRATCH_ANNOTATION, SELECTED_NODE, VOLUME_PROTECTION } from '#src/api/volume-binding.ts';
+import {
+  PV_PROTECTION_FINALIZER,
+  REPLICATED_VOLUME_DRIVER,
+  SCRATCH_ANNOTATION,
+  SELECTED_NODE_ANNOTATION,
+} from '#src/api/volume-binding.ts';
 import { PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
 import { SCRATCH_VOLUME } from '#src/base/ports/volumes.ts';
 import type { ControllerContext } from '../context.ts';
@@ -43,10 +48,10 @@ export async function provisionCsiVolume(
   { claim, storageClass, node }: { claim: PersistentVolumeClaim; storageClass: StorageClass; node: string },
 ): Promise<PersistentVolume> {
   const { namespace = '', name = '', uid = '', resourceVersion = '', annotations } = claim.metadata;
-  const chosen = annotations?.[SELECTED_NODE];
+  const chosen = annotations?.[SELECTED_NODE_ANNOTATION];
   const driver = storageClass.provisioner;
   // The volume's name is derived from the claim's uid, so that the driver recognises a retry.
-  const isScratch = driver === REPLICATED && annotations?.[SCRATCH_ANNOTATION] === 'true';
+  const isScratch = driver === REPLICATED_VOLUME_DRIVER && annotations?.[SCRATCH_ANNOTATION] === 'true';
   const volumeName = `${isScratch ? SCRATCH_VOLUME : 'pvc-'}${uid}`;
   const parameters = storageClass.parameters ?? {};
   const given = (key: string): string | undefined => parameters[`${PREFIX}${key}`];
@@ -71,8 +76,8 @@ export async function provisionCsiVolume(
     method: 'CreateVolume',
     request: {
       name: volumeName,
-      capacityRange: { requiredBytes: quantityValue(parseQuantity(wanted)) },
-      volumeCapabilities: capabilitiesOf({ accessModes, volumeMode, fsType, mountOptions }).map((one) =>
+      capacityRange: { requiredBytes: quantityWholeValue(parseQuantity(wanted)) },
+      volumeCapabilities: volumeCapabilitiesFor({ accessModes, volumeMode, fsType, mountOptions }).map((one) =>
         capabilityOnNode(context.informers, { node, driver }, one),
       ),
       parameters: Object.fromEntries(Object.entries(parameters).filter(([key]) => !key.startsWith(PREFIX))),
@@ -112,7 +117,7 @@ export async function provisionCsiVolume(
               [`${DELETION_SECRET_ANNOTATION}-namespace`]: provisioner.namespace ?? '',
             }),
       },
-      finalizers: [VOLUME_PROTECTION, CSI_FINALIZER],
+      finalizers: [PV_PROTECTION_FINALIZER, CSI_FINALIZER],
     },
     spec: {
       capacity: { storage: capacityBytes > 0 ? binaryText(capacityBytes) : wanted },
@@ -143,7 +148,7 @@ const binaryText = (bytes: number): string => formatQuantity({ ...parseQuantity(
  */
 export function nodeTopologyRequirements({ informers }: ControllerContext, driver: string, node: string): object {
   const csiNode = informers.whole<CSINode>(CSI_NODES).get(undefined, node);
-  if (csiNode === undefined || !abilitiesOf(csiNode, driver).includes('topology')) return {};
+  if (csiNode === undefined || !csiControllerCapabilities(csiNode, driver).includes('topology')) return {};
   const keys = csiNode.spec.drivers.find(({ name }) => name === driver)?.topologyKeys ?? [];
   const labels = informers.nodes.get(undefined, node)?.metadata.labels ?? {};
   const segments = Object.fromEntries(keys.map((key) => [key, labels[key] ?? '']));
@@ -162,7 +167,7 @@ function allowedTopologyRequirements(context: ControllerContext, storageClass: S
   const places = combinationsOf(allowedTopologies);
   if (places.length === 0) return nodeTopologyRequirements(context, driver, node);
   const csiNode = informers.whole<CSINode>(CSI_NODES).get(undefined, node);
-  if (csiNode === undefined || !abilitiesOf(csiNode, driver).includes('topology')) return {};
+  if (csiNode === undefined || !csiControllerCapabilities(csiNode, driver).includes('topology')) return {};
   const labels = informers.nodes.get(undefined, node)?.metadata.labels ?? {};
   const isHere = (place: Record<string, string>): boolean =>
     Object.entries(place).every(([key, value]) => labels[key] === value);

@@ -5,7 +5,7 @@
 import type { KubeObject } from '#src/api/object.ts';
 import { CSI_DRIVERS, CUSTOM_RESOURCE_DEFINITIONS } from '#src/api/resources.ts';
 import { SNAPSHOT_GROUP } from '#src/api/snapshots.ts';
-import { REPLICATED } from '#src/api/volume-binding.ts';
+import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
 import type { Informers } from '../informers.ts';
 
 /** The annotation that lists the running sidecars, separated by commas. It takes precedence over Leases. */
@@ -24,7 +24,7 @@ export type CsiSidecar = keyof typeof LEASE_PREFIXES;
 
 /** Returns true if the given sidecar runs for the driver and does this work. The built-in driver has no sidecars. */
 export function isLeftToSidecar(informers: Informers, driver: string, sidecar: CsiSidecar): boolean {
-  if (driver === REPLICATED) return false;
+  if (driver === REPLICATED_VOLUME_DRIVER) return false;
   const listed = listedIn(informers.whole(CSI_DRIVERS).get(undefined, driver));
   if (listed !== undefined) return listed.includes(sidecar);
   const lease = LEASE_PREFIXES[sidecar] + driver.replaceAll(/[^a-zA-Z0-9-]/g, '-');

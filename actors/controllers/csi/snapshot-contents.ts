@@ -3,24 +3,24 @@
  * Kubernetes the driver's csi-snapshotter sidecar does this, and where that sidecar runs the work is left to it. After
  * external-snapshotter/pkg/sidecar-controller, 8.
  */
-import { writeAlways } from '#src/api/always-written.ts';
-import { abilitiesOf } from '#src/api/csi-volumes.ts';
+import { addAlwaysSerializedFields } from '#src/api/always-written.ts';
+import { csiControllerCapabilities } from '#src/api/csi-volumes.ts';
 import { decodeObject } from '#src/api/decode.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { CSINode, PersistentVolume, SecretReference } from '#src/api/objects/storage.ts';
 import { CSI_NODES, PERSISTENT_VOLUMES } from '#src/api/resources.ts';
 import {
-  BEING_CREATED,
-  BEING_DELETED,
-  CONTENT_IS_BOUND,
   SNAPSHOT_CLASSES,
+  SNAPSHOT_CONTENT_FINALIZER,
   SNAPSHOT_CONTENTS,
+  SNAPSHOT_CREATING_ANNOTATION,
+  SNAPSHOT_DELETING_ANNOTATION,
   SNAPSHOT_DELETION_SECRET,
   SNAPSHOT_GROUP,
   type VolumeSnapshotClass,
   type VolumeSnapshotContent,
 } from '#src/api/snapshots.ts';
-import { REPLICATED } from '#src/api/volume-binding.ts';
+import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { backoffMs } from '#src/base/backoff.ts';
 import { exactInteger } from '#src/base/exact-integers.ts';
@@ -93,7 +93,7 @@ export function createContentReconciler(
     const volume = volumeOf(context, content);
     const affinity = volume?.spec?.nodeAffinity;
     const isNoted = content.metadata.annotations?.[NODE_AFFINITY] !== undefined;
-    if (affinity !== undefined && !isNoted && !isEnding && driver !== REPLICATED) {
+    if (affinity !== undefined && !isNoted && !isEnding && driver !== REPLICATED_VOLUME_DRIVER) {
       // The watch event of this write requeues the content.
       await patch(duty, content, { metadata: { annotations: { [NODE_AFFINITY]: JSON.stringify(affinity) } } });
       return;
@@ -144,11 +144,14 @@ export function createContentReconciler(
 function needsDriverCall({ metadata, spec, status }: VolumeSnapshotContent): boolean {
   const { deletionTimestamp, annotations = {}, finalizers = [] } = metadata;
   // A snapshot that was deleted before it was taken no longer needs to be taken.
-  const isVain = annotations[BEING_DELETED] !== undefined && spec.source.snapshotHandle === undefined;
+  const isVain = annotations[SNAPSHOT_DELETING_ANNOTATION] !== undefined && spec.source.snapshotHandle === undefined;
   if (deletionTimestamp === undefined) return status?.readyToUse !== true && !isVain;
   // A deleted content is retained for as long as its VolumeSnapshot exists.
   const isUnbound = spec.source.snapshotHandle !== undefined && (spec.volumeSnapshotRef.uid ?? '') === '';
-  return finalizers.includes(CONTENT_IS_BOUND) && (isUnbound || annotations[BEING_DELETED] !== undefined);
+  return (
+    finalizers.includes(SNAPSHOT_CONTENT_FINALIZER) &&
+    (isUnbound || annotations[SNAPSHOT_DELETING_ANNOTATION] !== undefined)
+  );
 }
 
 /** Returns the snapshot's source volume. If that is deleted, returns a placeholder with the same node affinity. */
@@ -167,7 +170,7 @@ function volumeOf(
     const typeName = 'io.k8s.api.core.v1.PersistentVolume';
     const given = { metadata: {}, spec: { nodeAffinity: JSON.parse(noted) as unknown } };
     const { object } = decodeObject(given, typeName, { fieldValidation: 'Ignore' });
-    writeAlways(typeName, object);
+    addAlwaysSerializedFields(typeName, object);
     return object as unknown as PersistentVolume;
   } catch {
     return undefined; // The annotation was overwritten with an invalid value.
@@ -246,9 +249,9 @@ async function create(duty: SnapshotStepContext, content: VolumeSnapshotContent,
     secrets: await readCsiSecret(context, snapshotClass && snapshotSecretOf(snapshotClass, content)),
   };
   // Mark the content first, so that a later deletion knows that the driver may hold a snapshot for it.
-  if (content.metadata.annotations?.[BEING_CREATED] === undefined)
-    await patch(duty, content, { metadata: { annotations: { [BEING_CREATED]: 'yes' } } });
-  const done = () => patch(duty, content, { metadata: { annotations: { [BEING_CREATED]: null } } });
+  if (content.metadata.annotations?.[SNAPSHOT_CREATING_ANNOTATION] === undefined)
+    await patch(duty, content, { metadata: { annotations: { [SNAPSHOT_CREATING_ANNOTATION]: 'yes' } } });
+  const done = () => patch(duty, content, { metadata: { annotations: { [SNAPSHOT_CREATING_ANNOTATION]: null } } });
   try {
     const answer = await callDriver(context, { node, driver, method: 'CreateSnapshot', request });
     const { snapshot } = answer as { snapshot: Snapshot | null };
@@ -272,7 +275,7 @@ async function find(
 ): Promise<Snapshot> {
   const { driver, volumeSnapshotClassName: name = '' } = content.spec;
   const csiNode = context.informers.whole<CSINode>(CSI_NODES).get(undefined, node);
-  if (csiNode === undefined || !abilitiesOf(csiNode, driver).includes('listSnapshots'))
+  if (csiNode === undefined || !csiControllerCapabilities(csiNode, driver).includes('listSnapshots'))
     return { snapshotId: snapshotHandle, readyToUse: true, sizeBytes: 0, creationTime: null };
   const snapshotClass = await findStoredObject<VolumeSnapshotClass>(context.client, SNAPSHOT_CLASSES, { name });
   const secrets = await readCsiSecret(
@@ -293,7 +296,7 @@ async function remove(duty: SnapshotStepContext, content: VolumeSnapshotContent,
   const { metadata, spec, status } = content;
   let snapshotId = status?.snapshotHandle ?? spec.source.snapshotHandle;
   // The response to CreateSnapshot was lost. Repeat the call to learn the snapshot's id.
-  if (snapshotId === undefined && metadata.annotations?.[BEING_CREATED] !== undefined)
+  if (snapshotId === undefined && metadata.annotations?.[SNAPSHOT_CREATING_ANNOTATION] !== undefined)
     snapshotId = await create(duty, content, node).then(
       (one) => one.snapshotId,
       (error: unknown) => {
@@ -315,7 +318,7 @@ async function release({ context, term }: SnapshotStepContext, { metadata }: Vol
     name: metadata.name ?? '',
   });
   if (stored?.metadata.uid !== metadata.uid || stored === undefined) return;
-  const finalizers = (stored.metadata.finalizers ?? []).filter((one) => one !== CONTENT_IS_BOUND);
+  const finalizers = (stored.metadata.finalizers ?? []).filter((one) => one !== SNAPSHOT_CONTENT_FINALIZER);
   const object = { ...stored, metadata: { ...stored.metadata, finalizers } };
   await context.write(term, { verb: 'update', resource: SNAPSHOT_CONTENTS, object });
 }

@@ -9,29 +9,29 @@
 import { formatTime } from '#src/api/object.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { formatQuantity, parseQuantity } from '#src/api/quantity.ts';
-import { PERSISTENT_VOLUMES, split, VOLUME_CLAIMS } from '#src/api/resources.ts';
+import { PERSISTENT_VOLUMES, splitObjectKey, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import {
-  BEING_DELETED,
-  belongTogether,
-  CLAIM_IS_SOURCE,
-  claimSourceOf,
-  isOlder,
-  CONTENT_IS_BOUND,
-  contentNameFor,
-  contentNameOf,
-  DEFAULT_SNAPSHOT_CLASS,
+  SNAPSHOT_DELETING_ANNOTATION,
+  isContentOfSnapshot,
+  CLAIM_SNAPSHOT_FINALIZER,
+  claimDataSourceOf,
+  isClaimCreatedBefore,
+  SNAPSHOT_CONTENT_FINALIZER,
+  generatedSnapshotContentName,
+  snapshotContentNameOf,
+  DEFAULT_SNAPSHOT_CLASS_ANNOTATION,
   SNAPSHOT_CLASSES,
   SNAPSHOT_CONTENTS,
   SNAPSHOT_DELETION_SECRET,
   SNAPSHOT_GROUP,
-  SNAPSHOT_IS_BOUND,
-  SNAPSHOT_IS_SOURCE,
+  SNAPSHOT_BOUND_FINALIZER,
+  SNAPSHOT_SOURCE_FINALIZER,
   SNAPSHOTS,
   type VolumeSnapshot,
   type VolumeSnapshotClass,
   type VolumeSnapshotContent,
 } from '#src/api/snapshots.ts';
-import { isBound, LOCAL_PATH } from '#src/api/volume-binding.ts';
+import { isClaimBound, LOCAL_PATH_DRIVER } from '#src/api/volume-binding.ts';
 import type { MetadataOnly } from '#src/client/cache.ts';
 import type { EventNote } from '#src/client/event-recorder.ts';
 import type { Informer } from '#src/client/informer.ts';
@@ -75,7 +75,7 @@ export function createSnapshotController(context: ControllerContext): ControlLoo
   const handle = async (key: string, term: number): Promise<void> => {
     const colon = key.indexOf(':');
     const subject = key.slice(0, colon) as Subject;
-    const [namespace, name] = split(key.slice(colon + 1));
+    const [namespace, name] = splitObjectKey(key.slice(colon + 1));
     const duty = { context, term };
     const otherMs = externalSnapshotterValidMs(informers, context.clock.wallMs());
     const isOurs = otherMs === 0;
@@ -89,7 +89,7 @@ export function createSnapshotController(context: ControllerContext): ControlLoo
         ? await findStoredObject<VolumeSnapshot>(client, SNAPSHOTS, { namespace, name })
         : undefined;
       if (snapshot === undefined) return;
-      const of = contentNameOf(snapshot);
+      const of = snapshotContentNameOf(snapshot);
       const content = await findStoredObject<VolumeSnapshotContent>(client, SNAPSHOT_CONTENTS, { name: of });
       // The entry is removed when the content is deleted.
       if (content !== undefined) bound.set(of, objectKey(snapshot));
@@ -147,9 +147,9 @@ export function createSnapshotController(context: ControllerContext): ControlLoo
   };
   claims.onChange((type, claim) => {
     if (isHeld(claim) && claim.metadata.deletionTimestamp !== undefined) enqueue('claim', objectKey(claim));
-    const source = claimSourceOf(claim);
+    const source = claimDataSourceOf(claim);
     // A snapshot that is being deleted may have waited for this claim to get its volume.
-    if (source?.kind === 'snapshot' && names.has('snapshot') && (type === 'DELETED' || isBound(claim)))
+    if (source?.kind === 'snapshot' && names.has('snapshot') && (type === 'DELETED' || isClaimBound(claim)))
       enqueue('snapshot', `${claim.metadata.namespace}/${source.name}`);
   });
   watchCsiDrivers(informers, () => {
@@ -159,7 +159,7 @@ export function createSnapshotController(context: ControllerContext): ControlLoo
 }
 
 const isHeld = ({ metadata }: PersistentVolumeClaim): boolean =>
-  metadata.finalizers?.includes(CLAIM_IS_SOURCE) === true;
+  metadata.finalizers?.includes(CLAIM_SNAPSHOT_FINALIZER) === true;
 
 /** Removes the snapshot finalizer from a claim once no snapshot of it is being taken. */
 async function releaseClaim({ context, term }: SnapshotStepContext, claim: PersistentVolumeClaim): Promise<void> {
@@ -173,7 +173,7 @@ async function releaseClaim({ context, term }: SnapshotStepContext, claim: Persi
       status?.readyToUse !== true,
   );
   if (isTaken) return;
-  const body = { metadata: { uid, '$deleteFromPrimitiveList/finalizers': [CLAIM_IS_SOURCE] } };
+  const body = { metadata: { uid, '$deleteFromPrimitiveList/finalizers': [CLAIM_SNAPSHOT_FINALIZER] } };
   await context.write(term, {
     verb: 'patch',
     resource: VOLUME_CLAIMS,
@@ -195,7 +195,7 @@ async function reconcileSnapshot(
     await endSnapshot(duty, snapshot, content);
     return undefined;
   }
-  const finalizers = new Set(metadata.finalizers).union(new Set([SNAPSHOT_IS_SOURCE, SNAPSHOT_IS_BOUND]));
+  const finalizers = new Set(metadata.finalizers).union(new Set([SNAPSHOT_SOURCE_FINALIZER, SNAPSHOT_BOUND_FINALIZER]));
   if (finalizers.size > (metadata.finalizers?.length ?? 0)) {
     const object = { ...snapshot, metadata: { ...metadata, finalizers: [...finalizers] } };
     await context.write(term, { verb: 'update', resource: SNAPSHOTS, object });
@@ -239,7 +239,10 @@ async function makeContent(
   const { metadata, spec, status } = snapshot;
   const claimName = spec.source.persistentVolumeClaimName;
   if (claimName === undefined || status?.boundVolumeSnapshotContentName !== undefined)
-    throw new SnapshotFault('SnapshotContentMissing', `VolumeSnapshotContent ${contentNameOf(snapshot)} is missing`);
+    throw new SnapshotFault(
+      'SnapshotContentMissing',
+      `VolumeSnapshotContent ${snapshotContentNameOf(snapshot)} is missing`,
+    );
   const { namespace = '', name = '', uid = '' } = metadata;
   const { claim, volume } = sourceOf(context, { namespace, name: claimName });
   const { driver = '', volumeHandle = '' } = volume.spec?.csi ?? {};
@@ -250,7 +253,7 @@ async function makeContent(
     return undefined;
   }
   if (!isHeld(claim)) {
-    const body = { metadata: { uid: claim.metadata.uid, finalizers: [CLAIM_IS_SOURCE] } };
+    const body = { metadata: { uid: claim.metadata.uid, finalizers: [CLAIM_SNAPSHOT_FINALIZER] } };
     await context.write(term, {
       verb: 'patch',
       resource: VOLUME_CLAIMS,
@@ -262,7 +265,7 @@ async function makeContent(
   const content: VolumeSnapshotContent = {
     apiVersion: API_VERSION,
     kind: 'VolumeSnapshotContent',
-    metadata: { name: contentNameFor(snapshot), finalizers: [CONTENT_IS_BOUND] },
+    metadata: { name: generatedSnapshotContentName(snapshot), finalizers: [SNAPSHOT_CONTENT_FINALIZER] },
     spec: {
       driver,
       deletionPolicy: snapshotClass.deletionPolicy,
@@ -294,9 +297,9 @@ function sourceOf(
   if (claim.metadata.deletionTimestamp !== undefined && !isHeld(claim))
     throw failed(`persistentvolumeclaim "${name}" is being deleted`);
   const volume = informers.whole<PersistentVolume>(PERSISTENT_VOLUMES).get(undefined, claim.spec?.volumeName ?? '');
-  if (!isBound(claim) || volume === undefined)
+  if (!isClaimBound(claim) || volume === undefined)
     throw failed(`the PVC ${name} is not yet bound to a PV, will not attempt to take a snapshot`);
-  if (volume.spec?.csi === undefined || volume.spec.csi.driver === LOCAL_PATH)
+  if (volume.spec?.csi === undefined || volume.spec.csi.driver === LOCAL_PATH_DRIVER)
     throw failed(
       `the volume of ${name} is a directory of its node; snapshots are taken of volumes that a CSI driver has made`,
     );
@@ -319,14 +322,14 @@ async function classFor(
   }
   const { items } = await client.list<VolumeSnapshotClass>(SNAPSHOT_CLASSES);
   const defaults = items.filter(
-    (one) => one.driver === driver && one.metadata.annotations?.[DEFAULT_SNAPSHOT_CLASS] === 'true',
+    (one) => one.driver === driver && one.metadata.annotations?.[DEFAULT_SNAPSHOT_CLASS_ANNOTATION] === 'true',
   );
   const [only] = defaults;
   if (only !== undefined && defaults.length === 1) return only;
   if (only === undefined)
     throw failed(
       `cannot find default snapshot class for the driver ${driver}: name one in spec.volumeSnapshotClassName, ` +
-        `or give one the annotation ${DEFAULT_SNAPSHOT_CLASS}: "true"`,
+        `or give one the annotation ${DEFAULT_SNAPSHOT_CLASS_ANNOTATION}: "true"`,
     );
   const all = defaults.map(({ metadata }) => metadata.name).join(', ');
   throw failed(`${defaults.length} default snapshot classes were found for the driver ${driver}: ${all}`);
@@ -340,7 +343,7 @@ async function bindContent(
 ): Promise<VolumeSnapshotContent> {
   const { name } = content.metadata;
   const { volumeSnapshotRef: of } = content.spec;
-  if (!belongTogether({ metadata, spec }, content))
+  if (!isContentOfSnapshot({ metadata, spec }, content))
     throw new SnapshotFault(
       'SnapshotContentMisbound',
       `VolumeSnapshotContent [${name}] is bound to a different snapshot`,
@@ -431,12 +434,12 @@ async function endSnapshot(
   const { context, term } = duty;
   const { metadata } = snapshot;
   const { namespace = '', name = '', finalizers = [] } = metadata;
-  const its = content !== undefined && belongTogether(snapshot, content) ? content : undefined;
+  const its = content !== undefined && isContentOfSnapshot(snapshot, content) ? content : undefined;
   const isUsed = context.informers
     .whole<PersistentVolumeClaim>(VOLUME_CLAIMS)
     .byIndex(VOLUME_SOURCE_INDEX, `snapshot/${namespace}/${name}`)
-    .some((claim) => isOlder(claim, metadata.deletionTimestamp));
-  if (its !== undefined && isUsed && finalizers.includes(SNAPSHOT_IS_SOURCE)) {
+    .some((claim) => isClaimCreatedBefore(claim, metadata.deletionTimestamp));
+  if (its !== undefined && isUsed && finalizers.includes(SNAPSHOT_SOURCE_FINALIZER)) {
     const message = 'Snapshot is being used to restore a PVC';
     recordEvent(context, snapshot, { type: 'Warning', reason: 'SnapshotDeletePending', message });
     return; // The snapshot is requeued when the restore finishes.
@@ -448,7 +451,9 @@ async function endSnapshot(
     const write = { verb: 'delete', resource: SNAPSHOT_CONTENTS, name: its.metadata.name ?? '', options } as const;
     await context.write(term, write);
   }
-  const ended = new Set(goesAlong ? [SNAPSHOT_IS_SOURCE] : [SNAPSHOT_IS_SOURCE, SNAPSHOT_IS_BOUND]);
+  const ended = new Set(
+    goesAlong ? [SNAPSHOT_SOURCE_FINALIZER] : [SNAPSHOT_SOURCE_FINALIZER, SNAPSHOT_BOUND_FINALIZER],
+  );
   const kept = finalizers.filter((one) => !ended.has(one));
   if (kept.length === finalizers.length) return;
   const object = { ...snapshot, metadata: { ...metadata, finalizers: kept } };
@@ -460,9 +465,9 @@ async function markDeleted(
   { context, term }: SnapshotStepContext,
   { metadata }: VolumeSnapshotContent,
 ): Promise<boolean> {
-  if (metadata.annotations?.[BEING_DELETED] !== undefined) return false;
+  if (metadata.annotations?.[SNAPSHOT_DELETING_ANNOTATION] !== undefined) return false;
   const { name = '', uid = '' } = metadata;
-  const body = { metadata: { uid, annotations: { [BEING_DELETED]: 'yes' } } };
+  const body = { metadata: { uid, annotations: { [SNAPSHOT_DELETING_ANNOTATION]: 'yes' } } };
   await context.write(term, { verb: 'patch', resource: SNAPSHOT_CONTENTS, name, patch: { type: 'merge', body } });
   return true;
 }
@@ -472,8 +477,8 @@ async function reconcileContent(duty: SnapshotStepContext, content: VolumeSnapsh
   const { context, term } = duty;
   const { metadata, spec } = content;
   const { finalizers = [], deletionTimestamp } = metadata;
-  if (deletionTimestamp === undefined && !finalizers.includes(CONTENT_IS_BOUND)) {
-    const object = { ...content, metadata: { ...metadata, finalizers: [...finalizers, CONTENT_IS_BOUND] } };
+  if (deletionTimestamp === undefined && !finalizers.includes(SNAPSHOT_CONTENT_FINALIZER)) {
+    const object = { ...content, metadata: { ...metadata, finalizers: [...finalizers, SNAPSHOT_CONTENT_FINALIZER] } };
     await context.write(term, { verb: 'update', resource: SNAPSHOT_CONTENTS, object });
     return true;
   }

@@ -10,7 +10,7 @@ import {
   type AttachmentPlan,
   planAttachment,
 } from '#actors/volume-attachment/plan.ts';
-import { abilitiesOf, attachedFor } from '#src/api/csi-volumes.ts';
+import { csiControllerCapabilities, volumeAttachCapability } from '#src/api/csi-volumes.ts';
 import type { CSINode, PersistentVolume, VolumeAttachment } from '#src/api/objects/storage.ts';
 import { CSI_DRIVERS, CSI_NODES, PERSISTENT_VOLUMES, VOLUME_ATTACHMENTS } from '#src/api/resources.ts';
 import type { IntentContext } from '../acts.ts';
@@ -61,7 +61,7 @@ export const volumeAttachmentController = defineController<
     async attach({ node }, act) {
       const { volume, request, driver } = await requestOf(act);
       const more = {
-        volumeCapability: capabilityOnNode(act.context.informers, { node, driver }, attachedFor(volume)),
+        volumeCapability: capabilityOnNode(act.context.informers, { node, driver }, volumeAttachCapability(volume)),
         volumeContext: volume.spec?.csi?.volumeAttributes ?? {},
         readonly: false,
       };
@@ -99,7 +99,7 @@ function attacherOf(informers: Informers, { metadata, spec }: VolumeAttachment):
   const abilities = informers
     .whole<CSINode>(CSI_NODES)
     .list()
-    .flatMap((one) => abilitiesOf(one, driver));
+    .flatMap((one) => csiControllerCapabilities(one, driver));
   // Only a driver's controller service can report that its volumes need no attaching. If no node can reach that
   // service, the driver is assumed to have an attacher sidecar, now or later. The controller also waits for a driver
   // that attaches volumes but is temporarily unavailable.

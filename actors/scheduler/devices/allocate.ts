@@ -3,8 +3,12 @@
  * pick if the remaining requests cannot be satisfied. Pure.
  * Source: KEP-4381, KEP-4816 (prioritized alternatives), KEP-4815 (counters), KEP-5055 (taints).
  */
-import { compileSelector, selects, splitName } from '#src/api/cel/device-selector.ts';
-import { tolerates } from '#src/api/node-fit.ts';
+import {
+  compileDeviceSelector,
+  evaluateDeviceSelector,
+  splitDeviceAttributeName,
+} from '#src/api/cel/device-selector.ts';
+import { toleratesTaint } from '#src/api/node-fit.ts';
 import type {
   AllocationResult,
   DeviceAllocationConfiguration,
@@ -161,8 +165,10 @@ class Search {
     const suitable = this.#devices.filter(({ device, driver }) => {
       if (!isTolerated(wish, device.taints) || !hasCapacity(wish, device.capacity)) return false;
       return selectors.every(({ cel }) => {
-        const compiled = compileSelector(cel?.expression ?? '');
-        const selected = compiled.ok ? selects(compiled.program, device, driver) : { error: 'compilation failed' };
+        const compiled = compileDeviceSelector(cel?.expression ?? '');
+        const selected = compiled.ok
+          ? evaluateDeviceSelector(compiled.program, device, driver)
+          : { error: 'compilation failed' };
         if (selected.error !== undefined) this.why = `a selector of a device failed: ${selected.error}`;
         return selected.error === undefined && selected.matches;
       });
@@ -232,7 +238,7 @@ function isTolerated({ tolerations = [] }: Wish, taints: PooledDevice['device'][
   return taints.every(
     (taint) =>
       !['NoSchedule', 'NoExecute'].includes(taint.effect) ||
-      tolerations.some((toleration) => tolerates(toleration, taint)),
+      tolerations.some((toleration) => toleratesTaint(toleration, taint)),
   );
 }
 
@@ -332,7 +338,7 @@ class Constraint {
 }
 
 function textOf({ device, driver }: PooledDevice, name: string): string | undefined {
-  const { domain, id } = splitName(name, driver);
+  const { domain, id } = splitDeviceAttributeName(name, driver);
   const value = device.attributes?.[name] ?? (domain === driver ? device.attributes?.[id] : undefined);
   // An integer past 2^53 is a bigint.
   return value && JSON.stringify(value, (_key, member: unknown) => (typeof member === 'bigint' ? `${member}` : member));

@@ -1,6 +1,6 @@
 /** Writes the allocations and reservations of the Pods' ResourceClaims before the Pods are bound. */
 import { isApiError } from '#src/api/api-error.ts';
-import { CLAIM_PROTECTION } from '#src/api/device-claims.ts';
+import { RESOURCE_CLAIM_FINALIZER } from '#src/api/device-claims.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { ResourceClaim } from '#src/api/objects/devices.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -125,9 +125,9 @@ function protectionWrites(users: Users, devices: DeviceTracker): Map<string, Wri
   const writes = new Map<string, Write>();
   for (const key of users.keys()) {
     const { metadata } = devices.claim(key) ?? {};
-    if (metadata === undefined || metadata.finalizers?.includes(CLAIM_PROTECTION) === true) continue;
+    if (metadata === undefined || metadata.finalizers?.includes(RESOURCE_CLAIM_FINALIZER) === true) continue;
     const { namespace = '', name = '', uid = '' } = metadata;
-    const body = { metadata: { uid, finalizers: [CLAIM_PROTECTION] } };
+    const body = { metadata: { uid, finalizers: [RESOURCE_CLAIM_FINALIZER] } };
     const patch = { type: 'strategic', body } as const;
     writes.set(key, { verb: 'patch', resource: RESOURCE_CLAIMS_RESOURCE, namespace, name, patch });
   }

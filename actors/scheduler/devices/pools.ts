@@ -1,9 +1,9 @@
 /** Indexes the devices that drivers publish in ResourceSlices by the nodes that can use them. Pure. */
-import { matchesTerm } from '#src/api/node-fit.ts';
+import { matchesNodeSelectorTerm } from '#src/api/node-fit.ts';
 import type { Device, ResourceSlice } from '#src/api/objects/devices.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { NodeSelector } from '#src/api/objects/placement.ts';
-import { parseQuantity, quantityValue } from '#src/api/quantity.ts';
+import { parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
 
 export interface PooledDevice {
   /** The device's id, as `driver/pool/name`. */
@@ -90,7 +90,7 @@ function countersOf(slices: readonly ResourceSlice[]): Map<string, number> {
   for (const { spec } of slices)
     for (const set of spec.sharedCounters ?? [])
       for (const [name, { value }] of Object.entries(set.counters ?? {}))
-        counters.set(`${set.name}/${name}`, quantityValue(parseQuantity(value)));
+        counters.set(`${set.name}/${name}`, quantityWholeValue(parseQuantity(value)));
   return counters;
 }
 
@@ -98,7 +98,7 @@ function consumptionOf({ consumesCounters = [] }: Device): PooledDevice['consume
   return consumesCounters.flatMap(({ counterSet, counters = {} }) =>
     Object.entries(counters).map(([name, { value }]): [string, number] => [
       `${counterSet}/${name}`,
-      quantityValue(parseQuantity(value)),
+      quantityWholeValue(parseQuantity(value)),
     ]),
   );
 }
@@ -108,7 +108,7 @@ function isWithin({ allNodes, nodeSelector }: Place, node: Node): boolean {
 }
 
 export function nodeMatchesSelector({ nodeSelectorTerms }: NodeSelector, node: Node): boolean {
-  return nodeSelectorTerms.some((term) => matchesTerm(term, node));
+  return nodeSelectorTerms.some((term) => matchesNodeSelectorTerm(term, node));
 }
 
 /**
@@ -123,7 +123,7 @@ export function commonNodeSelector(devices: readonly PooledDevice[], node: Node)
       ],
     };
   const terms = devices.flatMap(({ place }) =>
-    (place.nodeSelector?.nodeSelectorTerms ?? []).filter((term) => matchesTerm(term, node)).slice(0, 1),
+    (place.nodeSelector?.nodeSelectorTerms ?? []).filter((term) => matchesNodeSelectorTerm(term, node)).slice(0, 1),
   );
   if (terms.length === 0) return undefined;
   const fields = terms.flatMap(({ matchFields = [] }) => matchFields);

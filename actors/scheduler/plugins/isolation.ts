@@ -2,7 +2,7 @@
  * Keeps Pods that are subject to Pod Security away from nodes that run Pods as plain processes, because the kubelet
  * there would reject them.
  */
-import { isolatedLevelOf, runsProcesses } from '#src/api/isolation.ts';
+import { enforcedPodSecurityLevel, usesProcessRuntime } from '#src/api/isolation.ts';
 import type { SchedulerPlugin } from '../framework.ts';
 
 const NO_CONTAINERS = {
@@ -13,9 +13,9 @@ const NO_CONTAINERS = {
 export const podIsolationPlugin: SchedulerPlugin = {
   name: 'Isolation',
   filter({ pod }) {
-    if (isolatedLevelOf(pod) === undefined) return undefined;
-    return { refuse: ({ node }) => (runsProcesses(node) ? NO_CONTAINERS : undefined) };
+    if (enforcedPodSecurityLevel(pod) === undefined) return undefined;
+    return { refuse: ({ node }) => (usesProcessRuntime(node) ? NO_CONTAINERS : undefined) };
   },
-  mayHelp: (_pod, change) => change.type === 'node' && !runsProcesses(change.node.node),
+  mayHelp: (_pod, change) => change.type === 'node' && !usesProcessRuntime(change.node.node),
   remedy: () => 'add a node with Docker or containerd',
 };

@@ -1,5 +1,5 @@
 /** The plugin for spec.nodeSelector and node affinity: the nodes that a Pod requires, and those that it prefers. */
-import { matchesNodeSelection, matchesTerm } from '#src/api/node-fit.ts';
+import { matchesNodeSelection, matchesNodeSelectorTerm } from '#src/api/node-fit.ts';
 import type { NodeSelectorTerm } from '#src/api/objects/placement.ts';
 import { normalizeByMax, type SchedulerPlugin } from '../framework.ts';
 
@@ -22,7 +22,10 @@ export const nodeAffinityPlugin: SchedulerPlugin = {
     if (preferred.length === 0) return undefined;
     return {
       score: ({ node }) =>
-        preferred.reduce((sum, { preference, weight }) => sum + (matchesTerm(preference, node) ? weight : 0), 0),
+        preferred.reduce(
+          (sum, { preference, weight }) => sum + (matchesNodeSelectorTerm(preference, node) ? weight : 0),
+          0,
+        ),
       normalize: (scores) => normalizeByMax(scores),
     };
   },

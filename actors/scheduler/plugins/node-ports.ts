@@ -1,5 +1,5 @@
 /** Rejects nodes on which a requested host port is in use. 0.0.0.0 conflicts with every address. */
-import { isTaken } from '#src/api/host-ports.ts';
+import { isHostPortTaken } from '#src/api/host-ports.ts';
 import type { SchedulerPlugin } from '../framework.ts';
 
 const TAKEN = { reasons: ["node(s) didn't have free ports for the requested pod ports"], unresolvable: false };
@@ -11,7 +11,7 @@ export const nodePortsPlugin: SchedulerPlugin = {
     if (hostPorts.length === 0) return undefined;
     return {
       refuse: (node) =>
-        node.hostPorts.size > 0 && hostPorts.some((port) => isTaken(port, node.hostPorts)) ? TAKEN : undefined,
+        node.hostPorts.size > 0 && hostPorts.some((port) => isHostPortTaken(port, node.hostPorts)) ? TAKEN : undefined,
     };
   },
   mayHelp: (_pod, change) => change.type === 'node' || (change.type === 'podGone' && change.pod.hostPorts.length > 0),

@@ -2,7 +2,7 @@
  * Requires that a node has the requested resources free. By default the emptier node scores higher, for bin packing the fuller
  * one.
  */
-import { binaryQuantity } from '#src/api/quantity.ts';
+import { formatBinaryQuantity } from '#src/api/quantity.ts';
 import { canonicalQuantity } from '#src/api/scalars.ts';
 import type { FilterFailure, NodeFilter, SchedulerPlugin } from '../framework.ts';
 import type { NodeInfo } from '../node-info.ts';
@@ -13,7 +13,7 @@ const TOO_MANY = 'Too many pods';
 /** Formats an amount as in a manifest: `64`, `500m`, `2Gi`. The scheduler counts CPU in millicores. */
 function quantityText(name: string, amount: number): string {
   if (name === 'cpu') return canonicalQuantity(`${amount}m`);
-  return amount % 2 ** 20 === 0 ? binaryQuantity(amount) : canonicalQuantity(amount);
+  return amount % 2 ** 20 === 0 ? formatBinaryQuantity(amount) : canonicalQuantity(amount);
 }
 
 function filter({ wants }: PodInfo): NodeFilter {

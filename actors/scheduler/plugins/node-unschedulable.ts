@@ -1,5 +1,5 @@
 /** Rejects cordoned nodes, unless the Pod tolerates the unschedulable taint. */
-import { tolerates } from '#src/api/node-fit.ts';
+import { toleratesTaint } from '#src/api/node-fit.ts';
 import { UNSCHEDULABLE_TAINT } from '#src/api/well-known.ts';
 import type { SchedulerPlugin } from '../framework.ts';
 
@@ -10,7 +10,7 @@ export const nodeUnschedulablePlugin: SchedulerPlugin = {
   name: 'NodeUnschedulable',
   remembered: ['filter'],
   filter(pod) {
-    if ((pod.pod.spec?.tolerations ?? []).some((toleration) => tolerates(toleration, TAINT))) return undefined;
+    if ((pod.pod.spec?.tolerations ?? []).some((toleration) => toleratesTaint(toleration, TAINT))) return undefined;
     return { refuse: ({ node }) => (node.spec?.unschedulable === true ? CORDONED : undefined) };
   },
   mayHelp: (_pod, change) => change.type === 'node',

@@ -3,7 +3,7 @@
  * Source: Kubernetes 1.36 nodevolumelimits/csi.go.
  */
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
-import { classOf } from '#src/api/volume-binding.ts';
+import { storageClassNameOf } from '#src/api/volume-binding.ts';
 import type { NodeFilter, SchedulerPlugin } from '../framework.ts';
 import type { NodeInfo } from '../node-info.ts';
 import type { PodInfo } from '../pod-info.ts';
@@ -85,7 +85,7 @@ function addVolume(volumes: Volumes, key: string, storage: SchedulerStorageView)
     return;
   }
   // The claim's volume will be provisioned once the Pod has a node, so count it already.
-  const provisioner = storage.storageClass(classOf(claim))?.provisioner;
+  const provisioner = storage.storageClass(storageClassNameOf(claim))?.provisioner;
   if (provisioner !== undefined) volumes.set(`claim ${key}`, provisioner);
 }
 

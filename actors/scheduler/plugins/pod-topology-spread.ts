@@ -2,7 +2,7 @@
  * Spreads Pods evenly over topology domains. It applies topologySpreadConstraints; without them it scores nodes to
  * spread the Pods of one owner.
  */
-import { matchesNodeSelection, toleratesAll } from '#src/api/node-fit.ts';
+import { matchesNodeSelection, toleratesAllTaints } from '#src/api/node-fit.ts';
 import type { TopologySpreadConstraint } from '#src/api/objects/placement.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { HOSTNAME_LABEL } from '#src/api/well-known.ts';
@@ -161,5 +161,5 @@ function domainsOf(
 }
 
 function toleratesTaints(pod: Pod, { barriers }: NodeInfo): boolean {
-  return barriers.length === 0 || toleratesAll(pod.spec?.tolerations, barriers);
+  return barriers.length === 0 || toleratesAllTaints(pod.spec?.tolerations, barriers);
 }

@@ -1,5 +1,5 @@
 /** Rejects nodes with taints that the Pod does not tolerate. PreferNoSchedule only lowers a node's score. */
-import { toleratesAll } from '#src/api/node-fit.ts';
+import { toleratesAllTaints } from '#src/api/node-fit.ts';
 import { normalizeByMax, type SchedulerPlugin } from '../framework.ts';
 
 // The message names neither key nor value, as since 1.34.2 (kubernetes#134740): a taint may be meant for the operator only.
@@ -11,7 +11,8 @@ export const taintTolerationPlugin: SchedulerPlugin = {
   filter({ pod }) {
     const tolerations = pod.spec?.tolerations;
     return {
-      refuse: ({ barriers }) => (barriers.length === 0 || toleratesAll(tolerations, barriers) ? undefined : TAINTED),
+      refuse: ({ barriers }) =>
+        barriers.length === 0 || toleratesAllTaints(tolerations, barriers) ? undefined : TAINTED,
     };
   },
   score({ pod }, snapshot) {
@@ -20,7 +21,7 @@ export const taintTolerationPlugin: SchedulerPlugin = {
       ({ effect = '' }) => effect === '' || effect === 'PreferNoSchedule',
     );
     return {
-      score: ({ blemishes }) => blemishes.filter((taint) => !toleratesAll(tolerations, [taint])).length,
+      score: ({ blemishes }) => blemishes.filter((taint) => !toleratesAllTaints(tolerations, [taint])).length,
       normalize: (scores) => normalizeByMax(scores, true),
     };
   },

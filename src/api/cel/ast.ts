@@ -16,49 +16,54 @@ export type ComprehensionKind =
   | 'transformMap'
   | 'transformMapEntry';
 
-export type Expr = Base &
+export type CelExpr = Base &
   (
     | { readonly op: 'const'; readonly value: CelValue }
     | { readonly op: 'ident'; readonly name: string }
-    | { readonly op: 'select'; readonly operand: Expr; readonly field: string; readonly optional: boolean }
+    | { readonly op: 'select'; readonly operand: CelExpr; readonly field: string; readonly optional: boolean }
     /** The presence test `has(operand.field)`. */
-    | { readonly op: 'has'; readonly operand: Expr; readonly field: string; readonly optional: boolean }
-    | { readonly op: 'index'; readonly operand: Expr; readonly index: Expr; readonly optional: boolean }
-    | { readonly op: 'call'; readonly name: string; readonly target: Expr | undefined; readonly args: readonly Expr[] }
-    | { readonly op: 'and' | 'or'; readonly terms: readonly Expr[] }
-    | { readonly op: 'conditional'; readonly test: Expr; readonly then: Expr; readonly otherwise: Expr }
-    | { readonly op: 'list'; readonly items: readonly { readonly value: Expr; readonly optional: boolean }[] }
+    | { readonly op: 'has'; readonly operand: CelExpr; readonly field: string; readonly optional: boolean }
+    | { readonly op: 'index'; readonly operand: CelExpr; readonly index: CelExpr; readonly optional: boolean }
+    | {
+        readonly op: 'call';
+        readonly name: string;
+        readonly target: CelExpr | undefined;
+        readonly args: readonly CelExpr[];
+      }
+    | { readonly op: 'and' | 'or'; readonly terms: readonly CelExpr[] }
+    | { readonly op: 'conditional'; readonly test: CelExpr; readonly then: CelExpr; readonly otherwise: CelExpr }
+    | { readonly op: 'list'; readonly items: readonly { readonly value: CelExpr; readonly optional: boolean }[] }
     | {
         readonly op: 'map';
-        readonly entries: readonly { readonly key: Expr; readonly value: Expr; readonly optional: boolean }[];
+        readonly entries: readonly { readonly key: CelExpr; readonly value: CelExpr; readonly optional: boolean }[];
       }
     | {
         readonly op: 'struct';
         readonly typeName: string;
-        readonly fields: readonly { readonly name: string; readonly value: Expr; readonly optional: boolean }[];
+        readonly fields: readonly { readonly name: string; readonly value: CelExpr; readonly optional: boolean }[];
       }
     | {
         readonly op: 'comprehension';
         readonly kind: ComprehensionKind;
-        readonly range: Expr;
+        readonly range: CelExpr;
         /** The loop variables: either one, or two (the index or key, then the value). */
         readonly names: readonly [string] | readonly [string, string];
-        readonly filter: Expr | undefined;
-        readonly step: Expr;
+        readonly filter: CelExpr | undefined;
+        readonly step: CelExpr;
       }
     /** The `cel.bind` macro. */
-    | { readonly op: 'bind'; readonly name: string; readonly value: Expr; readonly body: Expr }
+    | { readonly op: 'bind'; readonly name: string; readonly value: CelExpr; readonly body: CelExpr }
     /** The `optMap` and `optFlatMap` macros. */
     | {
         readonly op: 'optMap';
-        readonly operand: Expr;
+        readonly operand: CelExpr;
         readonly name: string;
-        readonly body: Expr;
+        readonly body: CelExpr;
         readonly flat: boolean;
       }
   );
 
-export function childrenOf(expr: Expr): Expr[] {
+export function celExprChildren(expr: CelExpr): CelExpr[] {
   switch (expr.op) {
     case 'const':
     case 'ident':

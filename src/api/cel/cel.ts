@@ -12,20 +12,20 @@
  *   outcome.value; outcome.cost;                   // a CelValue (celToJson converts it) and the units spent
  */
 import { messageOf } from '#src/base/fault.ts';
-import type { Expr } from './ast.ts';
-import { checkExpression } from './check.ts';
+import type { CelExpr } from './ast.ts';
+import { typeCheckCelExpression } from './check.ts';
 import { CelFailure } from './failure.ts';
-import { type Eval, Frame, type Scope } from './frame.ts';
-import { LIBRARY } from './functions/functions.ts';
-import { build } from './interpret.ts';
-import { SyntaxProblem } from './lexer.ts';
-import { parse } from './parser.ts';
-import { type CelType, outerKind, typeText } from './types.ts';
-import { type CelValue, LazyMap } from './values.ts';
+import { CelEvaluationFrame, type CelEvaluator, type CelScope } from './frame.ts';
+import { CEL_LIBRARY } from './functions/functions.ts';
+import { compileCelNode } from './interpret.ts';
+import { CelSyntaxProblem } from './lexer.ts';
+import { parseCelExpression } from './parser.ts';
+import { type CelType, formatCelType, outerCelKind } from './types.ts';
+import { type CelValue, LazyCelMap } from './values.ts';
 
-export { fromJson, toJson } from './json.ts';
-export { type CelType, type ObjectType, typeText } from './types.ts';
-export { CelMap, EntryMap, Optional, Timestamp, Duration, type CelValue } from './values.ts';
+export { celFromJson, celToJson } from './json.ts';
+export { type CelObjectType, type CelType, formatCelType } from './types.ts';
+export { CelMap, CelEntryMap, CelOptional, CelTimestamp, CelDuration, type CelValue } from './values.ts';
 export { authorizerValue } from './functions/authorizer.ts';
 
 /** Cost units that one expression may use, as in Kubernetes. */
@@ -33,7 +33,7 @@ export const PER_CALL_COST_LIMIT = 1_000_000;
 /** Cost units that all expressions of one object or policy may use in a request, as in Kubernetes. */
 export const RUNTIME_COST_BUDGET = 10_000_000;
 
-export interface CompileOptions {
+export interface CelCompileOptions {
   /** The variables with their types; `dyn` for a type that is known only at evaluation. */
   readonly variables: Readonly<Record<string, CelType>>;
   /** The type that the result must have, if there is one. */
@@ -60,59 +60,59 @@ export interface CelError {
   readonly text: string;
 }
 
-export interface EvaluationError extends CelError {
+export interface CelEvaluationError extends CelError {
   readonly kind: 'evaluation' | 'budget';
 }
 
-export type Compiled =
-  | { readonly ok: true; readonly program: Program }
+export type CelCompileResult =
+  | { readonly ok: true; readonly program: CelProgram }
   | { readonly ok: false; readonly errors: readonly CelError[] };
 
-export type Outcome =
+export type CelEvaluationResult =
   | { readonly ok: true; readonly value: CelValue; readonly cost: number }
-  | { readonly ok: false; readonly error: EvaluationError; readonly cost: number };
+  | { readonly ok: false; readonly error: CelEvaluationError; readonly cost: number };
 
-export interface Program {
+export interface CelProgram {
   readonly expression: string;
   /** The type of the result, as far as it is known before evaluation. */
   readonly resultType: CelType;
   /** The declared variables that the expression names. */
   readonly uses: ReadonlySet<string>;
   /** Evaluates the expression. A missing variable is an error only if the evaluation reads it. */
-  evaluate(bindings: Readonly<Record<string, CelValue>>, options: { readonly costLimit: number }): Outcome;
+  evaluate(bindings: Readonly<Record<string, CelValue>>, options: { readonly costLimit: number }): CelEvaluationResult;
 }
 
 /** Compiles a CEL expression. It never throws, and returns at most `ERRORS_MAX` errors. */
-export function compile(expression: string, options: CompileOptions): Compiled {
-  let expr: Expr;
+export function compileCel(expression: string, options: CelCompileOptions): CelCompileResult {
+  let expr: CelExpr;
   try {
-    expr = parse(expression);
+    expr = parseCelExpression(expression);
   } catch (error) {
-    const at = error instanceof SyntaxProblem ? error.at : 0;
+    const at = error instanceof CelSyntaxProblem ? error.at : 0;
     return { ok: false, errors: [errorAt(expression, at, messageOf(error))] };
   }
   const isStruct = options.isStruct ?? (() => false);
-  const checked = checkExpression(expr, {
-    library: LIBRARY,
+  const checked = typeCheckCelExpression(expr, {
+    library: CEL_LIBRARY,
     variables: options.variables,
     isStruct,
     isStrict: options.isStrict,
   });
   const problems = [...checked.problems];
   if (problems.length === 0 && options.result !== undefined && !mayYield(checked.type, options.result)) {
-    const text = `must evaluate to ${typeText(options.result)}, not ${typeText(checked.type)}`;
+    const text = `must evaluate to ${formatCelType(options.result)}, not ${formatCelType(checked.type)}`;
     problems.push({ message: text, at: expr.at });
   }
   if (problems.length > 0)
     return { ok: false, errors: problems.map(({ at, message }) => errorAt(expression, at, message)) };
-  const scope: Scope = {
-    library: LIBRARY,
+  const scope: CelScope = {
+    library: CEL_LIBRARY,
     isVariable: (name) => Object.hasOwn(options.variables, name),
     isStruct,
     locals: new Map(),
   };
   const program = { expression, resultType: checked.type, uses: checked.uses };
-  const run = build(expr, scope);
+  const run = compileCelNode(expr, scope);
   return {
     ok: true,
     program: { ...program, evaluate: (bindings, limits) => evaluate(run, expression, bindings, limits) },
@@ -120,18 +120,18 @@ export function compile(expression: string, options: CompileOptions): Compiled {
 }
 
 function mayYield(type: CelType, wanted: CelType): boolean {
-  const given = outerKind(type);
-  const kind = outerKind(wanted);
+  const given = outerCelKind(type);
+  const kind = outerCelKind(wanted);
   return given === 'dyn' || kind === 'dyn' || given === kind;
 }
 
 function evaluate(
-  run: Eval,
+  run: CelEvaluator,
   expression: string,
   bindings: Readonly<Record<string, CelValue>>,
   { costLimit }: { costLimit: number },
-): Outcome {
-  const frame = new Frame(bindings, costLimit);
+): CelEvaluationResult {
+  const frame = new CelEvaluationFrame(bindings, costLimit);
   try {
     return { ok: true, value: run(frame), cost: frame.cost };
   } catch (error) {
@@ -152,8 +152,8 @@ function errorAt(expression: string, at: number, message: string): CelError {
 }
 
 /** Creates a map whose values are evaluated at first use, for the `variables` of an admission policy. */
-export function lazyMap(names: readonly string[], resolve: (name: string) => Outcome): CelValue {
-  return new LazyMap(names, (name) => {
+export function createLazyCelMap(names: readonly string[], resolve: (name: string) => CelEvaluationResult): CelValue {
+  return new LazyCelMap(names, (name) => {
     const outcome = resolve(name);
     if (outcome.ok) return outcome.value;
     throw new CelFailure(outcome.error.message, outcome.error.kind);
@@ -161,4 +161,4 @@ export function lazyMap(names: readonly string[], resolve: (name: string) => Out
 }
 
 /** An estimate of the memory that the compiled form of an expression takes, for caches. */
-export const compiledBytes = (expression: string): number => 2048 + 64 * expression.length;
+export const estimateCompiledCelBytes = (expression: string): number => 2048 + 64 * expression.length;

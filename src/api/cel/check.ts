@@ -2,37 +2,37 @@
  * Type-checks a CEL expression before evaluation: unknown names, calls without a matching overload, and the result
  * type.
  */
-import type { Expr } from './ast.ts';
-import type { Library, Overload } from './library.ts';
+import type { CelExpr } from './ast.ts';
+import type { CelLibrary, CelOverload } from './library.ts';
 import { qualifiedName } from './parser.ts';
-import { type CelType, outerKind, typeText } from './types.ts';
-import { type CelValue, kindOf } from './values.ts';
+import { type CelType, formatCelType, outerCelKind } from './types.ts';
+import { celKindOf, type CelValue } from './values.ts';
 
-export const ERRORS_MAX = 20;
+export const CEL_COMPILE_ERRORS_MAX = 20;
 
-export interface Problem {
+export interface CelTypeProblem {
   readonly message: string;
   readonly at: number;
 }
 
 /** Names that denote values of type `type`, unless a variable hides them. */
-export const TYPE_NAMES: ReadonlySet<string> = new Set(
+export const CEL_TYPE_NAMES: ReadonlySet<string> = new Set(
   'bool bytes double int list map null_type string type uint optional_type google.protobuf.Timestamp google.protobuf.Duration'.split(
     ' ',
   ),
 );
 
 interface Declared {
-  readonly library: Library;
+  readonly library: CelLibrary;
   readonly variables: Readonly<Record<string, CelType>>;
   readonly isStruct: (typeName: string) => boolean;
   readonly isStrict?: boolean | undefined;
 }
 
-export function checkExpression(
-  expr: Expr,
+export function typeCheckCelExpression(
+  expr: CelExpr,
   declared: Declared,
-): { type: CelType; problems: readonly Problem[]; uses: ReadonlySet<string> } {
+): { type: CelType; problems: readonly CelTypeProblem[]; uses: ReadonlySet<string> } {
   const checker = new Checker(declared);
   const type = checker.typeOf(expr, new Map());
   return { type, problems: checker.problems, uses: checker.uses };
@@ -41,7 +41,7 @@ export function checkExpression(
 type Locals = ReadonlyMap<string, CelType>;
 
 class Checker {
-  readonly problems: Problem[] = [];
+  readonly problems: CelTypeProblem[] = [];
   readonly uses = new Set<string>();
   readonly #declared: Declared;
 
@@ -50,11 +50,11 @@ class Checker {
   }
 
   #report(at: number, message: string): CelType {
-    if (this.problems.length < ERRORS_MAX) this.problems.push({ at, message });
+    if (this.problems.length < CEL_COMPILE_ERRORS_MAX) this.problems.push({ at, message });
     return 'dyn';
   }
 
-  typeOf(expr: Expr, locals: Locals): CelType {
+  typeOf(expr: CelExpr, locals: Locals): CelType {
     switch (expr.op) {
       case 'const':
         return constType(expr.value);
@@ -107,7 +107,7 @@ class Checker {
       this.uses.add(name);
       return variables[name] as CelType;
     }
-    if (TYPE_NAMES.has(name)) return 'type';
+    if (CEL_TYPE_NAMES.has(name)) return 'type';
     return this.#report(at, `undeclared reference to '${name}' (in container '')`);
   }
 
@@ -115,9 +115,9 @@ class Checker {
     return locals.has(name) || Object.hasOwn(this.#declared.variables, name);
   }
 
-  #select(expr: Expr & { op: 'select' }, locals: Locals): CelType {
+  #select(expr: CelExpr & { op: 'select' }, locals: Locals): CelType {
     const path = qualifiedName(expr);
-    if (path !== undefined && TYPE_NAMES.has(path) && !this.#isName('google', locals)) return 'type';
+    if (path !== undefined && CEL_TYPE_NAMES.has(path) && !this.#isName('google', locals)) return 'type';
     const type = this.#field(this.typeOf(expr.operand, locals), expr);
     return expr.optional && !isOptional(type) ? { optional: type } : type;
   }
@@ -136,14 +136,14 @@ class Checker {
       }
       if ('named' in operand) return 'dyn';
     }
-    return this.#report(expr.at, `type '${typeText(operand)}' does not support field selection`);
+    return this.#report(expr.at, `type '${formatCelType(operand)}' does not support field selection`);
   }
 
-  #index(expr: Expr & { op: 'index' }, locals: Locals): CelType {
+  #index(expr: CelExpr & { op: 'index' }, locals: Locals): CelType {
     const given = this.typeOf(expr.operand, locals);
     this.typeOf(expr.index, locals);
     const operand = isOptional(given) ? given.optional : given;
-    const kind = outerKind(operand);
+    const kind = outerCelKind(operand);
     if (kind !== 'dyn' && kind !== 'list' && kind !== 'map') return this.#noOverload(expr.at, '_[_]', [given]);
     const item =
       typeof operand !== 'object'
@@ -156,7 +156,7 @@ class Checker {
     return expr.optional || isOptional(given) ? { optional: item } : item;
   }
 
-  #conditional(expr: Expr & { op: 'conditional' }, locals: Locals): CelType {
+  #conditional(expr: CelExpr & { op: 'conditional' }, locals: Locals): CelType {
     this.#wantBool(expr.test, locals, '_?_:_');
     const then = this.typeOf(expr.then, locals);
     const otherwise = this.typeOf(expr.otherwise, locals);
@@ -165,22 +165,22 @@ class Checker {
     return common([then, otherwise]);
   }
 
-  #wantBool(expr: Expr, locals: Locals, name: string): void {
+  #wantBool(expr: CelExpr, locals: Locals, name: string): void {
     const type = this.typeOf(expr, locals);
-    const kind = outerKind(type);
+    const kind = outerCelKind(type);
     if (kind !== 'bool' && kind !== 'dyn') this.#noOverload(expr.at, name, [type]);
   }
 
   #noOverload(at: number, name: string, types: readonly CelType[]): CelType {
-    const shown = types.map(typeText).join(', ');
+    const shown = types.map(formatCelType).join(', ');
     return this.#report(at, `found no matching overload for '${name}' applied to '(${shown})'`);
   }
 
-  #comprehension(expr: Expr & { op: 'comprehension' }, locals: Locals): CelType {
+  #comprehension(expr: CelExpr & { op: 'comprehension' }, locals: Locals): CelType {
     const range = this.typeOf(expr.range, locals);
-    const kind = outerKind(range);
+    const kind = outerCelKind(range);
     if (kind !== 'dyn' && kind !== 'list' && kind !== 'map') {
-      const text = `expression of type '${typeText(range)}' cannot be range of a comprehension (must be list, map, or dynamic)`;
+      const text = `expression of type '${formatCelType(range)}' cannot be range of a comprehension (must be list, map, or dynamic)`;
       return this.#report(expr.range.at, text);
     }
     const [key, value] = partsOf(range);
@@ -199,7 +199,7 @@ class Checker {
     return expr.kind === 'transformMapEntry' ? step : { list: step };
   }
 
-  #call(expr: Expr & { op: 'call' }, locals: Locals): CelType {
+  #call(expr: CelExpr & { op: 'call' }, locals: Locals): CelType {
     const args = expr.args.map((arg) => this.typeOf(arg, locals));
     if (expr.name === '_==_' || expr.name === '_!=_' || expr.name === '_in_') return this.#relation(expr, args);
     const { library } = this.#declared;
@@ -223,9 +223,9 @@ class Checker {
   /**
    * Type-checks `==`, `!=` or `in`. Values of different known types are never equal, so such a comparison is an error.
    */
-  #relation(expr: Expr & { op: 'call' }, [a = 'dyn', b = 'dyn']: readonly CelType[]): CelType {
+  #relation(expr: CelExpr & { op: 'call' }, [a = 'dyn', b = 'dyn']: readonly CelType[]): CelType {
     if (expr.name === '_in_') {
-      const kind = outerKind(b);
+      const kind = outerCelKind(b);
       const [key, item] = partsOf(b);
       const isForeign = this.#declared.isStrict && !this.#comparable(a, kind === 'map' ? key : item);
       if (isForeign || (kind !== 'dyn' && kind !== 'list' && kind !== 'map')) this.#noOverload(expr.at, '@in', [a, b]);
@@ -234,28 +234,28 @@ class Checker {
   }
 
   #comparable(a: CelType, b: CelType): boolean {
-    const x = outerKind(a);
-    const y = outerKind(b);
+    const x = outerCelKind(a);
+    const y = outerCelKind(b);
     if (x === 'dyn' || y === 'dyn' || x === 'null_type' || y === 'null_type') return true;
     if (x !== y) return !this.#declared.isStrict && NUMBERS.has(x) && NUMBERS.has(y);
     const areLists = typeof a === 'object' && typeof b === 'object' && 'list' in a && 'list' in b;
     return !areLists || this.#comparable(a.list, b.list);
   }
 
-  #resolve(at: number, name: string, overloads: readonly Overload[], args: readonly CelType[]): CelType {
+  #resolve(at: number, name: string, overloads: readonly CelOverload[], args: readonly CelType[]): CelType {
     const fitting = overloads.filter(
       (overload) =>
         overload.params.length === args.length && overload.params.every((param, i) => fits(args[i] as CelType, param)),
     );
     const [first] = fitting;
     if (first === undefined) return this.#noOverload(at, name, args);
-    if (fitting.some((other) => outerKind(other.result) !== outerKind(first.result))) return 'dyn';
+    if (fitting.some((other) => outerCelKind(other.result) !== outerCelKind(first.result))) return 'dyn';
     return fitting.length === 1 ? substitute(first.result, first.params, args) : generalize(first.result);
   }
 }
 
 function constType(value: CelValue): CelType {
-  return kindOf(value) as CelType;
+  return celKindOf(value) as CelType;
 }
 
 function isOptional(type: CelType): type is { optional: CelType } {
@@ -276,13 +276,13 @@ function partsOf(range: CelType): [CelType, CelType] {
 function common(types: readonly CelType[]): CelType {
   const [first] = types;
   if (first === undefined) return 'dyn';
-  const text = typeText(first);
-  return types.every((type) => typeText(type) === text) ? first : 'dyn';
+  const text = formatCelType(first);
+  return types.every((type) => formatCelType(type) === text) ? first : 'dyn';
 }
 
 function fits(given: CelType, wanted: CelType): boolean {
-  const a = outerKind(given);
-  const b = outerKind(wanted);
+  const a = outerCelKind(given);
+  const b = outerCelKind(wanted);
   if (a === 'dyn' || b === 'dyn') return true;
   if (a !== b) return false;
   if (typeof given !== 'object' || typeof wanted !== 'object') return true;

@@ -1,18 +1,22 @@
 /** The comprehensions over lists and maps: all, exists, exists_one, map, filter and the transforms. */
-import type { Expr } from './ast.ts';
+import type { CelExpr } from './ast.ts';
 import { CelFailure, noSuchOverload } from './failure.ts';
-import { type Eval, type Frame, type Scope, withLocal } from './frame.ts';
-import { CelMap, type CelValue, EntryMap } from './values.ts';
+import { type CelEvaluationFrame, type CelEvaluator, type CelScope, withLocalVariables } from './frame.ts';
+import { CelEntryMap, CelMap, type CelValue } from './values.ts';
 
 /** The cost of each iteration in addition to the body, equal to that of the accumulators in cel-go. */
 const TURN_COST = 3;
 const APPEND_COST = 12;
 
-type Build = (expr: Expr, scope: Scope) => Eval;
+type Build = (expr: CelExpr, scope: CelScope) => CelEvaluator;
 
-export function comprehension(expr: Expr & { op: 'comprehension' }, scope: Scope, build: Build): Eval {
+export function compileComprehension(
+  expr: CelExpr & { op: 'comprehension' },
+  scope: CelScope,
+  build: Build,
+): CelEvaluator {
   const range = build(expr.range, scope);
-  const inner = withLocal(scope, ...expr.names);
+  const inner = withLocalVariables(scope, ...expr.names);
   const step = build(expr.step, inner.scope);
   const filter = expr.filter === undefined ? undefined : build(expr.filter, inner.scope);
   const loop: Loop = {
@@ -33,8 +37,8 @@ export function comprehension(expr: Expr & { op: 'comprehension' }, scope: Scope
 }
 
 interface Loop {
-  readonly each: (frame: Frame, visit: (key: CelValue, value: CelValue) => 'stop' | undefined) => void;
-  readonly step: Eval;
+  readonly each: (frame: CelEvaluationFrame, visit: (key: CelValue, value: CelValue) => 'stop' | undefined) => void;
+  readonly step: CelEvaluator;
 }
 
 /** With a single variable, the loop goes over the keys of a map. */
@@ -54,7 +58,7 @@ function isTrue(value: CelValue): boolean {
 }
 
 /** Builds `all` or `exists`. An element that decides the result takes precedence over errors in other elements. */
-function quantifier({ each, step }: Loop, deciding: boolean): Eval {
+function quantifier({ each, step }: Loop, deciding: boolean): CelEvaluator {
   return (frame) => {
     let failure: unknown;
     let decided = false;
@@ -73,7 +77,10 @@ function quantifier({ each, step }: Loop, deciding: boolean): Eval {
 }
 
 /** Collects the entries, and then checks for repeated keys. */
-function mapping({ each, step }: Loop, entries: (key: CelValue, made: CelValue) => [CelValue, CelValue][]): Eval {
+function mapping(
+  { each, step }: Loop,
+  entries: (key: CelValue, made: CelValue) => [CelValue, CelValue][],
+): CelEvaluator {
   return (frame) => {
     const made: [CelValue, CelValue][] = [];
     each(frame, (key) => {
@@ -81,11 +88,11 @@ function mapping({ each, step }: Loop, entries: (key: CelValue, made: CelValue) 
       made.push(...entries(key, step(frame)));
       return undefined;
     });
-    return new EntryMap(made);
+    return new CelEntryMap(made);
   };
 }
 
-function listing({ each, step }: Loop): Eval {
+function listing({ each, step }: Loop): CelEvaluator {
   return (frame) => {
     const made: CelValue[] = [];
     each(frame, () => {
@@ -97,7 +104,7 @@ function listing({ each, step }: Loop): Eval {
   };
 }
 
-const LOOPS: Record<(Expr & { op: 'comprehension' })['kind'], (loop: Loop) => Eval> = {
+const LOOPS: Record<(CelExpr & { op: 'comprehension' })['kind'], (loop: Loop) => CelEvaluator> = {
   all: (loop) => quantifier(loop, false),
   exists: (loop) => quantifier(loop, true),
   existsOne: ({ each, step }) => {

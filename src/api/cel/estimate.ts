@@ -4,27 +4,27 @@
  * Kubernetes.
  * Source: the limits at which kube-apiserver 1.34 rejects a rule (test/kubernetes/requests/cases/schemas.ts).
  */
-import { childrenOf, type ComprehensionKind, type Expr } from './ast.ts';
-import { parse } from './parser.ts';
+import { type CelExpr, celExprChildren, type ComprehensionKind } from './ast.ts';
+import { parseCelExpression } from './parser.ts';
 
 /** An upper bound on the size of an expression's value. */
-export interface Extent {
+export interface CelSizeBound {
   readonly kind: 'text' | 'list' | 'map' | 'object' | 'scalar' | 'unknown';
   /** The maximum number of bytes of a string, or of items of a list or map. */
   readonly size: number;
   /** Returns the bound for a field or, without a name, for each item or map value. */
-  readonly part?: (name?: string) => Extent | undefined;
+  readonly part?: (name?: string) => CelSizeBound | undefined;
 }
 
 interface Estimate {
   readonly cost: number;
-  readonly extent: Extent;
+  readonly extent: CelSizeBound;
 }
 
-type Variables = ReadonlyMap<string, Extent>;
+type Variables = ReadonlyMap<string, CelSizeBound>;
 
-const SCALAR: Extent = { kind: 'scalar', size: 1 };
-export const UNKNOWN: Extent = { kind: 'unknown', size: 0 };
+const SCALAR: CelSizeBound = { kind: 'scalar', size: 1 };
+export const UNKNOWN_SIZE_BOUND: CelSizeBound = { kind: 'unknown', size: 0 };
 const LIST_COST = 10;
 const MAP_COST = 30;
 
@@ -43,11 +43,11 @@ const LOOPS: Record<ComprehensionKind, readonly [once: number, each: number]> = 
 /** Returns the cost of scanning a string: one unit per ten bytes. */
 const scan = (size: number): number => Math.ceil(size / 10);
 
-type CallCost = (first: Extent, second: Extent) => number;
+type CallCost = (first: CelSizeBound, second: CelSizeBound) => number;
 
 const compare: CallCost = (a, b) => (a.kind === 'text' && b.kind === 'text' ? scan(Math.min(a.size, b.size)) : 1);
 const eachItem: CallCost = ({ kind, size, part }) => {
-  const item = part?.() ?? UNKNOWN;
+  const item = part?.() ?? UNKNOWN_SIZE_BOUND;
   return kind === 'text' ? scan(size) : size * (1 + (item.kind === 'text' ? scan(item.size) : 0));
 };
 
@@ -77,42 +77,42 @@ const KEEPS_SIZE: ReadonlySet<string> = new Set(['lowerAscii', 'upperAscii', 'tr
 const GIVES_SCALAR = /^(?:_(?:==|!=|<=?|>=?|in)_|!_|size|matches|contains|startsWith|endsWith|int|double)$/;
 
 /** Estimates the worst-case cost of an expression, which must be known to compile. */
-export function estimateCost(expression: string, variables: Readonly<Record<string, Extent>>): number {
-  return estimate(parse(expression), new Map(Object.entries(variables))).cost;
+export function estimateCelCost(expression: string, variables: Readonly<Record<string, CelSizeBound>>): number {
+  return estimate(parseCelExpression(expression), new Map(Object.entries(variables))).cost;
 }
 
 const sumOf = (parts: readonly Estimate[]): number => parts.reduce((sum, { cost }) => sum + cost, 0);
 
-function estimate(expr: Expr, variables: Variables): Estimate {
+function estimate(expr: CelExpr, variables: Variables): Estimate {
   if (expr.op === 'const') {
     const { value } = expr;
     return { cost: 0, extent: typeof value === 'string' ? { kind: 'text', size: Array.from(value).length } : SCALAR };
   }
-  if (expr.op === 'ident') return { cost: 1, extent: variables.get(expr.name) ?? UNKNOWN };
+  if (expr.op === 'ident') return { cost: 1, extent: variables.get(expr.name) ?? UNKNOWN_SIZE_BOUND };
   if (expr.op === 'call') return ofCall(expr, variables);
   if (expr.op === 'comprehension') return ofLoop(expr, variables);
   if (expr.op === 'bind' || expr.op === 'optMap') {
     const value = estimate(expr.op === 'bind' ? expr.value : expr.operand, variables);
-    const body = estimate(expr.body, new Map(variables).set(expr.name, UNKNOWN));
-    return { cost: value.cost + body.cost, extent: UNKNOWN };
+    const body = estimate(expr.body, new Map(variables).set(expr.name, UNKNOWN_SIZE_BOUND));
+    return { cost: value.cost + body.cost, extent: UNKNOWN_SIZE_BOUND };
   }
-  const parts = childrenOf(expr).map((child) => estimate(child, variables));
+  const parts = celExprChildren(expr).map((child) => estimate(child, variables));
   const cost = sumOf(parts);
-  const first = parts[0]?.extent ?? UNKNOWN;
+  const first = parts[0]?.extent ?? UNKNOWN_SIZE_BOUND;
   switch (expr.op) {
     case 'select':
-      if (first.kind === 'unknown') return { cost, extent: UNKNOWN };
-      return { cost: cost + 1, extent: (expr.optional ? undefined : first.part?.(expr.field)) ?? UNKNOWN };
+      if (first.kind === 'unknown') return { cost, extent: UNKNOWN_SIZE_BOUND };
+      return { cost: cost + 1, extent: (expr.optional ? undefined : first.part?.(expr.field)) ?? UNKNOWN_SIZE_BOUND };
     case 'index':
-      return { cost: cost + 1, extent: (expr.optional ? undefined : first.part?.()) ?? UNKNOWN };
+      return { cost: cost + 1, extent: (expr.optional ? undefined : first.part?.()) ?? UNKNOWN_SIZE_BOUND };
     case 'conditional':
-      return { cost: cost - Math.min(...parts.slice(1).map((branch) => branch.cost)), extent: UNKNOWN };
+      return { cost: cost - Math.min(...parts.slice(1).map((branch) => branch.cost)), extent: UNKNOWN_SIZE_BOUND };
     case 'list':
       return { cost: cost + LIST_COST, extent: { kind: 'list', size: expr.items.length } };
     case 'map':
       return { cost: cost + MAP_COST, extent: { kind: 'map', size: expr.entries.length } };
     case 'struct':
-      return { cost, extent: UNKNOWN };
+      return { cost, extent: UNKNOWN_SIZE_BOUND };
     case 'has':
     case 'and':
     case 'or':
@@ -120,12 +120,12 @@ function estimate(expr: Expr, variables: Variables): Estimate {
   }
 }
 
-function ofCall(expr: Expr & { op: 'call' }, variables: Variables): Estimate {
+function ofCall(expr: CelExpr & { op: 'call' }, variables: Variables): Estimate {
   const { target } = expr;
   const space = target?.op === 'ident' && !variables.has(target.name) ? target.name : undefined;
   const name = space === undefined ? expr.name : `${space}.${expr.name}`;
-  const parts = (space === undefined ? childrenOf(expr) : expr.args).map((child) => estimate(child, variables));
-  const [first = UNKNOWN, second = UNKNOWN] = parts.map(({ extent }) => extent);
+  const parts = (space === undefined ? celExprChildren(expr) : expr.args).map((child) => estimate(child, variables));
+  const [first = UNKNOWN_SIZE_BOUND, second = UNKNOWN_SIZE_BOUND] = parts.map(({ extent }) => extent);
   // Kubernetes does not charge for the string when `matches` is called as a function rather than as a method.
   const own = name === 'matches' && target === undefined ? undefined : CALLS.get(name)?.(first, second);
   const cost = sumOf(parts) + (own ?? 1);
@@ -133,17 +133,20 @@ function ofCall(expr: Expr & { op: 'call' }, variables: Variables): Estimate {
   if (name === 'split' && parts.length === 2) return { cost, extent: { kind: 'list', size: first.size } };
   if (name === '_+_' && first.kind !== 'scalar' && first.kind === second.kind)
     return { cost, extent: { kind: first.kind, size: first.size + second.size } };
-  return { cost, extent: GIVES_SCALAR.test(name) ? SCALAR : UNKNOWN };
+  return { cost, extent: GIVES_SCALAR.test(name) ? SCALAR : UNKNOWN_SIZE_BOUND };
 }
 
-function ofLoop(expr: Expr & { op: 'comprehension' }, variables: Variables): Estimate {
+function ofLoop(expr: CelExpr & { op: 'comprehension' }, variables: Variables): Estimate {
   const range = estimate(expr.range, variables);
   const { kind, size, part } = range.extent;
   const inner = new Map(variables);
-  for (const name of expr.names) inner.set(name, UNKNOWN);
-  if (kind === 'list' && expr.names.length === 1) inner.set(expr.names[0], part?.() ?? UNKNOWN);
+  for (const name of expr.names) inner.set(name, UNKNOWN_SIZE_BOUND);
+  if (kind === 'list' && expr.names.length === 1) inner.set(expr.names[0], part?.() ?? UNKNOWN_SIZE_BOUND);
   const step = sumOf([expr.step, expr.filter ?? []].flat().map((child) => estimate(child, inner)));
   const [once, each] = LOOPS[expr.kind];
   const givesList = expr.kind === 'map' || expr.kind === 'filter';
-  return { cost: range.cost + once + size * (each + step), extent: givesList ? { kind: 'list', size } : UNKNOWN };
+  return {
+    cost: range.cost + once + size * (each + step),
+    extent: givesList ? { kind: 'list', size } : UNKNOWN_SIZE_BOUND,
+  };
 }

@@ -13,7 +13,7 @@ export class CelFailure extends Error {
   }
 }
 
-export class CostExceeded extends CelFailure {
+export class CelCostExceeded extends CelFailure {
   constructor(limit: number) {
     super(`operation cancelled: actual cost limit exceeded (${limit})`, 'budget');
   }

@@ -1,10 +1,10 @@
 /** The state of one evaluation (variables, budget), and the scope of names at compile time. */
-import { CelFailure, CostExceeded } from './failure.ts';
-import type { CallContext, Library } from './library.ts';
+import { CelCostExceeded, CelFailure } from './failure.ts';
+import type { CelCallContext, CelLibrary } from './library.ts';
 import type { CelValue } from './values.ts';
 
 /** One evaluation: its variables, those of comprehensions, and the cost so far. */
-export class Frame implements CallContext {
+export class CelEvaluationFrame implements CelCallContext {
   cost = 0;
   readonly slots: CelValue[] = [];
   readonly #bindings: Readonly<Record<string, CelValue>>;
@@ -17,7 +17,7 @@ export class Frame implements CallContext {
 
   charge(units: number): void {
     this.cost += units;
-    if (this.cost > this.#limit) throw new CostExceeded(this.#limit);
+    if (this.cost > this.#limit) throw new CelCostExceeded(this.#limit);
   }
 
   binding(name: string): CelValue {
@@ -27,18 +27,18 @@ export class Frame implements CallContext {
   }
 }
 
-export type Eval = (frame: Frame) => CelValue;
+export type CelEvaluator = (frame: CelEvaluationFrame) => CelValue;
 
 /** The names that are visible at a position in the expression. */
-export interface Scope {
-  readonly library: Library;
+export interface CelScope {
+  readonly library: CelLibrary;
   readonly isVariable: (name: string) => boolean;
   readonly isStruct: (typeName: string) => boolean;
   /** The variables of macros, each with its index in the frame's `slots`. */
   readonly locals: ReadonlyMap<string, number>;
 }
 
-export function withLocal(scope: Scope, ...names: readonly string[]): { scope: Scope; slots: number[] } {
+export function withLocalVariables(scope: CelScope, ...names: readonly string[]): { scope: CelScope; slots: number[] } {
   const locals = new Map(scope.locals);
   const first = scope.locals.size === 0 ? 0 : Math.max(...scope.locals.values()) + 1;
   const slots = names.map((name, i) => {

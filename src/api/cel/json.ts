@@ -1,10 +1,19 @@
 /** Converts between JSON and CEL values. Objects are wrapped, not copied, so that unread members cost nothing. */
 import { exactInteger } from '#src/base/exact-integers.ts';
 import { CelFailure } from './failure.ts';
-import type { CallContext } from './library.ts';
-import type { CelType, ObjectType } from './types.ts';
-import { CelMap, type CelValue, Duration, keyOf, kindOf, Optional, Timestamp, Uint } from './values.ts';
-import { parseDuration, parseTimestamp, textOfDuration, textOfTimestamp } from './time.ts';
+import type { CelCallContext } from './library.ts';
+import type { CelObjectType, CelType } from './types.ts';
+import {
+  CelDuration,
+  celKindOf,
+  CelMap,
+  celMapKeyOf,
+  CelOptional,
+  CelTimestamp,
+  CelUint,
+  type CelValue,
+} from './values.ts';
+import { formatCelDuration, formatCelTimestamp, parseCelDuration, parseCelTimestamp } from './time.ts';
 import { compileRegexp, RegexpProblem, type Regexp } from '#src/base/re2.ts';
 
 type Json = Record<string, unknown>;
@@ -13,15 +22,15 @@ type Json = Record<string, unknown>;
  * The CEL value of a JSON value. Without a type, whole numbers become int and others double. A type decides between them, and
  * says which strings are times, durations or bytes. Undefined members are absent.
  */
-export function fromJson(value: unknown, type: CelType = 'dyn'): CelValue {
+export function celFromJson(value: unknown, type: CelType = 'dyn'): CelValue {
   switch (typeof value) {
     case 'string':
       return typedString(value, type);
     case 'number':
-      if (type === 'uint') return new Uint(BigInt(Math.trunc(value)));
+      if (type === 'uint') return new CelUint(BigInt(Math.trunc(value)));
       return type !== 'double' && Number.isInteger(value) ? BigInt(value) : value;
     case 'bigint':
-      if (type === 'uint') return new Uint(value);
+      if (type === 'uint') return new CelUint(value);
       return type === 'double' ? Number(value) : value;
     case 'boolean':
       return value;
@@ -29,7 +38,7 @@ export function fromJson(value: unknown, type: CelType = 'dyn'): CelValue {
   if (value === null || value === undefined) return null;
   if (Array.isArray(value)) {
     const items = typeof type === 'object' && 'list' in type ? type.list : 'dyn';
-    return value.map((item: unknown) => fromJson(item, items));
+    return value.map((item: unknown) => celFromJson(item, items));
   }
   if (value instanceof Uint8Array) return value;
   if (typeof type === 'object' && 'fields' in type) return new ObjectMap(value as Json, type);
@@ -37,8 +46,8 @@ export function fromJson(value: unknown, type: CelType = 'dyn'): CelValue {
 }
 
 function typedString(value: string, type: CelType): CelValue {
-  if (type === 'google.protobuf.Timestamp') return parseTimestamp(value);
-  if (type === 'google.protobuf.Duration') return parseDuration(value);
+  if (type === 'google.protobuf.Timestamp') return parseCelTimestamp(value);
+  if (type === 'google.protobuf.Duration') return parseCelDuration(value);
   if (type === 'bytes') return Uint8Array.from(atob(value), (character) => character.charCodeAt(0));
   return value;
 }
@@ -73,7 +82,7 @@ class RecordMap extends CelMap {
 
   get(key: CelValue): CelValue | undefined {
     if (typeof key !== 'string' || !this.has(key)) return undefined;
-    const made = this.#made.get(key) ?? fromJson(this.#record[key], this.#items);
+    const made = this.#made.get(key) ?? celFromJson(this.#record[key], this.#items);
     this.#made.set(key, made);
     return made;
   }
@@ -82,10 +91,10 @@ class RecordMap extends CelMap {
 /** A CEL view of a JSON object with declared fields, accessed by their names in expressions. */
 class ObjectMap extends CelMap {
   readonly #record: Json;
-  readonly #type: ObjectType;
+  readonly #type: CelObjectType;
   readonly #made = new Map<string, CelValue>();
 
-  constructor(record: Json, type: ObjectType) {
+  constructor(record: Json, type: CelObjectType) {
     super();
     this.#record = record;
     this.#type = type;
@@ -113,34 +122,34 @@ class ObjectMap extends CelMap {
   get(key: CelValue): CelValue | undefined {
     if (typeof key !== 'string' || !this.has(key)) return undefined;
     const field = this.#type.fields.get(key) as { type: CelType; property: string };
-    const made = this.#made.get(key) ?? fromJson(this.#value(field.property), field.type);
+    const made = this.#made.get(key) ?? celFromJson(this.#value(field.property), field.type);
     this.#made.set(key, made);
     return made;
   }
 }
 
 /** The JSON form of a value. @throws CelFailure for a value without one (types, library values, unusual keys). */
-export function toJson(value: CelValue): unknown {
+export function celToJson(value: CelValue): unknown {
   if (value === null || typeof value === 'string' || typeof value === 'boolean') return value;
   if (typeof value === 'bigint') return exactInteger(String(value));
   if (typeof value === 'number') return Number.isFinite(value) ? value : String(value);
-  if (value instanceof Uint) return exactInteger(String(value.value));
-  if (Array.isArray(value)) return value.map((item: CelValue) => toJson(item));
+  if (value instanceof CelUint) return exactInteger(String(value.value));
+  if (Array.isArray(value)) return value.map((item: CelValue) => celToJson(item));
   if (value instanceof Uint8Array) return btoa(Array.from(value, (byte) => String.fromCharCode(byte)).join(''));
-  if (value instanceof Duration) return textOfDuration(value);
-  if (value instanceof Timestamp) return textOfTimestamp(value);
-  if (value instanceof Optional) return value.value === undefined ? null : toJson(value.value);
-  if (!(value instanceof CelMap)) throw new CelFailure(`a ${kindOf(value)} has no JSON form`);
+  if (value instanceof CelDuration) return formatCelDuration(value);
+  if (value instanceof CelTimestamp) return formatCelTimestamp(value);
+  if (value instanceof CelOptional) return value.value === undefined ? null : celToJson(value.value);
+  if (!(value instanceof CelMap)) throw new CelFailure(`a ${celKindOf(value)} has no JSON form`);
   const record = { __proto__: null } as unknown as Json;
   for (const key of value.keys()) {
-    const name = keyOf(key);
-    if (name === undefined) throw new CelFailure(`unsupported key type: ${kindOf(key)}`);
-    record[name.slice(1)] = toJson(value.get(key) as CelValue);
+    const name = celMapKeyOf(key);
+    if (name === undefined) throw new CelFailure(`unsupported key type: ${celKindOf(key)}`);
+    record[name.slice(1)] = celToJson(value.get(key) as CelValue);
   }
   return record;
 }
 
-function charge(text: string, pattern: string, context: CallContext): void {
+function charge(text: string, pattern: string, context: CelCallContext): void {
   context.charge(Math.ceil((1 + text.length) * 0.1) * Math.ceil(pattern.length * 0.25));
 }
 
@@ -157,13 +166,13 @@ function guarded<T>(pattern: string, use: (regexp: Regexp) => T): T {
  * Tests a string against a regular expression in RE2 syntax. The cost depends on the lengths of the string and the
  * pattern.
  */
-export function matchesPattern(text: string, pattern: string, context: CallContext): boolean {
+export function matchesCelRegex(text: string, pattern: string, context: CelCallContext): boolean {
   charge(text, pattern, context);
   return guarded(pattern, (regexp) => regexp.test(text));
 }
 
 /** The matches in order; at most `limit`, none for zero, all for a negative limit. */
-export function findAll(text: string, pattern: string, limit: number, context: CallContext): string[] {
+export function findAllRegexMatches(text: string, pattern: string, limit: number, context: CelCallContext): string[] {
   return guarded(pattern, (regexp) => {
     const found: string[] = [];
     for (let at = 0; at <= text.length && (limit < 0 || found.length < limit);) {

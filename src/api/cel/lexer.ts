@@ -1,6 +1,6 @@
-/** The CEL lexer. A syntax error is thrown as `SyntaxProblem`, which cel.ts turns into a value. */
+/** The CEL lexer. A syntax error is thrown as `CelSyntaxProblem`, which cel.ts turns into a value. */
 
-export class SyntaxProblem extends Error {
+export class CelSyntaxProblem extends Error {
   override readonly name = 'SyntaxProblem';
   readonly at: number;
   constructor(message: string, at: number) {
@@ -9,7 +9,7 @@ export class SyntaxProblem extends Error {
   }
 }
 
-export type Token =
+export type CelToken =
   | { readonly type: 'int' | 'uint' | 'double'; readonly text: string; readonly at: number }
   | { readonly type: 'string'; readonly value: string; readonly at: number }
   | { readonly type: 'bytes'; readonly value: Uint8Array; readonly at: number }
@@ -23,8 +23,8 @@ const PUNCTUATION = /&&|\|\||[<>=!]=|[-+*/%<>!?:.,()[\]{}]/y;
 const STRING_START = /(?:[rR][bB]?|[bB][rR]?)?("""|'''|"|')/y;
 
 /** Returns at most `limit` tokens, so that hostile texts stay cheap. */
-export function tokenize(source: string, limit: number): Token[] {
-  const tokens: Token[] = [];
+export function tokenizeCel(source: string, limit: number): CelToken[] {
+  const tokens: CelToken[] = [];
   let at = 0;
   const take = (pattern: RegExp): string | undefined => {
     pattern.lastIndex = at;
@@ -32,7 +32,7 @@ export function tokenize(source: string, limit: number): Token[] {
   };
   for (;;) {
     at += take(SPACE)?.length ?? 0;
-    if (tokens.length > limit) throw new SyntaxProblem(`expression has more than ${limit} tokens`, at);
+    if (tokens.length > limit) throw new CelSyntaxProblem(`expression has more than ${limit} tokens`, at);
     if (at >= source.length) {
       tokens.push({ type: 'end', text: '<EOF>', at: source.length });
       return tokens;
@@ -58,7 +58,7 @@ export function tokenize(source: string, limit: number): Token[] {
     const text = ident ?? quoted ?? punctuation;
     if (text === undefined) {
       const shown = String.fromCodePoint(source.codePointAt(at) as number);
-      throw new SyntaxProblem(`token recognition error at: '${shown}'`, at);
+      throw new CelSyntaxProblem(`token recognition error at: '${shown}'`, at);
     }
     const type = ident !== undefined ? 'ident' : quoted !== undefined ? 'quoted' : 'punctuation';
     tokens.push({ type, text: quoted === undefined ? text : text.slice(1, -1), at });
@@ -66,7 +66,7 @@ export function tokenize(source: string, limit: number): Token[] {
   }
 }
 
-function readString(source: string, at: number, start: string): { token: Token; end: number } {
+function readString(source: string, at: number, start: string): { token: CelToken; end: number } {
   const quote = /["']+$/.exec(start)?.[0] as string;
   const prefix = start.slice(0, start.length - quote.length).toLowerCase();
   const raw = prefix.includes('r');
@@ -75,7 +75,7 @@ function readString(source: string, at: number, start: string): { token: Token; 
   let i = at + start.length;
   for (;;) {
     if (i >= source.length || (quote.length === 1 && /[\r\n]/.test(source[i] as string))) {
-      throw new SyntaxProblem('unterminated string literal', at);
+      throw new CelSyntaxProblem('unterminated string literal', at);
     }
     if (source.startsWith(quote, i)) break;
     if (source[i] !== '\\' || raw) {
@@ -117,18 +117,18 @@ function readEscape(source: string, at: number, isBytes: boolean): { unit: strin
   if (Object.hasOwn(SIMPLE, next)) return { unit: SIMPLE[next] as string, end: at + 2 };
   CODED.lastIndex = at;
   const match = CODED.exec(source);
-  if (match === null) throw new SyntaxProblem(`invalid escape sequence '\\${next}' in string literal`, at);
+  if (match === null) throw new CelSyntaxProblem(`invalid escape sequence '\\${next}' in string literal`, at);
   const end = at + match[0].length;
   const octal = match[4];
   const digits = match[1] ?? match[2] ?? match[3];
   const code = octal === undefined ? Number.parseInt(digits as string, 16) : Number.parseInt(octal, 8);
   const isUnicode = match[2] !== undefined || match[3] !== undefined;
   if (isBytes) {
-    if (isUnicode) throw new SyntaxProblem('unicode escape in a bytes literal', at);
+    if (isUnicode) throw new CelSyntaxProblem('unicode escape in a bytes literal', at);
     return { unit: code, end };
   }
   if (code > 0x10ffff || (code >= 0xd800 && code <= 0xdfff)) {
-    throw new SyntaxProblem(`invalid unicode code point ${match[0]}`, at);
+    throw new CelSyntaxProblem(`invalid unicode code point ${match[0]}`, at);
   }
   return { unit: String.fromCodePoint(code), end };
 }

@@ -1,46 +1,46 @@
 /** The table of CEL functions. Each overload has a signature, which the checker and the interpreter use. */
 import { CelFailure, noSuchOverload } from './failure.ts';
-import { type CelType, outerKind, parseType, parseTypes } from './types.ts';
-import { type CelValue, kindOf } from './values.ts';
+import { type CelType, outerCelKind, parseCelType, parseCelTypeList } from './types.ts';
+import { celKindOf, type CelValue } from './values.ts';
 
 /** The part of the running evaluation that a function may use. */
-export interface CallContext {
+export interface CelCallContext {
   /** Charges cost in addition to the one unit for each call. Throws when the budget is spent. */
   charge(units: number): void;
 }
 
-export interface Overload {
+export interface CelOverload {
   readonly member: boolean;
   /** The parameter types. For a method, the receiver comes first. */
   readonly params: readonly CelType[];
   readonly result: CelType;
-  /** The `outerKind` of each parameter. */
+  /** The `outerCelKind` of each parameter. */
   readonly kinds: readonly string[];
-  readonly call: (args: readonly CelValue[], context: CallContext) => CelValue;
+  readonly call: (args: readonly CelValue[], context: CelCallContext) => CelValue;
 }
 
-export type Library = ReadonlyMap<string, readonly Overload[]>;
+export type CelLibrary = ReadonlyMap<string, readonly CelOverload[]>;
 
 /**
  * Overloads by signature: `string.contains(string): bool` for methods, `size(list<A>): int` or `math::abs(int): int` for
  * functions.
  */
-export type Definitions = Record<string, Overload['call']>;
+export type CelFunctionDefinitions = Record<string, CelOverload['call']>;
 
 const SIGNATURE = /^(?:([^(]+)\.)?([^.(]+)\((.*)\): (.+)$/;
 
-export function defineLibrary(...parts: readonly Definitions[]): Library {
-  const library = new Map<string, Overload[]>();
+export function defineCelLibrary(...parts: readonly CelFunctionDefinitions[]): CelLibrary {
+  const library = new Map<string, CelOverload[]>();
   for (const part of parts) {
     for (const [signature, call] of Object.entries(part)) {
       const match = SIGNATURE.exec(signature);
       if (match === null) throw new Error(`${signature} is no signature`);
       const [, receiver, written = '', list = '', result = ''] = match;
       const name = written.replace('::', '.');
-      const params = parseTypes(receiver === undefined ? list : list === '' ? receiver : `${receiver}, ${list}`);
-      const overload = { member: receiver !== undefined, params, result: parseType(result), call };
+      const params = parseCelTypeList(receiver === undefined ? list : list === '' ? receiver : `${receiver}, ${list}`);
+      const overload = { member: receiver !== undefined, params, result: parseCelType(result), call };
       const overloads = library.get(name) ?? [];
-      overloads.push({ ...overload, kinds: params.map(outerKind) });
+      overloads.push({ ...overload, kinds: params.map(outerCelKind) });
       library.set(name, overloads);
     }
   }
@@ -48,11 +48,11 @@ export function defineLibrary(...parts: readonly Definitions[]): Library {
 }
 
 export function findOverload(
-  overloads: readonly Overload[],
+  overloads: readonly CelOverload[],
   member: boolean,
   args: readonly CelValue[],
-): Overload | undefined {
-  const kinds = args.map(kindOf);
+): CelOverload | undefined {
+  const kinds = args.map(celKindOf);
   return overloads.find(
     (overload) =>
       overload.member === member &&
@@ -61,12 +61,12 @@ export function findOverload(
   );
 }
 
-export function callFunction(
+export function callCelFunction(
   name: string,
-  overloads: readonly Overload[],
+  overloads: readonly CelOverload[],
   member: boolean,
   args: readonly CelValue[],
-  context: CallContext,
+  context: CelCallContext,
 ): CelValue {
   const overload = findOverload(overloads, member, args);
   if (overload === undefined) throw noSuchOverload(name);
@@ -74,13 +74,13 @@ export function callFunction(
 }
 
 /** Narrows an argument to an int, which overload dispatch has already checked. */
-export function int(value: CelValue | undefined): bigint {
+export function intArgument(value: CelValue | undefined): bigint {
   if (typeof value !== 'bigint') throw new CelFailure('no such overload: an int is wanted');
   return value;
 }
 
 /** Converts an int argument to an index or count. Very large values are clamped, since they have the same effect. */
-export function count(value: CelValue | undefined): number {
-  const given = int(value);
+export function countArgument(value: CelValue | undefined): number {
+  const given = intArgument(value);
   return given > 2n ** 31n ? 2 ** 31 : given < -(2n ** 31n) ? -(2 ** 31) : Number(given);
 }

@@ -1,14 +1,14 @@
 /** Turns tokens into the syntax tree and expands macros. Nesting and length are bounded; the grammar is langdef of cel-spec. */
-import { childrenOf, type Expr } from './ast.ts';
-import { SyntaxProblem, tokenize, type Token } from './lexer.ts';
+import { type CelExpr, celExprChildren } from './ast.ts';
+import { CelSyntaxProblem, tokenizeCel, type CelToken } from './lexer.ts';
 import { expandMacro } from './macros.ts';
-import { INT_MAX, INT_MIN, Uint, UINT_MAX } from './values.ts';
+import { CEL_INT_MAX, CEL_INT_MIN, CEL_UINT_MAX, CelUint } from './values.ts';
 
 /** The maximum length of an expression in UTF-16 units (cel-go counts code points). */
-export const EXPRESSION_LENGTH_MAX = 100_000;
-export const TOKENS_MAX = 50_000;
+export const CEL_EXPRESSION_LENGTH_MAX = 100_000;
+export const CEL_TOKENS_MAX = 50_000;
 /** The maximum nesting depth. Each operator of a chain also counts as a level. */
-export const PARSE_DEPTH_MAX = 250;
+export const CEL_PARSE_DEPTH_MAX = 250;
 
 const RESERVED: ReadonlySet<string> = new Set(
   'as break const continue else for function if import let loop package namespace return var void while'.split(' '),
@@ -26,47 +26,47 @@ const RELATIONS: ReadonlySet<string> = new Set(['<', '<=', '>', '>=', '==', '!='
  */
 const TREE_DEPTH_MAX = 400;
 
-/** Parses a CEL expression into a syntax tree. @throws `SyntaxProblem`. */
-export function parse(source: string): Expr {
-  if (source.length > EXPRESSION_LENGTH_MAX) {
-    const text = `expression code point size exceeds limit: size: ${source.length}, limit ${EXPRESSION_LENGTH_MAX}`;
-    throw new SyntaxProblem(text, 0);
+/** Parses a CEL expression into a syntax tree. @throws `CelSyntaxProblem`. */
+export function parseCelExpression(source: string): CelExpr {
+  if (source.length > CEL_EXPRESSION_LENGTH_MAX) {
+    const text = `expression code point size exceeds limit: size: ${source.length}, limit ${CEL_EXPRESSION_LENGTH_MAX}`;
+    throw new CelSyntaxProblem(text, 0);
   }
-  const expr = new Parser(tokenize(source, TOKENS_MAX)).whole();
+  const expr = new Parser(tokenizeCel(source, CEL_TOKENS_MAX)).whole();
   checkDepth(expr);
   return expr;
 }
 
 /** This must not recurse, since it looks for trees that are too deep to recurse over. */
-function checkDepth(root: Expr): void {
-  let level: Expr[] = [root];
+function checkDepth(root: CelExpr): void {
+  let level: CelExpr[] = [root];
   for (let depth = 0; level.length > 0; depth++) {
-    if (depth > TREE_DEPTH_MAX) throw new SyntaxProblem(`max recursion depth exceeded: ${TREE_DEPTH_MAX}`, 0);
-    level = level.flatMap(childrenOf);
+    if (depth > TREE_DEPTH_MAX) throw new CelSyntaxProblem(`max recursion depth exceeded: ${TREE_DEPTH_MAX}`, 0);
+    level = level.flatMap(celExprChildren);
   }
 }
 
 class Parser {
-  readonly #tokens: readonly Token[];
+  readonly #tokens: readonly CelToken[];
   #next = 0;
   #depth = 0;
 
-  constructor(tokens: readonly Token[]) {
+  constructor(tokens: readonly CelToken[]) {
     this.#tokens = tokens;
   }
 
-  whole(): Expr {
+  whole(): CelExpr {
     const expr = this.#expression();
     if (this.#peek().type !== 'end') throw this.#unexpected('expecting <EOF>');
     return expr;
   }
 
-  #peek(): Token {
-    return this.#tokens[this.#next] as Token;
+  #peek(): CelToken {
+    return this.#tokens[this.#next] as CelToken;
   }
 
-  #take(): Token {
-    return this.#tokens[this.#next++] as Token;
+  #take(): CelToken {
+    return this.#tokens[this.#next++] as CelToken;
   }
 
   #is(text: string): boolean {
@@ -75,11 +75,11 @@ class Parser {
     return token.type === 'ident' && text === 'in' && token.text === 'in';
   }
 
-  #accept(text: string): Token | undefined {
+  #accept(text: string): CelToken | undefined {
     return this.#is(text) ? this.#take() : undefined;
   }
 
-  #expect(text: string): Token {
+  #expect(text: string): CelToken {
     return this.#accept(text) ?? this.#fail(`expecting '${text}'`);
   }
 
@@ -87,20 +87,20 @@ class Parser {
     throw this.#unexpected(hint);
   }
 
-  #unexpected(hint: string): SyntaxProblem {
+  #unexpected(hint: string): CelSyntaxProblem {
     const token = this.#peek();
     const shown = 'text' in token ? token.text : 'string literal';
-    return new SyntaxProblem(`mismatched input '${shown}' ${hint}`, token.at);
+    return new CelSyntaxProblem(`mismatched input '${shown}' ${hint}`, token.at);
   }
 
   #deeper(levels = 1): void {
     this.#depth += levels;
-    if (this.#depth > PARSE_DEPTH_MAX) {
-      throw new SyntaxProblem(`max recursion depth exceeded: ${PARSE_DEPTH_MAX}`, this.#peek().at);
+    if (this.#depth > CEL_PARSE_DEPTH_MAX) {
+      throw new CelSyntaxProblem(`max recursion depth exceeded: ${CEL_PARSE_DEPTH_MAX}`, this.#peek().at);
     }
   }
 
-  #expression(): Expr {
+  #expression(): CelExpr {
     this.#deeper();
     const test = this.#logical('or');
     const mark = this.#accept('?');
@@ -116,9 +116,9 @@ class Parser {
   }
 
   /** A chain of && or || is a single node. */
-  #logical(op: 'or' | 'and'): Expr {
+  #logical(op: 'or' | 'and'): CelExpr {
     const symbol = op === 'or' ? '||' : '&&';
-    const operand = (): Expr => (op === 'or' ? this.#logical('and') : this.#relation());
+    const operand = (): CelExpr => (op === 'or' ? this.#logical('and') : this.#relation());
     const first = operand();
     const at = this.#peek().at;
     if (!this.#is(symbol)) return first;
@@ -128,7 +128,7 @@ class Parser {
   }
 
   /** A chain of left-associative operators; each operator adds a level to the tree. */
-  #chain(operand: () => Expr, isOperator: () => boolean): Expr {
+  #chain(operand: () => CelExpr, isOperator: () => boolean): CelExpr {
     let left = operand();
     const depth = this.#depth;
     while (isOperator()) {
@@ -141,7 +141,7 @@ class Parser {
     return left;
   }
 
-  #relation(): Expr {
+  #relation(): CelExpr {
     const isRelation = (): boolean => {
       const token = this.#peek();
       if (token.type !== 'punctuation' && token.type !== 'ident') return false;
@@ -150,21 +150,21 @@ class Parser {
     return this.#chain(() => this.#addition(), isRelation);
   }
 
-  #addition(): Expr {
+  #addition(): CelExpr {
     return this.#chain(
       () => this.#multiplication(),
       () => this.#is('+') || this.#is('-'),
     );
   }
 
-  #multiplication(): Expr {
+  #multiplication(): CelExpr {
     return this.#chain(
       () => this.#unary(),
       () => this.#is('*') || this.#is('/') || this.#is('%'),
     );
   }
 
-  #unary(): Expr {
+  #unary(): CelExpr {
     for (const symbol of ['!', '-'] as const) {
       const first = this.#accept(symbol);
       if (first === undefined) continue;
@@ -181,18 +181,18 @@ class Parser {
   }
 
   /** Parses the sign as part of the literal, because -9223372036854775808 has no positive counterpart. */
-  #negativeLiteral(at: number): Expr | undefined {
+  #negativeLiteral(at: number): CelExpr | undefined {
     const token = this.#peek();
     if (token.type !== 'int' && token.type !== 'double') return undefined;
     this.#take();
     return this.#number({ ...token, text: `-${token.text}`, at });
   }
 
-  #member(): Expr {
+  #member(): CelExpr {
     return this.#members(this.#primary());
   }
 
-  #members(start: Expr): Expr {
+  #members(start: CelExpr): CelExpr {
     let operand = start;
     const depth = this.#depth;
     for (;;) {
@@ -214,7 +214,7 @@ class Parser {
     return operand;
   }
 
-  #afterDot(operand: Expr, at: number): Expr {
+  #afterDot(operand: CelExpr, at: number): CelExpr {
     const optional = this.#accept('?') !== undefined;
     const token = this.#peek();
     if (token.type !== 'ident' && token.type !== 'quoted') return this.#fail('expecting IDENTIFIER');
@@ -242,8 +242,8 @@ class Parser {
     );
   }
 
-  #arguments(close: string): Expr[] {
-    const args: Expr[] = [];
+  #arguments(close: string): CelExpr[] {
+    const args: CelExpr[] = [];
     if (this.#accept(close) !== undefined) return args;
     for (;;) {
       args.push(this.#expression());
@@ -252,7 +252,7 @@ class Parser {
     }
   }
 
-  #primary(): Expr {
+  #primary(): CelExpr {
     const token = this.#peek();
     switch (token.type) {
       case 'int':
@@ -281,19 +281,19 @@ class Parser {
     return this.#fail("expecting {'[', '{', '(', '.', '-', '!', literal, IDENTIFIER}");
   }
 
-  #identifier(root: string): Expr {
+  #identifier(root: string): CelExpr {
     const { text: name, at } = this.#take() as { text: string; at: number };
     if (root === '' && LITERALS.has(name)) return { op: 'const', value: LITERALS.get(name) ?? null, at };
-    if (RESERVED.has(name)) throw new SyntaxProblem(`reserved identifier: ${name}`, at);
-    if (name === 'in') throw new SyntaxProblem("mismatched input 'in'", at);
+    if (RESERVED.has(name)) throw new CelSyntaxProblem(`reserved identifier: ${name}`, at);
+    if (name === 'in') throw new CelSyntaxProblem("mismatched input 'in'", at);
     if (this.#is('{')) return this.#struct(name, at);
     if (this.#accept('(') === undefined) return { op: 'ident', name, at };
     const args = this.#arguments(')');
     return expandMacro({ name, target: undefined, args, at }) ?? { op: 'call', name, target: undefined, args, at };
   }
 
-  #list(at: number): Expr {
-    const items: { value: Expr; optional: boolean }[] = [];
+  #list(at: number): CelExpr {
+    const items: { value: CelExpr; optional: boolean }[] = [];
     while (this.#accept(']') === undefined) {
       const optional = this.#accept('?') !== undefined;
       items.push({ value: this.#expression(), optional });
@@ -302,8 +302,8 @@ class Parser {
     return { op: 'list', items, at };
   }
 
-  #map(at: number): Expr {
-    const entries: { key: Expr; value: Expr; optional: boolean }[] = [];
+  #map(at: number): CelExpr {
+    const entries: { key: CelExpr; value: CelExpr; optional: boolean }[] = [];
     while (this.#accept('}') === undefined) {
       const optional = this.#accept('?') !== undefined;
       const key = this.#expression();
@@ -314,9 +314,9 @@ class Parser {
     return { op: 'map', entries, at };
   }
 
-  #struct(typeName: string, at: number): Expr {
+  #struct(typeName: string, at: number): CelExpr {
     this.#expect('{');
-    const fields: { name: string; value: Expr; optional: boolean }[] = [];
+    const fields: { name: string; value: CelExpr; optional: boolean }[] = [];
     while (this.#accept('}') === undefined) {
       const optional = this.#accept('?') !== undefined;
       const token = this.#peek();
@@ -329,11 +329,11 @@ class Parser {
     return { op: 'struct', typeName, fields, at };
   }
 
-  #number(token: { type: string; text: string; at: number }): Expr {
+  #number(token: { type: string; text: string; at: number }): CelExpr {
     const { text, at } = token;
     if (token.type === 'double') {
       const value = Number(text);
-      if (!Number.isFinite(value)) throw new SyntaxProblem('invalid double literal', at);
+      if (!Number.isFinite(value)) throw new CelSyntaxProblem('invalid double literal', at);
       return { op: 'const', value, at };
     }
     const negative = text.startsWith('-');
@@ -341,16 +341,16 @@ class Parser {
     const magnitude = BigInt(/^0x/i.test(digits) ? digits : digits.replace(/^0+(?=\d)/, ''));
     const value = negative ? -magnitude : magnitude;
     if (token.type === 'uint') {
-      if (value > UINT_MAX) throw new SyntaxProblem('invalid uint literal', at);
-      return { op: 'const', value: new Uint(value), at };
+      if (value > CEL_UINT_MAX) throw new CelSyntaxProblem('invalid uint literal', at);
+      return { op: 'const', value: new CelUint(value), at };
     }
-    if (value > INT_MAX || value < INT_MIN) throw new SyntaxProblem('invalid int literal', at);
+    if (value > CEL_INT_MAX || value < CEL_INT_MIN) throw new CelSyntaxProblem('invalid int literal', at);
     return { op: 'const', value, at };
   }
 }
 
 /** The text `a.b.c` of an expression that consists of names only. */
-export function qualifiedName(expr: Expr): string | undefined {
+export function qualifiedName(expr: CelExpr): string | undefined {
   if (expr.op === 'ident') return expr.name;
   if (expr.op !== 'select' || expr.optional) return undefined;
   const operand = qualifiedName(expr.operand);

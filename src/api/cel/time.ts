@@ -3,36 +3,36 @@
  * offset.
  */
 import { CelFailure } from './failure.ts';
-import { Duration, INT_MAX, INT_MIN, Timestamp } from './values.ts';
+import { CEL_INT_MAX, CEL_INT_MIN, CelDuration, CelTimestamp } from './values.ts';
 
-export const SECOND = 1_000_000_000n;
-const TIMESTAMP_MIN = -62_135_596_800n * SECOND;
-const TIMESTAMP_MAX = 253_402_300_799n * SECOND + 999_999_999n;
+export const NANOS_PER_SECOND = 1_000_000_000n;
+const TIMESTAMP_MIN = -62_135_596_800n * NANOS_PER_SECOND;
+const TIMESTAMP_MAX = 253_402_300_799n * NANOS_PER_SECOND + 999_999_999n;
 const UNITS: Record<string, bigint> = {
   ns: 1n,
   us: 1000n,
   µs: 1000n,
   μs: 1000n,
   ms: 1_000_000n,
-  s: SECOND,
-  m: 60n * SECOND,
-  h: 3600n * SECOND,
+  s: NANOS_PER_SECOND,
+  m: 60n * NANOS_PER_SECOND,
+  h: 3600n * NANOS_PER_SECOND,
 };
 const PART = /(\d+(?:\.\d*)?|\.\d+)(ns|us|µs|μs|ms|s|m|h)/y;
 const DIGITS_MAX = 40;
 
-export function duration(nanos: bigint): Duration {
-  if (nanos > INT_MAX || nanos < INT_MIN) throw new CelFailure('range error converting to duration: overflow');
-  return new Duration(nanos);
+export function checkedCelDuration(nanos: bigint): CelDuration {
+  if (nanos > CEL_INT_MAX || nanos < CEL_INT_MIN) throw new CelFailure('range error converting to duration: overflow');
+  return new CelDuration(nanos);
 }
 
-export function timestamp(nanos: bigint): Timestamp {
+export function checkedCelTimestamp(nanos: bigint): CelTimestamp {
   if (nanos > TIMESTAMP_MAX || nanos < TIMESTAMP_MIN) throw new CelFailure('timestamp overflow');
-  return new Timestamp(nanos);
+  return new CelTimestamp(nanos);
 }
 
 /** Parses a Go duration into nanoseconds; undefined if the text is invalid. */
-export function readDuration(text: string): bigint | undefined {
+export function tryParseDurationNanos(text: string): bigint | undefined {
   const sign = /^[+-]/.exec(text)?.[0] ?? '';
   const rest = text.slice(sign.length);
   if (rest === '0') return 0n;
@@ -48,19 +48,19 @@ export function readDuration(text: string): bigint | undefined {
     total += BigInt(whole || '0') * unit + (BigInt(fraction || '0') * unit) / 10n ** BigInt(fraction.length);
   }
   const nanos = sign === '-' ? -total : total;
-  return nanos > INT_MAX || nanos < INT_MIN ? undefined : nanos;
+  return nanos > CEL_INT_MAX || nanos < CEL_INT_MIN ? undefined : nanos;
 }
 
-export function parseDuration(text: string): Duration {
-  const nanos = readDuration(text);
+export function parseCelDuration(text: string): CelDuration {
+  const nanos = tryParseDurationNanos(text);
   if (nanos === undefined) throw new CelFailure(`time: invalid duration ${JSON.stringify(text)}`);
-  return new Duration(nanos);
+  return new CelDuration(nanos);
 }
 
 /** Formats a duration as seconds with an optional fraction: `5400s`, `0.5s`. */
-export function textOfDuration(value: Duration): string {
+export function formatCelDuration(value: CelDuration): string {
   const magnitude = value.nanos < 0n ? -value.nanos : value.nanos;
-  return `${value.nanos < 0n ? '-' : ''}${magnitude / SECOND}${fractionText(magnitude % SECOND)}s`;
+  return `${value.nanos < 0n ? '-' : ''}${magnitude / NANOS_PER_SECOND}${fractionText(magnitude % NANOS_PER_SECOND)}s`;
 }
 
 function fractionText(nanos: bigint): string {
@@ -70,7 +70,7 @@ function fractionText(nanos: bigint): string {
 const RFC3339 = /^(\d{4})-(\d\d)-(\d\d)[Tt](\d\d):(\d\d):(\d\d)(?:\.(\d{1,9})\d*)?([Zz]|[+-]\d\d:\d\d)$/;
 
 /** Parses an RFC 3339 timestamp into nanoseconds since 1970; undefined if the text is invalid. */
-export function readTimestamp(text: string): bigint | undefined {
+export function tryParseTimestampNanos(text: string): bigint | undefined {
   const match = RFC3339.exec(text);
   if (match === null) return undefined;
   const [year, month, day, hour, minute, second] = match.slice(1, 7).map(Number) as [
@@ -88,20 +88,20 @@ export function readTimestamp(text: string): bigint | undefined {
   const offset = /^z$/i.test(zone) ? 0 : offsetSeconds(zone);
   if (offset === undefined) return undefined;
   const seconds = days * 86_400 + hour * 3600 + minute * 60 + second - offset;
-  const nanos = BigInt(seconds) * SECOND + BigInt((match[7] ?? '').padEnd(9, '0'));
+  const nanos = BigInt(seconds) * NANOS_PER_SECOND + BigInt((match[7] ?? '').padEnd(9, '0'));
   return nanos > TIMESTAMP_MAX || nanos < TIMESTAMP_MIN ? undefined : nanos;
 }
 
-export function parseTimestamp(text: string): Timestamp {
-  const nanos = readTimestamp(text);
+export function parseCelTimestamp(text: string): CelTimestamp {
+  const nanos = tryParseTimestampNanos(text);
   if (nanos === undefined) {
     throw new CelFailure(`parsing time ${JSON.stringify(text)} as "2006-01-02T15:04:05Z07:00": cannot parse`);
   }
-  return new Timestamp(nanos);
+  return new CelTimestamp(nanos);
 }
 
-export function textOfTimestamp(value: Timestamp): string {
-  const parts = civilTime(value, 0);
+export function formatCelTimestamp(value: CelTimestamp): string {
+  const parts = toCivilTime(value, 0);
   const two = (number: number): string => String(number).padStart(2, '0');
   const date = `${String(parts.year).padStart(4, '0')}-${two(parts.month)}-${two(parts.day)}`;
   const fraction = fractionText(BigInt(parts.nanos));
@@ -124,10 +124,10 @@ export interface CivilTime {
   nanos: number;
 }
 
-export function civilTime(value: Timestamp, offset: number): CivilTime {
-  const nanos = value.nanos + BigInt(offset) * SECOND;
-  const fraction = ((nanos % SECOND) + SECOND) % SECOND;
-  const seconds = Number((nanos - fraction) / SECOND);
+export function toCivilTime(value: CelTimestamp, offset: number): CivilTime {
+  const nanos = value.nanos + BigInt(offset) * NANOS_PER_SECOND;
+  const fraction = ((nanos % NANOS_PER_SECOND) + NANOS_PER_SECOND) % NANOS_PER_SECOND;
+  const seconds = Number((nanos - fraction) / NANOS_PER_SECOND);
   const days = Math.floor(seconds / 86_400);
   const ofDay = seconds - days * 86_400;
   const date = civilFromDays(days);
@@ -146,7 +146,7 @@ export function civilTime(value: Timestamp, offset: number): CivilTime {
  * Returns the seconds east of UTC for `UTC`, `+02:00` or `-8:30`. Named zones are not supported, since they need a rule
  * table that pure code cannot read.
  */
-export function zoneOffset(zone: string): number {
+export function timeZoneOffsetSeconds(zone: string): number {
   if (zone === '' || zone === 'UTC' || zone === 'Z') return 0;
   const offset = offsetSeconds(zone);
   if (offset === undefined) throw new CelFailure(`unknown time zone ${zone}`);

@@ -18,10 +18,10 @@ export type CelType =
   | { readonly optional: CelType }
   /** A type of a library (`kubernetes.Quantity`), or a type parameter of an overload (`A`). */
   | { readonly named: string }
-  | ObjectType;
+  | CelObjectType;
 
 /** An object type with declared fields. Expressions cannot access any other field. */
-export interface ObjectType {
+export interface CelObjectType {
   readonly typeName: string;
   /** The fields by their names in expressions; `property` is the name in JSON. */
   readonly fields: ReadonlyMap<string, { readonly type: CelType; readonly property: string }>;
@@ -42,14 +42,14 @@ const SHORT: Record<string, CelType> = {
 };
 
 /** Parses a type in the short notation. Only Kontiki's own code uses that notation, so invalid text throws. */
-export function parseType(text: string): CelType {
+export function parseCelType(text: string): CelType {
   const { type, rest } = readType(text.trim());
   if (rest !== '') throw new Error(`${text} is no type`);
   return type;
 }
 
 /** Parses a comma-separated list of types. */
-export function parseTypes(text: string): CelType[] {
+export function parseCelTypeList(text: string): CelType[] {
   const types: CelType[] = [];
   for (let rest = text.trim(); rest !== '';) {
     const read = readType(rest);
@@ -79,7 +79,7 @@ function readType(text: string): { type: CelType; rest: string } {
 }
 
 /** Returns the name of a type's outer kind (see `kindOf`); `dyn` for any type. */
-export function outerKind(type: CelType): string {
+export function outerCelKind(type: CelType): string {
   if (typeof type === 'string') return type;
   if ('list' in type) return 'list';
   if ('map' in type || 'fields' in type) return 'map';
@@ -88,13 +88,13 @@ export function outerKind(type: CelType): string {
 }
 
 /** The type in the notation of cel-go. */
-export function typeText(type: CelType): string {
+export function formatCelType(type: CelType): string {
   if (typeof type === 'string') {
     if (type === 'null_type') return 'null';
     return type;
   }
-  if ('list' in type) return `list(${typeText(type.list)})`;
-  if ('map' in type) return `map(${typeText(type.map[0])}, ${typeText(type.map[1])})`;
-  if ('optional' in type) return `optional_type(${typeText(type.optional)})`;
+  if ('list' in type) return `list(${formatCelType(type.list)})`;
+  if ('map' in type) return `map(${formatCelType(type.map[0])}, ${formatCelType(type.map[1])})`;
+  if ('optional' in type) return `optional_type(${formatCelType(type.optional)})`;
   return 'fields' in type ? type.typeName : type.named;
 }

@@ -11,20 +11,20 @@ export type CelValue =
   | number
   | string
   | Uint8Array
-  | Uint
-  | Duration
-  | Timestamp
-  | TypeValue
-  | Optional
+  | CelUint
+  | CelDuration
+  | CelTimestamp
+  | CelTypeValue
+  | CelOptional
   | CelMap
-  | Opaque
+  | CelOpaqueValue
   | readonly CelValue[];
 
-export const INT_MAX = 2n ** 63n - 1n;
-export const INT_MIN = -(2n ** 63n);
-export const UINT_MAX = 2n ** 64n - 1n;
+export const CEL_INT_MAX = 2n ** 63n - 1n;
+export const CEL_INT_MIN = -(2n ** 63n);
+export const CEL_UINT_MAX = 2n ** 64n - 1n;
 
-export class Uint {
+export class CelUint {
   readonly value: bigint;
   constructor(value: bigint) {
     this.value = value;
@@ -32,7 +32,7 @@ export class Uint {
 }
 
 /** A CEL duration, in nanoseconds within 64 bits. */
-export class Duration {
+export class CelDuration {
   readonly nanos: bigint;
   constructor(nanos: bigint) {
     this.nanos = nanos;
@@ -40,33 +40,33 @@ export class Duration {
 }
 
 /** A CEL timestamp, in nanoseconds since 1970 in UTC, for the years 1 to 9999. */
-export class Timestamp {
+export class CelTimestamp {
   readonly nanos: bigint;
   constructor(nanos: bigint) {
     this.nanos = nanos;
   }
 }
 
-export class TypeValue {
+export class CelTypeValue {
   readonly typeName: string;
   constructor(typeName: string) {
     this.typeName = typeName;
   }
 }
 
-export class Optional {
+export class CelOptional {
   /** The wrapped value; undefined for `optional.none()`. */
   readonly value: CelValue | undefined;
   constructor(value: CelValue | undefined) {
     this.value = value;
   }
 }
-export const NONE = new Optional(undefined);
+export const CEL_OPTIONAL_NONE = new CelOptional(undefined);
 
 /** Values that only library functions can read: quantities, URLs, addresses, an authorizer. */
-export abstract class Opaque {
+export abstract class CelOpaqueValue {
   abstract readonly typeName: string;
-  abstract equals(other: Opaque): boolean;
+  abstract equals(other: CelOpaqueValue): boolean;
   /** Returns a field of this value, such as `authorizer.requestResource`. */
   field(_name: string): CelValue | undefined {
     return undefined;
@@ -89,17 +89,17 @@ export abstract class CelMap {
  * Returns the internal key for a CEL map key, or undefined if the value cannot be a key. Equal numbers of different
  * types give the same key.
  */
-export function keyOf(key: CelValue): string | undefined {
+export function celMapKeyOf(key: CelValue): string | undefined {
   if (typeof key === 'string') return `s${key}`;
   if (typeof key === 'bigint') return `n${key}`;
   if (typeof key === 'boolean') return `b${key}`;
-  if (key instanceof Uint) return `n${key.value}`;
+  if (key instanceof CelUint) return `n${key.value}`;
   if (typeof key === 'number') return Number.isInteger(key) ? `n${BigInt(key)}` : `d${key}`;
   return undefined;
 }
 
 /** A CEL map that keeps its entries in insertion order. */
-export class EntryMap extends CelMap {
+export class CelEntryMap extends CelMap {
   readonly #entries = new Map<string, { key: CelValue; value: CelValue }>();
   override readonly typeName: string;
 
@@ -107,9 +107,9 @@ export class EntryMap extends CelMap {
     super();
     this.typeName = typeName;
     for (const [key, value] of entries) {
-      const name = typeof key === 'number' ? undefined : keyOf(key);
-      if (name === undefined) throw new CelFailure(`unsupported key type: ${kindOf(key)}`);
-      if (this.#entries.has(name)) throw new CelFailure(`failed with repeated key: ${shortText(key)}`);
+      const name = typeof key === 'number' ? undefined : celMapKeyOf(key);
+      if (name === undefined) throw new CelFailure(`unsupported key type: ${celKindOf(key)}`);
+      if (this.#entries.has(name)) throw new CelFailure(`failed with repeated key: ${describeCelValue(key)}`);
       this.#entries.set(name, { key, value });
     }
   }
@@ -119,7 +119,7 @@ export class EntryMap extends CelMap {
   }
 
   get(key: CelValue): CelValue | undefined {
-    const name = keyOf(key);
+    const name = celMapKeyOf(key);
     return name === undefined ? undefined : this.#entries.get(name)?.value;
   }
 
@@ -129,7 +129,7 @@ export class EntryMap extends CelMap {
 }
 
 /** A map whose values are computed at first use, for the `variables` of an admission policy. */
-export class LazyMap extends CelMap {
+export class LazyCelMap extends CelMap {
   readonly #names: readonly string[];
   readonly #resolve: (name: string) => CelValue;
   readonly #made = new Map<string, CelValue>();
@@ -164,7 +164,7 @@ export class LazyMap extends CelMap {
 }
 
 /** The name of the value's type for `type()` and overloads. */
-export function kindOf(value: CelValue): string {
+export function celKindOf(value: CelValue): string {
   switch (typeof value) {
     case 'bigint':
       return 'int';
@@ -179,47 +179,49 @@ export function kindOf(value: CelValue): string {
   if (Array.isArray(value)) return 'list';
   if (value instanceof CelMap) return 'map';
   if (value instanceof Uint8Array) return 'bytes';
-  if (value instanceof Uint) return 'uint';
-  if (value instanceof Duration) return 'google.protobuf.Duration';
-  if (value instanceof Timestamp) return 'google.protobuf.Timestamp';
-  if (value instanceof Optional) return 'optional_type';
-  if (value instanceof TypeValue) return 'type';
-  return (value as Opaque).typeName;
+  if (value instanceof CelUint) return 'uint';
+  if (value instanceof CelDuration) return 'google.protobuf.Duration';
+  if (value instanceof CelTimestamp) return 'google.protobuf.Timestamp';
+  if (value instanceof CelOptional) return 'optional_type';
+  if (value instanceof CelTypeValue) return 'type';
+  return (value as CelOpaqueValue).typeName;
 }
 
-function isNumeric(value: CelValue): value is bigint | number | Uint {
-  return typeof value === 'bigint' || typeof value === 'number' || value instanceof Uint;
+function isNumeric(value: CelValue): value is bigint | number | CelUint {
+  return typeof value === 'bigint' || typeof value === 'number' || value instanceof CelUint;
 }
 
-const plain = (value: bigint | number | Uint): bigint | number => (value instanceof Uint ? value.value : value);
+const plain = (value: bigint | number | CelUint): bigint | number => (value instanceof CelUint ? value.value : value);
 
 /**
  * Compares two CEL values for equality. Values of different types are unequal, except that numbers compare by value.
  */
-export function equals(a: CelValue, b: CelValue): boolean {
-  if (isNumeric(a)) return compare(a, b) === 0;
+export function celEquals(a: CelValue, b: CelValue): boolean {
+  if (isNumeric(a)) return compareCelValues(a, b) === 0;
   if (a === null || b === null || typeof a !== 'object' || typeof b !== 'object') return a === b;
   if (Array.isArray(a)) {
-    return Array.isArray(b) && a.length === b.length && a.every((item: CelValue, i) => equals(item, b[i] as CelValue));
+    return (
+      Array.isArray(b) && a.length === b.length && a.every((item: CelValue, i) => celEquals(item, b[i] as CelValue))
+    );
   }
   if (a instanceof CelMap) {
     if (!(b instanceof CelMap) || a.size !== b.size) return false;
     return a.keys().every((key) => {
       const other = b.get(key);
-      return other !== undefined && equals(a.get(key) as CelValue, other);
+      return other !== undefined && celEquals(a.get(key) as CelValue, other);
     });
   }
   if (a instanceof Uint8Array) return b instanceof Uint8Array && compareBytes(a, b) === 0;
-  if (a instanceof Duration) return b instanceof Duration && a.nanos === b.nanos;
-  if (a instanceof Timestamp) return b instanceof Timestamp && a.nanos === b.nanos;
-  if (a instanceof TypeValue) return b instanceof TypeValue && a.typeName === b.typeName;
-  if (a instanceof Optional) {
-    if (!(b instanceof Optional) || a.value === undefined || b.value === undefined) {
-      return b instanceof Optional && a.value === b.value;
+  if (a instanceof CelDuration) return b instanceof CelDuration && a.nanos === b.nanos;
+  if (a instanceof CelTimestamp) return b instanceof CelTimestamp && a.nanos === b.nanos;
+  if (a instanceof CelTypeValue) return b instanceof CelTypeValue && a.typeName === b.typeName;
+  if (a instanceof CelOptional) {
+    if (!(b instanceof CelOptional) || a.value === undefined || b.value === undefined) {
+      return b instanceof CelOptional && a.value === b.value;
     }
-    return equals(a.value, b.value);
+    return celEquals(a.value, b.value);
   }
-  return a instanceof Opaque && b instanceof Opaque && a.typeName === b.typeName && a.equals(b);
+  return a instanceof CelOpaqueValue && b instanceof CelOpaqueValue && a.typeName === b.typeName && a.equals(b);
 }
 
 function compareBytes(a: Uint8Array, b: Uint8Array): number {
@@ -229,7 +231,7 @@ function compareBytes(a: Uint8Array, b: Uint8Array): number {
 }
 
 /** Compares by code points, whose order differs from that of UTF-16 units. */
-export function compareStrings(a: string, b: string): number {
+export function compareByCodePoints(a: string, b: string): number {
   const shared = Math.min(a.length, b.length);
   for (let i = 0; i < shared; i++) {
     if (a[i] === b[i]) continue;
@@ -242,7 +244,7 @@ export function compareStrings(a: string, b: string): number {
  * Orders two CEL values. The result is negative, zero or positive; NaN if a value is NaN; undefined if the values
  * cannot be ordered.
  */
-export function compare(a: CelValue, b: CelValue): number | undefined {
+export function compareCelValues(a: CelValue, b: CelValue): number | undefined {
   if (isNumeric(a)) {
     if (!isNumeric(b)) return undefined;
     const x = plain(a);
@@ -250,24 +252,27 @@ export function compare(a: CelValue, b: CelValue): number | undefined {
     // JavaScript compares a bigint with a double exactly. All three comparisons are false only for NaN.
     return x < y ? -1 : x > y ? 1 : x >= y ? 0 : Number.NaN;
   }
-  if (typeof a === 'string') return typeof b === 'string' ? compareStrings(a, b) : undefined;
+  if (typeof a === 'string') return typeof b === 'string' ? compareByCodePoints(a, b) : undefined;
   if (typeof a === 'boolean') return typeof b === 'boolean' ? Number(a) - Number(b) : undefined;
   if (a instanceof Uint8Array) return b instanceof Uint8Array ? compareBytes(a, b) : undefined;
-  if ((a instanceof Duration && b instanceof Duration) || (a instanceof Timestamp && b instanceof Timestamp)) {
+  if (
+    (a instanceof CelDuration && b instanceof CelDuration) ||
+    (a instanceof CelTimestamp && b instanceof CelTimestamp)
+  ) {
     return a.nanos < b.nanos ? -1 : a.nanos > b.nanos ? 1 : 0;
   }
   return undefined;
 }
 
 /** The number of characters, bytes, items or entries; 1 for a value without a size. Costs depend on it. */
-export function sizeOf(value: CelValue): number {
+export function celSizeOf(value: CelValue): number {
   if (typeof value === 'string' || Array.isArray(value) || value instanceof Uint8Array) return value.length;
   return value instanceof CelMap ? value.size : 1;
 }
 
 /** The value as text, for messages. */
-export function shortText(value: CelValue): string {
+export function describeCelValue(value: CelValue): string {
   if (typeof value === 'string') return value.length > 64 ? `${value.slice(0, 64)}…` : value;
-  if (value instanceof Uint) return String(value.value);
-  return typeof value === 'object' ? kindOf(value) : String(value);
+  if (value instanceof CelUint) return String(value.value);
+  return typeof value === 'object' ? celKindOf(value) : String(value);
 }

@@ -1,17 +1,23 @@
 /** Derives the CEL types of the values of a custom resource schema (apiserver pkg/cel/common/schemas.go 1.36). */
-import type { CelType, ObjectType } from '#src/api/cel/cel.ts';
-import { additionalOf, isEmbedded, type JsonSchema, keepsUnknown, OBJECT_FIELDS } from './schema.ts';
+import type { CelObjectType, CelType } from '#src/api/cel/cel.ts';
+import {
+  additionalPropertiesSchema,
+  IMPLICIT_OBJECT_FIELDS,
+  isEmbeddedResource,
+  type JsonSchema,
+  preservesUnknownFields,
+} from './schema.ts';
 
 /** The reserved words of CEL, which cannot be used as field names. */
-export const KEYWORDS: ReadonlySet<string> = new Set(
+export const CEL_RESERVED_WORDS: ReadonlySet<string> = new Set(
   'true false null in as break const continue else for function if import let loop package namespace return var void while'.split(
     ' ',
   ),
 );
 
 /** The name of a property in expressions; undefined when expressions cannot name it. */
-export function celName(property: string): string | undefined {
-  if (KEYWORDS.has(property)) return `__${property}__`;
+export function celFieldName(property: string): string | undefined {
+  if (CEL_RESERVED_WORDS.has(property)) return `__${property}__`;
   const escaped = property
     .replaceAll('__', '__underscores__')
     .replaceAll('.', '__dot__')
@@ -20,7 +26,7 @@ export function celName(property: string): string | undefined {
   return /^[A-Za-z_][A-Za-z0-9_]*$/.test(escaped) ? escaped : undefined;
 }
 
-const METADATA: ObjectType = {
+const METADATA: CelObjectType = {
   typeName: 'object',
   fields: new Map([
     ['name', { type: 'string', property: 'name' }],
@@ -29,15 +35,15 @@ const METADATA: ObjectType = {
 };
 
 /** Returns the CEL type of a schema; undefined for a part that expressions may not read. */
-export function celTypeOf(schema: JsonSchema, isObject = false): CelType | undefined {
+export function celTypeOfSchema(schema: JsonSchema, isObject = false): CelType | undefined {
   if (schema['x-kubernetes-int-or-string'] === true) return 'dyn';
   switch (schema.type) {
     case 'array': {
-      const items = schema.items === undefined ? undefined : celTypeOf(schema.items);
+      const items = schema.items === undefined ? undefined : celTypeOfSchema(schema.items);
       return items === undefined ? undefined : { list: items };
     }
     case 'object':
-      return objectTypeOf(schema, isObject || isEmbedded(schema));
+      return objectTypeOf(schema, isObject || isEmbeddedResource(schema));
     case 'boolean':
       return 'bool';
     case 'integer':
@@ -58,20 +64,20 @@ function stringTypeOf(format: string | undefined): CelType {
 }
 
 function objectTypeOf(schema: JsonSchema, isObject: boolean): CelType | undefined {
-  const rest = additionalOf(schema);
+  const rest = additionalPropertiesSchema(schema);
   if (rest !== undefined && schema.properties === undefined) {
-    const values = rest === true ? 'dyn' : celTypeOf(rest);
+    const values = rest === true ? 'dyn' : celTypeOfSchema(rest);
     return values === undefined ? undefined : { map: ['string', values] };
   }
-  if (keepsUnknown(schema) && schema.properties === undefined && !isObject) return 'dyn';
+  if (preservesUnknownFields(schema) && schema.properties === undefined && !isObject) return 'dyn';
   const fields = new Map<string, { type: CelType; property: string }>();
   for (const [property, part] of Object.entries(schema.properties ?? {})) {
-    const name = celName(property);
-    const type = isObject && OBJECT_FIELDS.has(property) ? undefined : celTypeOf(part);
+    const name = celFieldName(property);
+    const type = isObject && IMPLICIT_OBJECT_FIELDS.has(property) ? undefined : celTypeOfSchema(part);
     if (name === undefined || type === undefined) continue;
     fields.set(name, { type, property });
     // Since Kubernetes 1.31 a reserved word needs no escaping behind a dot: `self.namespace`.
-    if (KEYWORDS.has(property)) fields.set(property, { type, property });
+    if (CEL_RESERVED_WORDS.has(property)) fields.set(property, { type, property });
   }
   if (isObject) {
     fields.set('apiVersion', { type: 'string', property: 'apiVersion' });

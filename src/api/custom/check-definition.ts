@@ -1,18 +1,18 @@
 /** Validates CustomResourceDefinitions, with the same messages as Kubernetes (apiextensions validation.go 1.36). */
 import { deepEqual } from '#src/api/object.ts';
-import { isDns1035Label, isDns1123Subdomain } from '#src/api/names.ts';
-import type { Causes } from '#src/api/validation/causes.ts';
+import { dns1035LabelErrors, dns1123SubdomainErrors } from '#src/api/names.ts';
+import type { ValidationCauses } from '#src/api/validation/causes.ts';
 import { validateClientConfig, validateReviewVersions } from '#src/api/validation/webhook-client.ts';
-import { checkSchema } from './check-schema.ts';
-import { isEstablished, type Definition, type DefinitionVersion } from './definition.ts';
-import { parseJsonPath, plainPath } from './json-path.ts';
+import { validateStructuralSchema } from './check-schema.ts';
+import { isCrdEstablished, type CustomResourceDefinition, type CrdVersion } from './definition.ts';
+import { parseJsonPath, parseSimpleJsonPath } from './json-path.ts';
 import type { JsonSchema } from './schema.ts';
 
 const SCOPES = ['Cluster', 'Namespaced'];
 const COLUMN_TYPES = ['boolean', 'date', 'integer', 'number', 'string'];
 const SELECTABLE_FIELDS_MAX = 8;
 
-export function checkDefinition(causes: Causes, definition: Definition): void {
+export function validateCrd(causes: ValidationCauses, definition: CustomResourceDefinition): void {
   const { spec, metadata } = definition;
   if (metadata.name !== `${spec.names.plural}.${spec.group}`) {
     causes.invalid('metadata.name', metadata.name, 'must be spec.names.plural+"."+spec.group');
@@ -42,34 +42,38 @@ export function checkDefinition(causes: Causes, definition: Definition): void {
   }
 }
 
-export function checkDefinitionUpdate(causes: Causes, updated: Definition, current: Definition): void {
+export function validateCrdUpdate(
+  causes: ValidationCauses,
+  updated: CustomResourceDefinition,
+  current: CustomResourceDefinition,
+): void {
   const fixed = (field: string, a: unknown, b: unknown): void => {
     if (!deepEqual(a, b)) causes.immutable(field, a);
   };
   fixed('spec.group', updated.spec.group, current.spec.group);
   fixed('spec.names.plural', updated.spec.names.plural, current.spec.names.plural);
-  if (!isEstablished(current)) return;
+  if (!isCrdEstablished(current)) return;
   fixed('spec.scope', updated.spec.scope, current.spec.scope);
   fixed('spec.names.kind', updated.spec.names.kind, current.spec.names.kind);
 }
 
-function checkGroup(causes: Causes, group: string): void {
+function checkGroup(causes: ValidationCauses, group: string): void {
   if (group === '') causes.required('spec.group');
   else {
-    causes.invalidEach('spec.group', group, isDns1123Subdomain(group));
+    causes.invalidEach('spec.group', group, dns1123SubdomainErrors(group));
     if (!group.includes('.')) causes.invalid('spec.group', group, 'should be a domain with at least one dot');
   }
 }
 
-function checkNames(causes: Causes, { spec: { names } }: Definition): void {
+function checkNames(causes: ValidationCauses, { spec: { names } }: CustomResourceDefinition): void {
   const label = (field: string, value: string | undefined): void => {
-    const wrong = isDns1035Label((value ?? '').toLowerCase());
+    const wrong = dns1035LabelErrors((value ?? '').toLowerCase());
     causes.invalidEach(`spec.names.${field}`, value, wrong);
   };
   if (names.plural === '') causes.required('spec.names.plural');
-  else causes.invalidEach('spec.names.plural', names.plural, isDns1035Label(names.plural));
+  else causes.invalidEach('spec.names.plural', names.plural, dns1035LabelErrors(names.plural));
   if (!names.singular) causes.required('spec.names.singular');
-  else causes.invalidEach('spec.names.singular', names.singular, isDns1035Label(names.singular));
+  else causes.invalidEach('spec.names.singular', names.singular, dns1035LabelErrors(names.singular));
   if (names.kind === '') causes.required('spec.names.kind');
   else label('kind', names.kind);
   if (!names.listKind) causes.required('spec.names.listKind');
@@ -78,14 +82,14 @@ function checkNames(causes: Causes, { spec: { names } }: Definition): void {
     causes.invalid('spec.names.listKind', names.listKind, 'kind and listKind may not be the same');
   }
   (names.shortNames ?? []).forEach((name, i) => {
-    causes.invalidEach(`spec.names.shortNames[${i}]`, name, isDns1035Label(name));
+    causes.invalidEach(`spec.names.shortNames[${i}]`, name, dns1035LabelErrors(name));
   });
   (names.categories ?? []).forEach((name, i) => {
-    causes.invalidEach(`spec.names.categories[${i}]`, name, isDns1035Label(name));
+    causes.invalidEach(`spec.names.categories[${i}]`, name, dns1035LabelErrors(name));
   });
 }
 
-function checkVersions(causes: Causes, { spec }: Definition): void {
+function checkVersions(causes: ValidationCauses, { spec }: CustomResourceDefinition): void {
   const { versions } = spec;
   if (versions.length === 0) {
     causes.invalid('spec.versions', [], 'must have at least one version');
@@ -94,7 +98,7 @@ function checkVersions(causes: Causes, { spec }: Definition): void {
   const storing = versions.filter((version) => version.storage).length;
   const names = versions.map(({ name }) => name);
   // The name of the first version is also a field of the internal type of Kubernetes.
-  if (names[0]) causes.invalidEach('spec.version', names[0], isDns1035Label(names[0]));
+  if (names[0]) causes.invalidEach('spec.version', names[0], dns1035LabelErrors(names[0]));
   if (storing !== 1) causes.invalid('spec.versions', names, 'must have exactly one version marked as storage version');
   if (new Set(names).size !== names.length) {
     causes.invalid('spec.versions', names, 'must contain unique version names');
@@ -111,17 +115,17 @@ function checkVersions(causes: Causes, { spec }: Definition): void {
 
 /** Validates one version of a definition. `isKnown` is true if its schema has already passed validation. */
 function checkVersion(
-  causes: Causes,
-  { version, path, isKnown }: { version: DefinitionVersion; path: string; isKnown: boolean },
+  causes: ValidationCauses,
+  { version, path, isKnown }: { version: CrdVersion; path: string; isKnown: boolean },
 ): void {
-  causes.invalidEach(`${path}.name`, version.name, isDns1035Label(version.name));
+  causes.invalidEach(`${path}.name`, version.name, dns1035LabelErrors(version.name));
   if (version.deprecationWarning !== undefined && version.deprecated !== true) {
     causes.invalid(`${path}.deprecationWarning`, version.deprecationWarning, 'can only be set for deprecated versions');
   }
   const schema = version.schema?.openAPIV3Schema;
   const schemaPath = `${path}.schema.openAPIV3Schema`;
   if (schema === undefined) causes.required(schemaPath, 'schemas are required');
-  else if (!isKnown) checkSchema(causes, schema, schemaPath);
+  else if (!isKnown) validateStructuralSchema(causes, schema, schemaPath);
   checkColumns(causes, version, path);
   checkScale(causes, version, path);
   checkSelectable(causes, version, path);
@@ -129,7 +133,7 @@ function checkVersion(
 
 const COLUMN_FORMATS = ['byte', 'date', 'date-time', 'double', 'float', 'int32', 'int64', 'password'];
 
-function checkColumns(causes: Causes, version: DefinitionVersion, path: string): void {
+function checkColumns(causes: ValidationCauses, version: CrdVersion, path: string): void {
   (version.additionalPrinterColumns ?? []).forEach((column, i) => {
     const at = `${path}.additionalPrinterColumns[${i}]`;
     if (column.name === '') causes.required(`${at}.name`);
@@ -146,7 +150,7 @@ function checkColumns(causes: Causes, version: DefinitionVersion, path: string):
   });
 }
 
-function checkScale(causes: Causes, version: DefinitionVersion, path: string): void {
+function checkScale(causes: ValidationCauses, version: CrdVersion, path: string): void {
   const scale = version.subresources?.scale;
   if (scale === undefined) return;
   const at = `${path}.subresources.scale`;
@@ -155,7 +159,7 @@ function checkScale(causes: Causes, version: DefinitionVersion, path: string): v
       if (isNeeded) causes.required(`${at}.${field}`);
       return;
     }
-    const [root, ...rest] = plainPath(text ?? '') ?? [];
+    const [root, ...rest] = parseSimpleJsonPath(text ?? '') ?? [];
     if (root === undefined || rest.length === 0 || !roots.includes(root)) {
       const wanted = roots.map((name) => `.${name}`).join(' or ');
       causes.invalid(`${at}.${field}`, text, `should be a json path under ${wanted}`);
@@ -166,7 +170,7 @@ function checkScale(causes: Causes, version: DefinitionVersion, path: string): v
   check('labelSelectorPath', scale.labelSelectorPath, ['status', 'spec'], false);
 }
 
-function checkSelectable(causes: Causes, version: DefinitionVersion, path: string): void {
+function checkSelectable(causes: ValidationCauses, version: CrdVersion, path: string): void {
   const fields = version.selectableFields ?? [];
   if (fields.length > 0 && version.schema?.openAPIV3Schema === undefined) {
     causes.invalid(`${path}.selectableFields`, '', 'may only be set when the version has a schema');
@@ -181,7 +185,7 @@ function checkSelectable(causes: Causes, version: DefinitionVersion, path: strin
       causes.required(at);
       return;
     }
-    const names = plainPath(jsonPath);
+    const names = parseSimpleJsonPath(jsonPath);
     let schema: JsonSchema | undefined = version.schema?.openAPIV3Schema;
     for (const name of names ?? []) schema = schema?.properties?.[name];
     if (names === undefined || names[0] === 'metadata') causes.invalid(at, jsonPath, 'is an invalid path');
@@ -193,7 +197,7 @@ function checkSelectable(causes: Causes, version: DefinitionVersion, path: strin
   });
 }
 
-function checkConversion(causes: Causes, { spec }: Definition): void {
+function checkConversion(causes: ValidationCauses, { spec }: CustomResourceDefinition): void {
   const { conversion } = spec;
   if (conversion === undefined) return;
   const path = 'spec.conversion';

@@ -1,21 +1,21 @@
 /** Rules for structural schemas (KEP-1693 and its successors): which keywords are allowed where. */
 import { deepCopy } from '#src/api/object.ts';
-import { Causes } from '#src/api/validation/causes.ts';
+import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { tryRegexp } from '#src/base/re2.ts';
-import { checkValue } from './check-value.ts';
-import { Patterns } from './patterns.ts';
-import { prune } from './prune.ts';
+import { validateAgainstSchema } from './check-value.ts';
+import { SchemaPatternCache } from './patterns.ts';
+import { pruneUnknownFields } from './prune.ts';
 import { checkRuleCosts } from './rule-costs.ts';
-import { compileRules } from './rules.ts';
-import { isEmbedded, type JsonSchema, keepsUnknown } from './schema.ts';
+import { compileValidationRules } from './rules.ts';
+import { isEmbeddedResource, type JsonSchema, preservesUnknownFields } from './schema.ts';
 
 const TYPES = ['array', 'boolean', 'integer', 'number', 'object', 'string'];
 /** The maximum nesting depth of a schema. */
 const DEPTH_MAX = 64;
 
 interface Here {
-  causes: Causes;
+  causes: ValidationCauses;
   path: string;
   depth: number;
   isRoot: boolean;
@@ -25,13 +25,13 @@ interface Here {
   mayHaveType?: boolean;
 }
 
-export function checkSchema(causes: Causes, schema: JsonSchema, path: string): void {
+export function validateStructuralSchema(causes: ValidationCauses, schema: JsonSchema, path: string): void {
   checkAt({ causes, path, depth: 0, isRoot: true, isValue: false }, schema);
   if (schema.type === undefined) {
-    if (!keepsUnknown(schema)) causes.required(`${path}.type`, 'must not be empty at the root');
+    if (!preservesUnknownFields(schema)) causes.required(`${path}.type`, 'must not be empty at the root');
   } else if (schema.type !== 'object') causes.invalid(`${path}.type`, schema.type, 'must be object at the root');
   for (const judgement of judgementsOf(schema)) checkDefined(causes, path, { schema, judgement });
-  const { node, problems } = compileRules(schema, { isStrict: true });
+  const { node, problems } = compileValidationRules(schema, { isStrict: true });
   if (node !== undefined) checkRuleCosts(causes, node, path);
   for (const problem of problems) {
     if (String(problem.value).trim() === '') causes.required(`${path}${problem.path}`, 'must not be blank');
@@ -51,7 +51,7 @@ const judgementsOf = ({ allOf = [], anyOf = [], oneOf = [], not }: JsonSchema): 
  * be pruned first. As in Kubernetes, this is checked only at the root.
  */
 function checkDefined(
-  causes: Causes,
+  causes: ValidationCauses,
   path: string,
   { schema, judgement }: { schema: JsonSchema | undefined; judgement: JsonSchema },
 ): void {
@@ -138,7 +138,7 @@ function checkStructure(here: Here, schema: JsonSchema): void {
   const intOrString = schema['x-kubernetes-int-or-string'] === true;
   // With int-or-string the type is ignored, but allowed: the VolumeSnapshot definitions specify one.
   if (schema.type !== undefined) causes.oneOf(`${path}.type`, schema.type, TYPES);
-  else if (!intOrString && !keepsUnknown(schema) && !here.isRoot && !('$ref' in schema)) {
+  else if (!intOrString && !preservesUnknownFields(schema) && !here.isRoot && !('$ref' in schema)) {
     causes.required(`${path}.type`, 'must not be empty for specified object fields');
   }
   if (schema['x-kubernetes-preserve-unknown-fields'] === false) {
@@ -148,10 +148,10 @@ function checkStructure(here: Here, schema: JsonSchema): void {
   for (const word of ['x-kubernetes-preserve-unknown-fields', 'x-kubernetes-embedded-resource'] as const)
     if (intOrString && schema[word] === true)
       causes.invalid(`${path}.${word}`, true, 'must be false if x-kubernetes-int-or-string is true');
-  if (here.isRoot || isEmbedded(schema)) checkObject(here, schema);
-  if (isEmbedded(schema)) needsType(here, schema, 'object', 'x-kubernetes-embedded-resource');
+  if (here.isRoot || isEmbeddedResource(schema)) checkObject(here, schema);
+  if (isEmbeddedResource(schema)) needsType(here, schema, 'object', 'x-kubernetes-embedded-resource');
   if (schema['x-kubernetes-map-type'] !== undefined) needsType(here, schema, 'object', 'x-kubernetes-map-type');
-  if (isEmbedded(schema) && schema.properties === undefined && !keepsUnknown(schema)) {
+  if (isEmbeddedResource(schema) && schema.properties === undefined && !preservesUnknownFields(schema)) {
     causes.required(
       `${path}.properties`,
       'must not be empty if x-kubernetes-embedded-resource is true without x-kubernetes-preserve-unknown-fields',
@@ -216,15 +216,15 @@ function checkLists(here: Here, schema: JsonSchema): void {
 function checkDefault({ causes, path }: Here, schema: JsonSchema): void {
   if (schema.default === undefined) return;
   const value = deepCopy(schema.default);
-  const found = new Causes();
-  checkValue(
-    { causes: found, patterns: new Patterns(), path: `${path}.default` },
+  const found = new ValidationCauses();
+  validateAgainstSchema(
+    { causes: found, patterns: new SchemaPatternCache(), path: `${path}.default` },
     { ...schema, nullable: schema.nullable === true },
     value,
     undefined,
   );
   causes.list.push(...found.list);
-  const unknown = prune(value, schema);
+  const unknown = pruneUnknownFields(value, schema);
   if (unknown.length > 0) {
     causes.invalid(`${path}.default`, schema.default, `must be pruned: unknown field ${unknown[0]}`);
   }

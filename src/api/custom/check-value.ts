@@ -3,28 +3,28 @@
  * of apimachinery). An unchanged part of an update is not rejected (KEP-4008, ratcheting).
  */
 import { deepEqual } from '#src/api/object.ts';
-import { Causes } from '#src/api/validation/causes.ts';
+import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { isApiError } from '../api-error.ts';
 import { decodeObject } from '../decode.ts';
-import type { Patterns } from './patterns.ts';
+import type { SchemaPatternCache } from './patterns.ts';
 import {
-  additionalOf,
+  additionalPropertiesSchema,
   childPath,
-  isEmbedded,
-  itemKey,
-  type Json,
+  IMPLICIT_OBJECT_FIELDS,
+  isEmbeddedResource,
+  type JsonObjectValue,
   type JsonSchema,
-  memberOf,
-  OBJECT_FIELDS,
+  listMapItemKey,
+  propertySchemaOf,
 } from './schema.ts';
-import { formatProblem } from './string-formats.ts';
+import { violatesStringFormat } from './string-formats.ts';
 
 const OBJECT_META = 'io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta';
 
 interface Here {
-  causes: Causes;
-  patterns: Patterns;
+  causes: ValidationCauses;
+  patterns: SchemaPatternCache;
   path: string;
   /** True at the root, whose apiVersion, kind and metadata are validated elsewhere. */
   isRoot: boolean;
@@ -34,8 +34,8 @@ interface Here {
  * Validates a value against a schema. `old` is undefined for a new value. `path` names a part of the object, or is ''
  * for all of it.
  */
-export function checkValue(
-  at: { causes: Causes; patterns: Patterns; path?: string },
+export function validateAgainstSchema(
+  at: { causes: ValidationCauses; patterns: SchemaPatternCache; path?: string },
   schema: JsonSchema,
   value: unknown,
   old: unknown,
@@ -90,7 +90,7 @@ function checkPlain({ causes, path, patterns }: Here, schema: JsonSchema, value:
   if (schema.pattern !== undefined && !patterns.matches(schema.pattern, value)) {
     wrong(`should match '${schema.pattern}'`);
   }
-  const problem = formatProblem(schema.format, value);
+  const problem = violatesStringFormat(schema.format, value);
   if (problem)
     causes.typeInvalid(path, value, `${path} in body must be of type ${schema.format}: ${JSON.stringify(value)}`);
 }
@@ -126,7 +126,7 @@ function checkItems(here: Here, schema: JsonSchema, value: readonly unknown[], o
   checkDistinct(here, schema, value);
   const { items } = schema;
   if (items === undefined) return;
-  const before = correlateItems(schema, old);
+  const before = correlateListItems(schema, old);
   value.forEach((item, i) => {
     checkAt({ ...here, path: childPath(path, i), isRoot: false }, items, item, before(item));
   });
@@ -136,10 +136,10 @@ function checkItems(here: Here, schema: JsonSchema, value: readonly unknown[], o
  * Returns a function that finds the old item with the same keys in a list of type `map`. Items of other lists have no
  * old counterpart.
  */
-export function correlateItems(schema: JsonSchema, old: unknown): (item: unknown) => unknown {
+export function correlateListItems(schema: JsonSchema, old: unknown): (item: unknown) => unknown {
   if (!Array.isArray(old) || schema['x-kubernetes-list-type'] !== 'map') return () => undefined;
-  const byKey = new Map(old.map((item: unknown) => [itemKey(schema, item), item]));
-  return (item) => byKey.get(itemKey(schema, item));
+  const byKey = new Map(old.map((item: unknown) => [listMapItemKey(schema, item), item]));
+  return (item) => byKey.get(listMapItemKey(schema, item));
 }
 
 function checkDistinct({ causes, path }: Here, schema: JsonSchema, value: readonly unknown[]): void {
@@ -147,14 +147,14 @@ function checkDistinct({ causes, path }: Here, schema: JsonSchema, value: readon
   if (listType !== 'set' && listType !== 'map') return;
   const seen = new Set<string>();
   value.forEach((item, i) => {
-    const key = listType === 'set' ? JSON.stringify(item) : itemKey(schema, item);
+    const key = listType === 'set' ? JSON.stringify(item) : listMapItemKey(schema, item);
     if (key === undefined) return;
     if (seen.has(key)) causes.duplicate(childPath(path, i), JSON.parse(key));
     seen.add(key);
   });
 }
 
-function checkMembers(here: Here, schema: JsonSchema, value: Json, old: unknown): void {
+function checkMembers(here: Here, schema: JsonSchema, value: JsonObjectValue, old: unknown): void {
   const { causes, path } = here;
   for (const name of schema.required ?? []) {
     if (value[name] === undefined) causes.required(childPath(path, name));
@@ -166,12 +166,12 @@ function checkMembers(here: Here, schema: JsonSchema, value: Json, old: unknown)
   if (schema.minProperties !== undefined && count < schema.minProperties) {
     causes.invalid(path, value, `${path} in body should have at least ${schema.minProperties} properties`);
   }
-  if (isEmbedded(schema)) checkEmbedded(here, value);
+  if (isEmbeddedResource(schema)) checkEmbedded(here, value);
   for (const [key, member] of Object.entries(value)) {
-    if (here.isRoot && OBJECT_FIELDS.has(key) && key !== 'metadata') continue;
-    const property = memberOf(schema, key);
+    if (here.isRoot && IMPLICIT_OBJECT_FIELDS.has(key) && key !== 'metadata') continue;
+    const property = propertySchemaOf(schema, key);
     if (property === undefined) {
-      const unnamed = schema.additionalProperties === false && additionalOf(schema) === undefined;
+      const unnamed = schema.additionalProperties === false && additionalPropertiesSchema(schema) === undefined;
       if (unnamed) causes.forbidden(childPath(path, key), 'additional properties are not allowed');
       continue;
     }
@@ -180,7 +180,7 @@ function checkMembers(here: Here, schema: JsonSchema, value: Json, old: unknown)
   }
 }
 
-function checkEmbedded({ causes, path }: Here, value: Json): void {
+function checkEmbedded({ causes, path }: Here, value: JsonObjectValue): void {
   for (const field of ['apiVersion', 'kind']) {
     const given = value[field];
     if (given === undefined || given === '') causes.required(childPath(path, field), 'must not be empty');
@@ -202,7 +202,7 @@ function checkEmbedded({ causes, path }: Here, value: Json): void {
 
 /** Returns true if a value satisfies a subschema of allOf, anyOf, oneOf or not. */
 function fits(here: Here, schema: JsonSchema, value: unknown): boolean {
-  const causes = new Causes();
+  const causes = new ValidationCauses();
   checkAt({ ...here, causes }, schema, value, undefined);
   return causes.list.length === 0;
 }

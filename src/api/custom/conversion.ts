@@ -11,11 +11,11 @@ import type { WebhookConversion } from './definition.ts';
 export class ConversionNeeded extends Error {
   override readonly name = 'ConversionNeeded';
   readonly stored: KubeObject;
-  readonly conversion: Conversion;
+  readonly conversion: WebhookConversionCache;
   /** The key under which the result will be looked up. */
   readonly key: string;
 
-  constructor(stored: KubeObject, conversion: Conversion, key: string) {
+  constructor(stored: KubeObject, conversion: WebhookConversionCache, key: string) {
     super(`${stored.metadata?.name ?? ''} is stored as ${stored.apiVersion ?? ''}, wanted as ${conversion.apiVersion}`);
     this.stored = stored;
     this.conversion = conversion;
@@ -27,7 +27,7 @@ export class ConversionNeeded extends Error {
  * The maximum number of conversion results cached for writes that are replanned. Each may be large, and one write may
  * need several.
  */
-export const CONVERTED_MAX = 128;
+export const CONVERSION_CACHE_ENTRIES_MAX = 128;
 /**
  * The size limit of the conversion cache. Half of it must hold all the largest objects of one write, which cannot
  * finish while one is missing.
@@ -35,14 +35,14 @@ export const CONVERTED_MAX = 128;
 const CONVERTED_BYTES_MAX = 128 * MIB;
 
 /** Caches the conversion webhook's results for one version of one definition. */
-export class Conversion {
+export class WebhookConversionCache {
   readonly webhook: WebhookConversion;
   /** The target version of the conversion. */
   readonly apiVersion: string;
   readonly storedVersion: string;
   readonly #converted = new BoundedCache<string, KubeObject>({
     bytesMax: CONVERTED_BYTES_MAX,
-    entriesMax: CONVERTED_MAX,
+    entriesMax: CONVERSION_CACHE_ENTRIES_MAX,
   });
 
   constructor(of: { webhook: WebhookConversion; apiVersion: string; storedVersion: string }) {
@@ -92,13 +92,13 @@ function keyOf({ metadata }: KubeObject): string {
 }
 
 /** Builds the ConversionReview request for a webhook. */
-export function conversionReview(asked: Question): unknown {
+export function buildConversionReview(asked: ConversionRequest): unknown {
   const { uid, apiVersion: desiredAPIVersion, objects } = asked;
   const head = { apiVersion: `apiextensions.k8s.io/${asked.version}`, kind: 'ConversionReview' };
   return { ...head, request: { uid, desiredAPIVersion, objects } };
 }
 
-export interface Question {
+export interface ConversionRequest {
   /** The API version of the ConversionReview. */
   version: ReviewVersion;
   uid: string;
@@ -116,7 +116,7 @@ interface Review {
 /** Returns the converted objects of a webhook's response, or a description of what is wrong with it. */
 export function readConversionReview(
   answer: unknown,
-  asked: Question,
+  asked: ConversionRequest,
 ): { objects: KubeObject[] } | { problem: string } {
   const review = (typeof answer === 'object' && answer !== null ? answer : {}) as Review;
   const { response } = review;

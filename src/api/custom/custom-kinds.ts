@@ -5,10 +5,10 @@
  * Imports: std, api, cel. Never: the store, HTTP, clocks. All functions here are pure.
  * Read next: definition.ts (the object), check-definition.ts, rules.ts (CEL).
  */
-import { ALL_VERBS, type Kind, type Subresource } from '#src/api/kinds.ts';
-import type { Column } from '../kind.ts';
-import { customTypeOf, printerColumns } from './custom-type.ts';
-import { type Definition, type DefinitionVersion, isEstablished, storageVersionOf } from './definition.ts';
+import { ALL_VERBS, type ApiKind, type Subresource } from '#src/api/kinds.ts';
+import type { TableColumn } from '../kind.ts';
+import { buildCustomType, printerColumns } from './custom-type.ts';
+import { type CrdVersion, type CustomResourceDefinition, isCrdEstablished, storageVersionOf } from './definition.ts';
 
 const STATUS: Subresource = { name: 'status', verbs: ['get', 'patch', 'update'] };
 const SCALE: Subresource = {
@@ -21,18 +21,18 @@ const SCALE: Subresource = {
 };
 
 /** The served versions of an established definition, the preferred first. */
-export function kindsOfDefinition(definition: Definition): Kind[] {
-  if (!isEstablished(definition)) return [];
+export function servedKindsOfCrd(definition: CustomResourceDefinition): ApiKind[] {
+  if (!isCrdEstablished(definition)) return [];
   const isGoing = definition.metadata.deletionTimestamp !== undefined;
   // A terminating definition also serves its storage version, so that its objects stay reachable until all are removed.
   const served = definition.spec.versions.filter((version) => version.served || (isGoing && version.storage));
   return served
-    .toSorted((a, b) => compareVersions(a.name, b.name))
-    .map((version) => kindOfVersion(definition, version));
+    .toSorted((a, b) => compareApiVersionPriority(a.name, b.name))
+    .map((version) => kindOfCrdVersion(definition, version));
 }
 
 /** A kind of any version, served or not, for reading objects as they are stored. */
-export function kindOfVersion(definition: Definition, version: DefinitionVersion): Kind {
+export function kindOfCrdVersion(definition: CustomResourceDefinition, version: CrdVersion): ApiKind {
   const { group, names: wanted, scope } = definition.spec;
   const accepted = definition.status?.acceptedNames;
   const names = accepted !== undefined && accepted.plural !== '' ? accepted : wanted;
@@ -40,7 +40,7 @@ export function kindOfVersion(definition: Definition, version: DefinitionVersion
   const typeName = `${group.split('.').toReversed().join('.')}.${version.name}.${names.kind}`;
   const hasStatus = version.subresources?.status !== undefined;
   const hasScale = version.subresources?.scale !== undefined;
-  const custom = customTypeOf({ definition, version, typeName });
+  const custom = buildCustomType({ definition, version, typeName });
   return {
     group,
     version: version.name,
@@ -68,7 +68,7 @@ export function kindOfVersion(definition: Definition, version: DefinitionVersion
   };
 }
 
-const NAME: Column = {
+const NAME: TableColumn = {
   name: 'Name',
   type: 'string',
   format: 'name',
@@ -76,10 +76,10 @@ const NAME: Column = {
   priority: 0,
 };
 
-function columnsOfKind(version: DefinitionVersion): Column[] {
+function columnsOfKind(version: CrdVersion): TableColumn[] {
   const given = printerColumns(version.additionalPrinterColumns);
   const columns = given.map(({ name, type, format = '', description = '', priority = 0 }) => {
-    return { name, type: type as Column['type'], format, description, priority };
+    return { name, type: type as TableColumn['type'], format, description, priority };
   });
   return [NAME, ...columns];
 }
@@ -90,7 +90,7 @@ const VERSION = /^v(\d+)(?:(alpha|beta)(\d+))?$/;
  * Orders API versions by Kubernetes priority, stable first and newest first: v10, v2, v1, v11beta2, v10beta3, v3beta1,
  * v12alpha1, foo1, foo10.
  */
-export function compareVersions(a: string, b: string): number {
+export function compareApiVersionPriority(a: string, b: string): number {
   const x = rankOf(a);
   const y = rankOf(b);
   if (x === undefined || y === undefined) {

@@ -2,7 +2,7 @@
 import { type ConditionLike, type KubeObject, type ObjectMeta, withCondition } from '#src/api/object.ts';
 import type { JsonSchema } from './schema.ts';
 
-export interface DefinitionNames {
+export interface CrdNames {
   plural: string;
   singular?: string;
   shortNames?: string[];
@@ -20,7 +20,7 @@ export interface PrinterColumn {
   jsonPath: string;
 }
 
-export interface DefinitionVersion {
+export interface CrdVersion {
   name: string;
   served: boolean;
   storage: boolean;
@@ -44,32 +44,32 @@ export interface WebhookConversion {
   conversionReviewVersions: string[];
 }
 
-export interface DefinitionCondition extends ConditionLike {
+export interface CrdCondition extends ConditionLike {
   reason?: string;
   message?: string;
 }
 
-export interface Definition extends KubeObject {
+export interface CustomResourceDefinition extends KubeObject {
   metadata: ObjectMeta;
   spec: {
     group: string;
-    names: DefinitionNames;
+    names: CrdNames;
     scope: string;
-    versions: DefinitionVersion[];
+    versions: CrdVersion[];
     conversion?: { strategy: string; webhook?: WebhookConversion };
     preserveUnknownFields?: boolean;
   };
   status?: {
-    conditions?: DefinitionCondition[];
-    acceptedNames?: DefinitionNames;
+    conditions?: CrdCondition[];
+    acceptedNames?: CrdNames;
     storedVersions?: string[];
   };
 }
 
 /** This finalizer stays until the objects of a deleted definition are gone. */
-export const CLEANUP_FINALIZER = 'customresourcecleanup.apiextensions.k8s.io';
+export const DEFINITION_CLEANUP_FINALIZER = 'customresourcecleanup.apiextensions.k8s.io';
 
-export function isDefinitionKind(kind: { group: string; resource: string }): boolean {
+export function isCrdKind(kind: { group: string; resource: string }): boolean {
   return kind.group === 'apiextensions.k8s.io' && kind.resource === 'customresourcedefinitions';
 }
 
@@ -77,15 +77,15 @@ export function isDefinitionKind(kind: { group: string; resource: string }): boo
  * Applies a definition's defaults in place. It adds the fields that are plain structs in Go, even if the user left them
  * out.
  */
-export function defaultDefinition(definition: Definition): void {
-  const given = definition as Partial<Definition>;
-  given.spec ??= {} as Definition['spec'];
+export function applyCrdDefaults(definition: CustomResourceDefinition): void {
+  const given = definition as Partial<CustomResourceDefinition>;
+  given.spec ??= {} as CustomResourceDefinition['spec'];
   const { spec } = definition;
-  const blank = spec as Partial<Definition['spec']>;
+  const blank = spec as Partial<CustomResourceDefinition['spec']>;
   blank.group ??= '';
   blank.scope ??= '';
   blank.versions ??= [];
-  blank.names ??= {} as DefinitionNames;
+  blank.names ??= {} as CrdNames;
   const { names } = spec;
   names.plural ??= '';
   names.kind ??= '';
@@ -96,24 +96,28 @@ export function defaultDefinition(definition: Definition): void {
   if (service !== undefined) service.port ??= 443;
 }
 
-export function storageVersionOf({ spec }: Definition): string {
+export function storageVersionOf({ spec }: CustomResourceDefinition): string {
   return spec.versions.find((version) => version.storage)?.name ?? spec.versions[0]?.name ?? '';
 }
 
-export function isEstablished({ status }: Definition): boolean {
+export function isCrdEstablished({ status }: CustomResourceDefinition): boolean {
   return conditionOf(status?.conditions, 'Established') === 'True';
 }
 
-function conditionOf(conditions: readonly DefinitionCondition[] | undefined, type: string): string | undefined {
+function conditionOf(conditions: readonly CrdCondition[] | undefined, type: string): string | undefined {
   return conditions?.find((condition) => condition.type === type)?.status;
 }
 
 /** Sets the status that the server gives a definition. `others` has the names of the other definitions in its group. */
-export function acceptDefinition(definition: Definition, others: readonly TakenNames[], now: string): void {
+export function acceptCrdNames(
+  definition: CustomResourceDefinition,
+  others: readonly TakenCrdNames[],
+  now: string,
+): void {
   const { spec } = definition;
   const status = { ...definition.status };
   const conflict = conflictOf(spec.names, others);
-  const names: DefinitionCondition =
+  const names: CrdCondition =
     conflict === undefined
       ? { type: 'NamesAccepted', status: 'True', reason: 'NoConflicts', message: 'no conflicts found' }
       : { type: 'NamesAccepted', status: 'False', reason: conflict.reason, message: conflict.message };
@@ -146,9 +150,10 @@ export function acceptDefinition(definition: Definition, others: readonly TakenN
 }
 
 /** Adds the cleanup finalizer and the Terminating condition to a deleted definition. */
-export function withTerminating(definition: Definition, now: string): void {
+export function markCrdTerminating(definition: CustomResourceDefinition, now: string): void {
   const { finalizers = [] } = definition.metadata;
-  if (!finalizers.includes(CLEANUP_FINALIZER)) definition.metadata.finalizers = [...finalizers, CLEANUP_FINALIZER];
+  if (!finalizers.includes(DEFINITION_CLEANUP_FINALIZER))
+    definition.metadata.finalizers = [...finalizers, DEFINITION_CLEANUP_FINALIZER];
   const condition = {
     type: 'Terminating',
     status: 'True',
@@ -159,7 +164,7 @@ export function withTerminating(definition: Definition, now: string): void {
   definition.status = { ...definition.status, conditions };
 }
 
-export interface TakenNames {
+export interface TakenCrdNames {
   plural: string;
   singular: string;
   shortNames: readonly string[];
@@ -172,8 +177,8 @@ export interface TakenNames {
  * share another.
  */
 function conflictOf(
-  names: DefinitionNames,
-  others: readonly TakenNames[],
+  names: CrdNames,
+  others: readonly TakenCrdNames[],
 ): { reason: string; message: string } | undefined {
   const resources = new Set(others.flatMap((other) => [other.plural, other.singular, ...other.shortNames]));
   const kinds = new Set(others.flatMap((other) => [other.kind, other.listKind]));

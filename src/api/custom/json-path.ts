@@ -77,11 +77,11 @@ function readStep(path: string, at: number): { step: Step; end: number } | undef
 }
 
 /** The first value that the path leads to. */
-export function firstAtPath(value: unknown, path: JsonPath, from = 0): unknown {
+export function firstValueAtJsonPath(value: unknown, path: JsonPath, from = 0): unknown {
   const step = path[from];
   if (step === undefined) return value;
   for (const next of follow(value, step)) {
-    const found = firstAtPath(next, path, from + 1);
+    const found = firstValueAtJsonPath(next, path, from + 1);
     if (found !== undefined) return found;
   }
   return undefined;
@@ -104,7 +104,7 @@ function follow(value: unknown, step: Step): Iterable<unknown> {
   // Deduplicate, since an index that is listed twice yields nothing new.
   if (step.type === 'positions') return new Set(step.at.map((at) => items.at(at)));
   if (step.type === 'slice') return items.slice(step.from, step.to).filter((_, at) => at % step.stride === 0);
-  return items.filter((item) => holds(firstAtPath(item, step.path), step.operator, step.value));
+  return items.filter((item) => holds(firstValueAtJsonPath(item, step.path), step.operator, step.value));
 }
 
 function holds(given: unknown, operator: string | undefined, value: Literal): boolean {
@@ -117,7 +117,7 @@ function holds(given: unknown, operator: string | undefined, value: Literal): bo
 }
 
 /** Returns the member names of a simple path such as `.spec.replicas`; undefined for any other path. */
-export function plainPath(text: string): string[] | undefined {
+export function parseSimpleJsonPath(text: string): string[] | undefined {
   const path = parseJsonPath(text);
   const names = path?.flatMap((step) => (step.type === 'member' ? step.name : []));
   return names?.length === path?.length ? names : undefined;

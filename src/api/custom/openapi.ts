@@ -1,6 +1,6 @@
 /** The schema of a custom resource as OpenAPI v3 publishes it, with the fields that all objects have. */
-import type { DefinitionNames } from './definition.ts';
-import { isEmbedded, type JsonSchema } from './schema.ts';
+import type { CrdNames } from './definition.ts';
+import { isEmbeddedResource, type JsonSchema } from './schema.ts';
 
 const META = '#/components/schemas/io.k8s.apimachinery.pkg.apis.meta.v1';
 const API_VERSION_TEXT = 'The versioned schema that this representation of the object follows.';
@@ -10,11 +10,11 @@ interface Identity {
   typeName: string;
   group: string;
   version: string;
-  names: DefinitionNames;
+  names: CrdNames;
 }
 
 /** Returns the OpenAPI schemas of a custom kind and its list, keyed by component name. */
-export function openApiOf(schema: JsonSchema, identity: Identity): Record<string, Record<string, unknown>> {
+export function customResourceOpenApi(schema: JsonSchema, identity: Identity): Record<string, Record<string, unknown>> {
   const { group, version, names, typeName } = identity;
   const typed = {
     apiVersion: { type: 'string', description: API_VERSION_TEXT },
@@ -55,7 +55,7 @@ function published(schema: JsonSchema): Record<string, unknown> {
   if (typeof schema.additionalProperties === 'object') {
     result['additionalProperties'] = published(schema.additionalProperties);
   }
-  if (isEmbedded(schema)) {
+  if (isEmbeddedResource(schema)) {
     result['properties'] = {
       ...(result['properties'] as Record<string, unknown> | undefined),
       metadata: { allOf: [{ $ref: `${META}.ObjectMeta` }] },

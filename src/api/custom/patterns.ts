@@ -2,7 +2,7 @@
 import { type Regexp, RegexpProblem, tryRegexp } from '#src/base/re2.ts';
 
 /** Caches the compiled regular expressions of a schema's `pattern` keywords. */
-export class Patterns {
+export class SchemaPatternCache {
   readonly #compiled = new Map<string, Regexp | undefined>();
 
   /** A search that would take too long counts as no match. */

@@ -1,15 +1,15 @@
 /** Removes fields that the schema does not name, and fills in its defaults. Both change the value in place. */
-import { typeOf } from '#src/api/facts/facts.ts';
+import { requireTypeSchema } from '#src/api/facts/facts.ts';
 import { deepCopy } from '#src/api/object.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import {
-  additionalOf,
+  additionalPropertiesSchema,
   childPath,
-  isEmbedded,
+  IMPLICIT_OBJECT_FIELDS,
+  isEmbeddedResource,
   type JsonSchema,
-  keepsUnknown,
-  memberOf,
-  OBJECT_FIELDS,
+  preservesUnknownFields,
+  propertySchemaOf,
 } from './schema.ts';
 
 /** The maximum number of pruned field paths that are reported. */
@@ -19,7 +19,7 @@ const UNKNOWN_MAX = 100;
  * Removes unknown fields and returns their paths, for fieldValidation. `onMetadata` is called with the metadata of each
  * embedded resource.
  */
-export function prune(value: unknown, schema: JsonSchema, onMetadata?: Here['onMetadata']): string[] {
+export function pruneUnknownFields(value: unknown, schema: JsonSchema, onMetadata?: Here['onMetadata']): string[] {
   const unknown: string[] = [];
   pruneAt(value, schema, { path: '', isObject: true, kept: false, onMetadata }, unknown);
   return unknown;
@@ -39,23 +39,23 @@ function pruneAt(value: unknown, schema: JsonSchema, here: Here, unknown: string
     const { items } = schema;
     if (items === undefined) return;
     value.forEach((item: unknown, i) => {
-      pruneAt(item, items, { ...here, path: childPath(here.path, i), isObject: isEmbedded(items) }, unknown);
+      pruneAt(item, items, { ...here, path: childPath(here.path, i), isObject: isEmbeddedResource(items) }, unknown);
     });
     return;
   }
   if (!isRecord(value)) return;
   // With `additionalProperties: false`, an unknown member is rejected by validation rather than pruned.
-  const kept = keepsUnknown(schema) || typeof schema.additionalProperties === 'boolean';
+  const kept = preservesUnknownFields(schema) || typeof schema.additionalProperties === 'boolean';
   for (const key of Object.keys(value)) {
     if (here.isObject && here.path !== '' && key === 'metadata') {
       here.onMetadata?.(value[key], childPath(here.path, key));
       pruneMetadata(value[key], childPath(here.path, key), unknown);
     }
-    if (here.isObject && OBJECT_FIELDS.has(key)) continue;
-    const member = memberOf(schema, key);
+    if (here.isObject && IMPLICIT_OBJECT_FIELDS.has(key)) continue;
+    const member = propertySchemaOf(schema, key);
     const path = childPath(here.path, key);
     if (member !== undefined)
-      pruneAt(value[key], member, { ...here, path, isObject: isEmbedded(member), kept: false }, unknown);
+      pruneAt(value[key], member, { ...here, path, isObject: isEmbeddedResource(member), kept: false }, unknown);
     else if (!kept) {
       if (unknown.length < UNKNOWN_MAX) unknown.push(path);
       delete value[key];
@@ -66,7 +66,7 @@ function pruneAt(value: unknown, schema: JsonSchema, here: Here, unknown: string
 /** Prunes the metadata of an embedded resource to the fields of ObjectMeta, whatever the schema says. */
 function pruneMetadata(metadata: unknown, path: string, unknown: string[]): void {
   if (!isRecord(metadata)) return;
-  const { byName } = typeOf('io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta');
+  const { byName } = requireTypeSchema('io.k8s.apimachinery.pkg.apis.meta.v1.ObjectMeta');
   for (const key of Object.keys(metadata).filter((name) => !byName.has(name))) {
     if (unknown.length < UNKNOWN_MAX) unknown.push(childPath(path, key));
     delete metadata[key];
@@ -77,35 +77,35 @@ function pruneMetadata(metadata: unknown, path: string, unknown: string[]): void
  * Removes null members (such as an empty `key:` in YAML) whose schema is not nullable and has no default. Null list
  * items are kept, and validation handles them.
  */
-export function dropNulls(value: unknown, schema: JsonSchema): void {
+export function dropNonNullableNulls(value: unknown, schema: JsonSchema): void {
   if (Array.isArray(value)) {
-    if (schema.items !== undefined) for (const item of value as unknown[]) dropNulls(item, schema.items);
+    if (schema.items !== undefined) for (const item of value as unknown[]) dropNonNullableNulls(item, schema.items);
     return;
   }
   if (!isRecord(value)) return;
   for (const key of Object.keys(value)) {
-    const member = memberOf(schema, key);
+    const member = propertySchemaOf(schema, key);
     if (member === undefined) continue;
-    if (value[key] !== null) dropNulls(value[key], member);
+    if (value[key] !== null) dropNonNullableNulls(value[key], member);
     else if (member.nullable !== true && member.default === undefined) delete value[key];
   }
 }
 
-export function hasDefaults(schema: JsonSchema): boolean {
+export function schemaHasDefaults(schema: JsonSchema): boolean {
   if (schema.default !== undefined) return true;
-  const rest = additionalOf(schema);
+  const rest = additionalPropertiesSchema(schema);
   const parts = [...Object.values(schema.properties ?? {}), schema.items, rest === true ? undefined : rest];
-  return parts.some((part) => part !== undefined && hasDefaults(part));
+  return parts.some((part) => part !== undefined && schemaHasDefaults(part));
 }
 
 /** Fills in a schema's defaults. A null counts as absent if the schema is not nullable and has a default. */
-export function fillDefaults(value: unknown, schema: JsonSchema): void {
+export function fillSchemaDefaults(value: unknown, schema: JsonSchema): void {
   if (Array.isArray(value)) {
     const { items } = schema;
     if (items === undefined) return;
     for (const [i, item] of (value as unknown[]).entries()) {
       if (item === null && items.nullable !== true && items.default !== undefined) value[i] = deepCopy(items.default);
-      fillDefaults(value[i], items);
+      fillSchemaDefaults(value[i], items);
     }
     return;
   }
@@ -117,11 +117,11 @@ export function fillDefaults(value: unknown, schema: JsonSchema): void {
     }
   }
   for (const [key, member] of Object.entries(value)) {
-    const property = memberOf(schema, key);
+    const property = propertySchemaOf(schema, key);
     if (property === undefined) continue;
     if (member === null && property.nullable !== true && property.default !== undefined) {
       value[key] = deepCopy(property.default);
     }
-    fillDefaults(value[key], property);
+    fillSchemaDefaults(value[key], property);
   }
 }

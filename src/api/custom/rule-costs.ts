@@ -3,11 +3,11 @@
  * user whose large object is rejected later. A value without a limit in the schema is assumed to be as large as a
  * request allows.
  */
-import { estimateCost, UNKNOWN, type Extent } from '#src/api/cel/estimate.ts';
-import type { Causes } from '#src/api/validation/causes.ts';
+import { estimateCelCost, UNKNOWN_SIZE_BOUND, type CelSizeBound } from '#src/api/cel/estimate.ts';
+import type { ValidationCauses } from '#src/api/validation/causes.ts';
 import { isRecord } from '#src/base/is-record.ts';
-import { celName } from './cel-types.ts';
-import type { RuleTree } from './rules.ts';
+import { celFieldName } from './cel-types.ts';
+import type { ValidationRuleTree } from './rules.ts';
 import { type JsonSchema } from './schema.ts';
 
 const REQUEST_BYTES = 3 * 1024 * 1024;
@@ -23,7 +23,7 @@ interface Cost {
   units: number;
 }
 
-export function checkRuleCosts(causes: Causes, root: RuleTree, path: string): void {
+export function checkRuleCosts(causes: ValidationCauses, root: ValidationRuleTree, path: string): void {
   const costs = [...costsOf(root, path, 1)];
   // The messages contain no numbers, so that a stored rule yields the same cause after a change elsewhere (ratchet.ts).
   for (const { field, what, units } of costs)
@@ -39,19 +39,19 @@ export function checkRuleCosts(causes: Causes, root: RuleTree, path: string): vo
  * Yields the estimated cost of each rule. `count` is the maximum number of values that an object can have at this path;
  * undefined below an unbounded list or map.
  */
-function* costsOf(node: RuleTree, path: string, count: number | undefined): Generator<Cost> {
+function* costsOf(node: ValidationRuleTree, path: string, count: number | undefined): Generator<Cost> {
   const { schema } = node;
   for (const { rule, message } of node.rules) {
     const self = extentOf(schema);
-    const variables = { self, oldSelf: rule.optionalOldSelf === true ? UNKNOWN : self };
+    const variables = { self, oldSelf: rule.optionalOldSelf === true ? UNKNOWN_SIZE_BOUND : self };
     const at = `${path}.x-kubernetes-validations[${schema['x-kubernetes-validations']?.indexOf(rule)}]`;
     const times = count ?? Math.floor(REQUEST_BYTES / (leastBytesOf(schema) + 1));
-    yield { field: `${at}.rule`, what: 'rule', units: times * estimateCost(rule.rule, variables) };
+    yield { field: `${at}.rule`, what: 'rule', units: times * estimateCelCost(rule.rule, variables) };
     if (message !== undefined)
       yield {
         field: `${at}.messageExpression`,
         what: 'messageExpression',
-        units: estimateCost(message.expression, variables),
+        units: estimateCelCost(message.expression, variables),
       };
   }
   const below = (limit: number | undefined) =>
@@ -69,13 +69,13 @@ const TIME_BYTES: ReadonlyMap<string | undefined, number> = new Map([
 ]);
 
 /** The size bound of a fixed-size field, such as a number or a time, whose comparison costs nothing. */
-const FIXED: Extent = { kind: 'scalar', size: 0 };
+const FIXED: CelSizeBound = { kind: 'scalar', size: 0 };
 
-function extentOf(schema: JsonSchema): Extent {
+function extentOf(schema: JsonSchema): CelSizeBound {
   const { type, items, additionalProperties: rest } = schema;
   /** Returns how many items of this size fit into the largest request, between two brackets. */
   const fitting = (bytes: number): number => Math.floor((REQUEST_BYTES - 2) / bytes);
-  if (type === undefined || schema['x-kubernetes-int-or-string'] === true) return UNKNOWN;
+  if (type === undefined || schema['x-kubernetes-int-or-string'] === true) return UNKNOWN_SIZE_BOUND;
   if (type === 'string') {
     if (TIME_BYTES.has(schema.format)) return FIXED;
     // A character has up to four bytes.
@@ -97,8 +97,8 @@ function extentOf(schema: JsonSchema): Extent {
       size: Number(schema.maxProperties ?? fitting(leastBytesOf(rest) + 6)),
       part: () => extentOf(rest),
     };
-  const part = (name?: string): Extent | undefined => {
-    const found = Object.entries(schema.properties ?? {}).find(([key]) => key === name || celName(key) === name);
+  const part = (name?: string): CelSizeBound | undefined => {
+    const found = Object.entries(schema.properties ?? {}).find(([key]) => key === name || celFieldName(key) === name);
     return name === undefined || found === undefined ? undefined : extentOf(found[1]);
   };
   return { kind: 'object', size: 0, part };

@@ -1,26 +1,26 @@
 /** x-kubernetes-validations: CEL rules over values and their old state (KEP-2876, KEP-4008). */
 import {
+  celFromJson,
+  CelOptional,
+  type CelProgram,
   type CelType,
   type CelValue,
-  compile,
-  fromJson,
-  Optional,
+  compileCel,
   PER_CALL_COST_LIMIT,
-  type Program,
   RUNTIME_COST_BUDGET,
 } from '#src/api/cel/cel.ts';
-import { literalProblem } from '#src/api/cel/literals.ts';
+import { findCelLiteralError } from '#src/api/cel/literals.ts';
 import { deepEqual } from '#src/api/object.ts';
-import type { Causes } from '#src/api/validation/causes.ts';
+import type { ValidationCauses } from '#src/api/validation/causes.ts';
 import { isRecord } from '#src/base/is-record.ts';
-import { celTypeOf } from './cel-types.ts';
-import { correlateItems } from './check-value.ts';
-import { additionalOf, childPath, type JsonSchema, type ValidationRule } from './schema.ts';
+import { celTypeOfSchema } from './cel-types.ts';
+import { correlateListItems } from './check-value.ts';
+import { additionalPropertiesSchema, childPath, type JsonSchema, type ValidationRule } from './schema.ts';
 
 interface CompiledRule {
   rule: ValidationRule;
-  program: Program;
-  message: Program | undefined;
+  program: CelProgram;
+  message: CelProgram | undefined;
   /** True if the rule uses oldSelf. Such a rule applies only to updates, unless it has optionalOldSelf. */
   isTransition: boolean;
 }
@@ -34,7 +34,7 @@ interface Node {
   items: Node | undefined;
 }
 
-export interface RuleProblem {
+export interface ValidationRuleProblem {
   /** The path in the schema: `properties[spec].x-kubernetes-validations[0].rule`. */
   path: string;
   value: string;
@@ -42,7 +42,7 @@ export interface RuleProblem {
 }
 
 interface Compilation {
-  problems: RuleProblem[];
+  problems: ValidationRuleProblem[];
   isStrict: boolean;
 }
 
@@ -51,11 +51,11 @@ interface Compilation {
  * once and left out. `isStrict` is for a definition that is being written: it adds checks that rules stored by earlier
  * releases need not pass.
  */
-export function compileRules(
+export function compileValidationRules(
   schema: JsonSchema,
   { isStrict = false } = {},
-): { node: Node | undefined; problems: RuleProblem[] } {
-  const problems: RuleProblem[] = [];
+): { node: Node | undefined; problems: ValidationRuleProblem[] } {
+  const problems: ValidationRuleProblem[] = [];
   const node = compileNode(schema, { path: '', isRoot: true }, { problems, isStrict });
   return { node, problems };
 }
@@ -72,10 +72,10 @@ function compileNode(
     const node = below(property, `${at.path}.properties[${name}]`);
     if (node !== undefined) properties.set(name, node);
   }
-  const additional = additionalOf(schema);
+  const additional = additionalPropertiesSchema(schema);
   const rest = additional === true ? undefined : below(additional, `${at.path}.additionalProperties`);
   const items = below(schema.items, `${at.path}.items`);
-  const type = celTypeOf(schema, at.isRoot) ?? 'dyn';
+  const type = celTypeOfSchema(schema, at.isRoot) ?? 'dyn';
   const rules = (schema['x-kubernetes-validations'] ?? []).flatMap((rule, i) => {
     const compiled = compileRule(rule, type, `${at.path}.x-kubernetes-validations[${i}]`, compilation);
     return compiled === undefined ? [] : [compiled];
@@ -92,14 +92,14 @@ function compileRule(
 ): CompiledRule | undefined {
   const oldSelf: CelType = rule.optionalOldSelf === true ? { optional: self } : self;
   const variables = { self, oldSelf };
-  const compiled = compile(rule.rule, { variables, result: 'bool', isStrict });
+  const compiled = compileCel(rule.rule, { variables, result: 'bool', isStrict });
   if (!compiled.ok) {
     const message = `compilation failed: ${compiled.errors.map((error) => error.text).join('\n')}`;
     problems.push({ path: `${path}.rule`, value: rule.rule, message });
     return undefined;
   }
   const isTransition = compiled.program.uses.has('oldSelf');
-  const mistake = isStrict ? literalProblem(rule.rule) : undefined;
+  const mistake = isStrict ? findCelLiteralError(rule.rule) : undefined;
   if (mistake !== undefined)
     problems.push({ path: `${path}.rule`, value: rule.rule, message: `compilation failed: ${mistake}` });
   if (rule.optionalOldSelf !== undefined && !isTransition)
@@ -108,9 +108,9 @@ function compileRule(
       value: String(rule.optionalOldSelf),
       message: 'may not be set if the rule does not use oldSelf',
     });
-  let message: Program | undefined;
+  let message: CelProgram | undefined;
   if ((rule.messageExpression ?? '') !== '') {
-    const text = compile(rule.messageExpression ?? '', { variables, result: 'string', isStrict });
+    const text = compileCel(rule.messageExpression ?? '', { variables, result: 'string', isStrict });
     if (text.ok) message = text.program;
     else {
       const why = `messageExpression compilation failed: ${text.errors.map((error) => error.text).join('\n')}`;
@@ -125,12 +125,12 @@ interface Budget {
 }
 
 interface Run {
-  causes: Causes;
+  causes: ValidationCauses;
   budget: Budget;
 }
 
 /** Evaluates the CEL rules on an object. `old` is undefined for a create. */
-export function checkRules(causes: Causes, root: Node, value: unknown, old: unknown): void {
+export function evaluateValidationRules(causes: ValidationCauses, root: Node, value: unknown, old: unknown): void {
   checkNode({ causes, budget: { left: RUNTIME_COST_BUDGET } }, root, { value, old, path: '' });
 }
 
@@ -150,7 +150,7 @@ function checkNode(run: Run, node: Node, place: Place): void {
   if (Array.isArray(value)) {
     const { items } = node;
     if (items === undefined) return;
-    const before = correlateItems(node.schema, old);
+    const before = correlateListItems(node.schema, old);
     value.forEach((item: unknown, i) => {
       checkNode(run, items, { value: item, old: before(item), path: childPath(path, i) });
     });
@@ -177,9 +177,9 @@ function checkRule(run: Run, node: Node, compiled: CompiledRule, { value, old, p
   const optional = rule.optionalOldSelf === true;
   if (isTransition && old === undefined && !optional) return;
   if (!isTransition && old !== undefined && deepEqual(value, old)) return;
-  const bindings: Record<string, CelValue> = { self: fromJson(value, node.type) };
-  const before = old === undefined ? undefined : fromJson(old, node.type);
-  if (optional) bindings['oldSelf'] = new Optional(before);
+  const bindings: Record<string, CelValue> = { self: celFromJson(value, node.type) };
+  const before = old === undefined ? undefined : celFromJson(old, node.type);
+  if (optional) bindings['oldSelf'] = new CelOptional(before);
   else if (before !== undefined) bindings['oldSelf'] = before;
   const outcome = program.evaluate(bindings, { costLimit: Math.min(PER_CALL_COST_LIMIT, run.budget.left) });
   run.budget.left -= outcome.cost;
@@ -219,4 +219,4 @@ function messageOf(run: Run, { rule, message }: CompiledRule, bindings: Record<s
 
 const MESSAGE_LENGTH_MAX = 5 * 1024;
 
-export type RuleTree = Node;
+export type ValidationRuleTree = Node;

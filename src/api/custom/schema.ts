@@ -49,39 +49,39 @@ export interface JsonSchema {
   'x-kubernetes-validations'?: ValidationRule[];
 }
 
-export type Json = Record<string, unknown>;
+export type JsonObjectValue = Record<string, unknown>;
 
 /** The schema of members that `properties` does not name: a schema, any value (true), or not allowed (undefined). */
-export function additionalOf(schema: JsonSchema): JsonSchema | true | undefined {
+export function additionalPropertiesSchema(schema: JsonSchema): JsonSchema | true | undefined {
   const given = schema.additionalProperties;
   return given === undefined || given === false ? undefined : given;
 }
 
 /** The schema of a member, whether `properties` names it or not. */
-export function memberOf(schema: JsonSchema, key: string): JsonSchema | undefined {
+export function propertySchemaOf(schema: JsonSchema, key: string): JsonSchema | undefined {
   const { properties } = schema;
   if (properties !== undefined && Object.hasOwn(properties, key)) return properties[key];
-  const rest = additionalOf(schema);
+  const rest = additionalPropertiesSchema(schema);
   return rest === true ? undefined : rest;
 }
 
-export function keepsUnknown(schema: JsonSchema): boolean {
+export function preservesUnknownFields(schema: JsonSchema): boolean {
   return schema['x-kubernetes-preserve-unknown-fields'] === true;
 }
 
-export function isEmbedded(schema: JsonSchema): boolean {
+export function isEmbeddedResource(schema: JsonSchema): boolean {
   return schema['x-kubernetes-embedded-resource'] === true;
 }
 
 /** Fields that every object has, even if its schema does not name them. */
-export const OBJECT_FIELDS: ReadonlySet<string> = new Set(['apiVersion', 'kind', 'metadata']);
+export const IMPLICIT_OBJECT_FIELDS: ReadonlySet<string> = new Set(['apiVersion', 'kind', 'metadata']);
 
 /**
  * Returns the keys of an item in a list of type `map`, as a string; undefined if a key without a default is missing.
  */
-export function itemKey(schema: JsonSchema, item: unknown): string | undefined {
+export function listMapItemKey(schema: JsonSchema, item: unknown): string | undefined {
   if (!isRecord(item)) return undefined;
-  const keys: Json = {};
+  const keys: JsonObjectValue = {};
   for (const key of schema['x-kubernetes-list-map-keys'] ?? []) {
     const value = item[key] ?? schema.items?.properties?.[key]?.default;
     if (value !== undefined) keys[key] = value;

@@ -1,5 +1,5 @@
 /** Validates the `format` of a string. The formats that Kubernetes knows are checked; others are ignored. */
-import { isDuration } from '../scalars.ts';
+import { isGoDuration } from '../scalars.ts';
 
 const DATE = /^(\d{4})-(\d\d)-(\d\d)$/;
 const DATE_TIME = /^(\d{4})-(\d\d)-(\d\d)[Tt]([01]\d|2[0-3]):(\d\d):(\d\d)(?:\.\d+)?([Zz]|[+-]\d\d:\d\d)$/;
@@ -71,7 +71,7 @@ const FORMATS: Record<string, (text: string) => boolean> = {
   date: isDate,
   'date-time': isDateTime,
   datetime: isDateTime,
-  duration: (text) => isDuration(text) || WORDY_DURATION.test(text),
+  duration: (text) => isGoDuration(text) || WORDY_DURATION.test(text),
   byte: (text) => BASE64.test(text),
   uuid: (text) => UUID.test(text),
   uuid3: (text) => isUuid(text, /^.{12}3/),
@@ -95,7 +95,7 @@ const FORMATS: Record<string, (text: string) => boolean> = {
 };
 
 /** Returns true if the string violates its format. */
-export function formatProblem(format: string | undefined, text: string): boolean {
+export function violatesStringFormat(format: string | undefined, text: string): boolean {
   if (format === undefined || !Object.hasOwn(FORMATS, format)) return false;
   return FORMATS[format]?.(text) === false;
 }

@@ -33,12 +33,12 @@ export function defaultNetworkPolicy(policy: NetworkPolicy): void {
   }
 }
 
-export function defaultIngressClass(ingressClass: IngressClass): void {
+export function applyIngressClassDefaults(ingressClass: IngressClass): void {
   const parameters = ingressClass.spec?.parameters;
   if (parameters !== undefined) parameters.scope ??= 'Cluster';
 }
 
-export function defaultStorageClass(storageClass: StorageClass): void {
+export function applyStorageClassDefaults(storageClass: StorageClass): void {
   storageClass.reclaimPolicy ||= 'Delete';
   storageClass.volumeBindingMode ??= 'Immediate';
 }

@@ -82,7 +82,7 @@ export function defaultDaemonSet(object: DaemonSet): void {
 const defaultedLabels = new WeakSet<object>();
 
 /** Returns true if the Job has no labels, or only those that `defaultJob` has just copied from its template. */
-export function hasNoOwnLabels({ metadata: { labels = {} } }: Job): boolean {
+export function jobHasNoOwnLabels({ metadata: { labels = {} } }: Job): boolean {
   return Object.keys(labels).length === 0 || defaultedLabels.has(labels);
 }
 

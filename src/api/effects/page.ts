@@ -1,5 +1,10 @@
 /** Renders the field support tables as a section of docs/reference/fields.md. Pure. */
-import { TABLES, type Effect, type EffectTable, type FieldEffect } from './effects.ts';
+import {
+  FIELD_SUPPORT_TABLES,
+  type FieldSupport,
+  type FieldSupportTable,
+  type RuntimeFieldSupport,
+} from './effects.ts';
 
 const HEAD = `## Fields
 
@@ -14,21 +19,21 @@ If containers are [processes of the host](../runtimes.md#the-process-runtime), s
 column. Types that are not listed work as a whole.
 `;
 
-const WORDS: Record<Effect['is'], string> = {
+const WORDS: Record<FieldSupport['is'], string> = {
   works: 'works',
   refused: 'refused',
   meaningless: 'no meaning here',
   ignored: 'ignored',
 };
 
-function textOf(effect: Effect): string {
+function textOf(effect: FieldSupport): string {
   const except = effect.is === 'refused' ? effect.except : [];
   const values = except.map((value) => `\`${typeof value === 'string' ? value : JSON.stringify(value)}\``);
   const word = values.length === 0 ? WORDS[effect.is] : `${WORDS[effect.is]} except ${values.join(' and ')}`;
   return effect.note === '' ? word : `${word}: ${effect.note}`;
 }
 
-function cellsOf(effect: FieldEffect): [string, string] {
+function cellsOf(effect: RuntimeFieldSupport): [string, string] {
   return 'is' in effect ? [textOf(effect), ''] : [textOf(effect.docker), textOf(effect.process)];
 }
 
@@ -40,7 +45,7 @@ const names = (list: readonly string[]): string => list.map((name) => `\`${name}
  */
 function typeSection(
   type: string,
-  fields: EffectTable['types'][string],
+  fields: FieldSupportTable['types'][string],
   /** Maps each rendered table to its type, so that an identical table is not repeated. */
   shown: Map<string, string>,
 ): string | undefined {
@@ -60,14 +65,14 @@ function typeSection(
   if (rows.size === 0) return undefined;
   const head = ['Fields', 'What they do', 'As processes'];
   const table = aligned([head, ...[...rows.values()].map((row) => [names(row.fields), ...row.cells])]);
-  const others = plain.length > 0 ? `${wrapped(`As in Kubernetes: ${names(plain)}.`)}\n\n` : '';
+  const others = plain.length > 0 ? `${wrapDocText(`As in Kubernetes: ${names(plain)}.`)}\n\n` : '';
   const same = shown.get(table);
   if (same !== undefined) return `#### ${type}\n\n${others}The other fields do what those of ${same} do.\n`;
   shown.set(table, type);
   return `#### ${type}\n\n${others}${table}\n`;
 }
 
-function tableSection({ title, types }: EffectTable): string {
+function tableSection({ title, types }: FieldSupportTable): string {
   const shown = new Map<string, string>();
   return [
     `### ${title}\n`,
@@ -78,7 +83,7 @@ function tableSection({ title, types }: EffectTable): string {
 /** The line width of the project's documentation. */
 const WIDTH = 130;
 
-export function wrapped(text: string): string {
+export function wrapDocText(text: string): string {
   const lines = [''];
   for (const word of text.split(' ')) {
     const line = lines.at(-1) ?? '';
@@ -97,6 +102,6 @@ function aligned(rows: string[][]): string {
   return [line(head), line(widths.map((width) => '-'.repeat(width))), ...body.map(line)].join('\n');
 }
 
-export function fieldsPart(): string {
-  return [HEAD, ...TABLES.map(tableSection)].join('\n');
+export function renderFieldSupportDocs(): string {
+  return [HEAD, ...FIELD_SUPPORT_TABLES.map(tableSection)].join('\n');
 }

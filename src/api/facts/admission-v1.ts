@@ -1,5 +1,5 @@
 /** Types of io.k8s.api.admission.v1. The notation is in facts.ts. */
-export const admissionV1 = `
+export const admissionV1TypeTable = `
 AdmissionReview +meta-v1.TypeMeta#0 request:AdmissionRequest#1? response:AdmissionResponse#2?
 AdmissionRequest uid:string#1~ kind:meta-v1.GroupVersionKind#2~& resource:meta-v1.GroupVersionResource#3~&
   subResource:string#4? requestKind:meta-v1.GroupVersionKind#13? requestResource:meta-v1.GroupVersionResource#14?

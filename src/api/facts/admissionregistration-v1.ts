@@ -1,5 +1,5 @@
 /** Types of io.k8s.api.admissionregistration.v1. The notation is in facts.ts. */
-export const admissionregistrationV1 = `
+export const admissionregistrationV1TypeTable = `
 Rule apiGroups:[]string#1?@atomic apiVersions:[]string#2?@atomic resources:[]string#3?@atomic
   scope:string#4?*|Cluster|Namespaced|*
 ValidatingAdmissionPolicy +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec:ValidatingAdmissionPolicySpec#2?&

@@ -1,6 +1,6 @@
 /** Types of io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1. The notation is in facts.ts.
     Values of any shape (JSON, a schema or a boolean) are RawExtension here; src/api/custom validates them. */
-export const apiextensionsV1 = `
+export const apiextensionsV1TypeTable = `
 CustomResourceDefinitionSpec group:string#1 names:CustomResourceDefinitionNames#3& scope:string#4|Cluster|Namespaced
   versions:[]CustomResourceDefinitionVersion#7@atomic conversion:CustomResourceConversion#9?
   preserveUnknownFields:boolean#10?

@@ -1,5 +1,5 @@
 /** Types of io.k8s.kube-aggregator.pkg.apis.apiregistration.v1. The notation is in facts.ts. */
-export const apiregistrationV1 = `
+export const apiregistrationV1TypeTable = `
 APIServiceList +meta-v1.TypeMeta#0 metadata:meta-v1.ListMeta#1?& items:[]APIService#2
 ServiceReference namespace:string#1? name:string#2? port:int32#3?*
 APIServiceSpec service:ServiceReference#1? group:string#2? version:string#3? insecureSkipTLSVerify:boolean#4?

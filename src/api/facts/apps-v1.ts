@@ -1,5 +1,5 @@
 /** Types of io.k8s.api.apps.v1. The notation is in facts.ts. */
-export const appsV1 = `
+export const appsV1TypeTable = `
 StatefulSet +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec:StatefulSetSpec#2?& status:StatefulSetStatus#3?&
 StatefulSetUpdateStrategy type:string#1?|RollingUpdate|OnDelete rollingUpdate:RollingUpdateStatefulSetStrategy#2?
 RollingUpdateStatefulSetStrategy partition:int32#1?* maxUnavailable:IntOrString#2?*

@@ -1,5 +1,5 @@
 /** Types of io.k8s.api.authentication.v1. The notation is in facts.ts. */
-export const authenticationV1 = `
+export const authenticationV1TypeTable = `
 TokenReview +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec:TokenReviewSpec#2& status:TokenReviewStatus#3?&
 TokenReviewSpec token:string#1?! audiences:[]string#2?@atomic
 TokenReviewStatus authenticated:boolean#1? user:UserInfo#2?& audiences:[]string#4?@atomic error:string#3?

@@ -1,5 +1,5 @@
 /** Types of io.k8s.api.authorization.v1. The notation is in facts.ts. */
-export const authorizationV1 = `
+export const authorizationV1TypeTable = `
 SubjectAccessReview +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec:SubjectAccessReviewSpec#2&
   status:SubjectAccessReviewStatus#3?&
 SelfSubjectAccessReview +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec:SelfSubjectAccessReviewSpec#2&

@@ -1,5 +1,5 @@
 /** Types of io.k8s.api.autoscaling.v1. The notation is in facts.ts. */
-export const autoscalingV1 = `
+export const autoscalingV1TypeTable = `
 CrossVersionObjectReference kind:string#1 name:string#2 apiVersion:string#3?
 HorizontalPodAutoscalerSpec scaleTargetRef:CrossVersionObjectReference#1& minReplicas:int32#2?* maxReplicas:int32#3
   targetCPUUtilizationPercentage:int32#4?*

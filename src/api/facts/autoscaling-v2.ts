@@ -1,5 +1,5 @@
 /** Types of io.k8s.api.autoscaling.v2. The notation is in facts.ts. */
-export const autoscalingV2 = `
+export const autoscalingV2TypeTable = `
 HorizontalPodAutoscaler +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec:HorizontalPodAutoscalerSpec#2?!&
   status:HorizontalPodAutoscalerStatus#3?&
 HorizontalPodAutoscalerSpec scaleTargetRef:CrossVersionObjectReference#1& minReplicas:int32#2?* maxReplicas:int32#3

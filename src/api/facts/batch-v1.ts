@@ -1,5 +1,5 @@
 /** Types of io.k8s.api.batch.v1. The notation is in facts.ts. */
-export const batchV1 = `
+export const batchV1TypeTable = `
 Job +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec:JobSpec#2?& status:JobStatus#3?&
 JobList +meta-v1.TypeMeta#0 metadata:meta-v1.ListMeta#1?& items:[]Job#2
 PodFailurePolicyOnExitCodesRequirement containerName:string#1?* operator:string#2|In|NotIn values:[]int32#3@set

@@ -1,5 +1,5 @@
 /** Types of io.k8s.api.certificates.v1. The notation is in facts.ts. */
-export const certificatesV1 = `
+export const certificatesV1TypeTable = `
 CertificateSigningRequest +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec:CertificateSigningRequestSpec#2&
   status:CertificateSigningRequestStatus#3?&
 CertificateSigningRequestSpec request:bytes#1 signerName:string#7 expirationSeconds:int32#8?*

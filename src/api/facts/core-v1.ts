@@ -1,5 +1,5 @@
 /** Types of io.k8s.api.core.v1. The notation is in facts.ts. */
-export const coreV1 = `
+export const coreV1TypeTable = `
 Volume name:string#1 +VolumeSource#2
 VolumeSource hostPath:HostPathVolumeSource#1? emptyDir:EmptyDirVolumeSource#2?
   gcePersistentDisk:GCEPersistentDiskVolumeSource#3? awsElasticBlockStore:AWSElasticBlockStoreVolumeSource#4?

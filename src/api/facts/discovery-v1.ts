@@ -1,5 +1,5 @@
 /** Types of io.k8s.api.discovery.v1. The notation is in facts.ts. */
-export const discoveryV1 = `
+export const discoveryV1TypeTable = `
 EndpointSlice +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& addressType:string#4 endpoints:[]Endpoint#2~@atomic
   ports:[]EndpointPort#3~@atomic
 Endpoint addresses:[]string#1@set conditions:EndpointConditions#2?& hostname:string#3?*

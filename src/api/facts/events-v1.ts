@@ -1,5 +1,5 @@
 /** Types of io.k8s.api.events.v1. The notation is in facts.ts. */
-export const eventsV1 = `
+export const eventsV1TypeTable = `
 Event +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1~& eventTime:MicroTime#2& series:EventSeries#3?
   reportingController:string#4? reportingInstance:string#5? action:string#6? reason:string#7?
   regarding:core-v1.ObjectReference#8?& related:core-v1.ObjectReference#9? note:string#10? type:string#11?

@@ -11,32 +11,32 @@
  *   ^merge:key                  strategy of strategic merge patch, and the key that identifies the items
  *   =value                      default, in JSON or as plain text     |A|B   closed set of values (`_` for a space)
  */
-import { admissionV1 } from './admission-v1.ts';
-import { admissionregistrationV1 } from './admissionregistration-v1.ts';
-import { apiextensionsV1 } from './apiextensions-v1.ts';
-import { apiregistrationV1 } from './apiregistration-v1.ts';
-import { appsV1 } from './apps-v1.ts';
-import { authenticationV1 } from './authentication-v1.ts';
-import { authorizationV1 } from './authorization-v1.ts';
-import { autoscalingV1 } from './autoscaling-v1.ts';
-import { autoscalingV2 } from './autoscaling-v2.ts';
-import { batchV1 } from './batch-v1.ts';
-import { certificatesV1 } from './certificates-v1.ts';
-import { coordinationV1 } from './coordination-v1.ts';
-import { coreV1 } from './core-v1.ts';
-import { discoveryV1 } from './discovery-v1.ts';
-import { eventsV1 } from './events-v1.ts';
-import { flowcontrolV1 } from './flowcontrol-v1.ts';
-import { metaV1 } from './meta-v1.ts';
-import { metricsV1beta1 } from './metrics-v1beta1.ts';
-import { networkingV1 } from './networking-v1.ts';
-import { nodeV1 } from './node-v1.ts';
-import { policyV1 } from './policy-v1.ts';
-import { rbacV1 } from './rbac-v1.ts';
-import { resourceV1 } from './resource-v1.ts';
-import { schedulingV1 } from './scheduling-v1.ts';
-import { schedulingV1alpha2 } from './scheduling-v1alpha2.ts';
-import { storageV1 } from './storage-v1.ts';
+import { admissionV1TypeTable } from './admission-v1.ts';
+import { admissionregistrationV1TypeTable } from './admissionregistration-v1.ts';
+import { apiextensionsV1TypeTable } from './apiextensions-v1.ts';
+import { apiregistrationV1TypeTable } from './apiregistration-v1.ts';
+import { appsV1TypeTable } from './apps-v1.ts';
+import { authenticationV1TypeTable } from './authentication-v1.ts';
+import { authorizationV1TypeTable } from './authorization-v1.ts';
+import { autoscalingV1TypeTable } from './autoscaling-v1.ts';
+import { autoscalingV2TypeTable } from './autoscaling-v2.ts';
+import { batchV1TypeTable } from './batch-v1.ts';
+import { certificatesV1TypeTable } from './certificates-v1.ts';
+import { coordinationV1TypeTable } from './coordination-v1.ts';
+import { coreV1TypeTable } from './core-v1.ts';
+import { discoveryV1TypeTable } from './discovery-v1.ts';
+import { eventsV1TypeTable } from './events-v1.ts';
+import { flowcontrolV1TypeTable } from './flowcontrol-v1.ts';
+import { metaV1TypeTable } from './meta-v1.ts';
+import { metricsV1beta1TypeTable } from './metrics-v1beta1.ts';
+import { networkingV1TypeTable } from './networking-v1.ts';
+import { nodeV1TypeTable } from './node-v1.ts';
+import { policyV1TypeTable } from './policy-v1.ts';
+import { rbacV1TypeTable } from './rbac-v1.ts';
+import { resourceV1TypeTable } from './resource-v1.ts';
+import { schedulingV1TypeTable } from './scheduling-v1.ts';
+import { schedulingV1alpha2TypeTable } from './scheduling-v1alpha2.ts';
+import { storageV1TypeTable } from './storage-v1.ts';
 
 /** Leaf types; every other type name is the full `io.k8s.…` name of a struct. */
 export type ScalarType =
@@ -54,7 +54,7 @@ export type ScalarType =
   | 'RawExtension'
   | 'FieldsV1';
 
-export interface FieldFacts {
+export interface FieldSchema {
   /** The field's JSON name; '' for an inlined struct. */
   readonly name: string;
   /** Protobuf number; 0 when the field is not in protobuf (TypeMeta). */
@@ -86,44 +86,44 @@ export interface FieldFacts {
   readonly default: unknown;
 }
 
-export interface TypeFacts {
+export interface TypeSchema {
   /** The full type name, such as `io.k8s.api.core.v1.Pod`. */
   readonly name: string;
   /** The fields as declared, for protobuf: an inlined struct is one entry. */
-  readonly declared: readonly FieldFacts[];
+  readonly declared: readonly FieldSchema[];
   /** The fields for JSON, those of inlined structs included. */
-  readonly fields: readonly FieldFacts[];
-  readonly byName: ReadonlyMap<string, FieldFacts>;
-  readonly byNumber: ReadonlyMap<number, FieldFacts>;
+  readonly fields: readonly FieldSchema[];
+  readonly byName: ReadonlyMap<string, FieldSchema>;
+  readonly byNumber: ReadonlyMap<number, FieldSchema>;
 }
 
 const GROUPS: Record<string, readonly [group: string, rows: string]> = {
-  'admission-v1': ['io.k8s.api.admission.v1', admissionV1],
-  'admissionregistration-v1': ['io.k8s.api.admissionregistration.v1', admissionregistrationV1],
-  'apiextensions-v1': ['io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1', apiextensionsV1],
-  'apiregistration-v1': ['io.k8s.kube-aggregator.pkg.apis.apiregistration.v1', apiregistrationV1],
-  'apps-v1': ['io.k8s.api.apps.v1', appsV1],
-  'authentication-v1': ['io.k8s.api.authentication.v1', authenticationV1],
-  'authorization-v1': ['io.k8s.api.authorization.v1', authorizationV1],
-  'autoscaling-v1': ['io.k8s.api.autoscaling.v1', autoscalingV1],
-  'autoscaling-v2': ['io.k8s.api.autoscaling.v2', autoscalingV2],
-  'batch-v1': ['io.k8s.api.batch.v1', batchV1],
-  'certificates-v1': ['io.k8s.api.certificates.v1', certificatesV1],
-  'coordination-v1': ['io.k8s.api.coordination.v1', coordinationV1],
-  'core-v1': ['io.k8s.api.core.v1', coreV1],
-  'discovery-v1': ['io.k8s.api.discovery.v1', discoveryV1],
-  'events-v1': ['io.k8s.api.events.v1', eventsV1],
-  'flowcontrol-v1': ['io.k8s.api.flowcontrol.v1', flowcontrolV1],
-  'meta-v1': ['io.k8s.apimachinery.pkg.apis.meta.v1', metaV1],
-  'metrics-v1beta1': ['io.k8s.metrics.pkg.apis.metrics.v1beta1', metricsV1beta1],
-  'networking-v1': ['io.k8s.api.networking.v1', networkingV1],
-  'node-v1': ['io.k8s.api.node.v1', nodeV1],
-  'policy-v1': ['io.k8s.api.policy.v1', policyV1],
-  'rbac-v1': ['io.k8s.api.rbac.v1', rbacV1],
-  'resource-v1': ['io.k8s.api.resource.v1', resourceV1],
-  'scheduling-v1': ['io.k8s.api.scheduling.v1', schedulingV1],
-  'scheduling-v1alpha2': ['io.k8s.api.scheduling.v1alpha2', schedulingV1alpha2],
-  'storage-v1': ['io.k8s.api.storage.v1', storageV1],
+  'admission-v1': ['io.k8s.api.admission.v1', admissionV1TypeTable],
+  'admissionregistration-v1': ['io.k8s.api.admissionregistration.v1', admissionregistrationV1TypeTable],
+  'apiextensions-v1': ['io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1', apiextensionsV1TypeTable],
+  'apiregistration-v1': ['io.k8s.kube-aggregator.pkg.apis.apiregistration.v1', apiregistrationV1TypeTable],
+  'apps-v1': ['io.k8s.api.apps.v1', appsV1TypeTable],
+  'authentication-v1': ['io.k8s.api.authentication.v1', authenticationV1TypeTable],
+  'authorization-v1': ['io.k8s.api.authorization.v1', authorizationV1TypeTable],
+  'autoscaling-v1': ['io.k8s.api.autoscaling.v1', autoscalingV1TypeTable],
+  'autoscaling-v2': ['io.k8s.api.autoscaling.v2', autoscalingV2TypeTable],
+  'batch-v1': ['io.k8s.api.batch.v1', batchV1TypeTable],
+  'certificates-v1': ['io.k8s.api.certificates.v1', certificatesV1TypeTable],
+  'coordination-v1': ['io.k8s.api.coordination.v1', coordinationV1TypeTable],
+  'core-v1': ['io.k8s.api.core.v1', coreV1TypeTable],
+  'discovery-v1': ['io.k8s.api.discovery.v1', discoveryV1TypeTable],
+  'events-v1': ['io.k8s.api.events.v1', eventsV1TypeTable],
+  'flowcontrol-v1': ['io.k8s.api.flowcontrol.v1', flowcontrolV1TypeTable],
+  'meta-v1': ['io.k8s.apimachinery.pkg.apis.meta.v1', metaV1TypeTable],
+  'metrics-v1beta1': ['io.k8s.metrics.pkg.apis.metrics.v1beta1', metricsV1beta1TypeTable],
+  'networking-v1': ['io.k8s.api.networking.v1', networkingV1TypeTable],
+  'node-v1': ['io.k8s.api.node.v1', nodeV1TypeTable],
+  'policy-v1': ['io.k8s.api.policy.v1', policyV1TypeTable],
+  'rbac-v1': ['io.k8s.api.rbac.v1', rbacV1TypeTable],
+  'resource-v1': ['io.k8s.api.resource.v1', resourceV1TypeTable],
+  'scheduling-v1': ['io.k8s.api.scheduling.v1', schedulingV1TypeTable],
+  'scheduling-v1alpha2': ['io.k8s.api.scheduling.v1alpha2', schedulingV1alpha2TypeTable],
+  'storage-v1': ['io.k8s.api.storage.v1', storageV1TypeTable],
 };
 
 const SCALARS: ReadonlySet<string> = new Set<ScalarType>([
@@ -145,7 +145,7 @@ const SCALARS: ReadonlySet<string> = new Set<ScalarType>([
 const FIELD =
   /^(?:\+|(?<name>[^:]+):)(?<shape>\{\}\[\]|\{\}|\[\])?(?<type>[\w.-]+)#(?<number>\d+)(?<flags>[?*~!]*)(?<plain>&?)(?:@(?<list>\w+)(?:\((?<keys>[^)]*)\))?)?(?:\^(?<strategy>[\w,]+)(?::(?<mergeKey>\w+))?)?(?:=(?<default>[^|]*))?(?:\|(?<enum>.*))?$/;
 
-const SHAPES: Record<string, FieldFacts['shape']> = { '': 'single', '[]': 'list', '{}': 'map', '{}[]': 'mapOfLists' };
+const SHAPES: Record<string, FieldSchema['shape']> = { '': 'single', '[]': 'list', '{}': 'map', '{}[]': 'mapOfLists' };
 
 function parseDefault(type: string, text: string | undefined): unknown {
   if (text === undefined) return undefined;
@@ -165,7 +165,7 @@ function isPlain(type: string): boolean {
   return ['string', 'boolean', 'int32', 'int64', 'double'].includes(type);
 }
 
-function parseField(text: string, group: string): FieldFacts {
+function parseField(text: string, group: string): FieldSchema {
   const part = FIELD.exec(text)?.groups;
   if (part === undefined) throw new Error(`type facts: cannot read field ${text} of ${group}`);
   const flags = part['flags'] ?? '';
@@ -182,9 +182,9 @@ function parseField(text: string, group: string): FieldFacts {
     pointer: flags.includes('*'),
     always: part['plain'] === '&' || (/^[~!]*$/.test(flags) && (shape !== 'single' || isPlain(type))),
     required: flags === '' || flags.includes('!'),
-    listType: shape === 'list' ? (listOrMapType as FieldFacts['listType']) : undefined,
+    listType: shape === 'list' ? (listOrMapType as FieldSchema['listType']) : undefined,
     mapKeys: part['keys']?.split(',') ?? [],
-    mapType: shape === 'list' ? undefined : (listOrMapType as FieldFacts['mapType']),
+    mapType: shape === 'list' ? undefined : (listOrMapType as FieldSchema['mapType']),
     mergeKey: part['mergeKey'],
     patchStrategy: part['strategy'],
     enum: part['enum']?.split('|').map((value) => (value === '""' ? '' : value.replaceAll('_', ' '))),
@@ -198,7 +198,7 @@ interface Unread {
   group: string;
 }
 
-function linesOfTypes(): Map<string, Unread | TypeFacts> {
+function linesOfTypes(): Map<string, Unread | TypeSchema> {
   const lines = new Map<string, Unread>();
   for (const [group, text] of Object.values(GROUPS))
     for (const line of text.trim().split(/\n(?! )/)) lines.set(`${group}.${/^\S+/.exec(line)?.[0]}`, { line, group });
@@ -209,13 +209,13 @@ function linesOfTypes(): Map<string, Unread | TypeFacts> {
 class Types {
   readonly #types = linesOfTypes();
 
-  get(name: string): TypeFacts | undefined {
+  get(name: string): TypeSchema | undefined {
     const found = this.#types.get(name);
     if (found === undefined || !('line' in found)) return found;
     const [, ...texts] = found.line.split(/\s+/);
     const declared = texts.map((text) => parseField(text, found.group));
     const fields = declared.some(({ inline }) => inline) ? this.#melt(declared) : declared;
-    const type: TypeFacts = {
+    const type: TypeSchema = {
       name,
       declared,
       fields,
@@ -227,7 +227,7 @@ class Types {
   }
 
   /** Replaces inlined structs by their fields. */
-  #melt(fields: readonly FieldFacts[]): FieldFacts[] {
+  #melt(fields: readonly FieldSchema[]): FieldSchema[] {
     return fields.flatMap((field) => (field.inline ? (this.get(field.type)?.fields ?? []) : [field]));
   }
 
@@ -235,26 +235,26 @@ class Types {
     return this.#types.keys();
   }
 
-  *values(): Iterable<TypeFacts> {
+  *values(): Iterable<TypeSchema> {
     for (const name of this.keys()) yield this.get(name)!;
   }
 }
 
-export const TYPES = new Types();
+export const API_TYPE_SCHEMAS = new Types();
 
 /** Returns the schema of a struct type; undefined for scalars and unknown names. */
-export function findType(name: string): TypeFacts | undefined {
-  return TYPES.get(name);
+export function findTypeSchema(name: string): TypeSchema | undefined {
+  return API_TYPE_SCHEMAS.get(name);
 }
 
 /** Returns the schema of a struct type. An unknown name is a bug, and throws. */
-export function typeOf(name: string): TypeFacts {
-  const type = TYPES.get(name);
+export function requireTypeSchema(name: string): TypeSchema {
+  const type = API_TYPE_SCHEMAS.get(name);
   if (type === undefined) throw new Error(`no facts about type ${name}`);
   return type;
 }
 
 /** Returns a type's JSON fields, including those of inlined structs. */
-export function fieldsOf(name: string): readonly FieldFacts[] {
-  return typeOf(name).fields;
+export function jsonFieldsOfType(name: string): readonly FieldSchema[] {
+  return requireTypeSchema(name).fields;
 }

@@ -1,5 +1,5 @@
 /** Types of io.k8s.api.flowcontrol.v1. The notation is in facts.ts. */
-export const flowcontrolV1 = `
+export const flowcontrolV1TypeTable = `
 FlowSchema +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec:FlowSchemaSpec#2?& status:FlowSchemaStatus#3?&
 FlowSchemaList +meta-v1.TypeMeta#0 metadata:meta-v1.ListMeta#1?& items:[]FlowSchema#2
 FlowSchemaSpec priorityLevelConfiguration:PriorityLevelConfigurationReference#1& matchingPrecedence:int32#2~

@@ -1,5 +1,5 @@
 /** Types of io.k8s.apimachinery.pkg.apis.meta.v1. The notation is in facts.ts. */
-export const metaV1 = `
+export const metaV1TypeTable = `
 GroupVersionResource group:string#1 version:string#2 resource:string#3
 GroupVersionKind group:string#1 version:string#2 kind:string#3
 TypeMeta kind:string#1? apiVersion:string#2?

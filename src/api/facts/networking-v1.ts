@@ -1,5 +1,5 @@
 /** Types of io.k8s.api.networking.v1. The notation is in facts.ts. */
-export const networkingV1 = `
+export const networkingV1TypeTable = `
 NetworkPolicy +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec:NetworkPolicySpec#2?&
 NetworkPolicySpec podSelector:meta-v1.LabelSelector#1~& ingress:[]NetworkPolicyIngressRule#2?@atomic
   egress:[]NetworkPolicyEgressRule#3?@atomic policyTypes:[]string#4?@atomic|Ingress|Egress

@@ -1,5 +1,5 @@
 /** Types of io.k8s.api.policy.v1. The notation is in facts.ts. */
-export const policyV1 = `
+export const policyV1TypeTable = `
 PodDisruptionBudgetSpec minAvailable:IntOrString#1?* selector:meta-v1.LabelSelector#2?^replace
   maxUnavailable:IntOrString#3?* unhealthyPodEvictionPolicy:string#4?*|IfHealthyBudget|AlwaysAllow
 PodDisruptionBudgetStatus observedGeneration:int64#1? disruptedPods:{}Time#2? disruptionsAllowed:int32#3~

@@ -1,5 +1,5 @@
 /** Types of io.k8s.api.rbac.v1. The notation is in facts.ts. */
-export const rbacV1 = `
+export const rbacV1TypeTable = `
 PolicyRule verbs:[]string#1@atomic apiGroups:[]string#2?@atomic resources:[]string#3?@atomic
   resourceNames:[]string#4?@atomic nonResourceURLs:[]string#5?@atomic
 Subject kind:string#1 apiGroup:string#2? name:string#3 namespace:string#4?

@@ -1,5 +1,5 @@
 /** Types of io.k8s.api.resource.v1. The notation is in facts.ts. */
-export const resourceV1 = `
+export const resourceV1TypeTable = `
 ResourceSlice +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& spec:ResourceSliceSpec#2&
 ResourceSliceSpec driver:string#1 pool:ResourcePool#2& nodeName:string#3?* nodeSelector:core-v1.NodeSelector#4?
   allNodes:boolean#5?* devices:[]Device#6?@atomic perDeviceNodeSelection:boolean#7?*

@@ -1,5 +1,5 @@
 /** Types of io.k8s.api.scheduling.v1alpha2, without the fields of features that are off by default. The notation is in facts.ts. */
-export const schedulingV1alpha2 = `
+export const schedulingV1alpha2TypeTable = `
 BasicSchedulingPolicy
 GangSchedulingPolicy minCount:int32#1
 PodGroupSchedulingPolicy basic:BasicSchedulingPolicy#1?* gang:GangSchedulingPolicy#2?*

@@ -1,5 +1,5 @@
 /** Types of io.k8s.api.storage.v1. The notation is in facts.ts. */
-export const storageV1 = `
+export const storageV1TypeTable = `
 StorageClass +meta-v1.TypeMeta#0 metadata:meta-v1.ObjectMeta#1?& provisioner:string#2 parameters:{}string#3?
   reclaimPolicy:string#4?*|Recycle|Delete|Retain mountOptions:[]string#5?@atomic allowVolumeExpansion:boolean#6?*
   volumeBindingMode:string#7?*|Immediate|WaitForFirstConsumer

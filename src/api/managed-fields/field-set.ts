@@ -16,7 +16,7 @@ export const FIELD_DEPTH_MAX = 64;
 /** A shared empty map. Most sets are leaves, and a Map for each would be the largest cost of a comparison. */
 const NO_CHILDREN: ReadonlyMap<string, FieldSet> = new Map();
 
-export function emptySet(): FieldSet {
+export function emptyFieldSet(): FieldSet {
   return { member: false, children: NO_CHILDREN };
 }
 
@@ -26,9 +26,9 @@ function ownChildren(set: FieldSet): Map<string, FieldSet> {
   return set.children as Map<string, FieldSet>;
 }
 
-export function isEmptySet(set: FieldSet): boolean {
+export function isEmptyFieldSet(set: FieldSet): boolean {
   if (set.member) return false;
-  for (const child of set.children.values()) if (!isEmptySet(child)) return false;
+  for (const child of set.children.values()) if (!isEmptyFieldSet(child)) return false;
   return true;
 }
 
@@ -37,12 +37,12 @@ function isNothing(set: FieldSet): boolean {
   return !set.member && set.children.size === 0;
 }
 
-export function insert(set: FieldSet, path: readonly string[]): void {
+export function insertFieldPath(set: FieldSet, path: readonly string[]): void {
   nodeAt(set, path).member = true;
 }
 
 /** Adds all of `inner` below a path that is still empty; `inner` becomes a part of `set`. */
-export function insertSet(set: FieldSet, path: readonly string[], inner: FieldSet): void {
+export function insertFieldSet(set: FieldSet, path: readonly string[], inner: FieldSet): void {
   const node = nodeAt(set, path);
   node.member = inner.member;
   node.children = inner.children;
@@ -53,7 +53,7 @@ function nodeAt(set: FieldSet, path: readonly string[]): FieldSet {
   for (const element of path) {
     let child = at.children.get(element);
     if (child === undefined) {
-      child = emptySet();
+      child = emptyFieldSet();
       ownChildren(at).set(element, child);
     }
     at = child;
@@ -62,25 +62,25 @@ function nodeAt(set: FieldSet, path: readonly string[]): FieldSet {
 }
 
 /** The union of both sets. */
-export function union(a: FieldSet, b: FieldSet): FieldSet {
+export function fieldSetUnion(a: FieldSet, b: FieldSet): FieldSet {
   if (isNothing(b)) return a;
   if (isNothing(a)) return b;
   const children = new Map(a.children);
   for (const [element, child] of b.children) {
     const other = children.get(element);
-    children.set(element, other === undefined ? child : union(other, child));
+    children.set(element, other === undefined ? child : fieldSetUnion(other, child));
   }
   return { member: a.member || b.member, children };
 }
 
 /** The intersection of both sets. */
-export function intersection(a: FieldSet, b: FieldSet): FieldSet {
+export function fieldSetIntersection(a: FieldSet, b: FieldSet): FieldSet {
   const children = new Map<string, FieldSet>();
   for (const [element, child] of a.children) {
     const other = b.children.get(element);
     if (other === undefined) continue;
-    const both = intersection(child, other);
-    if (!isEmptySet(both)) children.set(element, both);
+    const both = fieldSetIntersection(child, other);
+    if (!isEmptyFieldSet(both)) children.set(element, both);
   }
   return { member: a.member && b.member, children };
 }
@@ -89,47 +89,47 @@ export function intersection(a: FieldSet, b: FieldSet): FieldSet {
  * Returns the members of `a` that are not in `b`. Members below a member of `b` remain, unless they are in `b`
  * themselves.
  */
-export function difference(a: FieldSet, b: FieldSet): FieldSet {
+export function fieldSetDifference(a: FieldSet, b: FieldSet): FieldSet {
   if (isNothing(b)) return a;
   const children = new Map<string, FieldSet>();
   for (const [element, child] of a.children) {
     const other = b.children.get(element);
-    const rest = other === undefined ? child : difference(child, other);
-    if (!isEmptySet(rest)) children.set(element, rest);
+    const rest = other === undefined ? child : fieldSetDifference(child, other);
+    if (!isEmptyFieldSet(rest)) children.set(element, rest);
   }
   return { member: a.member && !b.member, children };
 }
 
 /** The set without everything at and below the members of `cut`. */
-export function without(set: FieldSet, cut: FieldSet): FieldSet {
-  if (cut.member) return emptySet();
+export function withoutFieldSubtrees(set: FieldSet, cut: FieldSet): FieldSet {
+  if (cut.member) return emptyFieldSet();
   const children = new Map<string, FieldSet>();
   for (const [element, child] of set.children) {
     const other = cut.children.get(element);
-    const rest = other === undefined ? child : without(child, other);
-    if (!isEmptySet(rest)) children.set(element, rest);
+    const rest = other === undefined ? child : withoutFieldSubtrees(child, other);
+    if (!isEmptyFieldSet(rest)) children.set(element, rest);
   }
   return { member: set.member, children };
 }
 
 /** Returns the members at or below those of `kept`, with the paths to them. `*` in `kept` matches any element. */
-export function within(set: FieldSet, kept: FieldSet): FieldSet {
+export function withinFieldSubtrees(set: FieldSet, kept: FieldSet): FieldSet {
   if (kept.member) return set;
   const children = new Map<string, FieldSet>();
   for (const [element, child] of set.children) {
     const other = kept.children.get(element) ?? kept.children.get('*');
-    const rest = other === undefined ? emptySet() : within(child, other);
-    if (!isEmptySet(rest)) children.set(element, rest);
+    const rest = other === undefined ? emptyFieldSet() : withinFieldSubtrees(child, other);
+    if (!isEmptyFieldSet(rest)) children.set(element, rest);
   }
   return { member: set.member && children.size > 0, children };
 }
 
-export function equalSets(a: FieldSet, b: FieldSet): boolean {
-  return isEmptySet(difference(a, b)) && isEmptySet(difference(b, a));
+export function equalFieldSets(a: FieldSet, b: FieldSet): boolean {
+  return isEmptyFieldSet(fieldSetDifference(a, b)) && isEmptyFieldSet(fieldSetDifference(b, a));
 }
 
 /** The members as paths, in the order of their elements. */
-export function pathsOf(set: FieldSet): string[][] {
+export function fieldSetPaths(set: FieldSet): string[][] {
   const paths: string[][] = [];
   const walk = (node: FieldSet, path: string[]): void => {
     if (node.member) paths.push(path);
@@ -154,18 +154,18 @@ export function toFieldsV1(set: FieldSet): FieldsV1 {
   if (elements.length > 1) elements.sort(byElement);
   for (const element of elements) {
     const child = children.get(element);
-    if (child !== undefined && !isEmptySet(child)) result[element] = toFieldsV1(child);
+    if (child !== undefined && !isEmptyFieldSet(child)) result[element] = toFieldsV1(child);
   }
   return result;
 }
 
 /** Returns true if both sets have a common member, without building the intersection. */
-export function sharesMember(fields: FieldsV1, set: FieldSet): boolean {
+export function fieldSetsOverlap(fields: FieldsV1, set: FieldSet): boolean {
   for (const [element, child] of set.children) {
     const below = fields[element] as FieldsV1 | undefined;
     if (below === undefined) continue;
     if (child.member && (below['.'] !== undefined || Object.keys(below).length === 0)) return true;
-    if (child.children.size > 0 && sharesMember(below, child)) return true;
+    if (child.children.size > 0 && fieldSetsOverlap(below, child)) return true;
   }
   return false;
 }
@@ -173,7 +173,7 @@ export function sharesMember(fields: FieldsV1, set: FieldSet): boolean {
 /** Parses FieldsV1 JSON; undefined if it is not a valid field set. */
 export function fromFieldsV1(value: unknown, depth = 0): FieldSet | undefined {
   if (!isRecord(value) || depth > FIELD_DEPTH_MAX) return undefined;
-  const set = emptySet();
+  const set = emptyFieldSet();
   const elements = Object.keys(value);
   for (const element of elements) {
     if (element === '.') {
@@ -197,7 +197,7 @@ function byElement(a: string, b: string): number {
 }
 
 /** The path as displayed: `.spec.containers[name="web"].image`. */
-export function pathText(path: readonly string[]): string {
+export function formatFieldPath(path: readonly string[]): string {
   return path.map(elementText).join('');
 }
 

@@ -7,29 +7,29 @@
  */
 import { parseStrictJson } from '#src/base/strict-json.ts';
 import { decodeKind } from '../decode.ts';
-import { resetPaths, writtenPaths } from '../endpoints.ts';
-import type { Kind } from '../kind.ts';
+import { resetFieldPaths, subresourceWritablePaths } from '../endpoints.ts';
+import type { ApiKind } from '../kind.ts';
 import { deepEqual, type KubeObject, type ManagedFieldsEntry } from '../object.ts';
 import {
-  difference,
-  emptySet,
-  equalSets,
+  fieldSetDifference,
+  emptyFieldSet,
+  equalFieldSets,
   fromFieldsV1,
-  insert,
-  intersection,
-  isEmptySet,
-  sharesMember,
+  insertFieldPath,
+  fieldSetIntersection,
+  isEmptyFieldSet,
+  fieldSetsOverlap,
   toFieldsV1,
-  union,
-  within,
-  without,
-  pathsOf,
-  pathText,
+  fieldSetUnion,
+  withinFieldSubtrees,
+  withoutFieldSubtrees,
+  fieldSetPaths,
+  formatFieldPath,
   type FieldSet,
   type FieldsV1,
 } from './field-set.ts';
-import { schemaOfKind, type Schema } from './schema.ts';
-import { compare, fieldsOf, merge, removeFields, withNamedParents } from './walk.ts';
+import { mergeSchemaOfKind, type MergeSchema } from './schema.ts';
+import { diffFieldSets, fieldSetOfValue, mergeAppliedValue, removeFields, withNamedParents } from './walk.ts';
 import { LAST_APPLIED_ANNOTATION } from '../well-known.ts';
 import { ApiError, type StatusCause } from '../api-error.ts';
 
@@ -37,9 +37,9 @@ import { ApiError, type StatusCause } from '../api-error.ts';
 const UPDATE_MANAGERS_MAX = 10;
 const ANCIENT_MANAGER = 'ancient-changes';
 const BEFORE_FIRST_APPLY = 'before-first-apply';
-export const MANAGER_LENGTH_MAX = 128;
+export const FIELD_MANAGER_LENGTH_MAX = 128;
 
-export interface Writer {
+export interface FieldManagerIdentity {
   manager: string;
   /** The subresource that is written; '' for the object itself. */
   subresource: string;
@@ -78,11 +78,11 @@ const SYSTEM_FIELDS = setOf(
 const METADATA = setOf(['f:metadata']);
 
 /** Caches, per kind and subresource, the function that removes the fields that cannot be owned. */
-const OWNABLE = new WeakMap<Kind, Map<string, (set: FieldSet) => FieldSet>>();
+const OWNABLE = new WeakMap<ApiKind, Map<string, (set: FieldSet) => FieldSet>>();
 
 function setOf(...paths: string[][]): FieldSet {
-  const set = emptySet();
-  for (const path of paths) insert(set, path);
+  const set = emptyFieldSet();
+  for (const path of paths) insertFieldPath(set, path);
   return set;
 }
 
@@ -91,7 +91,7 @@ function setOf(...paths: string[][]): FieldSet {
  * hand fields over to another manager. An empty list, or one with an empty entry, removes them. Undefined if the write
  * leaves them unchanged, as with clients that do not know the field.
  */
-export function managedAsSent(sent: ManagedFieldsEntry[] | undefined): ManagedFieldsEntry[] | undefined {
+export function managedFieldsAsSent(sent: ManagedFieldsEntry[] | undefined): ManagedFieldsEntry[] | undefined {
   if (sent === undefined) return undefined;
   if (sent.length === 0 || (sent.length === 1 && Object.keys(sent[0] ?? {}).length === 0)) return [];
   const isWhole = sent.every(({ apiVersion, fieldsType }) => (apiVersion ?? '') !== '' && fieldsType === 'FieldsV1');
@@ -100,24 +100,24 @@ export function managedAsSent(sent: ManagedFieldsEntry[] | undefined): ManagedFi
 }
 
 /** Computes an object's managedFields after a write that is not an apply. `live` is undefined for a create. */
-export function managedAfterUpdate(
-  kind: Kind,
+export function managedFieldsAfterUpdate(
+  kind: ApiKind,
   live: KubeObject | undefined,
   object: KubeObject,
-  writer: Writer,
+  writer: FieldManagerIdentity,
 ): ManagedFieldsEntry[] {
-  return startManaged(kind, live, object, writer)();
+  return beginManagedFieldsUpdate(kind, live, object, writer)();
 }
 
-/** Like `managedAfterUpdate`, but in two stages of about equal duration, between which other work may run. */
-export function startManaged(
-  kind: Kind,
+/** Like `managedFieldsAfterUpdate`, but in two stages of about equal duration, between which other work may run. */
+export function beginManagedFieldsUpdate(
+  kind: ApiKind,
   live: KubeObject | undefined,
   object: KubeObject,
-  writer: Writer,
+  writer: FieldManagerIdentity,
 ): () => ManagedFieldsEntry[] {
-  const changes = compare(plain(live), plain(object), schemaOfKind(kind));
-  const changed = strip(union(changes.added, changes.modified), kind, writer);
+  const changes = diffFieldSets(plain(live), plain(object), mergeSchemaOfKind(kind));
+  const changed = strip(fieldSetUnion(changes.added, changes.modified), kind, writer);
   const removed = changes.removed;
   return () => {
     const before = StoredEntry.allOf(live);
@@ -131,8 +131,8 @@ export function startManaged(
     };
     const others = before.filter((entry) => !isSame(entry, own)).map((entry) => entry.without(changed, removed));
     const mine = before.find((entry) => isSame(entry, own));
-    const set = union(difference(mine?.set ?? emptySet(), removed), changed);
-    const time = mine !== undefined && equalSets(mine.set, set) ? mine.time : writer.time;
+    const set = fieldSetUnion(fieldSetDifference(mine?.set ?? emptyFieldSet(), removed), changed);
+    const time = mine !== undefined && equalFieldSets(mine.set, set) ? mine.time : writer.time;
     const all = [...others, { ...own, time, set }];
     return written(capped(all.filter((entry) => !isEmptyEntry(entry))));
   };
@@ -143,12 +143,12 @@ export function startManaged(
  * @throws ApiError 409 with a cause for each field that others manage, unless `force`.
  */
 export function applyConfiguration(
-  kind: Kind,
+  kind: ApiKind,
   live: KubeObject | undefined,
   config: KubeObject,
-  writer: Writer & { force: boolean },
+  writer: FieldManagerIdentity & { force: boolean },
 ): KubeObject {
-  const schema = schemaOfKind(kind);
+  const schema = mergeSchemaOfKind(kind);
   const own = {
     manager: writer.manager,
     operation: 'Apply',
@@ -164,23 +164,23 @@ export function applyConfiguration(
     ...own,
     operation: 'Apply',
     time: writer.time,
-    set: strip(fieldsOf(plain(config), schema), kind, writer),
+    set: strip(fieldSetOfValue(plain(config), schema), kind, writer),
   };
   const others = before.filter((entry) => !isSame(entry, own));
-  const merged = merge(plain(live), plain(config), schema);
+  const merged = mergeAppliedValue(plain(live), plain(config), schema);
   const pruned = prune({ merged, last: last?.set, managers: [...others, applied], schema }) as Json;
-  const changes = compare(plain(live), pruned, schema);
-  const changed = strip(union(changes.added, changes.modified), kind, writer);
+  const changes = diffFieldSets(plain(live), pruned, schema);
+  const changed = strip(fieldSetUnion(changes.added, changes.modified), kind, writer);
   const removed = strip(changes.removed, kind, writer);
-  const allowed = writer.manager === 'kubectl' ? lastAppliedFields(kind, live, schema) : emptySet();
+  const allowed = writer.manager === 'kubectl' ? lastAppliedFields(kind, live, schema) : emptyFieldSet();
   const conflicts = others
-    .map((entry) => ({ entry, fields: difference(intersection(entry.set, changed), allowed) }))
-    .filter(({ fields }) => !isEmptySet(fields));
+    .map((entry) => ({ entry, fields: fieldSetDifference(fieldSetIntersection(entry.set, changed), allowed) }))
+    .filter(({ fields }) => !isEmptyFieldSet(fields));
   if (conflicts.length > 0 && !writer.force) throw conflictOf(conflicts);
   const entries = [
-    ...others.map((entry) => ({ ...entry, set: difference(difference(entry.set, changed), removed) })),
-    last !== undefined && equalSets(last.set, applied.set) ? { ...applied, time: last.time } : applied,
-  ].filter((entry) => !isEmptySet(entry.set));
+    ...others.map((entry) => ({ ...entry, set: fieldSetDifference(fieldSetDifference(entry.set, changed), removed) })),
+    last !== undefined && equalFieldSets(last.set, applied.set) ? { ...applied, time: last.time } : applied,
+  ].filter((entry) => !isEmptyFieldSet(entry.set));
   const managedFields = written(entries);
   const result = pruned as unknown as KubeObject;
   if (live !== undefined && deepEqual(plain(live), pruned) && deepEqual(live.metadata?.managedFields, managedFields))
@@ -198,7 +198,7 @@ export function managersOfField(
   path: readonly string[],
   shown: { apiVersion: string; path: readonly string[] },
 ): ManagedFieldsEntry[] {
-  const owners = read(object).filter(({ set }) => !isEmptySet(intersection(set, setOfNames([path]))));
+  const owners = read(object).filter(({ set }) => !isEmptyFieldSet(fieldSetIntersection(set, setOfNames([path]))));
   return written(owners.map((entry) => ({ ...entry, apiVersion: shown.apiVersion, set: setOfNames([shown.path]) })));
 }
 
@@ -262,21 +262,21 @@ class StoredEntry implements Managed {
   }
 
   get set(): FieldSet {
-    this.#set ??= fromFieldsV1(this.fieldsV1) ?? emptySet();
+    this.#set ??= fromFieldsV1(this.fieldsV1) ?? emptyFieldSet();
     return this.#set;
   }
 
   /** The entry without the fields that others have written or removed. */
   without(changed: FieldSet, removed: FieldSet): Managed {
-    if (!sharesMember(this.fieldsV1, changed) && !sharesMember(this.fieldsV1, removed)) return this;
+    if (!fieldSetsOverlap(this.fieldsV1, changed) && !fieldSetsOverlap(this.fieldsV1, removed)) return this;
     const { manager, operation, apiVersion, subresource, time } = this;
-    const set = difference(difference(this.set, changed), removed);
+    const set = fieldSetDifference(fieldSetDifference(this.set, changed), removed);
     return { manager, operation, apiVersion, subresource, time, set };
   }
 }
 
 function isEmptyEntry(entry: Managed): boolean {
-  return entry instanceof StoredEntry ? Object.keys(entry.fieldsV1).length === 0 : isEmptySet(entry.set);
+  return entry instanceof StoredEntry ? Object.keys(entry.fieldsV1).length === 0 : isEmptyFieldSet(entry.set);
 }
 
 /** Serializes the entries, with applies first and then by time and name, as in Kubernetes. */
@@ -319,7 +319,7 @@ function isSame(
 }
 
 /** The set without fields that this writer cannot own: those of the system, and those that its endpoint does not write. */
-function strip(set: FieldSet, kind: Kind, { subresource }: Writer): FieldSet {
+function strip(set: FieldSet, kind: ApiKind, { subresource }: FieldManagerIdentity): FieldSet {
   let known = OWNABLE.get(kind);
   if (known === undefined) OWNABLE.set(kind, (known = new Map()));
   let ownable = known.get(subresource);
@@ -327,14 +327,14 @@ function strip(set: FieldSet, kind: Kind, { subresource }: Writer): FieldSet {
   return ownable(set);
 }
 
-function ownableAt(kind: Kind, subresource: string): (set: FieldSet) => FieldSet {
-  const written = subresource === '' ? undefined : writtenPaths(kind, subresource);
+function ownableAt(kind: ApiKind, subresource: string): (set: FieldSet) => FieldSet {
+  const written = subresource === '' ? undefined : subresourceWritablePaths(kind, subresource);
   if (written !== undefined) {
     const kept = setOfNames(written);
-    return (set) => within(set, kept);
+    return (set) => withinFieldSubtrees(set, kept);
   }
-  const cut = subresource === '' ? union(SYSTEM_FIELDS, setOfNames(resetPaths(kind))) : SYSTEM_FIELDS;
-  return (set) => without(set, cut);
+  const cut = subresource === '' ? fieldSetUnion(SYSTEM_FIELDS, setOfNames(resetFieldPaths(kind))) : SYSTEM_FIELDS;
+  return (set) => withoutFieldSubtrees(set, cut);
 }
 
 function setOfNames(paths: readonly (readonly string[])[]): FieldSet {
@@ -350,7 +350,7 @@ function capped(entries: Managed[]): Managed[] {
     .slice(0, updates.length - UPDATE_MANAGERS_MAX + 1);
   const newest = oldest.at(-1);
   if (newest === undefined) return entries;
-  const joined = oldest.reduce((set, entry) => union(set, entry.set), emptySet());
+  const joined = oldest.reduce((set, entry) => fieldSetUnion(set, entry.set), emptyFieldSet());
   const { operation, apiVersion, subresource, time } = newest;
   const ancient = { manager: ANCIENT_MANAGER, operation, apiVersion, subresource, time, set: joined };
   return [...entries.filter((entry) => !oldest.includes(entry)), ancient];
@@ -360,9 +360,9 @@ function capped(entries: Managed[]): Managed[] {
  * Returns the fields that client-side apply has set and that are unchanged since. kubectl may take them over, so that a
  * user can switch to server-side apply without conflicts (KEP-2155).
  */
-function lastAppliedFields(kind: Kind, live: KubeObject | undefined, schema: Schema): FieldSet {
+function lastAppliedFields(kind: ApiKind, live: KubeObject | undefined, schema: MergeSchema): FieldSet {
   const text = live?.metadata?.annotations?.[LAST_APPLIED_ANNOTATION];
-  if (text === undefined) return emptySet();
+  if (text === undefined) return emptyFieldSet();
   let applied: Json;
   try {
     applied = decodeKind(parseStrictJson(text).value, kind, {
@@ -370,16 +370,21 @@ function lastAppliedFields(kind: Kind, live: KubeObject | undefined, schema: Sch
       asGiven: true,
     }).object;
   } catch {
-    return emptySet(); // Any client may write this annotation. It can only release fields, so an unreadable one releases none.
+    return emptyFieldSet(); // Any client may write this annotation. It can only release fields, so an unreadable one releases none.
   }
-  const { added, removed, modified } = compare(applied, plain(live), schema);
-  return difference(fieldsOf(applied, schema), union(added, union(removed, modified)));
+  const { added, removed, modified } = diffFieldSets(applied, plain(live), schema);
+  return fieldSetDifference(fieldSetOfValue(applied, schema), fieldSetUnion(added, fieldSetUnion(removed, modified)));
 }
 
 /** Creates the entry that owns the fields of an object written before managedFields were recorded. */
-function beforeFirstApply(kind: Kind, live: KubeObject, schema: Schema, writer: Writer): Managed[] {
-  const set = without(compare(undefined, plain(live), schema).added, SYSTEM_FIELDS);
-  if (isEmptySet(set)) return [];
+function beforeFirstApply(
+  kind: ApiKind,
+  live: KubeObject,
+  schema: MergeSchema,
+  writer: FieldManagerIdentity,
+): Managed[] {
+  const set = withoutFieldSubtrees(diffFieldSets(undefined, plain(live), schema).added, SYSTEM_FIELDS);
+  if (isEmptyFieldSet(set)) return [];
   return [
     {
       manager: BEFORE_FIRST_APPLY,
@@ -397,29 +402,29 @@ function prune(at: {
   merged: unknown;
   last: FieldSet | undefined;
   managers: readonly Managed[];
-  schema: Schema;
+  schema: MergeSchema;
 }): unknown {
   const { merged, last, managers, schema } = at;
-  if (last === undefined || isEmptySet(last)) return merged;
+  if (last === undefined || isEmptyFieldSet(last)) return merged;
   const named = (set: FieldSet): FieldSet => withNamedParents(set, schema);
-  const mergedSet = named(fieldsOf(merged, schema));
-  const wanted = managers.reduce((set, entry) => union(set, entry.set), emptySet());
+  const mergedSet = named(fieldSetOfValue(merged, schema));
+  const wanted = managers.reduce((set, entry) => fieldSetUnion(set, entry.set), emptyFieldSet());
   // A struct in which no field is owned any more is removed together with its defaults. The metadata is always kept.
-  const rest = removeFields(merged, difference(named(last), METADATA), schema);
-  const kept = union(named(fieldsOf(rest, schema)), named(wanted));
-  const pruned = removeFields(merged, difference(mergedSet, kept), schema);
+  const rest = removeFields(merged, fieldSetDifference(named(last), METADATA), schema);
+  const kept = fieldSetUnion(named(fieldSetOfValue(rest, schema)), named(wanted));
+  const pruned = removeFields(merged, fieldSetDifference(mergedSet, kept), schema);
   // Only fields of this manager are removed: an item stays when others own something in it.
-  const prunedSet = named(fieldsOf(pruned, schema));
-  return removeFields(merged, intersection(difference(mergedSet, prunedSet), named(last)), schema);
+  const prunedSet = named(fieldSetOfValue(pruned, schema));
+  return removeFields(merged, fieldSetIntersection(fieldSetDifference(mergedSet, prunedSet), named(last)), schema);
 }
 
 /** Builds the conflict error for an apply that changes other managers' fields, with the same message as Kubernetes. */
 function conflictOf(conflicts: { entry: Managed; fields: FieldSet }[]): ApiError {
   const causes: StatusCause[] = conflicts.flatMap(({ entry, fields }) =>
-    pathsOf(fields).map((path) => ({
+    fieldSetPaths(fields).map((path) => ({
       reason: 'FieldManagerConflict',
       message: `conflict with ${managerText(entry)}`,
-      field: pathText(path),
+      field: formatFieldPath(path),
     })),
   );
   return new ApiError(409, 'Conflict', conflictText(conflicts, causes), { details: { causes } });
@@ -436,7 +441,7 @@ function conflictText(conflicts: { entry: Managed; fields: FieldSet }[], causes:
     return `Apply failed with 1 conflict: ${cause?.message ?? ''}: ${cause?.field ?? ''}`;
   }
   const groups = conflicts.map(({ entry, fields }) => {
-    const paths = pathsOf(fields).map((path) => `- ${pathText(path)}`);
+    const paths = fieldSetPaths(fields).map((path) => `- ${formatFieldPath(path)}`);
     return `conflicts with ${managerText(entry)}:\n${paths.join('\n')}`;
   });
   return `Apply failed with ${causes.length} conflicts: ${groups.join('\n')}`;

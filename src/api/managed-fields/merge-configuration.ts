@@ -1,9 +1,9 @@
 /** Merges an apply configuration into an object without managedFields, as mutating policies do (KEP-3962). */
 import { decodeKind } from '../decode.ts';
-import type { CustomType } from '../kind.ts';
+import type { CustomResourceType } from '../kind.ts';
 import type { KubeObject } from '../object.ts';
-import { schemaOfKind, schemaOfMember, type Schema } from './schema.ts';
-import { merge } from './walk.ts';
+import { mergeSchemaOfKind, mergeSchemaOfMember, type MergeSchema } from './schema.ts';
+import { mergeAppliedValue } from './walk.ts';
 
 /**
  * Merges a configuration into an object and returns a new object. Fields that the configuration omits are kept. @throws
@@ -11,23 +11,23 @@ import { merge } from './walk.ts';
  * silently.
  */
 export function mergeConfiguration(
-  type: { typeName: string; custom?: CustomType },
+  type: { typeName: string; custom?: CustomResourceType },
   object: KubeObject,
   configuration: Record<string, unknown>,
 ): KubeObject {
   const { apiVersion, kind } = object;
   const given = { ...configuration, apiVersion, kind };
   const decoded = decodeKind(given, type, { fieldValidation: 'Strict', asGiven: true }).object;
-  const schema = schemaOfKind(type);
+  const schema = mergeSchemaOfKind(type);
   const atomics = atomicsOf(decoded, schema, '');
   if (atomics.length > 0) {
     throw new Error(`invalid ApplyConfiguration: may not mutate atomic arrays, maps or structs: ${atomics.join(', ')}`);
   }
-  const merged = merge(object, decoded, schema);
+  const merged = mergeAppliedValue(object, decoded, schema);
   return decodeKind(merged, type, { fieldValidation: 'Ignore' }).object as unknown as KubeObject;
 }
 
-function atomicsOf(value: unknown, schema: Schema, path: string): string[] {
+function atomicsOf(value: unknown, schema: MergeSchema, path: string): string[] {
   if (Array.isArray(value)) {
     if (schema.shape !== 'list') return schema.shape === 'set' ? [] : [path];
     return value.flatMap((item, at) => atomicsOf(item, schema.element, `${path}[${at}]`));
@@ -35,6 +35,6 @@ function atomicsOf(value: unknown, schema: Schema, path: string): string[] {
   if (typeof value !== 'object' || value === null) return [];
   if (schema.shape === 'leaf') return [path];
   return Object.entries(value).flatMap(([key, inner]) =>
-    atomicsOf(inner, schemaOfMember(schema, key), `${path}.${key}`),
+    atomicsOf(inner, mergeSchemaOfMember(schema, key), `${path}.${key}`),
   );
 }

@@ -2,28 +2,28 @@
  * The merge schemas for server-side apply, derived from the type table. They say which values are atomic and which have
  * separately owned parts.
  */
-import { findType, type FieldFacts, type TypeFacts } from '../facts/facts.ts';
+import { findTypeSchema, type FieldSchema, type TypeSchema } from '../facts/facts.ts';
 
-export type Schema =
+export type MergeSchema =
   | { shape: 'leaf' }
-  | { shape: 'struct'; type: TypeFacts }
+  | { shape: 'struct'; type: TypeSchema }
   /**
    * An object with named members. `rest` is the schema of other members, and `always` names the members that exist even when
    * JSON omits them.
    */
   | {
       shape: 'members';
-      fields: ReadonlyMap<string, Schema>;
-      rest: Schema | undefined;
+      fields: ReadonlyMap<string, MergeSchema>;
+      rest: MergeSchema | undefined;
       always: ReadonlySet<string>;
     }
   /** A value of unknown type. An object's members are owned separately; any other value is atomic. */
   | { shape: 'untyped' }
-  | { shape: 'map'; element: Schema }
+  | { shape: 'map'; element: MergeSchema }
   | { shape: 'set' }
-  | { shape: 'list'; keys: readonly string[]; defaults: Readonly<Record<string, unknown>>; element: Schema };
+  | { shape: 'list'; keys: readonly string[]; defaults: Readonly<Record<string, unknown>>; element: MergeSchema };
 
-const LEAF: Schema = { shape: 'leaf' };
+const LEAF: MergeSchema = { shape: 'leaf' };
 
 /** Structs that one manager owns as a whole (`+structType=atomic` in Kubernetes). */
 const ATOMIC_STRUCTS = new Set([
@@ -49,36 +49,41 @@ const ATOMIC_STRUCTS = new Set([
 ]);
 
 /** The schema of a kind, from the type table or from its definition. */
-export function schemaOfKind(kind: { typeName: string; custom?: { managedSchema: Schema } }): Schema {
-  return kind.custom?.managedSchema ?? schemaOfType(kind.typeName);
+export function mergeSchemaOfKind(kind: { typeName: string; custom?: { managedSchema: MergeSchema } }): MergeSchema {
+  return kind.custom?.managedSchema ?? mergeSchemaOfType(kind.typeName);
 }
 
 /** The schema of a member of an object. */
-export function schemaOfMember(schema: Schema, key: string): Schema {
+export function mergeSchemaOfMember(schema: MergeSchema, key: string): MergeSchema {
   if (schema.shape === 'map') return schema.element;
   if (schema.shape === 'untyped') return schema;
   if (schema.shape === 'members') return schema.fields.get(key) ?? schema.rest ?? LEAF;
   const field = schema.shape === 'struct' ? schema.type.byName.get(key) : undefined;
-  return field === undefined ? LEAF : schemaOfField(field);
+  return field === undefined ? LEAF : mergeSchemaOfField(field);
 }
 
-export function schemaOfType(typeName: string): Schema {
-  const type = ATOMIC_STRUCTS.has(typeName) ? undefined : findType(typeName);
+export function mergeSchemaOfType(typeName: string): MergeSchema {
+  const type = ATOMIC_STRUCTS.has(typeName) ? undefined : findTypeSchema(typeName);
   return type === undefined ? LEAF : { shape: 'struct', type };
 }
 
-export function schemaOfField(field: FieldFacts): Schema {
+export function mergeSchemaOfField(field: FieldSchema): MergeSchema {
   switch (field.shape) {
     case 'single':
-      return schemaOfType(field.type);
+      return mergeSchemaOfType(field.type);
     case 'map':
-      return field.mapType === 'atomic' ? LEAF : { shape: 'map', element: schemaOfType(field.type) };
+      return field.mapType === 'atomic' ? LEAF : { shape: 'map', element: mergeSchemaOfType(field.type) };
     case 'mapOfLists':
       return field.mapType === 'atomic' ? LEAF : { shape: 'map', element: LEAF };
     case 'list':
       if (field.listType === 'set') return { shape: 'set' };
       if (field.listType !== 'map') return LEAF;
-      return { shape: 'list', keys: field.mapKeys, defaults: keyDefaults(field), element: schemaOfType(field.type) };
+      return {
+        shape: 'list',
+        keys: field.mapKeys,
+        defaults: keyDefaults(field),
+        element: mergeSchemaOfType(field.type),
+      };
   }
 }
 
@@ -86,28 +91,28 @@ export function schemaOfField(field: FieldFacts): Schema {
  * Returns true if the field exists even when JSON omits it. The other fields are pointers, for which adding an empty
  * value is a change.
  */
-function isAlwaysThere(field: FieldFacts): boolean {
-  return field.always && (field.shape !== 'single' || findType(field.type) !== undefined);
+function isAlwaysThere(field: FieldSchema): boolean {
+  return field.always && (field.shape !== 'single' || findTypeSchema(field.type) !== undefined);
 }
 
 /** A field of a struct, in the form that walk.ts needs. */
-export interface Member {
+export interface StructMergeField {
   name: string;
   element: string;
-  schema: Schema;
+  schema: MergeSchema;
   always: boolean;
 }
 
 /** Schemas by type, computed once, since the table of types does not change. */
-const MEMBERS = new WeakMap<TypeFacts, readonly Member[]>();
+const MEMBERS = new WeakMap<TypeSchema, readonly StructMergeField[]>();
 
-export function membersOf(type: TypeFacts): readonly Member[] {
+export function structMergeFields(type: TypeSchema): readonly StructMergeField[] {
   let members = MEMBERS.get(type);
   if (members === undefined) {
     members = type.fields.map((field) => ({
       name: field.name,
       element: `f:${field.name}`,
-      schema: schemaOfField(field),
+      schema: mergeSchemaOfField(field),
       always: isAlwaysThere(field),
     }));
     MEMBERS.set(type, members);
@@ -119,8 +124,8 @@ export function membersOf(type: TypeFacts): readonly Member[] {
  * Returns the defaults of a list's key fields, which apply if an item omits them. For example, a port's `protocol` is
  * TCP.
  */
-function keyDefaults(field: FieldFacts): Record<string, unknown> {
-  const type = findType(field.type);
+function keyDefaults(field: FieldSchema): Record<string, unknown> {
+  const type = findTypeSchema(field.type);
   const defaults: Record<string, unknown> = {};
   for (const key of field.mapKeys) {
     const value = type?.byName.get(key)?.default;

@@ -3,34 +3,34 @@
  * the messages are those of structured-merge-diff, whatever fieldValidation says. Pure.
  */
 import { isRecord } from '#src/base/is-record.ts';
-import { findType, typeOf, type FieldFacts, type TypeFacts } from '../facts/facts.ts';
-import { goText } from '../patch/go-text.ts';
-import { pathText } from './field-set.ts';
-import { schemaOfField, schemaOfMember, type Schema } from './schema.ts';
-import { itemElement } from './walk.ts';
+import { findTypeSchema, requireTypeSchema, type FieldSchema, type TypeSchema } from '../facts/facts.ts';
+import { formatAsGoValue } from '../patch/go-text.ts';
+import { formatFieldPath } from './field-set.ts';
+import { mergeSchemaOfField, mergeSchemaOfMember, type MergeSchema } from './schema.ts';
+import { listItemPathElement } from './walk.ts';
 
 /** The maximum number of problems in one error. */
 const PROBLEMS_MAX = 100;
 
 type Path = readonly string[];
 
-export function typedProblems(
+export function applyConfigurationProblems(
   value: unknown,
-  kind: { typeName: string; custom?: { managedSchema: Schema } },
+  kind: { typeName: string; custom?: { managedSchema: MergeSchema } },
 ): string[] {
   const found: string[] = [];
   const note = (path: Path, problem: string): void => {
-    if (found.length < PROBLEMS_MAX) found.push(`${pathText(path)}: ${problem}`);
+    if (found.length < PROBLEMS_MAX) found.push(`${formatFieldPath(path)}: ${problem}`);
   };
-  if (kind.custom === undefined) ofStruct(typeOf(kind.typeName), value, [], note);
+  if (kind.custom === undefined) ofStruct(requireTypeSchema(kind.typeName), value, [], note);
   else ofCustom(kind.custom.managedSchema, value, [], note);
   return found;
 }
 
 type Note = (path: Path, problem: string) => void;
 
-function ofStruct(type: TypeFacts, value: unknown, path: Path, note: Note): void {
-  if (!isRecord(value)) return note(path, `expected map, got &{${goText(value)}}`);
+function ofStruct(type: TypeSchema, value: unknown, path: Path, note: Note): void {
+  if (!isRecord(value)) return note(path, `expected map, got &{${formatAsGoValue(value)}}`);
   for (const [key, member] of Object.entries(value)) {
     const field = type.byName.get(key);
     const at = [...path, `f:${key}`];
@@ -39,29 +39,34 @@ function ofStruct(type: TypeFacts, value: unknown, path: Path, note: Note): void
   }
 }
 
-function ofField(field: FieldFacts, value: unknown, path: Path, note: Note): void {
+function ofField(field: FieldSchema, value: unknown, path: Path, note: Note): void {
   if (field.shape === 'single') return ofSingle(field.type, value, path, note);
   if (field.shape === 'list') {
-    if (!Array.isArray(value)) return note(path, `expected list, got &{${goText(value)}}`);
-    const schema = schemaOfField(field);
+    if (!Array.isArray(value)) return note(path, `expected list, got &{${formatAsGoValue(value)}}`);
+    const schema = mergeSchemaOfField(field);
     ofItems(schema, value, path, note);
     for (const [index, item] of value.entries()) {
       const isKeyed = schema.shape === 'list' || schema.shape === 'set';
-      ofSingle(field.type, item, [...path, (isKeyed ? itemElement(schema, item) : undefined) ?? `i:${index}`], note);
+      ofSingle(
+        field.type,
+        item,
+        [...path, (isKeyed ? listItemPathElement(schema, item) : undefined) ?? `i:${index}`],
+        note,
+      );
     }
     return;
   }
-  if (!isRecord(value)) return note(path, `expected map, got &{${goText(value)}}`);
+  if (!isRecord(value)) return note(path, `expected map, got &{${formatAsGoValue(value)}}`);
   if (field.shape !== 'map') return;
   for (const [key, member] of Object.entries(value)) ofSingle(field.type, member, [...path, `f:${key}`], note);
 }
 
 /** Reports list items that have the same key. */
-function ofItems(schema: Schema, items: readonly unknown[], path: Path, note: Note): void {
+function ofItems(schema: MergeSchema, items: readonly unknown[], path: Path, note: Note): void {
   if (schema.shape !== 'list' && schema.shape !== 'set') return;
   const seen = new Set<string>();
   for (const [index, item] of items.entries()) {
-    const element = itemElement(schema, item);
+    const element = listItemPathElement(schema, item);
     if (element === undefined) {
       if (!isRecord(item)) continue;
       const keys = schema.shape === 'list' ? schema.keys.map((key) => JSON.stringify(key)).join(' ') : '';
@@ -69,18 +74,19 @@ function ofItems(schema: Schema, items: readonly unknown[], path: Path, note: No
         path,
         `element ${index}: associative list with keys has an element that omits all key fields [${keys}] (and doesn't have default values for any key fields)`,
       );
-    } else if (seen.has(element)) note(path, `duplicate entries for key ${pathText([element])}`);
+    } else if (seen.has(element)) note(path, `duplicate entries for key ${formatFieldPath([element])}`);
     else seen.add(element);
   }
 }
 
 function ofSingle(type: string, value: unknown, path: Path, note: Note): void {
-  const struct = findType(type);
+  const struct = findTypeSchema(type);
   if (value === null) return;
   if (struct !== undefined) return ofStruct(struct, value, path, note);
   if (type === 'string' && typeof value !== 'string')
-    return note(path, `expected string, got &value.valueUnstructured{Value:${goText(value)}}`);
-  if (type === 'boolean' && typeof value !== 'boolean') return note(path, `expected boolean, got &{${goText(value)}}`);
+    return note(path, `expected string, got &value.valueUnstructured{Value:${formatAsGoValue(value)}}`);
+  if (type === 'boolean' && typeof value !== 'boolean')
+    return note(path, `expected boolean, got &{${formatAsGoValue(value)}}`);
   if (
     (type === 'int32' || type === 'int64' || type === 'double') &&
     typeof value !== 'number' &&
@@ -96,12 +102,12 @@ function goTypeOf(value: unknown): string {
 }
 
 /** Checks only the structure of a custom resource. The definition's schema validates the values later. */
-function ofCustom(schema: Schema, value: unknown, path: Path, note: Note): void {
+function ofCustom(schema: MergeSchema, value: unknown, path: Path, note: Note): void {
   if (Array.isArray(value)) {
     ofItems(schema, value, path, note);
     if (schema.shape !== 'list') return;
     for (const [index, item] of value.entries())
-      ofCustom(schema.element, item, [...path, itemElement(schema, item) ?? `i:${index}`], note);
+      ofCustom(schema.element, item, [...path, listItemPathElement(schema, item) ?? `i:${index}`], note);
     return;
   }
   if (!isRecord(value)) return;
@@ -111,6 +117,6 @@ function ofCustom(schema: Schema, value: unknown, path: Path, note: Note): void 
     if (schema.shape === 'members' && !isRoot && !schema.fields.has(key) && schema.rest === undefined)
       note(at, 'field not declared in schema');
     else if (schema.shape === 'struct' && !schema.type.byName.has(key)) note(at, 'field not declared in schema');
-    else ofCustom(schemaOfMember(schema, key), member, at, note);
+    else ofCustom(mergeSchemaOfMember(schema, key), member, at, note);
   }
 }

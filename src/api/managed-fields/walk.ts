@@ -2,20 +2,27 @@
 import { isRecord } from '#src/base/is-record.ts';
 import { ApiError } from '../api-error.ts';
 import { deepEqual } from '../object.ts';
-import { emptySet, insert, insertSet, isEmptySet, pathText, type FieldSet } from './field-set.ts';
-import { membersOf, schemaOfMember, type Schema } from './schema.ts';
+import {
+  emptyFieldSet,
+  insertFieldPath,
+  insertFieldSet,
+  isEmptyFieldSet,
+  formatFieldPath,
+  type FieldSet,
+} from './field-set.ts';
+import { structMergeFields, mergeSchemaOfMember, type MergeSchema } from './schema.ts';
 
 type Json = Record<string, unknown>;
-type Part = { element: string; schema: Schema; value: unknown; always: boolean };
+type Part = { element: string; schema: MergeSchema; value: unknown; always: boolean };
 
 /**
  * The schema for list items with the same key. They count as one atomic value, which only a write other than an apply
  * can create.
  */
-const DUPLICATES: Schema = { shape: 'leaf' };
+const DUPLICATES: MergeSchema = { shape: 'leaf' };
 
 /** The path element of an item; undefined for an item without its keys. */
-export function itemElement(schema: Schema, item: unknown): string | undefined {
+export function listItemPathElement(schema: MergeSchema, item: unknown): string | undefined {
   if (schema.shape === 'set') return `v:${JSON.stringify(item)}`;
   if (schema.shape !== 'list' || !isRecord(item)) return undefined;
   const [only, ...others] = schema.keys;
@@ -32,13 +39,13 @@ export function itemElement(schema: Schema, item: unknown): string | undefined {
 }
 
 /** Returns the parts of a value, keyed by path element; undefined for an atomic value. */
-function partsOf(schema: Schema, value: unknown): Map<string, Part> | undefined {
+function partsOf(schema: MergeSchema, value: unknown): Map<string, Part> | undefined {
   const parts = new Map<string, Part>();
   switch (schema.shape) {
     case 'leaf':
       return undefined;
     case 'struct':
-      for (const { name, element, schema: its, always } of membersOf(schema.type)) {
+      for (const { name, element, schema: its, always } of structMergeFields(schema.type)) {
         const inner = isRecord(value) ? value[name] : undefined;
         if (inner !== undefined || always) parts.set(element, { element, schema: its, value: inner, always });
       }
@@ -52,7 +59,12 @@ function partsOf(schema: Schema, value: unknown): Map<string, Part> | undefined 
       const given = isRecord(value) ? value : {};
       for (const key of new Set([...Object.keys(given), ...schema.always])) {
         const always = schema.always.has(key);
-        parts.set(`f:${key}`, { element: `f:${key}`, schema: schemaOfMember(schema, key), value: given[key], always });
+        parts.set(`f:${key}`, {
+          element: `f:${key}`,
+          schema: mergeSchemaOfMember(schema, key),
+          value: given[key],
+          always,
+        });
       }
       return parts;
     }
@@ -62,9 +74,9 @@ function partsOf(schema: Schema, value: unknown): Map<string, Part> | undefined 
       return parts;
     case 'set':
     case 'list': {
-      const inner: Schema = schema.shape === 'list' ? schema.element : { shape: 'leaf' };
+      const inner: MergeSchema = schema.shape === 'list' ? schema.element : { shape: 'leaf' };
       for (const item of Array.isArray(value) ? (value as unknown[]) : []) {
-        const element = itemElement(schema, item);
+        const element = listItemPathElement(schema, item);
         if (element === undefined) continue;
         const first = parts.get(element);
         if (first === undefined) parts.set(element, { element, schema: inner, value: item, always: false });
@@ -86,54 +98,54 @@ function isVacant(value: unknown): boolean {
 }
 
 /** All fields that a configuration names. */
-export function fieldsOf(value: unknown, schema: Schema): FieldSet {
-  const set = emptySet();
+export function fieldSetOfValue(value: unknown, schema: MergeSchema): FieldSet {
+  const set = emptyFieldSet();
   collect(value, schema, [], set);
   return set;
 }
 
-function collect(value: unknown, schema: Schema, path: string[], into: FieldSet): void {
+function collect(value: unknown, schema: MergeSchema, path: string[], into: FieldSet): void {
   if (value === undefined) return;
   // A manager that applies an empty list of items owns none.
   if (Array.isArray(value) && value.length === 0 && (schema.shape === 'list' || schema.shape === 'set')) return;
   const parts = isVacant(value) ? undefined : partsOf(schema, value);
   if (parts === undefined) {
-    insert(into, path);
+    insertFieldPath(into, path);
     return;
   }
   for (const part of parts.values()) {
     const at = [...path, part.element];
     collect(part.value, part.schema, at, into);
     // Items of lists and maps, and members that no schema declares, can be owned themselves; declared structs cannot, only their fields.
-    if (!isDeclared(schema, part.element) && part.value !== undefined) insert(into, at);
+    if (!isDeclared(schema, part.element) && part.value !== undefined) insertFieldPath(into, at);
   }
 }
 
-const isDeclared = (schema: Schema, element: string): boolean =>
+const isDeclared = (schema: MergeSchema, element: string): boolean =>
   schema.shape === 'struct' || (schema.shape === 'members' && schema.fields.has(element.slice(2)));
 
 /**
  * Extends a set by every declared field that has members below it, since a struct exists when it has content. An item
  * of a list or map exists only while a manager owns the item itself.
  */
-export function withNamedParents(set: FieldSet, schema: Schema): FieldSet {
+export function withNamedParents(set: FieldSet, schema: MergeSchema): FieldSet {
   const children = new Map<string, FieldSet>();
   for (const [element, child] of set.children) {
-    const its = schema.shape === 'list' ? schema.element : schemaOfMember(schema, element.slice(2));
+    const its = schema.shape === 'list' ? schema.element : mergeSchemaOfMember(schema, element.slice(2));
     const { member, children: below } = withNamedParents(child, its);
     children.set(element, { member: member || (below.size > 0 && isDeclared(schema, element)), children: below });
   }
   return { member: set.member, children };
 }
 
-export interface Comparison {
+export interface FieldSetDiff {
   added: FieldSet;
   removed: FieldSet;
   modified: FieldSet;
 }
 
-export function compare(before: unknown, after: unknown, schema: Schema): Comparison {
-  const result: Comparison = { added: emptySet(), removed: emptySet(), modified: emptySet() };
+export function diffFieldSets(before: unknown, after: unknown, schema: MergeSchema): FieldSetDiff {
+  const result: FieldSetDiff = { added: emptyFieldSet(), removed: emptyFieldSet(), modified: emptyFieldSet() };
   compareAt({ before, after, schema, path: [], always: true }, result);
   return result;
 }
@@ -141,45 +153,45 @@ export function compare(before: unknown, after: unknown, schema: Schema): Compar
 interface Pair {
   before: unknown;
   after: unknown;
-  schema: Schema;
+  schema: MergeSchema;
   /** The current path. The whole walk shares this array, so every push must be followed by a pop. */
   path: string[];
   always: boolean;
 }
 
-function compareAt(pair: Pair, result: Comparison): void {
+function compareAt(pair: Pair, result: FieldSetDiff): void {
   const { before, after, path, always } = pair;
   if (before === after) return;
   if (before === undefined) {
     const fresh = newFields(after, pair.schema, always);
-    if (fresh !== undefined) insertSet(result.added, path, fresh);
+    if (fresh !== undefined) insertFieldSet(result.added, path, fresh);
     return;
   }
   const bothVacant = isVacant(before) && isVacant(after);
   if (bothVacant || !compareParts(pair, result)) {
     if (always && bothVacant) return;
-    if (after === undefined) insert(result.removed, path);
-    else if (!deepEqual(before, after)) insert(result.modified, path);
+    if (after === undefined) insertFieldPath(result.removed, path);
+    else if (!deepEqual(before, after)) insertFieldPath(result.modified, path);
     return;
   }
-  if (!always && after === undefined) insert(result.removed, path);
+  if (!always && after === undefined) insertFieldPath(result.removed, path);
 }
 
 /** Returns the fields that a new value adds; for a new object, all of them. */
-function newFields(value: unknown, schema: Schema, always: boolean): FieldSet | undefined {
+function newFields(value: unknown, schema: MergeSchema, always: boolean): FieldSet | undefined {
   if (value === undefined) return undefined;
-  const set: FieldSet = emptySet();
+  const set: FieldSet = emptyFieldSet();
   set.member = !always;
   if (isVacant(value)) return always ? undefined : set;
   const children = new Map<string, FieldSet>();
-  const below = (element: string, inner: unknown, its: Schema, isAlways: boolean): void => {
+  const below = (element: string, inner: unknown, its: MergeSchema, isAlways: boolean): void => {
     // A struct exists implicitly only if its parent does. In a new list item it is new too.
     const fresh = newFields(inner, its, always && isAlways);
     if (fresh !== undefined) children.set(element, fresh);
   };
   if (schema.shape === 'struct') {
     const record = recordOf(value);
-    for (const { name, element, schema: its, always: isAlways } of membersOf(schema.type))
+    for (const { name, element, schema: its, always: isAlways } of structMergeFields(schema.type))
       below(element, record[name], its, isAlways);
   } else {
     const parts = partsOf(schema, value);
@@ -194,10 +206,10 @@ function newFields(value: unknown, schema: Schema, always: boolean): FieldSet | 
 }
 
 /** Compares two values part by part. Returns false if either is atomic. */
-function compareParts({ before, after, schema, path, always: isAlways }: Pair, result: Comparison): boolean {
+function compareParts({ before, after, schema, path, always: isAlways }: Pair, result: FieldSetDiff): boolean {
   // The implicit structs of a removed value are removed with it.
   const stays = isAlways || after !== undefined;
-  const below = (element: string, mine: unknown, theirs: unknown, its: Schema, always: boolean): void => {
+  const below = (element: string, mine: unknown, theirs: unknown, its: MergeSchema, always: boolean): void => {
     if (mine === theirs) return;
     path.push(element);
     compareAt({ before: mine, after: theirs, schema: its, path, always: always && stays }, result);
@@ -207,7 +219,7 @@ function compareParts({ before, after, schema, path, always: isAlways }: Pair, r
   if (schema.shape === 'struct') {
     const mine = recordOf(before);
     const theirs = recordOf(after);
-    for (const { name, element, schema: its, always } of membersOf(schema.type))
+    for (const { name, element, schema: its, always } of structMergeFields(schema.type))
       below(element, mine[name], theirs[name], its, always);
     return true;
   }
@@ -242,11 +254,11 @@ function recordOf(value: unknown): Json {
 }
 
 /** Merges the values of `config` into `live`. @throws ApiError 422 for items with the same key. */
-export function merge(live: unknown, config: unknown, schema: Schema): unknown {
+export function mergeAppliedValue(live: unknown, config: unknown, schema: MergeSchema): unknown {
   return mergeAt(live, config, schema, '');
 }
 
-function mergeAt(live: unknown, config: unknown, schema: Schema, at: string): unknown {
+function mergeAt(live: unknown, config: unknown, schema: MergeSchema, at: string): unknown {
   if (config === undefined) return live;
   // A null in place of a list or map names none of its parts, so those of other managers are kept.
   const hasParts = Array.isArray(live) ? schema.shape === 'set' || schema.shape === 'list' : isRecord(live);
@@ -263,7 +275,7 @@ function mergeAt(live: unknown, config: unknown, schema: Schema, at: string): un
       if (!isRecord(config) || !isRecord(live)) return config;
       const result = { __proto__: null } as unknown as Json;
       for (const key of new Set([...Object.keys(live), ...Object.keys(config)])) {
-        const inner = schemaOfMember(schema, key);
+        const inner = mergeSchemaOfMember(schema, key);
         result[key] = mergeAt(live[key], config[key], inner, `${at}.${key}`);
       }
       return result;
@@ -280,11 +292,11 @@ function mergeAt(live: unknown, config: unknown, schema: Schema, at: string): un
  * Merges two lists in the order of the configuration. Items that only the live list has come before the configuration's
  * new items.
  */
-function mergeItems(live: unknown[], config: unknown[], schema: Schema, at: string): unknown[] {
-  const inner: Schema = schema.shape === 'list' ? schema.element : { shape: 'leaf' };
+function mergeItems(live: unknown[], config: unknown[], schema: MergeSchema, at: string): unknown[] {
+  const inner: MergeSchema = schema.shape === 'list' ? schema.element : { shape: 'leaf' };
   const wanted = new Map<string, unknown>();
-  for (const item of config) wanted.set(itemElement(schema, item) ?? '', item);
-  const lives = live.map((item) => itemElement(schema, item) ?? '');
+  for (const item of config) wanted.set(listItemPathElement(schema, item) ?? '', item);
+  const lives = live.map((item) => listItemPathElement(schema, item) ?? '');
   // The configuration replaces the duplicates that it names. All other duplicates are kept.
   const current = new Map<string, unknown>();
   for (const [i, element] of lives.entries()) current.set(element, current.has(element) ? undefined : live[i]);
@@ -317,14 +329,14 @@ function mergeItems(live: unknown[], config: unknown[], schema: Schema, at: stri
 }
 
 /** Checks for duplicate list keys at every level, also below new values. @throws ApiError 500. */
-function requireDistinct(value: unknown, schema: Schema, at: string): void {
+function requireDistinct(value: unknown, schema: MergeSchema, at: string): void {
   if (schema.shape === 'list' || schema.shape === 'set') {
     const seen = new Set<string>();
     for (const [index, item] of (Array.isArray(value) ? (value as unknown[]) : []).entries()) {
-      const element = itemElement(schema, item);
+      const element = listItemPathElement(schema, item);
       if (element === undefined)
         throw unclear(`${at}: element ${index}: associative list with keys has an element that omits key field`);
-      if (seen.has(element)) throw unclear(`${at}: duplicate entries for key ${pathText([element])}`);
+      if (seen.has(element)) throw unclear(`${at}: duplicate entries for key ${formatFieldPath([element])}`);
       seen.add(element);
     }
   }
@@ -338,8 +350,8 @@ function unclear(message: string): ApiError {
 }
 
 /** The value without the fields and items in `cut`; null when nothing remains of it. */
-export function removeFields(value: unknown, cut: FieldSet, schema: Schema): unknown {
-  if (isEmptySet(cut) || schema.shape === 'leaf' || value === undefined || value === null) return value;
+export function removeFields(value: unknown, cut: FieldSet, schema: MergeSchema): unknown {
+  if (isEmptyFieldSet(cut) || schema.shape === 'leaf' || value === undefined || value === null) return value;
   switch (schema.shape) {
     case 'struct':
     case 'members':
@@ -350,7 +362,7 @@ export function removeFields(value: unknown, cut: FieldSet, schema: Schema): unk
       for (const [key, inner] of Object.entries(value)) {
         const below = cut.children.get(`f:${key}`);
         if (below?.member === true) continue;
-        const its = schemaOfMember(schema, key);
+        const its = mergeSchemaOfMember(schema, key);
         const rest = below === undefined ? inner : removeFields(inner, below, its);
         if (rest !== undefined) result[key] = rest;
       }
@@ -359,10 +371,10 @@ export function removeFields(value: unknown, cut: FieldSet, schema: Schema): unk
     case 'set':
     case 'list': {
       if (!Array.isArray(value)) return value;
-      const its: Schema = schema.shape === 'list' ? schema.element : { shape: 'leaf' };
+      const its: MergeSchema = schema.shape === 'list' ? schema.element : { shape: 'leaf' };
       const rest: unknown[] = [];
       for (const item of value as unknown[]) {
-        const element = itemElement(schema, item);
+        const element = listItemPathElement(schema, item);
         const below = element === undefined ? undefined : cut.children.get(element);
         if (below?.member === true) continue;
         rest.push(below === undefined ? item : (removeFields(item, below, its) ?? {}));

@@ -13,17 +13,17 @@ const MAPS = new Set(['data', 'binaryData', 'labels', 'annotations', 'nodeSelect
 /**
  * Returns `value` with an empty map or list wherever it has none and `other` has one. List items are paired by name.
  */
-export function withEmptied<T>(value: T, other: unknown): T {
+export function restoreEmptyCollections<T>(value: T, other: unknown): T {
   if (Array.isArray(value) && Array.isArray(other)) {
     const nameOf = (item: unknown): unknown => (isRecord(item) ? item['name'] : undefined);
     const others = new Map(other.map((item) => [nameOf(item), item]));
     return value.map((item: unknown) =>
-      nameOf(item) === undefined ? item : withEmptied(item, others.get(nameOf(item))),
+      nameOf(item) === undefined ? item : restoreEmptyCollections(item, others.get(nameOf(item))),
     ) as T;
   }
   if (!isRecord(value) || !isRecord(other)) return value;
   const fields = Object.entries(other).flatMap(([key, theirs]): [string, unknown][] => {
-    if (value[key] !== undefined) return [[key, withEmptied(value[key], theirs)]];
+    if (value[key] !== undefined) return [[key, restoreEmptyCollections(value[key], theirs)]];
     if (Array.isArray(theirs)) return [[key, []]];
     return MAPS.has(key) && isRecord(theirs) ? [[key, {}]] : [];
   });

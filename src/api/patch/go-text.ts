@@ -3,7 +3,7 @@
 /** The maximum length of the patch text that an error shows. */
 export const GO_TEXT_MAX = 16 * 1024;
 
-export function goText(value: unknown): string {
+export function formatAsGoValue(value: unknown): string {
   const text = print(value);
   return text.length <= GO_TEXT_MAX ? text : `${text.slice(0, GO_TEXT_MAX)} …`;
 }
@@ -29,7 +29,7 @@ function kindOf(value: unknown): string {
  * Returns the message for a value that does not fit its field in a strategic merge patch. Kubernetes converts such a
  * patch instead of decoding it, which gives different messages.
  */
-export function conversionProblem(value: unknown, wanted: string): string {
+export function goConversionErrorMessage(value: unknown, wanted: string): string {
   const kind = kindOf(value);
   if (wanted.startsWith('map[')) return `cannot restore map from ${kind}`;
   if (wanted.startsWith('[]')) return `cannot restore slice from ${kind}`;

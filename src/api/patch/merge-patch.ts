@@ -23,14 +23,14 @@ export function applyMergePatch(target: unknown, patch: unknown): unknown {
 type Fields = Record<string, unknown>;
 
 /** Computes the merge patch that turns `from` into `to`; undefined if they are equal. Lists are replaced as a whole. */
-export function differenceOf(from: unknown, to: unknown): unknown {
+export function computeMergePatch(from: unknown, to: unknown): unknown {
   if (deepEqual(from, to)) return undefined;
   if (!isRecord(from) || !isRecord(to)) return to;
   const changes: Fields = {};
   for (const key of new Set([...Object.keys(from), ...Object.keys(to)])) {
     if (to[key] === undefined) changes[key] = null;
     else {
-      const change = differenceOf(from[key], to[key]);
+      const change = computeMergePatch(from[key], to[key]);
       if (change !== undefined) changes[key] = change;
     }
   }

@@ -3,7 +3,7 @@
  * table names a key.
  */
 import { isRecord } from '#src/base/is-record.ts';
-import { findType, type FieldFacts, type TypeFacts } from '../facts/facts.ts';
+import { findTypeSchema, type FieldSchema, type TypeSchema } from '../facts/facts.ts';
 import { deepEqual } from '../object.ts';
 
 type JsonValue = Record<string, unknown>;
@@ -15,11 +15,11 @@ const own = (value: JsonValue, key: string): unknown => (Object.hasOwn(value, ke
  * Computes the strategic merge patch from `from` to `to`; undefined if they are equal. `applyStrategicMerge` can apply
  * it even to a value that was changed elsewhere meanwhile.
  */
-export function strategicDifference(from: JsonValue, to: JsonValue, typeName: string): JsonValue | undefined {
-  return deepEqual(from, to) ? undefined : differenceOf(from, to, findType(typeName));
+export function computeStrategicMergePatch(from: JsonValue, to: JsonValue, typeName: string): JsonValue | undefined {
+  return deepEqual(from, to) ? undefined : differenceOf(from, to, findTypeSchema(typeName));
 }
 
-function differenceOf(from: JsonValue, to: JsonValue, type: TypeFacts | undefined): JsonValue {
+function differenceOf(from: JsonValue, to: JsonValue, type: TypeSchema | undefined): JsonValue {
   const patch: JsonValue = {};
   for (const key of new Set([...Object.keys(from), ...Object.keys(to)])) {
     const before = own(from, key);
@@ -34,12 +34,12 @@ function differenceOf(from: JsonValue, to: JsonValue, type: TypeFacts | undefine
 interface Change {
   before: unknown;
   after: unknown;
-  field: FieldFacts | undefined;
+  field: FieldSchema | undefined;
 }
 
 function changeOf(key: string, { before, after, field }: Change): JsonValue {
   if (isRecord(before) && isRecord(after) && field?.patchStrategy !== 'replace') {
-    return { [key]: differenceOf(before, after, field?.shape === 'single' ? findType(field.type) : undefined) };
+    return { [key]: differenceOf(before, after, field?.shape === 'single' ? findTypeSchema(field.type) : undefined) };
   }
   const merges = field?.patchStrategy?.split(',').includes('merge') === true;
   if (!merges || !Array.isArray(after)) return { [key]: after };
@@ -67,7 +67,8 @@ function itemChanges(
   for (const [value, item] of now) {
     const known = old.get(value);
     if (known === undefined) changes.push(item);
-    else if (!deepEqual(known, item)) changes.push({ [key]: value, ...differenceOf(known, item, findType(type)) });
+    else if (!deepEqual(known, item))
+      changes.push({ [key]: value, ...differenceOf(known, item, findTypeSchema(type)) });
   }
   for (const value of old.keys()) if (!now.has(value)) changes.push({ [key]: value, $patch: 'delete' });
   return { changes, order: [...now.keys()].map((value) => ({ [key]: value })) };

@@ -5,9 +5,9 @@
  */
 import { isRecord } from '#src/base/is-record.ts';
 import { ApiError } from '../api-error.ts';
-import { type FieldFacts, findType, type TypeFacts } from '../facts/facts.ts';
+import { type FieldSchema, findTypeSchema, type TypeSchema } from '../facts/facts.ts';
 import { deepCopy } from '../object.ts';
-import { goText } from './go-text.ts';
+import { formatAsGoValue } from './go-text.ts';
 
 type Json = Record<string, unknown>;
 
@@ -22,10 +22,10 @@ const SET_ORDER = '$setElementOrder/';
  */
 export function applyStrategicMerge(target: unknown, patch: unknown, typeName: string): unknown {
   if (!isRecord(patch)) throw malformed('the patch must be an object');
-  return mergeRecord(isRecord(target) ? target : emptyRecord(), patch, findType(typeName));
+  return mergeRecord(isRecord(target) ? target : emptyRecord(), patch, findTypeSchema(typeName));
 }
 
-function mergeRecord(target: Json, patch: Json, type: TypeFacts | undefined): Json {
+function mergeRecord(target: Json, patch: Json, type: TypeSchema | undefined): Json {
   if (patch[PATCH] === 'replace') return cleanRecord(patch);
   if (patch[PATCH] === 'delete') return emptyRecord();
   checkDirective(patch);
@@ -55,13 +55,13 @@ interface FieldMerge {
   /** The object that contains the patched list, with the directive for its order. */
   patch: Json;
   key: string;
-  field: FieldFacts | undefined;
+  field: FieldSchema | undefined;
 }
 
 function mergeField({ current, change, patch, key, field }: FieldMerge): unknown {
   if (isRecord(change)) {
     if (!isRecord(current) || field?.patchStrategy === 'replace') return clean(change);
-    return mergeRecord(current, change, field?.shape === 'single' ? findType(field.type) : undefined);
+    return mergeRecord(current, change, field?.shape === 'single' ? findTypeSchema(field.type) : undefined);
   }
   if (Array.isArray(change) && field !== undefined && mergesItems(field)) {
     const server = Array.isArray(current) ? (current as unknown[]) : [];
@@ -71,11 +71,11 @@ function mergeField({ current, change, patch, key, field }: FieldMerge): unknown
   return clean(change);
 }
 
-function mergesItems(field: FieldFacts): boolean {
+function mergesItems(field: FieldSchema): boolean {
   return field.patchStrategy?.split(',').includes('merge') === true;
 }
 
-function mergeList(current: unknown[], change: unknown[], field: FieldFacts): unknown[] {
+function mergeList(current: unknown[], change: unknown[], field: FieldSchema): unknown[] {
   const mergeKey = field.mergeKey;
   if (mergeKey === undefined || !change.every(isRecord) || !current.every(isRecord)) return union(current, change);
   let result: Json[] = current;
@@ -89,7 +89,7 @@ function mergeList(current: unknown[], change: unknown[], field: FieldFacts): un
   items = items.filter((item) => item[PATCH] !== 'delete');
   const deleted = new Set(deletions.map((deletion) => identityOf(keyOf(deletion, mergeKey))));
   if (deleted.size > 0) result = result.filter((item) => !deleted.has(identityOf(item[mergeKey])));
-  const type = findType(field.type);
+  const type = findTypeSchema(field.type);
   const merged = [...result];
   const places = new Map(merged.map((item, index) => [identityOf(item[mergeKey]), index]));
   for (const item of items) {
@@ -114,7 +114,7 @@ function keyOf(item: Json, mergeKey: string): unknown {
   const value = item[mergeKey];
   if (value === undefined || value === null) {
     // Kubernetes refuses this with a 500 without a reason.
-    throw new ApiError(500, '', `map: ${goText(item)} does not contain declared merge key: ${mergeKey}`);
+    throw new ApiError(500, '', `map: ${formatAsGoValue(item)} does not contain declared merge key: ${mergeKey}`);
   }
   return value;
 }
@@ -131,7 +131,7 @@ function withoutValues(list: unknown[], values: unknown, directive: string): unk
 }
 
 /** Handles `$setElementOrder/F` without F in the patch, which changes only the order. */
-function orderOnly(result: Json, target: Json, patch: Json, type: TypeFacts | undefined): void {
+function orderOnly(result: Json, target: Json, patch: Json, type: TypeSchema | undefined): void {
   for (const directive of Object.keys(patch)) {
     if (!directive.startsWith(SET_ORDER)) continue;
     const key = directive.slice(SET_ORDER.length);
@@ -150,7 +150,7 @@ function orderOnly(result: Json, target: Json, patch: Json, type: TypeFacts | un
 function ordered(
   merged: unknown[],
   server: unknown[],
-  { order, change, field }: { order: unknown; change: unknown[]; field: FieldFacts },
+  { order, change, field }: { order: unknown; change: unknown[]; field: FieldSchema },
 ): unknown[] {
   const named = order ?? change;
   if (!Array.isArray(named)) throw malformed(`${SET_ORDER}${field.name} must be a list`);

@@ -1,18 +1,18 @@
 /** The kind table rows of networking.k8s.io. */
 import type { KindRow } from '../kind.ts';
 import * as networking from '../tables/networking.ts';
-import { STATUS } from './subresources.ts';
+import { STATUS_SUBRESOURCE } from './subresources.ts';
 
 const GROUP = { group: 'networking.k8s.io', version: 'v1' };
 
-export const NETWORKING_ROWS: readonly KindRow[] = [
+export const NETWORKING_KIND_ROWS: readonly KindRow[] = [
   {
     ...GROUP,
     kind: 'IngressClass',
     resource: 'ingressclasses',
     namespaced: false,
     generationFields: ['spec'],
-    ...networking.ingressClass,
+    ...networking.ingressClassPrinter,
   },
   {
     ...GROUP,
@@ -20,9 +20,9 @@ export const NETWORKING_ROWS: readonly KindRow[] = [
     resource: 'ingresses',
     namespaced: true,
     shortNames: ['ing'],
-    subresources: [STATUS],
+    subresources: [STATUS_SUBRESOURCE],
     generationFields: ['spec'],
-    ...networking.ingress,
+    ...networking.ingressPrinter,
   },
   {
     ...GROUP,
@@ -37,7 +37,7 @@ export const NETWORKING_ROWS: readonly KindRow[] = [
       'spec.parentRef.name',
     ],
     generationFields: ['spec'],
-    ...networking.ipAddress,
+    ...networking.ipAddressPrinter,
   },
   {
     ...GROUP,
@@ -46,15 +46,15 @@ export const NETWORKING_ROWS: readonly KindRow[] = [
     namespaced: true,
     shortNames: ['netpol'],
     generationFields: ['spec'],
-    ...networking.networkPolicy,
+    ...networking.networkPolicyPrinter,
   },
   {
     ...GROUP,
     kind: 'ServiceCIDR',
     resource: 'servicecidrs',
     namespaced: false,
-    subresources: [STATUS],
+    subresources: [STATUS_SUBRESOURCE],
     generationFields: ['spec'],
-    ...networking.serviceCidr,
+    ...networking.serviceCidrPrinter,
   },
 ];

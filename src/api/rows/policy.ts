@@ -6,8 +6,8 @@ import type { KindRow } from '../kind.ts';
 import * as access from '../tables/access.ts';
 import * as admission from '../tables/admission.ts';
 import * as policy from '../tables/policy.ts';
-import { nameAndAge, plain } from '../tables/printer.ts';
-import { STATUS } from './subresources.ts';
+import { defaultTablePrinter, nameAndAgePrinter } from '../tables/printer.ts';
+import { STATUS_SUBRESOURCE } from './subresources.ts';
 
 const RBAC = { group: 'rbac.authorization.k8s.io', version: 'v1', allowCreateOnUpdate: true };
 const ADMISSION = {
@@ -20,13 +20,13 @@ const FLOW = {
   group: 'flowcontrol.apiserver.k8s.io',
   version: 'v1',
   namespaced: false,
-  subresources: [STATUS],
+  subresources: [STATUS_SUBRESOURCE],
   generationFields: ['spec'],
   allowUnconditionalUpdate: false,
 };
 const DEVICES = { group: 'resource.k8s.io', version: 'v1' };
 
-export const POLICY_ROWS: readonly KindRow[] = [
+export const POLICY_KIND_ROWS: readonly KindRow[] = [
   {
     group: '',
     version: 'v1',
@@ -35,7 +35,7 @@ export const POLICY_ROWS: readonly KindRow[] = [
     namespaced: true,
     shortNames: ['limits'],
     allowCreateOnUpdate: true,
-    ...plain,
+    ...defaultTablePrinter,
   },
   {
     group: '',
@@ -44,8 +44,8 @@ export const POLICY_ROWS: readonly KindRow[] = [
     resource: 'resourcequotas',
     namespaced: true,
     shortNames: ['quota'],
-    subresources: [STATUS],
-    ...policy.resourceQuota,
+    subresources: [STATUS_SUBRESOURCE],
+    ...policy.resourceQuotaPrinter,
   },
   {
     group: 'scheduling.k8s.io',
@@ -55,7 +55,7 @@ export const POLICY_ROWS: readonly KindRow[] = [
     namespaced: false,
     shortNames: ['pc'],
     generationFields: ['value'],
-    ...policy.priorityClass,
+    ...policy.priorityClassPrinter,
   },
   {
     group: 'scheduling.k8s.io',
@@ -63,9 +63,9 @@ export const POLICY_ROWS: readonly KindRow[] = [
     kind: 'PodGroup',
     resource: 'podgroups',
     namespaced: true,
-    subresources: [STATUS],
+    subresources: [STATUS_SUBRESOURCE],
     generationFields: ['spec'],
-    ...policy.podGroup,
+    ...policy.podGroupPrinter,
   },
   {
     group: 'node.k8s.io',
@@ -74,14 +74,14 @@ export const POLICY_ROWS: readonly KindRow[] = [
     resource: 'runtimeclasses',
     namespaced: false,
     allowUnconditionalUpdate: false,
-    ...policy.runtimeClass,
+    ...policy.runtimeClassPrinter,
   },
-  { ...FLOW, kind: 'FlowSchema', resource: 'flowschemas', ...policy.flowSchema },
+  { ...FLOW, kind: 'FlowSchema', resource: 'flowschemas', ...policy.flowSchemaPrinter },
   {
     ...FLOW,
     kind: 'PriorityLevelConfiguration',
     resource: 'prioritylevelconfigurations',
-    ...policy.priorityLevel,
+    ...policy.priorityLevelPrinter,
   },
   {
     group: 'certificates.k8s.io',
@@ -90,56 +90,62 @@ export const POLICY_ROWS: readonly KindRow[] = [
     resource: 'certificatesigningrequests',
     namespaced: false,
     shortNames: ['csr'],
-    subresources: [{ name: 'approval', verbs: ['get', 'patch', 'update'] }, STATUS],
+    subresources: [{ name: 'approval', verbs: ['get', 'patch', 'update'] }, STATUS_SUBRESOURCE],
     selectableFields: ['spec.signerName'],
-    ...access.signingRequest,
+    ...access.signingRequestPrinter,
   },
-  { ...RBAC, kind: 'ClusterRoleBinding', resource: 'clusterrolebindings', namespaced: false, ...access.roleBinding },
-  { ...RBAC, kind: 'ClusterRole', resource: 'clusterroles', namespaced: false, ...plain },
-  { ...RBAC, kind: 'RoleBinding', resource: 'rolebindings', namespaced: true, ...access.roleBinding },
-  { ...RBAC, kind: 'Role', resource: 'roles', namespaced: true, ...plain },
+  {
+    ...RBAC,
+    kind: 'ClusterRoleBinding',
+    resource: 'clusterrolebindings',
+    namespaced: false,
+    ...access.roleBindingPrinter,
+  },
+  { ...RBAC, kind: 'ClusterRole', resource: 'clusterroles', namespaced: false, ...defaultTablePrinter },
+  { ...RBAC, kind: 'RoleBinding', resource: 'rolebindings', namespaced: true, ...access.roleBindingPrinter },
+  { ...RBAC, kind: 'Role', resource: 'roles', namespaced: true, ...defaultTablePrinter },
   {
     ...ADMISSION,
     kind: 'MutatingAdmissionPolicy',
     resource: 'mutatingadmissionpolicies',
     generationFields: ['spec'],
-    ...admission.mutatingPolicy,
+    ...admission.mutatingPolicyPrinter,
   },
   {
     ...ADMISSION,
     kind: 'MutatingAdmissionPolicyBinding',
     resource: 'mutatingadmissionpolicybindings',
     generationFields: ['spec'],
-    ...admission.policyBinding,
+    ...admission.policyBindingPrinter,
   },
   {
     ...ADMISSION,
     kind: 'MutatingWebhookConfiguration',
     resource: 'mutatingwebhookconfigurations',
     generationFields: ['webhooks'],
-    ...admission.webhooks,
+    ...admission.webhookConfigurationPrinter,
   },
   {
     ...ADMISSION,
     kind: 'ValidatingAdmissionPolicy',
     resource: 'validatingadmissionpolicies',
-    subresources: [STATUS],
+    subresources: [STATUS_SUBRESOURCE],
     generationFields: ['spec'],
-    ...admission.validatingPolicy,
+    ...admission.validatingPolicyPrinter,
   },
   {
     ...ADMISSION,
     kind: 'ValidatingAdmissionPolicyBinding',
     resource: 'validatingadmissionpolicybindings',
     generationFields: ['spec'],
-    ...admission.policyBinding,
+    ...admission.policyBindingPrinter,
   },
   {
     ...ADMISSION,
     kind: 'ValidatingWebhookConfiguration',
     resource: 'validatingwebhookconfigurations',
     generationFields: ['webhooks'],
-    ...admission.webhooks,
+    ...admission.webhookConfigurationPrinter,
   },
   {
     ...DEVICES,
@@ -147,17 +153,23 @@ export const POLICY_ROWS: readonly KindRow[] = [
     resource: 'deviceclasses',
     namespaced: false,
     generationFields: ['spec'],
-    ...nameAndAge,
+    ...nameAndAgePrinter,
   },
   {
     ...DEVICES,
     kind: 'ResourceClaim',
     resource: 'resourceclaims',
     namespaced: true,
-    subresources: [STATUS],
-    ...policy.resourceClaim,
+    subresources: [STATUS_SUBRESOURCE],
+    ...policy.resourceClaimPrinter,
   },
-  { ...DEVICES, kind: 'ResourceClaimTemplate', resource: 'resourceclaimtemplates', namespaced: true, ...nameAndAge },
+  {
+    ...DEVICES,
+    kind: 'ResourceClaimTemplate',
+    resource: 'resourceclaimtemplates',
+    namespaced: true,
+    ...nameAndAgePrinter,
+  },
   {
     ...DEVICES,
     kind: 'ResourceSlice',
@@ -165,6 +177,6 @@ export const POLICY_ROWS: readonly KindRow[] = [
     namespaced: false,
     selectableFields: ['spec.nodeName', 'spec.driver'],
     generationFields: ['spec'],
-    ...policy.resourceSlice,
+    ...policy.resourceSlicePrinter,
   },
 ];

@@ -1,11 +1,11 @@
 /** The kind table rows for the core group's volumes and for storage.k8s.io. */
 import type { KindRow } from '../kind.ts';
 import * as storage from '../tables/storage.ts';
-import { STATUS } from './subresources.ts';
+import { STATUS_SUBRESOURCE } from './subresources.ts';
 
 const GROUP = { group: 'storage.k8s.io', version: 'v1' };
 
-export const STORAGE_ROWS: readonly KindRow[] = [
+export const STORAGE_KIND_ROWS: readonly KindRow[] = [
   {
     group: '',
     version: 'v1',
@@ -13,8 +13,8 @@ export const STORAGE_ROWS: readonly KindRow[] = [
     resource: 'persistentvolumeclaims',
     namespaced: true,
     shortNames: ['pvc'],
-    subresources: [STATUS],
-    ...storage.persistentVolumeClaim,
+    subresources: [STATUS_SUBRESOURCE],
+    ...storage.volumeClaimPrinter,
   },
   {
     group: '',
@@ -23,8 +23,8 @@ export const STORAGE_ROWS: readonly KindRow[] = [
     resource: 'persistentvolumes',
     namespaced: false,
     shortNames: ['pv'],
-    subresources: [STATUS],
-    ...storage.persistentVolume,
+    subresources: [STATUS_SUBRESOURCE],
+    ...storage.persistentVolumePrinter,
   },
   {
     ...GROUP,
@@ -33,7 +33,7 @@ export const STORAGE_ROWS: readonly KindRow[] = [
     namespaced: false,
     allowUnconditionalUpdate: false,
     generationFields: ['spec'],
-    ...storage.csiDriver,
+    ...storage.csiDriverPrinter,
   },
   {
     ...GROUP,
@@ -41,7 +41,7 @@ export const STORAGE_ROWS: readonly KindRow[] = [
     resource: 'csinodes',
     namespaced: false,
     allowUnconditionalUpdate: false,
-    ...storage.csiNode,
+    ...storage.csiNodePrinter,
   },
   {
     ...GROUP,
@@ -49,7 +49,7 @@ export const STORAGE_ROWS: readonly KindRow[] = [
     resource: 'csistoragecapacities',
     namespaced: true,
     allowUnconditionalUpdate: false,
-    ...storage.csiStorageCapacity,
+    ...storage.csiStorageCapacityPrinter,
   },
   {
     ...GROUP,
@@ -57,16 +57,16 @@ export const STORAGE_ROWS: readonly KindRow[] = [
     resource: 'storageclasses',
     namespaced: false,
     shortNames: ['sc'],
-    ...storage.storageClass,
+    ...storage.storageClassPrinter,
   },
   {
     ...GROUP,
     kind: 'VolumeAttachment',
     resource: 'volumeattachments',
     namespaced: false,
-    subresources: [STATUS],
+    subresources: [STATUS_SUBRESOURCE],
     allowUnconditionalUpdate: false,
-    ...storage.volumeAttachment,
+    ...storage.volumeAttachmentPrinter,
   },
   {
     ...GROUP,
@@ -74,6 +74,6 @@ export const STORAGE_ROWS: readonly KindRow[] = [
     resource: 'volumeattributesclasses',
     namespaced: false,
     shortNames: ['vac'],
-    ...storage.volumeAttributesClass,
+    ...storage.volumeAttributesClassPrinter,
   },
 ];

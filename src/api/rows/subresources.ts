@@ -1,9 +1,9 @@
 /** Subresources that several kinds have. */
 import type { Subresource } from '../kind.ts';
 
-export const STATUS: Subresource = { name: 'status', verbs: ['get', 'patch', 'update'] };
+export const STATUS_SUBRESOURCE: Subresource = { name: 'status', verbs: ['get', 'patch', 'update'] };
 
-export const SCALE: Subresource = {
+export const SCALE_SUBRESOURCE: Subresource = {
   name: 'scale',
   verbs: ['get', 'patch', 'update'],
   group: 'autoscaling',

@@ -2,14 +2,32 @@
 import type { KindRow } from '../kind.ts';
 import type { KubeObject } from '../object.ts';
 import { addQuantity, formatQuantity, parseQuantity } from '../quantity.ts';
-import { column, NAME, nameOf, plain, printer } from '../tables/printer.ts';
+import { defaultTablePrinter, defineColumn, defineTablePrinter, NAME_COLUMN, nameCell } from '../tables/printer.ts';
 
-const AUTHENTICATION = { group: 'authentication.k8s.io', version: 'v1', verbs: ['create'], ...plain } as const;
-const AUTHORIZATION = { group: 'authorization.k8s.io', version: 'v1', verbs: ['create'], ...plain } as const;
+const AUTHENTICATION = {
+  group: 'authentication.k8s.io',
+  version: 'v1',
+  verbs: ['create'],
+  ...defaultTablePrinter,
+} as const;
+const AUTHORIZATION = {
+  group: 'authorization.k8s.io',
+  version: 'v1',
+  verbs: ['create'],
+  ...defaultTablePrinter,
+} as const;
 
 /** The rows for the authentication and authorization reviews and for Binding, none of which is stored. */
-export const VIRTUAL_ROWS: readonly KindRow[] = [
-  { group: '', version: 'v1', verbs: ['create'], kind: 'Binding', resource: 'bindings', namespaced: true, ...plain },
+export const VIRTUAL_KIND_ROWS: readonly KindRow[] = [
+  {
+    group: '',
+    version: 'v1',
+    verbs: ['create'],
+    kind: 'Binding',
+    resource: 'bindings',
+    namespaced: true,
+    ...defaultTablePrinter,
+  },
   { ...AUTHENTICATION, kind: 'SelfSubjectReview', resource: 'selfsubjectreviews', namespaced: false },
   { ...AUTHENTICATION, kind: 'TokenReview', resource: 'tokenreviews', namespaced: false },
   { ...AUTHORIZATION, kind: 'LocalSubjectAccessReview', resource: 'localsubjectaccessreviews', namespaced: true },
@@ -26,7 +44,7 @@ interface Metrics extends KubeObject {
   containers?: { usage?: Quantities }[];
 }
 
-const measure = (name: string) => ({ ...column(name, ''), format: 'quantity' });
+const measure = (name: string) => ({ ...defineColumn(name, ''), format: 'quantity' });
 
 /** The usage of a node, or of all containers of a Pod. */
 function sumOf(object: Metrics, resource: string): string {
@@ -35,15 +53,15 @@ function sumOf(object: Metrics, resource: string): string {
   return formatQuantity(sum);
 }
 
-const printed = printer<Metrics>(
-  [NAME, measure('cpu'), measure('memory'), { ...column('Window', ''), format: 'duration' }],
-  (object) => [nameOf(object), sumOf(object, 'cpu'), sumOf(object, 'memory'), object.window ?? ''],
+const printed = defineTablePrinter<Metrics>(
+  [NAME_COLUMN, measure('cpu'), measure('memory'), { ...defineColumn('Window', ''), format: 'duration' }],
+  (object) => [nameCell(object), sumOf(object, 'cpu'), sumOf(object, 'memory'), object.window ?? ''],
 );
 
 const GROUP = { group: 'metrics.k8s.io', version: 'v1beta1', verbs: ['get', 'list'], ...printed } as const;
 
 /** metrics.k8s.io: nodes answer these requests, and nothing is stored (registry/verbs.ts). */
-export const METRICS_ROWS: readonly KindRow[] = [
+export const METRICS_KIND_ROWS: readonly KindRow[] = [
   { ...GROUP, kind: 'NodeMetrics', resource: 'nodes', namespaced: false },
   { ...GROUP, kind: 'PodMetrics', resource: 'pods', namespaced: true },
 ];
@@ -54,21 +72,26 @@ interface ComponentStatus extends KubeObject {
 
 const STATUSES: Record<string, string> = { True: 'Healthy', False: 'Unhealthy' };
 
-const printedColumns = printer<ComponentStatus>(
+const printedColumns = defineTablePrinter<ComponentStatus>(
   [
-    NAME,
-    column('Status', 'Status of the component conditions'),
-    column('Message', 'Message of the component conditions'),
-    column('Error', 'Error of the component conditions'),
+    NAME_COLUMN,
+    defineColumn('Status', 'Status of the component conditions'),
+    defineColumn('Message', 'Message of the component conditions'),
+    defineColumn('Error', 'Error of the component conditions'),
   ],
   (object) => {
     const healthy = object.conditions?.find(({ type }) => type === 'Healthy');
-    return [nameOf(object), STATUSES[healthy?.status ?? ''] ?? 'Unknown', healthy?.message ?? '', healthy?.error ?? ''];
+    return [
+      nameCell(object),
+      STATUSES[healthy?.status ?? ''] ?? 'Unknown',
+      healthy?.message ?? '',
+      healthy?.error ?? '',
+    ];
   },
 );
 
 /** ComponentStatus, which is computed for each request and not stored (registry/verbs.ts). */
-export const COMPONENT_ROWS: readonly KindRow[] = [
+export const COMPONENT_STATUS_KIND_ROWS: readonly KindRow[] = [
   {
     group: '',
     version: 'v1',

@@ -3,7 +3,7 @@ import type { KindRow } from '../kind.ts';
 import * as autoscaling from '../tables/autoscaling.ts';
 import * as policy from '../tables/policy.ts';
 import * as workloads from '../tables/workloads.ts';
-import { SCALE, STATUS } from './subresources.ts';
+import { SCALE_SUBRESOURCE, STATUS_SUBRESOURCE } from './subresources.ts';
 
 const AUTOSCALER: Omit<KindRow, 'version' | 'columns' | 'cells'> = {
   group: 'autoscaling',
@@ -12,11 +12,11 @@ const AUTOSCALER: Omit<KindRow, 'version' | 'columns' | 'cells'> = {
   namespaced: true,
   shortNames: ['hpa'],
   categories: ['all'],
-  subresources: [STATUS],
+  subresources: [STATUS_SUBRESOURCE],
   storedAs: { apiVersion: 'autoscaling/v2', kind: 'HorizontalPodAutoscaler' },
 };
 
-export const WORKLOAD_ROWS: readonly KindRow[] = [
+export const WORKLOAD_KIND_ROWS: readonly KindRow[] = [
   {
     group: '',
     version: 'v1',
@@ -24,7 +24,7 @@ export const WORKLOAD_ROWS: readonly KindRow[] = [
     resource: 'podtemplates',
     namespaced: true,
     generationFields: ['template'],
-    ...workloads.podTemplate,
+    ...workloads.podTemplatePrinter,
   },
   {
     group: '',
@@ -34,10 +34,10 @@ export const WORKLOAD_ROWS: readonly KindRow[] = [
     namespaced: true,
     shortNames: ['rc'],
     categories: ['all'],
-    subresources: [SCALE, STATUS],
+    subresources: [SCALE_SUBRESOURCE, STATUS_SUBRESOURCE],
     selectableFields: ['status.replicas'],
     generationFields: ['spec'],
-    ...workloads.replicationController,
+    ...workloads.replicationControllerPrinter,
   },
   {
     group: 'apps',
@@ -45,7 +45,7 @@ export const WORKLOAD_ROWS: readonly KindRow[] = [
     kind: 'ControllerRevision',
     resource: 'controllerrevisions',
     namespaced: true,
-    ...workloads.controllerRevision,
+    ...workloads.controllerRevisionPrinter,
   },
   {
     group: 'apps',
@@ -55,9 +55,9 @@ export const WORKLOAD_ROWS: readonly KindRow[] = [
     namespaced: true,
     shortNames: ['ds'],
     categories: ['all'],
-    subresources: [STATUS],
+    subresources: [STATUS_SUBRESOURCE],
     generationFields: ['spec'],
-    ...workloads.daemonSet,
+    ...workloads.daemonSetPrinter,
   },
   {
     group: 'apps',
@@ -67,12 +67,12 @@ export const WORKLOAD_ROWS: readonly KindRow[] = [
     namespaced: true,
     shortNames: ['sts'],
     categories: ['all'],
-    subresources: [SCALE, STATUS],
+    subresources: [SCALE_SUBRESOURCE, STATUS_SUBRESOURCE],
     generationFields: ['spec'],
-    ...workloads.statefulSet,
+    ...workloads.statefulSetPrinter,
   },
-  { ...AUTOSCALER, version: 'v2', ...autoscaling.autoscalerV2 },
-  { ...AUTOSCALER, version: 'v1', ...autoscaling.autoscalerV1 },
+  { ...AUTOSCALER, version: 'v2', ...autoscaling.autoscalerV2Printer },
+  { ...AUTOSCALER, version: 'v1', ...autoscaling.autoscalerV1Printer },
   {
     group: 'batch',
     version: 'v1',
@@ -81,9 +81,9 @@ export const WORKLOAD_ROWS: readonly KindRow[] = [
     namespaced: true,
     shortNames: ['cj'],
     categories: ['all'],
-    subresources: [STATUS],
+    subresources: [STATUS_SUBRESOURCE],
     generationFields: ['spec'],
-    ...workloads.cronJob,
+    ...workloads.cronJobPrinter,
   },
   {
     group: 'batch',
@@ -92,10 +92,10 @@ export const WORKLOAD_ROWS: readonly KindRow[] = [
     resource: 'jobs',
     namespaced: true,
     categories: ['all'],
-    subresources: [STATUS],
+    subresources: [STATUS_SUBRESOURCE],
     selectableFields: ['status.successful'],
     generationFields: ['spec'],
-    ...workloads.job,
+    ...workloads.jobPrinter,
   },
   {
     group: 'policy',
@@ -104,9 +104,9 @@ export const WORKLOAD_ROWS: readonly KindRow[] = [
     resource: 'poddisruptionbudgets',
     namespaced: true,
     shortNames: ['pdb'],
-    subresources: [STATUS],
+    subresources: [STATUS_SUBRESOURCE],
     generationFields: ['spec'],
     allowUnconditionalUpdate: false,
-    ...policy.disruptionBudget,
+    ...policy.disruptionBudgetPrinter,
   },
 ];

@@ -2,19 +2,27 @@
  * The `kubectl get` tables of RBAC and certificate kinds. Source: Kubernetes 1.36
  * pkg/printers/internalversion/printers.go.
  */
-import { humanDuration } from '../human-duration.ts';
+import { formatHumanDuration } from '../human-duration.ts';
 import type { CertificateSigningRequest, RoleBinding } from '../objects/access.ts';
-import { age, AGE, column, NAME, nameOf, printer, wide } from './printer.ts';
+import {
+  AGE_COLUMN,
+  ageCell,
+  defineColumn,
+  defineTablePrinter,
+  defineWideColumn,
+  NAME_COLUMN,
+  nameCell,
+} from './printer.ts';
 
 /** The table of RoleBindings and ClusterRoleBindings, which have the same columns. */
-export const roleBinding = printer<RoleBinding>(
+export const roleBindingPrinter = defineTablePrinter<RoleBinding>(
   [
-    NAME,
-    column('Role', 'Role that is given.'),
-    AGE,
-    wide('Users', 'Users it is given to.'),
-    wide('Groups', 'Groups it is given to.'),
-    wide('ServiceAccounts', 'ServiceAccounts it is given to.'),
+    NAME_COLUMN,
+    defineColumn('Role', 'Role that is given.'),
+    AGE_COLUMN,
+    defineWideColumn('Users', 'Users it is given to.'),
+    defineWideColumn('Groups', 'Groups it is given to.'),
+    defineWideColumn('ServiceAccounts', 'ServiceAccounts it is given to.'),
   ],
   (object, nowMs) => {
     const subjects = object.subjects ?? [];
@@ -24,9 +32,9 @@ export const roleBinding = printer<RoleBinding>(
         .map(({ name, namespace }) => (kind === 'ServiceAccount' ? `${namespace ?? ''}/${name}` : name))
         .join(', ');
     return [
-      nameOf(object),
+      nameCell(object),
       `${object.roleRef?.kind ?? ''}/${object.roleRef?.name ?? ''}`,
-      age(object, nowMs),
+      ageCell(object, nowMs),
       named('User'),
       named('Group'),
       named('ServiceAccount'),
@@ -34,23 +42,23 @@ export const roleBinding = printer<RoleBinding>(
   },
 );
 
-export const signingRequest = printer<CertificateSigningRequest>(
+export const signingRequestPrinter = defineTablePrinter<CertificateSigningRequest>(
   [
-    NAME,
-    AGE,
-    column('SignerName', 'Who is asked to sign.'),
-    column('Requestor', 'Who asks.'),
-    column('RequestedDuration', 'How long the certificate is to be valid.'),
-    column('Condition', 'What became of it.'),
+    NAME_COLUMN,
+    AGE_COLUMN,
+    defineColumn('SignerName', 'Who is asked to sign.'),
+    defineColumn('Requestor', 'Who asks.'),
+    defineColumn('RequestedDuration', 'How long the certificate is to be valid.'),
+    defineColumn('Condition', 'What became of it.'),
   ],
   (object, nowMs) => {
     const seconds = object.spec?.expirationSeconds;
     return [
-      nameOf(object),
-      age(object, nowMs),
+      nameCell(object),
+      ageCell(object, nowMs),
       object.spec?.signerName || '<none>',
       object.spec?.username ?? '',
-      seconds === undefined ? '<none>' : humanDuration(seconds * 1000),
+      seconds === undefined ? '<none>' : formatHumanDuration(seconds * 1000),
       conditionText(object),
     ];
   },

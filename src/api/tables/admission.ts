@@ -7,44 +7,49 @@ import type {
   ValidatingAdmissionPolicy,
   ValidatingAdmissionPolicyBinding,
 } from '../objects/admission.ts';
-import { age, AGE, column, NAME, nameOf, printer } from './printer.ts';
+import { AGE_COLUMN, ageCell, defineColumn, defineTablePrinter, NAME_COLUMN, nameCell } from './printer.ts';
 
-const PARAM_KIND = column('ParamKind', 'Kind of the objects that hold its parameters.');
+const PARAM_KIND = defineColumn('ParamKind', 'Kind of the objects that hold its parameters.');
 
 /** The table of both kinds of webhook configuration, which have the same columns. */
-export const webhooks = printer<KubeObject & { webhooks?: unknown[] }>(
-  [NAME, column('Webhooks', 'Number of its webhooks.', 'integer'), AGE],
-  (object, nowMs) => [nameOf(object), object.webhooks?.length ?? 0, age(object, nowMs)],
+export const webhookConfigurationPrinter = defineTablePrinter<KubeObject & { webhooks?: unknown[] }>(
+  [NAME_COLUMN, defineColumn('Webhooks', 'Number of its webhooks.', 'integer'), AGE_COLUMN],
+  (object, nowMs) => [nameCell(object), object.webhooks?.length ?? 0, ageCell(object, nowMs)],
 );
 
-export const validatingPolicy = printer<ValidatingAdmissionPolicy>(
-  [NAME, column('Validations', 'Number of its rules.', 'integer'), PARAM_KIND, AGE],
+export const validatingPolicyPrinter = defineTablePrinter<ValidatingAdmissionPolicy>(
+  [NAME_COLUMN, defineColumn('Validations', 'Number of its rules.', 'integer'), PARAM_KIND, AGE_COLUMN],
   (object, nowMs) => [
-    nameOf(object),
+    nameCell(object),
     object.spec?.validations?.length ?? 0,
     paramKindText(object.spec?.paramKind),
-    age(object, nowMs),
+    ageCell(object, nowMs),
   ],
 );
 
-export const mutatingPolicy = printer<MutatingAdmissionPolicy>(
-  [NAME, column('Mutations', 'Number of its changes.', 'integer'), PARAM_KIND, AGE],
+export const mutatingPolicyPrinter = defineTablePrinter<MutatingAdmissionPolicy>(
+  [NAME_COLUMN, defineColumn('Mutations', 'Number of its changes.', 'integer'), PARAM_KIND, AGE_COLUMN],
   (object, nowMs) => [
-    nameOf(object),
+    nameCell(object),
     object.spec?.mutations?.length ?? 0,
     paramKindText(object.spec?.paramKind),
-    age(object, nowMs),
+    ageCell(object, nowMs),
   ],
 );
 
 /** The table of both kinds of admission policy binding, which have the same columns. */
-export const policyBinding = printer<ValidatingAdmissionPolicyBinding>(
-  [NAME, column('PolicyName', 'Policy that is put to work.'), column('ParamRef', 'Its parameters.'), AGE],
+export const policyBindingPrinter = defineTablePrinter<ValidatingAdmissionPolicyBinding>(
+  [
+    NAME_COLUMN,
+    defineColumn('PolicyName', 'Policy that is put to work.'),
+    defineColumn('ParamRef', 'Its parameters.'),
+    AGE_COLUMN,
+  ],
   (object, nowMs) => [
-    nameOf(object),
+    nameCell(object),
     object.spec?.policyName ?? '',
     paramRefText(object.spec?.paramRef),
-    age(object, nowMs),
+    ageCell(object, nowMs),
   ],
 );
 

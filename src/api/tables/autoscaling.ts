@@ -3,46 +3,53 @@ import { hpaToV2 } from '../convert-autoscaling.ts';
 import type { HorizontalPodAutoscaler as AutoscalerV1 } from '../objects/autoscaling-v1.ts';
 import type { HorizontalPodAutoscaler, MetricSpec, MetricStatus } from '../objects/autoscaling-v2.ts';
 import type { Scale } from '../objects/autoscaling-v1.ts';
-import { age, AGE, column, NAME, nameOf, printer } from './printer.ts';
+import { AGE_COLUMN, ageCell, defineColumn, defineTablePrinter, NAME_COLUMN, nameCell } from './printer.ts';
 
 /** The maximum number of metrics listed before `+ N more...`. */
 const METRICS_SHOWN_MAX = 2;
 
 const COLUMNS = [
-  NAME,
-  column('Reference', 'What it scales.'),
-  column('Targets', 'Current and wanted values of its metrics.'),
-  column('MinPods', 'Replicas at least.'),
-  column('MaxPods', 'Replicas at most.'),
-  column('Replicas', 'Replicas there are.'),
-  AGE,
+  NAME_COLUMN,
+  defineColumn('Reference', 'What it scales.'),
+  defineColumn('Targets', 'Current and wanted values of its metrics.'),
+  defineColumn('MinPods', 'Replicas at least.'),
+  defineColumn('MaxPods', 'Replicas at most.'),
+  defineColumn('Replicas', 'Replicas there are.'),
+  AGE_COLUMN,
 ];
 
 /** The table of an autoscaling/v1 Scale, for any parent kind. */
-export const scale = printer<Scale>(
+export const scalePrinter = defineTablePrinter<Scale>(
   [
-    { ...NAME, format: '' },
-    column('Desired', 'Replicas that are wanted.', 'integer'),
-    column('Available', 'Replicas there are.', 'integer'),
-    AGE,
+    { ...NAME_COLUMN, format: '' },
+    defineColumn('Desired', 'Replicas that are wanted.', 'integer'),
+    defineColumn('Available', 'Replicas there are.', 'integer'),
+    AGE_COLUMN,
   ],
-  (object, nowMs) => [nameOf(object), object.spec?.replicas ?? 0, object.status?.replicas ?? 0, age(object, nowMs)],
+  (object, nowMs) => [
+    nameCell(object),
+    object.spec?.replicas ?? 0,
+    object.status?.replicas ?? 0,
+    ageCell(object, nowMs),
+  ],
 );
 
-export const autoscalerV2 = printer<HorizontalPodAutoscaler>(COLUMNS, autoscalerCells);
+export const autoscalerV2Printer = defineTablePrinter<HorizontalPodAutoscaler>(COLUMNS, autoscalerCells);
 
-export const autoscalerV1 = printer<AutoscalerV1>(COLUMNS, (object, nowMs) => autoscalerCells(hpaToV2(object), nowMs));
+export const autoscalerV1Printer = defineTablePrinter<AutoscalerV1>(COLUMNS, (object, nowMs) =>
+  autoscalerCells(hpaToV2(object), nowMs),
+);
 
 function autoscalerCells(object: HorizontalPodAutoscaler, nowMs: number) {
   const { scaleTargetRef, minReplicas, maxReplicas, metrics } = object.spec ?? {};
   return [
-    nameOf(object),
+    nameCell(object),
     `${scaleTargetRef?.kind ?? ''}/${scaleTargetRef?.name ?? ''}`,
     metricsText(metrics ?? [], object.status?.currentMetrics ?? []),
     minReplicas === undefined ? '<unset>' : String(minReplicas),
     maxReplicas ?? 0,
     object.status?.currentReplicas ?? 0,
-    age(object, nowMs),
+    ageCell(object, nowMs),
   ];
 }
 

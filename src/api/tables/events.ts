@@ -1,26 +1,26 @@
 /** The table of Events, in both API groups. Source: Kubernetes 1.36 pkg/printers/internalversion/printers.go. */
-import { ageOf } from '../human-duration.ts';
+import { formatObjectAge } from '../human-duration.ts';
 import type { Event, EventsV1Event } from '../objects/event.ts';
-import { column, wide, nameOf, printer } from './printer.ts';
-import type { Cell, Column } from '../kind.ts';
+import { defineColumn, defineWideColumn, nameCell, defineTablePrinter } from './printer.ts';
+import type { TableCell, TableColumn } from '../kind.ts';
 
-const COLUMNS: readonly Column[] = [
-  column('Last Seen', 'Time since it happened last.'),
-  column('Type', 'Normal or Warning.'),
-  column('Reason', 'Short word for what happened, for programs.'),
-  column('Object', 'What it happened to.'),
-  wide('Subobject', 'Which part of the object.'),
-  wide('Source', 'Who reports it.'),
-  column('Message', 'What happened, for people.'),
-  wide('First Seen', 'Time since it happened first.'),
-  wide('Count', 'How often it happened.'),
-  { ...wide('Name', 'Unique within the namespace; cannot be changed.'), format: 'name' },
+const COLUMNS: readonly TableColumn[] = [
+  defineColumn('Last Seen', 'Time since it happened last.'),
+  defineColumn('Type', 'Normal or Warning.'),
+  defineColumn('Reason', 'Short word for what happened, for programs.'),
+  defineColumn('Object', 'What it happened to.'),
+  defineWideColumn('Subobject', 'Which part of the object.'),
+  defineWideColumn('Source', 'Who reports it.'),
+  defineColumn('Message', 'What happened, for people.'),
+  defineWideColumn('First Seen', 'Time since it happened first.'),
+  defineWideColumn('Count', 'How often it happened.'),
+  { ...defineWideColumn('Name', 'Unique within the namespace; cannot be changed.'), format: 'name' },
 ];
 
-export const event = printer<Event>(COLUMNS, eventCells);
-export const eventsV1 = printer<EventsV1Event>(COLUMNS, eventsV1Cells);
+export const coreEventPrinter = defineTablePrinter<Event>(COLUMNS, eventCells);
+export const eventsV1Printer = defineTablePrinter<EventsV1Event>(COLUMNS, eventsV1Cells);
 
-function eventCells(event: Event, nowMs: number): Cell[] {
+function eventCells(event: Event, nowMs: number): TableCell[] {
   const about = event.involvedObject;
   const first = event.firstTimestamp ?? event.eventTime;
   const last = event.series?.lastObservedTime ?? event.lastTimestamp ?? first;
@@ -28,20 +28,20 @@ function eventCells(event: Event, nowMs: number): Cell[] {
   const component = event.source?.component || event.reportingComponent || '';
   const host = event.source?.host || event.reportingInstance || '';
   return [
-    ageOf(last, nowMs),
+    formatObjectAge(last, nowMs),
     event.type ?? '',
     event.reason ?? '',
     target,
     about?.fieldPath ?? '',
     host === '' ? component : `${component}, ${host}`,
     (event.message ?? '').trim(),
-    ageOf(first, nowMs),
+    formatObjectAge(first, nowMs),
     event.series?.count ?? event.count ?? 1,
-    nameOf(event),
+    nameCell(event),
   ];
 }
 
-function eventsV1Cells(event: EventsV1Event, nowMs: number): Cell[] {
+function eventsV1Cells(event: EventsV1Event, nowMs: number): TableCell[] {
   const core: Event = {
     metadata: event.metadata,
     involvedObject: event.regarding ?? {},

@@ -1,25 +1,33 @@
 /** Tables of networking.k8s.io. Source: Kubernetes 1.36 pkg/printers/internalversion/printers.go. */
 import type { Ingress, IngressClass, IPAddress, NetworkPolicy, ServiceCIDR } from '../objects/networking.ts';
-import { age, AGE, column, NAME, nameOf, printer, selectorCell } from './printer.ts';
+import {
+  AGE_COLUMN,
+  ageCell,
+  defineColumn,
+  defineTablePrinter,
+  NAME_COLUMN,
+  nameCell,
+  selectorCell,
+} from './printer.ts';
 
 const HOSTS_SHOWN_MAX = 3;
 
-export const ingress = printer<Ingress>(
+export const ingressPrinter = defineTablePrinter<Ingress>(
   [
-    NAME,
-    column('Class', 'Name of its IngressClass.'),
-    column('Hosts', 'Hosts that its rules are for.'),
-    column('Address', 'Where it is reached.'),
-    column('Ports', 'Ports it is reached at.'),
-    AGE,
+    NAME_COLUMN,
+    defineColumn('Class', 'Name of its IngressClass.'),
+    defineColumn('Hosts', 'Hosts that its rules are for.'),
+    defineColumn('Address', 'Where it is reached.'),
+    defineColumn('Ports', 'Ports it is reached at.'),
+    AGE_COLUMN,
   ],
   (object, nowMs) => [
-    nameOf(object),
+    nameCell(object),
     object.spec?.ingressClassName ?? '<none>',
     hostsText(object),
     addressesText(object),
     (object.spec?.tls?.length ?? 0) > 0 ? '80, 443' : '80',
-    age(object, nowMs),
+    ageCell(object, nowMs),
   ],
 );
 
@@ -40,30 +48,38 @@ function addressesText(object: Ingress): string {
   return [...new Set(addresses.filter((address) => address !== ''))].sort().join(',');
 }
 
-export const ingressClass = printer<IngressClass>(
-  [NAME, column('Controller', 'Who serves the class.'), column('Parameters', 'Where more is said.'), AGE],
+export const ingressClassPrinter = defineTablePrinter<IngressClass>(
+  [
+    NAME_COLUMN,
+    defineColumn('Controller', 'Who serves the class.'),
+    defineColumn('Parameters', 'Where more is said.'),
+    AGE_COLUMN,
+  ],
   (object, nowMs) => {
     const { controller, parameters } = object.spec ?? {};
     const group = parameters?.apiGroup === undefined ? '' : `.${parameters.apiGroup}`;
     const reference = parameters === undefined ? '<none>' : `${parameters.kind}${group}/${parameters.name}`;
-    return [nameOf(object), controller ?? '', reference, age(object, nowMs)];
+    return [nameCell(object), controller ?? '', reference, ageCell(object, nowMs)];
   },
 );
 
-export const networkPolicy = printer<NetworkPolicy>(
-  [NAME, column('Pod-Selector', 'Labels of the Pods it is for.'), AGE],
-  (object, nowMs) => [nameOf(object), selectorCell(object.spec?.podSelector), age(object, nowMs)],
+export const networkPolicyPrinter = defineTablePrinter<NetworkPolicy>(
+  [NAME_COLUMN, defineColumn('Pod-Selector', 'Labels of the Pods it is for.'), AGE_COLUMN],
+  (object, nowMs) => [nameCell(object), selectorCell(object.spec?.podSelector), ageCell(object, nowMs)],
 );
 
-export const ipAddress = printer<IPAddress>([NAME, column('ParentRef', 'Who uses the address.')], (object) => {
-  const parent = object.spec?.parentRef;
-  if (parent === undefined) return [nameOf(object), '<none>'];
-  const resource = parent.group ? `${parent.resource}.${parent.group}` : (parent.resource ?? '');
-  const parts = [resource.toLowerCase(), ...(parent.namespace ? [parent.namespace] : []), parent.name ?? ''];
-  return [nameOf(object), parts.join('/')];
-});
+export const ipAddressPrinter = defineTablePrinter<IPAddress>(
+  [NAME_COLUMN, defineColumn('ParentRef', 'Who uses the address.')],
+  (object) => {
+    const parent = object.spec?.parentRef;
+    if (parent === undefined) return [nameCell(object), '<none>'];
+    const resource = parent.group ? `${parent.resource}.${parent.group}` : (parent.resource ?? '');
+    const parts = [resource.toLowerCase(), ...(parent.namespace ? [parent.namespace] : []), parent.name ?? ''];
+    return [nameCell(object), parts.join('/')];
+  },
+);
 
-export const serviceCidr = printer<ServiceCIDR>(
-  [NAME, column('CIDRs', 'Ranges of Service addresses.'), AGE],
-  (object, nowMs) => [nameOf(object), (object.spec?.cidrs ?? []).join(','), age(object, nowMs)],
+export const serviceCidrPrinter = defineTablePrinter<ServiceCIDR>(
+  [NAME_COLUMN, defineColumn('CIDRs', 'Ranges of Service addresses.'), AGE_COLUMN],
+  (object, nowMs) => [nameCell(object), (object.spec?.cidrs ?? []).join(','), ageCell(object, nowMs)],
 );

@@ -1,31 +1,39 @@
 /** The table of Nodes. Source: Kubernetes 1.36 pkg/printers/internalversion/printers.go. */
 import type { Node } from '../objects/node.ts';
-import { age, AGE, column, NAME, wide, nameOf, printer } from './printer.ts';
+import {
+  ageCell,
+  AGE_COLUMN,
+  defineColumn,
+  NAME_COLUMN,
+  defineWideColumn,
+  nameCell,
+  defineTablePrinter,
+} from './printer.ts';
 
 const ROLE_LABEL = 'node-role.kubernetes.io/';
 
-export const node = printer<Node>(
+export const nodePrinter = defineTablePrinter<Node>(
   [
-    NAME,
-    column('Status', 'Whether it is ready, and whether it takes new Pods.'),
-    column('Roles', 'Roles from its labels.'),
-    AGE,
-    column('Version', 'Version of its kubelet.'),
-    wide('Internal-IP', 'Its address inside the cluster.'),
-    wide('External-IP', 'Its address outside the cluster.'),
-    wide('OS-Image', 'Its operating system.'),
-    wide('Kernel-Version', 'Version of its kernel.'),
-    wide('Container-Runtime', 'What runs its containers.'),
+    NAME_COLUMN,
+    defineColumn('Status', 'Whether it is ready, and whether it takes new Pods.'),
+    defineColumn('Roles', 'Roles from its labels.'),
+    AGE_COLUMN,
+    defineColumn('Version', 'Version of its kubelet.'),
+    defineWideColumn('Internal-IP', 'Its address inside the cluster.'),
+    defineWideColumn('External-IP', 'Its address outside the cluster.'),
+    defineWideColumn('OS-Image', 'Its operating system.'),
+    defineWideColumn('Kernel-Version', 'Version of its kernel.'),
+    defineWideColumn('Container-Runtime', 'What runs its containers.'),
   ],
   (node, nowMs) => {
     const info = node.status?.nodeInfo;
     const address = (type: string) =>
       node.status?.addresses?.find((candidate) => candidate.type === type)?.address ?? '<none>';
     return [
-      nameOf(node),
+      nameCell(node),
       nodeStatus(node),
       nodeRoles(node),
-      age(node, nowMs),
+      ageCell(node, nowMs),
       info?.kubeletVersion ?? '',
       address('InternalIP'),
       address('ExternalIP'),

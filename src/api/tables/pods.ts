@@ -2,13 +2,13 @@
  * The table of Pods, whose status column names the reason why a Pod is not running. Source: Kubernetes 1.36
  * pkg/printers/internalversion/printers.go.
  */
-import { ageOf } from '../human-duration.ts';
+import { formatObjectAge } from '../human-duration.ts';
 import { isConditionTrue } from '../object.ts';
 import type { Container } from '../objects/container.ts';
 import type { ContainerStatus, Pod } from '../objects/pod.ts';
-import { AGE, column, NAME, printer, wide } from './printer.ts';
-import { hasEnded } from '../pod-state.ts';
-import type { Cell } from '../kind.ts';
+import { AGE_COLUMN, defineColumn, defineTablePrinter, defineWideColumn, NAME_COLUMN } from './printer.ts';
+import { isPodTerminal } from '../pod-state.ts';
+import type { TableCell } from '../kind.ts';
 
 interface Progress {
   reason: string;
@@ -20,22 +20,22 @@ interface Progress {
   lastRestartMs: number | undefined;
 }
 
-export const pod = printer<Pod>(
+export const podPrinter = defineTablePrinter<Pod>(
   [
-    NAME,
-    column('Ready', 'Containers that are ready, of all.'),
-    column('Status', 'Where the Pod is in its life, and what holds it up.'),
-    column('Restarts', 'Restarts of all containers, and how long ago the last one was.'),
-    AGE,
-    wide('IP', 'Address of the Pod.'),
-    wide('Node', 'Node that the Pod is bound to.'),
-    wide('Nominated Node', 'Node that is being cleared for the Pod by preemption.'),
-    wide('Readiness Gates', 'Readiness gates that are passed, of all.'),
+    NAME_COLUMN,
+    defineColumn('Ready', 'Containers that are ready, of all.'),
+    defineColumn('Status', 'Where the Pod is in its life, and what holds it up.'),
+    defineColumn('Restarts', 'Restarts of all containers, and how long ago the last one was.'),
+    AGE_COLUMN,
+    defineWideColumn('IP', 'Address of the Pod.'),
+    defineWideColumn('Node', 'Node that the Pod is bound to.'),
+    defineWideColumn('Nominated Node', 'Node that is being cleared for the Pod by preemption.'),
+    defineWideColumn('Readiness Gates', 'Readiness gates that are passed, of all.'),
   ],
   podCells,
 );
 
-function podCells(pod: Pod, nowMs: number): Cell[] {
+function podCells(pod: Pod, nowMs: number): TableCell[] {
   const spec = pod.spec;
   const status = pod.status ?? {};
   const sidecars = (spec?.initContainers ?? []).filter(isSidecar).length;
@@ -48,7 +48,7 @@ function podCells(pod: Pod, nowMs: number): Cell[] {
     `${progress.ready}/${total}`,
     progress.reason,
     restartsText(progress, nowMs),
-    ageOf(pod.metadata?.creationTimestamp, nowMs),
+    formatObjectAge(pod.metadata?.creationTimestamp, nowMs),
     status.podIPs?.[0]?.ip ?? status.podIP ?? '<none>',
     spec?.nodeName || '<none>',
     status.nominatedNodeName || '<none>',
@@ -58,7 +58,7 @@ function podCells(pod: Pod, nowMs: number): Cell[] {
 
 function restartsText({ restarts, lastRestartMs }: Progress, nowMs: number): string {
   if (restarts === 0 || lastRestartMs === undefined) return String(restarts);
-  return `${restarts} (${ageOf(new Date(lastRestartMs).toISOString(), nowMs)} ago)`;
+  return `${restarts} (${formatObjectAge(new Date(lastRestartMs).toISOString(), nowMs)} ago)`;
 }
 
 /** Returns true for a sidecar: an init container that keeps running alongside the others. */
@@ -80,7 +80,7 @@ function progressOf(pod: Pod): Progress {
   if (!initializing || isConditionTrue(status.conditions, 'Initialized')) mainProgress(pod, progress);
   if (pod.metadata?.deletionTimestamp !== undefined) {
     if (status.reason === 'NodeLost') progress.reason = 'Unknown';
-    else if (!hasEnded(pod)) progress.reason = 'Terminating';
+    else if (!isPodTerminal(pod)) progress.reason = 'Terminating';
   }
   return progress;
 }

@@ -2,10 +2,15 @@
 import type { ResourceClaim, ResourceSlice } from '../objects/devices.ts';
 import type { FlowSchema, PriorityLevelConfiguration } from '../objects/flowcontrol.ts';
 import type { PodDisruptionBudget, PodGroup, PriorityClass, ResourceQuota, RuntimeClass } from '../objects/policy.ts';
-import { age, AGE, column, NAME, nameOf, printer } from './printer.ts';
+import { AGE_COLUMN, ageCell, defineColumn, defineTablePrinter, NAME_COLUMN, nameCell } from './printer.ts';
 
-export const resourceQuota = printer<ResourceQuota>(
-  [NAME, column('Request', 'What is used, of what may be.'), column('Limit', 'Limits used, of those allowed.'), AGE],
+export const resourceQuotaPrinter = defineTablePrinter<ResourceQuota>(
+  [
+    NAME_COLUMN,
+    defineColumn('Request', 'What is used, of what may be.'),
+    defineColumn('Limit', 'Limits used, of those allowed.'),
+    AGE_COLUMN,
+  ],
   (object, nowMs) => {
     const { hard = {}, used = {} } = object.status ?? {};
     const texts = (limits: boolean): string =>
@@ -14,130 +19,130 @@ export const resourceQuota = printer<ResourceQuota>(
         .filter((name) => name.startsWith('limits.') === limits)
         .map((name) => `${name}: ${used[name] ?? '0'}/${hard[name]}`)
         .join(', ');
-    return [nameOf(object), texts(false), texts(true), age(object, nowMs)];
+    return [nameCell(object), texts(false), texts(true), ageCell(object, nowMs)];
   },
 );
 
-export const disruptionBudget = printer<PodDisruptionBudget>(
+export const disruptionBudgetPrinter = defineTablePrinter<PodDisruptionBudget>(
   [
-    NAME,
-    column('Min Available', 'Pods that must stay.'),
-    column('Max Unavailable', 'Pods that may go.'),
-    column('Allowed Disruptions', 'Pods that may go now.', 'integer'),
-    AGE,
+    NAME_COLUMN,
+    defineColumn('Min Available', 'Pods that must stay.'),
+    defineColumn('Max Unavailable', 'Pods that may go.'),
+    defineColumn('Allowed Disruptions', 'Pods that may go now.', 'integer'),
+    AGE_COLUMN,
   ],
   (object, nowMs) => [
-    nameOf(object),
+    nameCell(object),
     String(object.spec?.minAvailable ?? 'N/A'),
     String(object.spec?.maxUnavailable ?? 'N/A'),
     object.status?.disruptionsAllowed ?? 0,
-    age(object, nowMs),
+    ageCell(object, nowMs),
   ],
 );
 
-export const priorityClass = printer<PriorityClass>(
+export const priorityClassPrinter = defineTablePrinter<PriorityClass>(
   [
-    NAME,
-    column('Value', 'Priority of its Pods.', 'integer'),
-    column('Global-Default', 'Whether Pods without a class are of it.', 'boolean'),
-    AGE,
-    column('PreemptionPolicy', 'Whether its Pods push others out.'),
+    NAME_COLUMN,
+    defineColumn('Value', 'Priority of its Pods.', 'integer'),
+    defineColumn('Global-Default', 'Whether Pods without a class are of it.', 'boolean'),
+    AGE_COLUMN,
+    defineColumn('PreemptionPolicy', 'Whether its Pods push others out.'),
   ],
   (object, nowMs) => [
-    nameOf(object),
+    nameCell(object),
     object.value ?? 0,
     object.globalDefault ?? false,
-    age(object, nowMs),
+    ageCell(object, nowMs),
     object.preemptionPolicy ?? '',
   ],
 );
 
-export const podGroup = printer<PodGroup>(
+export const podGroupPrinter = defineTablePrinter<PodGroup>(
   [
-    NAME,
-    column('Policy', 'Basic, or Gang: all or nothing.'),
-    column('MinCount', 'Pods of a gang that start together.'),
-    AGE,
+    NAME_COLUMN,
+    defineColumn('Policy', 'Basic, or Gang: all or nothing.'),
+    defineColumn('MinCount', 'Pods of a gang that start together.'),
+    AGE_COLUMN,
   ],
   (object, nowMs) => {
     const gang = object.spec?.schedulingPolicy?.gang;
-    return [nameOf(object), gang ? 'Gang' : 'Basic', gang?.minCount ?? '<none>', age(object, nowMs)];
+    return [nameCell(object), gang ? 'Gang' : 'Basic', gang?.minCount ?? '<none>', ageCell(object, nowMs)];
   },
 );
 
-export const runtimeClass = printer<RuntimeClass>(
-  [NAME, column('Handler', 'How the node runs its Pods.'), AGE],
-  (object, nowMs) => [nameOf(object), object.handler ?? '', age(object, nowMs)],
+export const runtimeClassPrinter = defineTablePrinter<RuntimeClass>(
+  [NAME_COLUMN, defineColumn('Handler', 'How the node runs its Pods.'), AGE_COLUMN],
+  (object, nowMs) => [nameCell(object), object.handler ?? '', ageCell(object, nowMs)],
 );
 
-export const flowSchema = printer<FlowSchema>(
+export const flowSchemaPrinter = defineTablePrinter<FlowSchema>(
   [
-    NAME,
-    column('PriorityLevel', 'Where its requests go.'),
-    column('MatchingPrecedence', 'Lower is looked at first.'),
-    column('DistinguisherMethod', 'What tells its flows apart.'),
-    AGE,
-    column('MissingPL', 'Whether its priority level is missing.'),
+    NAME_COLUMN,
+    defineColumn('PriorityLevel', 'Where its requests go.'),
+    defineColumn('MatchingPrecedence', 'Lower is looked at first.'),
+    defineColumn('DistinguisherMethod', 'What tells its flows apart.'),
+    AGE_COLUMN,
+    defineColumn('MissingPL', 'Whether its priority level is missing.'),
   ],
   (object, nowMs) => [
-    nameOf(object),
+    nameCell(object),
     object.spec?.priorityLevelConfiguration?.name ?? '',
     object.spec?.matchingPrecedence ?? 0,
     object.spec?.distinguisherMethod?.type ?? '<none>',
-    age(object, nowMs),
+    ageCell(object, nowMs),
     object.status?.conditions?.find(({ type }) => type === 'Dangling')?.status ?? '?',
   ],
 );
 
-export const priorityLevel = printer<PriorityLevelConfiguration>(
+export const priorityLevelPrinter = defineTablePrinter<PriorityLevelConfiguration>(
   [
-    NAME,
-    column('Type', 'Exempt or Limited.'),
-    column('NominalConcurrencyShares', 'Its share of the requests at once.'),
-    column('Queues', 'Number of its queues.'),
-    column('HandSize', 'Queues that one flow is dealt.'),
-    column('QueueLengthLimit', 'Requests that wait in one queue at most.'),
-    AGE,
+    NAME_COLUMN,
+    defineColumn('Type', 'Exempt or Limited.'),
+    defineColumn('NominalConcurrencyShares', 'Its share of the requests at once.'),
+    defineColumn('Queues', 'Number of its queues.'),
+    defineColumn('HandSize', 'Queues that one flow is dealt.'),
+    defineColumn('QueueLengthLimit', 'Requests that wait in one queue at most.'),
+    AGE_COLUMN,
   ],
   (object, nowMs) => {
     const limited = object.spec?.limited;
     const queuing = limited?.limitResponse?.queuing;
     return [
-      nameOf(object),
+      nameCell(object),
       object.spec?.type ?? '',
       limited?.nominalConcurrencyShares ?? '<none>',
       queuing?.queues ?? '<none>',
       queuing?.handSize ?? '<none>',
       queuing?.queueLengthLimit ?? '<none>',
-      age(object, nowMs),
+      ageCell(object, nowMs),
     ];
   },
 );
 
-export const resourceClaim = printer<ResourceClaim>(
-  [NAME, column('State', 'Where it is in its life.'), AGE],
+export const resourceClaimPrinter = defineTablePrinter<ResourceClaim>(
+  [NAME_COLUMN, defineColumn('State', 'Where it is in its life.'), AGE_COLUMN],
   (object, nowMs) => {
     const deleted = object.metadata?.deletionTimestamp !== undefined;
     const states = deleted ? ['deleted'] : [];
     if (object.status?.allocation === undefined) states.push(...(deleted ? [] : ['pending']));
     else states.push('allocated', (object.status.reservedFor?.length ?? 0) > 0 ? 'reserved' : '');
-    return [nameOf(object), states.filter((state) => state !== '').join(','), age(object, nowMs)];
+    return [nameCell(object), states.filter((state) => state !== '').join(','), ageCell(object, nowMs)];
   },
 );
 
-export const resourceSlice = printer<ResourceSlice>(
+export const resourceSlicePrinter = defineTablePrinter<ResourceSlice>(
   [
-    NAME,
-    column('Node', 'Node the devices are at.'),
-    column('Driver', 'Driver of the devices.'),
-    column('Pool', 'Pool they belong to.'),
-    AGE,
+    NAME_COLUMN,
+    defineColumn('Node', 'Node the devices are at.'),
+    defineColumn('Driver', 'Driver of the devices.'),
+    defineColumn('Pool', 'Pool they belong to.'),
+    AGE_COLUMN,
   ],
   (object, nowMs) => [
-    nameOf(object),
+    nameCell(object),
     object.spec?.nodeName ?? '<unset>',
     object.spec?.driver ?? '',
     object.spec?.pool?.name ?? '',
-    age(object, nowMs),
+    ageCell(object, nowMs),
   ],
 );

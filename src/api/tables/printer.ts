@@ -1,68 +1,74 @@
 /** Columns and cells that the tables of many kinds share. */
-import { ageOf } from '../human-duration.ts';
+import { formatObjectAge } from '../human-duration.ts';
 import type { KubeObject } from '../object.ts';
 import type { PodSpec } from '../objects/pod.ts';
 import type { LabelSelector } from '../objects/reference.ts';
 import { formatLabelSelector } from '../selectors.ts';
-import type { Cell, Column } from '../kind.ts';
+import type { TableCell, TableColumn } from '../kind.ts';
 
 /** The columns of a kind, and a function for the cells of its rows: as many as there are columns. */
-export interface Printer {
-  readonly columns: readonly Column[];
-  readonly cells: (object: KubeObject, nowMs: number) => Cell[];
+export interface TablePrinter {
+  readonly columns: readonly TableColumn[];
+  readonly cells: (object: KubeObject, nowMs: number) => TableCell[];
 }
 
 /** Defines the table of a kind whose objects have the type T. */
-export function printer<T>(columns: readonly Column[], cells: (object: T, nowMs: number) => Cell[]): Printer {
-  return { columns, cells: cells as Printer['cells'] };
+export function defineTablePrinter<T>(
+  columns: readonly TableColumn[],
+  cells: (object: T, nowMs: number) => TableCell[],
+): TablePrinter {
+  return { columns, cells: cells as TablePrinter['cells'] };
 }
 
-export function column(name: string, description: string, type: Column['type'] = 'string'): Column {
+export function defineColumn(name: string, description: string, type: TableColumn['type'] = 'string'): TableColumn {
   return { name, type, format: '', description, priority: 0 };
 }
 
 /** Defines a column that is shown only with `-o wide`. */
-export function wide(name: string, description: string, type: Column['type'] = 'string'): Column {
+export function defineWideColumn(name: string, description: string, type: TableColumn['type'] = 'string'): TableColumn {
   return { name, type, format: '', description, priority: 1 };
 }
 
-export const NAME: Column = { ...column('Name', 'Unique within the namespace; cannot be changed.'), format: 'name' };
-export const AGE = column('Age', 'Time since the object was created.');
-export const CONTAINERS = wide('Containers', 'Names of the containers in the template.');
-export const IMAGES = wide('Images', 'Images of the containers in the template.');
-export const SELECTOR = wide('Selector', 'Labels of the Pods that belong to it.');
+export const NAME_COLUMN: TableColumn = {
+  ...defineColumn('Name', 'Unique within the namespace; cannot be changed.'),
+  format: 'name',
+};
+export const AGE_COLUMN = defineColumn('Age', 'Time since the object was created.');
+export const CONTAINERS_COLUMN = defineWideColumn('Containers', 'Names of the containers in the template.');
+export const IMAGES_COLUMN = defineWideColumn('Images', 'Images of the containers in the template.');
+export const SELECTOR_COLUMN = defineWideColumn('Selector', 'Labels of the Pods that belong to it.');
 
-export function nameOf(object: KubeObject): string {
+export function nameCell(object: KubeObject): string {
   return object.metadata?.name ?? '';
 }
 
-export function age(object: KubeObject, nowMs: number): string {
-  return ageOf(object.metadata?.creationTimestamp, nowMs);
+export function ageCell(object: KubeObject, nowMs: number): string {
+  return formatObjectAge(object.metadata?.creationTimestamp, nowMs);
 }
 
 /** The default table for kinds without their own columns: name and creation time, as in Kubernetes. */
-export const plain: Printer = printer<KubeObject>(
-  [NAME, { ...column('Created At', 'When the object was created.', 'date') }],
-  (object) => [nameOf(object), object.metadata?.creationTimestamp ?? '<unknown>'],
+export const defaultTablePrinter: TablePrinter = defineTablePrinter<KubeObject>(
+  [NAME_COLUMN, { ...defineColumn('Created At', 'When the object was created.', 'date') }],
+  (object) => [nameCell(object), object.metadata?.creationTimestamp ?? '<unknown>'],
 );
 
-export const nameAndAge: Printer = printer<KubeObject>([NAME, AGE], (object, nowMs) => [
-  nameOf(object),
-  age(object, nowMs),
-]);
+export const nameAndAgePrinter: TablePrinter = defineTablePrinter<KubeObject>(
+  [NAME_COLUMN, AGE_COLUMN],
+  (object, nowMs) => [nameCell(object), ageCell(object, nowMs)],
+);
 
 interface Template {
   spec?: Pick<PodSpec, 'containers'>;
 }
 
 /** Returns the cells for a template's container names and images. */
-export function containerCells(template: Template | undefined): Cell[] {
+export function containerCells(template: Template | undefined): TableCell[] {
   const containers = template?.spec?.containers ?? [];
   return [containers.map(({ name }) => name).join(','), containers.map(({ image }) => image ?? '').join(',')];
 }
 
 /** Returns the cells for a template's container names and images, and for the selector. */
-export function templateCells(template: Template | undefined, selector: LabelSelector | undefined): Cell[] {
+export function templateCells(template: Template | undefined, selector: LabelSelector | undefined): TableCell[] {
   return [...containerCells(template), selectorCell(selector)];
 }
 
@@ -71,7 +77,7 @@ export function selectorCell(selector: LabelSelector | undefined): string {
 }
 
 /** Formats the first few names, followed by the number of the others. */
-export function firstOf(all: readonly string[], shownMax: number): string {
+export function formatTruncatedList(all: readonly string[], shownMax: number): string {
   const shown = all.slice(0, shownMax).join(',');
   return all.length > shownMax ? `${shown} + ${all.length - shownMax} more...` : shown;
 }

@@ -1,20 +1,29 @@
 /** Tables of Services and their endpoints. Source: Kubernetes 1.36 pkg/printers/internalversion/printers.go. */
 import { formatLabels } from '../selectors.ts';
 import type { Endpoints, EndpointSlice, Service } from '../objects/service.ts';
-import { age, AGE, column, NAME, SELECTOR, firstOf, nameOf, printer } from './printer.ts';
+import {
+  ageCell,
+  AGE_COLUMN,
+  defineColumn,
+  NAME_COLUMN,
+  SELECTOR_COLUMN,
+  formatTruncatedList,
+  nameCell,
+  defineTablePrinter,
+} from './printer.ts';
 
 /** The maximum number of names listed before `+ N more...`. */
 const LIST_SHOWN_MAX = 3;
 
-export const service = printer<Service>(
+export const servicePrinter = defineTablePrinter<Service>(
   [
-    NAME,
-    column('Type', 'How the Service is reached.'),
-    column('Cluster-IP', 'Address inside the cluster.'),
-    column('External-IP', 'Addresses outside the cluster.'),
-    column('Port(s)', 'Ports with their node ports and protocols.'),
-    AGE,
-    SELECTOR,
+    NAME_COLUMN,
+    defineColumn('Type', 'How the Service is reached.'),
+    defineColumn('Cluster-IP', 'Address inside the cluster.'),
+    defineColumn('External-IP', 'Addresses outside the cluster.'),
+    defineColumn('Port(s)', 'Ports with their node ports and protocols.'),
+    AGE_COLUMN,
+    SELECTOR_COLUMN,
   ],
   (service, nowMs) => {
     const spec = service.spec ?? {};
@@ -22,39 +31,39 @@ export const service = printer<Service>(
       nodePort ? `${port}:${nodePort}/${protocol ?? 'TCP'}` : `${port}/${protocol ?? 'TCP'}`,
     );
     return [
-      nameOf(service),
+      nameCell(service),
       spec.type ?? 'ClusterIP',
       spec.clusterIPs?.[0] ?? (spec.clusterIP || '<none>'),
       externalAddress(service),
       ports.join(',') || '<none>',
-      age(service, nowMs),
+      ageCell(service, nowMs),
       formatLabels(spec.selector) || '<none>',
     ];
   },
 );
 
-export const endpoints = printer<Endpoints>(
-  [NAME, column('Endpoints', 'Addresses with their ports.'), AGE],
-  (endpoints, nowMs) => [nameOf(endpoints), endpointsText(endpoints), age(endpoints, nowMs)],
+export const endpointsPrinter = defineTablePrinter<Endpoints>(
+  [NAME_COLUMN, defineColumn('Endpoints', 'Addresses with their ports.'), AGE_COLUMN],
+  (endpoints, nowMs) => [nameCell(endpoints), endpointsText(endpoints), ageCell(endpoints, nowMs)],
 );
 
-export const endpointSlice = printer<EndpointSlice>(
+export const endpointSlicePrinter = defineTablePrinter<EndpointSlice>(
   [
-    NAME,
-    column('AddressType', 'Kind of its addresses.'),
-    column('Ports', 'Ports of all its endpoints.'),
-    column('Endpoints', 'Addresses of its endpoints.'),
-    AGE,
+    NAME_COLUMN,
+    defineColumn('AddressType', 'Kind of its addresses.'),
+    defineColumn('Ports', 'Ports of all its endpoints.'),
+    defineColumn('Endpoints', 'Addresses of its endpoints.'),
+    AGE_COLUMN,
   ],
   (slice, nowMs) => {
     const ports = (slice.ports ?? []).map(({ name, port }) => (port === undefined ? (name ?? '*') : String(port)));
     const addresses = (slice.endpoints ?? []).flatMap((endpoint) => endpoint.addresses ?? []);
     return [
-      nameOf(slice),
+      nameCell(slice),
       slice.addressType ?? '',
-      ports.length === 0 ? '<unset>' : firstOf(ports, LIST_SHOWN_MAX),
-      addresses.length === 0 ? '<unset>' : firstOf(addresses, LIST_SHOWN_MAX),
-      age(slice, nowMs),
+      ports.length === 0 ? '<unset>' : formatTruncatedList(ports, LIST_SHOWN_MAX),
+      addresses.length === 0 ? '<unset>' : formatTruncatedList(addresses, LIST_SHOWN_MAX),
+      ageCell(slice, nowMs),
     ];
   },
 );
@@ -76,5 +85,5 @@ function endpointsText(endpoints: Endpoints): string {
       for (const { port } of subset.ports ?? []) all.push(ip.includes(':') ? `[${ip}]:${port}` : `${ip}:${port}`);
     }
   }
-  return firstOf(all, LIST_SHOWN_MAX) || '<none>';
+  return formatTruncatedList(all, LIST_SHOWN_MAX) || '<none>';
 }

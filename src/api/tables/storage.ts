@@ -10,7 +10,15 @@ import type {
   VolumeAttachment,
   VolumeAttributesClass,
 } from '../objects/storage.ts';
-import { age, AGE, column, NAME, nameOf, printer, wide } from './printer.ts';
+import {
+  AGE_COLUMN,
+  ageCell,
+  defineColumn,
+  defineTablePrinter,
+  defineWideColumn,
+  NAME_COLUMN,
+  nameCell,
+} from './printer.ts';
 import { BETA_CLASS_ANNOTATION, BETA_DEFAULT_CLASS_ANNOTATION, DEFAULT_CLASS_ANNOTATION } from '../well-known.ts';
 
 const MODES: readonly (readonly [string, string])[] = [
@@ -20,10 +28,10 @@ const MODES: readonly (readonly [string, string])[] = [
   ['ReadWriteOncePod', 'RWOP'],
 ];
 
-const CAPACITY = column('Capacity', 'How much it holds.');
-const ACCESS_MODES = column('Access Modes', 'How it can be mounted.');
-const VOLUME_MODE = wide('VolumeMode', 'Filesystem or Block.');
-const ATTRIBUTES_CLASS = column('VolumeAttributesClass', 'Class of what can be changed while it is used.');
+const CAPACITY = defineColumn('Capacity', 'How much it holds.');
+const ACCESS_MODES = defineColumn('Access Modes', 'How it can be mounted.');
+const VOLUME_MODE = defineWideColumn('VolumeMode', 'Filesystem or Block.');
+const ATTRIBUTES_CLASS = defineColumn('VolumeAttributesClass', 'Class of what can be changed while it is used.');
 
 function modesText(modes: readonly string[] | undefined): string {
   return MODES.filter(([mode]) => modes?.includes(mode) === true)
@@ -39,25 +47,25 @@ function phaseOf(object: KubeObject, phase: string | undefined): string {
   return object.metadata?.deletionTimestamp === undefined ? (phase ?? '') : 'Terminating';
 }
 
-export const persistentVolume = printer<PersistentVolume>(
+export const persistentVolumePrinter = defineTablePrinter<PersistentVolume>(
   [
-    NAME,
+    NAME_COLUMN,
     CAPACITY,
     ACCESS_MODES,
-    column('Reclaim Policy', 'What happens to it once its claim is gone.'),
-    column('Status', 'Where it is in its life.'),
-    column('Claim', 'Claim that it is bound to.'),
-    column('StorageClass', 'Class it is of.'),
+    defineColumn('Reclaim Policy', 'What happens to it once its claim is gone.'),
+    defineColumn('Status', 'Where it is in its life.'),
+    defineColumn('Claim', 'Claim that it is bound to.'),
+    defineColumn('StorageClass', 'Class it is of.'),
     ATTRIBUTES_CLASS,
-    column('Reason', 'Why it is in its state.'),
-    AGE,
+    defineColumn('Reason', 'Why it is in its state.'),
+    AGE_COLUMN,
     VOLUME_MODE,
   ],
   (object, nowMs) => {
     const { spec = {}, status = {} } = object;
     const claim = spec.claimRef;
     return [
-      nameOf(object),
+      nameCell(object),
       spec.capacity?.['storage'] ?? '0',
       modesText(spec.accessModes),
       spec.persistentVolumeReclaimPolicy ?? '',
@@ -66,36 +74,36 @@ export const persistentVolume = printer<PersistentVolume>(
       classOf(object, spec.storageClassName),
       spec.volumeAttributesClassName ?? '<unset>',
       status.reason ?? '',
-      age(object, nowMs),
+      ageCell(object, nowMs),
       spec.volumeMode ?? '<unset>',
     ];
   },
 );
 
-export const persistentVolumeClaim = printer<PersistentVolumeClaim>(
+export const volumeClaimPrinter = defineTablePrinter<PersistentVolumeClaim>(
   [
-    NAME,
-    column('Status', 'Where it is in its life.'),
-    column('Volume', 'Volume that it is bound to.'),
+    NAME_COLUMN,
+    defineColumn('Status', 'Where it is in its life.'),
+    defineColumn('Volume', 'Volume that it is bound to.'),
     CAPACITY,
     ACCESS_MODES,
-    column('StorageClass', 'Class it asks for.'),
+    defineColumn('StorageClass', 'Class it asks for.'),
     ATTRIBUTES_CLASS,
-    AGE,
+    AGE_COLUMN,
     VOLUME_MODE,
   ],
   (object, nowMs) => {
     const { spec = {}, status = {} } = object;
     const isBound = (spec.volumeName ?? '') !== '';
     return [
-      nameOf(object),
+      nameCell(object),
       phaseOf(object, status.phase),
       spec.volumeName ?? '',
       isBound ? (status.capacity?.['storage'] ?? '0') : '',
       isBound ? modesText(status.accessModes) : '',
       classOf(object, spec.storageClassName),
       spec.volumeAttributesClassName ?? '<unset>',
-      age(object, nowMs),
+      ageCell(object, nowMs),
       spec.volumeMode ?? '<unset>',
     ];
   },
@@ -103,85 +111,85 @@ export const persistentVolumeClaim = printer<PersistentVolumeClaim>(
 
 const DEFAULT_CLASS = [DEFAULT_CLASS_ANNOTATION, BETA_DEFAULT_CLASS_ANNOTATION];
 
-export const storageClass = printer<StorageClass>(
+export const storageClassPrinter = defineTablePrinter<StorageClass>(
   [
-    NAME,
-    column('Provisioner', 'Who makes volumes of the class.'),
-    column('ReclaimPolicy', 'What happens to its volumes once their claims are gone.'),
-    column('VolumeBindingMode', 'When a volume is chosen or made for a claim.'),
-    column('AllowVolumeExpansion', 'Whether its volumes can grow.'),
-    AGE,
+    NAME_COLUMN,
+    defineColumn('Provisioner', 'Who makes volumes of the class.'),
+    defineColumn('ReclaimPolicy', 'What happens to its volumes once their claims are gone.'),
+    defineColumn('VolumeBindingMode', 'When a volume is chosen or made for a claim.'),
+    defineColumn('AllowVolumeExpansion', 'Whether its volumes can grow.'),
+    AGE_COLUMN,
   ],
   (object, nowMs) => {
     const isDefault = DEFAULT_CLASS.some((key) => object.metadata?.annotations?.[key] === 'true');
     return [
-      nameOf(object) + (isDefault ? ' (default)' : ''),
+      nameCell(object) + (isDefault ? ' (default)' : ''),
       object.provisioner ?? '',
       object.reclaimPolicy ?? 'Delete',
       object.volumeBindingMode ?? 'Immediate',
       object.allowVolumeExpansion ?? false,
-      age(object, nowMs),
+      ageCell(object, nowMs),
     ];
   },
 );
 
-export const volumeAttributesClass = printer<VolumeAttributesClass>(
-  [NAME, column('DriverName', 'Driver that the parameters are for.'), AGE],
-  (object, nowMs) => [nameOf(object), object.driverName ?? '', age(object, nowMs)],
+export const volumeAttributesClassPrinter = defineTablePrinter<VolumeAttributesClass>(
+  [NAME_COLUMN, defineColumn('DriverName', 'Driver that the parameters are for.'), AGE_COLUMN],
+  (object, nowMs) => [nameCell(object), object.driverName ?? '', ageCell(object, nowMs)],
 );
 
-export const volumeAttachment = printer<VolumeAttachment>(
+export const volumeAttachmentPrinter = defineTablePrinter<VolumeAttachment>(
   [
-    NAME,
-    { ...column('Attacher', 'Driver that attaches.'), format: 'name' },
-    column('PV', 'Volume that is attached.'),
-    column('Node', 'Node it is attached to.'),
-    column('Attached', 'Whether it is done.', 'boolean'),
-    AGE,
+    NAME_COLUMN,
+    { ...defineColumn('Attacher', 'Driver that attaches.'), format: 'name' },
+    defineColumn('PV', 'Volume that is attached.'),
+    defineColumn('Node', 'Node it is attached to.'),
+    defineColumn('Attached', 'Whether it is done.', 'boolean'),
+    AGE_COLUMN,
   ],
   (object, nowMs) => [
-    nameOf(object),
+    nameCell(object),
     object.spec?.attacher ?? '',
     object.spec?.source?.persistentVolumeName ?? '',
     object.spec?.nodeName ?? '',
     object.status?.attached ?? false,
-    age(object, nowMs),
+    ageCell(object, nowMs),
   ],
 );
 
-export const csiDriver = printer<CSIDriver>(
+export const csiDriverPrinter = defineTablePrinter<CSIDriver>(
   [
-    NAME,
-    column('AttachRequired', 'Whether volumes must be attached before they are mounted.', 'boolean'),
-    column('PodInfoOnMount', 'Whether it is told about the Pod.', 'boolean'),
-    column('StorageCapacity', 'Whether the scheduler looks at its capacity.', 'boolean'),
-    column('TokenRequests', 'Audiences of the tokens it needs.'),
-    column('RequiresRepublish', 'Whether mounts are renewed.', 'boolean'),
-    column('Modes', 'Kinds of volumes it offers.'),
-    AGE,
+    NAME_COLUMN,
+    defineColumn('AttachRequired', 'Whether volumes must be attached before they are mounted.', 'boolean'),
+    defineColumn('PodInfoOnMount', 'Whether it is told about the Pod.', 'boolean'),
+    defineColumn('StorageCapacity', 'Whether the scheduler looks at its capacity.', 'boolean'),
+    defineColumn('TokenRequests', 'Audiences of the tokens it needs.'),
+    defineColumn('RequiresRepublish', 'Whether mounts are renewed.', 'boolean'),
+    defineColumn('Modes', 'Kinds of volumes it offers.'),
+    AGE_COLUMN,
   ],
   (object, nowMs) => {
     const spec = object.spec ?? {};
     const audiences = (spec.tokenRequests ?? []).map(({ audience }) => audience);
     return [
-      nameOf(object),
+      nameCell(object),
       spec.attachRequired ?? true,
       spec.podInfoOnMount ?? false,
       spec.storageCapacity ?? false,
       audiences.length === 0 ? '<unset>' : audiences.join(','),
       spec.requiresRepublish ?? false,
       (spec.volumeLifecycleModes ?? []).join(',') || '<none>',
-      age(object, nowMs),
+      ageCell(object, nowMs),
     ];
   },
 );
 
-export const csiNode = printer<CSINode>(
-  [NAME, column('Drivers', 'Number of drivers on the node.', 'integer'), AGE],
-  (object, nowMs) => [nameOf(object), object.spec?.drivers?.length ?? 0, age(object, nowMs)],
+export const csiNodePrinter = defineTablePrinter<CSINode>(
+  [NAME_COLUMN, defineColumn('Drivers', 'Number of drivers on the node.', 'integer'), AGE_COLUMN],
+  (object, nowMs) => [nameCell(object), object.spec?.drivers?.length ?? 0, ageCell(object, nowMs)],
 );
 
-export const csiStorageCapacity = printer<CSIStorageCapacity>(
-  [NAME, column('StorageClassName', 'Class it is about.'), CAPACITY],
-  (object) => [nameOf(object), object.storageClassName ?? '', object.capacity ?? '<unset>'],
+export const csiStorageCapacityPrinter = defineTablePrinter<CSIStorageCapacity>(
+  [NAME_COLUMN, defineColumn('StorageClassName', 'Class it is about.'), CAPACITY],
+  (object) => [nameCell(object), object.storageClassName ?? '', object.capacity ?? '<unset>'],
 );

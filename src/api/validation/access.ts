@@ -3,7 +3,7 @@
  * pkg/apis/{rbac,certificates}/validation/validation.go.
  */
 import { deepEqual } from '../object.ts';
-import { isDns1123Subdomain, isPathSegmentName } from '../names.ts';
+import { dns1123SubdomainErrors, pathSegmentNameErrors } from '../names.ts';
 import type {
   CertificateSigningRequest,
   ClusterRole,
@@ -13,18 +13,18 @@ import type {
   RoleBinding,
   Subject,
 } from '../objects/access.ts';
-import type { Causes } from './causes.ts';
-import { validateUsedSelector } from './metadata.ts';
+import type { ValidationCauses } from './causes.ts';
+import { validateControllerSelector } from './metadata.ts';
 
 const RBAC_GROUP = 'rbac.authorization.k8s.io';
 const EXPIRATION_SECONDS_MIN = 600;
 const SIGNER_LENGTH_MAX = 571;
 
-export function validateRole(causes: Causes, role: Role): void {
+export function validateRole(causes: ValidationCauses, role: Role): void {
   for (const [index, rule] of (role.rules ?? []).entries()) validateRule(causes, `rules[${index}]`, rule, true);
 }
 
-export function validateClusterRole(causes: Causes, role: ClusterRole): void {
+export function validateClusterRole(causes: ValidationCauses, role: ClusterRole): void {
   for (const [index, rule] of (role.rules ?? []).entries()) validateRule(causes, `rules[${index}]`, rule, false);
   if (role.aggregationRule === undefined) return;
   const selectors = role.aggregationRule.clusterRoleSelectors ?? [];
@@ -33,11 +33,11 @@ export function validateClusterRole(causes: Causes, role: ClusterRole): void {
     causes.required('aggregationRule.clusterRoleSelectors', text);
   }
   for (const [index, selector] of selectors.entries()) {
-    validateUsedSelector(causes, `aggregationRule.clusterRoleSelectors[${index}]`, selector);
+    validateControllerSelector(causes, `aggregationRule.clusterRoleSelectors[${index}]`, selector);
   }
 }
 
-function validateRule(causes: Causes, field: string, rule: PolicyRule, isNamespaced: boolean): void {
+function validateRule(causes: ValidationCauses, field: string, rule: PolicyRule, isNamespaced: boolean): void {
   const { verbs, nonResourceURLs = [], apiGroups = [], resources = [], resourceNames = [] } = rule;
   if (!verbs?.length) causes.required(`${field}.verbs`, 'verbs must contain at least one value');
   if (nonResourceURLs.length > 0) {
@@ -55,39 +55,43 @@ function validateRule(causes: Causes, field: string, rule: PolicyRule, isNamespa
   if (resources.length === 0) causes.required(`${field}.resources`, 'resource rules must supply at least one resource');
 }
 
-export function validateRoleBinding(causes: Causes, binding: RoleBinding): void {
+export function validateRoleBinding(causes: ValidationCauses, binding: RoleBinding): void {
   validateBinding(causes, binding, ['ClusterRole', 'Role']);
 }
 
-export function validateClusterRoleBinding(causes: Causes, binding: ClusterRoleBinding): void {
+export function validateClusterRoleBinding(causes: ValidationCauses, binding: ClusterRoleBinding): void {
   validateBinding(causes, binding, ['ClusterRole']);
 }
 
-function validateBinding(causes: Causes, binding: RoleBinding | ClusterRoleBinding, kinds: readonly string[]): void {
+function validateBinding(
+  causes: ValidationCauses,
+  binding: RoleBinding | ClusterRoleBinding,
+  kinds: readonly string[],
+): void {
   const reference: Partial<RoleBinding['roleRef']> = binding.roleRef ?? {};
   const { apiGroup = '', kind = '', name = '' } = reference;
   causes.oneOf('roleRef.apiGroup', apiGroup, [RBAC_GROUP]);
   causes.oneOf('roleRef.kind', kind, kinds);
-  causes.requiredAndValid('roleRef.name', name, isPathSegmentName);
+  causes.requiredAndValid('roleRef.name', name, pathSegmentNameErrors);
   const isNamespaced = kinds.length > 1;
   for (const [index, subject] of (binding.subjects ?? []).entries()) {
     validateSubject(causes, `subjects[${index}]`, subject, isNamespaced);
   }
 }
 
-function validateSubject(causes: Causes, field: string, subject: Subject, isNamespaced: boolean): void {
+function validateSubject(causes: ValidationCauses, field: string, subject: Subject, isNamespaced: boolean): void {
   const { kind, name, apiGroup = '', namespace = '' } = subject;
   if (!name) causes.required(`${field}.name`);
   if (kind === 'ServiceAccount') {
-    if (name) causes.invalidEach(`${field}.name`, name, isDns1123Subdomain(name));
+    if (name) causes.invalidEach(`${field}.name`, name, dns1123SubdomainErrors(name));
     if (apiGroup !== '') causes.notSupported(`${field}.apiGroup`, apiGroup, ['']);
     if (!isNamespaced && namespace === '') causes.required(`${field}.namespace`);
   } else if (kind === 'User' || kind === 'Group') causes.oneOf(`${field}.apiGroup`, apiGroup, [RBAC_GROUP]);
   else causes.notSupported(`${field}.kind`, kind ?? '', ['ServiceAccount', 'User', 'Group']);
 }
 
-export function validateBindingUpdate(
-  causes: Causes,
+export function validateRoleBindingUpdate(
+  causes: ValidationCauses,
   updated: RoleBinding | ClusterRoleBinding,
   current: RoleBinding | ClusterRoleBinding,
 ): void {
@@ -122,7 +126,7 @@ const USAGES = [
   'netscape sgc',
 ];
 
-export function validateSigningRequest(causes: Causes, request: CertificateSigningRequest): void {
+export function validateSigningRequest(causes: ValidationCauses, request: CertificateSigningRequest): void {
   const spec: Partial<CertificateSigningRequest['spec']> = request.spec ?? {};
   if (!isPemRequest(spec.request ?? '')) {
     causes.invalid('spec.request', spec.request ?? '', 'PEM block type must be CERTIFICATE REQUEST');
@@ -155,7 +159,7 @@ function isPemRequest(base64: string): boolean {
   }
 }
 
-function validateSignerName(causes: Causes, name: string): void {
+function validateSignerName(causes: ValidationCauses, name: string): void {
   const field = 'spec.signerName';
   if (name === '') {
     causes.required(field);
@@ -168,15 +172,15 @@ function validateSignerName(causes: Causes, name: string): void {
   }
   causes.atMostBytes(field, name, SIGNER_LENGTH_MAX);
   const domain = name.slice(0, slash);
-  causes.invalidEach(field, domain, isDns1123Subdomain(domain));
+  causes.invalidEach(field, domain, dns1123SubdomainErrors(domain));
   if (!domain.includes('.'))
     causes.invalid(field, domain, 'should be a domain with at least two segments separated by dots');
   const path = name.slice(slash + 1);
   if (path === '') causes.invalid(field, path, 'validating label "": a lowercase RFC 1123 label is required');
-  else causes.invalidEach(field, path, isDns1123Subdomain(path));
+  else causes.invalidEach(field, path, dns1123SubdomainErrors(path));
 }
 
-function validateConditions(causes: Causes, request: CertificateSigningRequest): void {
+function validateConditions(causes: ValidationCauses, request: CertificateSigningRequest): void {
   const seen = new Set<string>();
   const conditions = request.status?.conditions ?? [];
   for (const [index, { type, status }] of conditions.entries()) {
@@ -199,11 +203,11 @@ function validateConditions(causes: Causes, request: CertificateSigningRequest):
  * deny.
  */
 export function validateSigningStatus(
-  causes: Causes,
+  causes: ValidationCauses,
   updated: CertificateSigningRequest,
   current: CertificateSigningRequest,
 ): void {
-  validateVerdict(causes, updated, current);
+  validateSigningApprovalFinal(causes, updated, current);
   const before = current.status?.conditions ?? [];
   for (const { type } of updated.status?.conditions ?? []) {
     if (!['Approved', 'Denied'].includes(type) || before.some((condition) => condition.type === type)) continue;
@@ -212,8 +216,8 @@ export function validateSigningStatus(
 }
 
 /** Checks that an approval or denial is not changed, in writes of `status` and of `approval`. */
-export function validateVerdict(
-  causes: Causes,
+export function validateSigningApprovalFinal(
+  causes: ValidationCauses,
   updated: CertificateSigningRequest,
   current: CertificateSigningRequest,
 ): void {

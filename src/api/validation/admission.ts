@@ -2,8 +2,8 @@
  * Static validation rules for the kinds of admissionregistration.k8s.io. Source: Kubernetes 1.36
  * pkg/apis/admissionregistration/validation.
  */
-import { KEYWORDS } from '../custom/cel-types.ts';
-import { isDns1123Subdomain, isQualifiedName } from '../names.ts';
+import { CEL_RESERVED_WORDS } from '../custom/cel-types.ts';
+import { dns1123SubdomainErrors, qualifiedNameErrors } from '../names.ts';
 import type {
   MatchCondition,
   MatchResources,
@@ -19,7 +19,7 @@ import type {
   ValidatingWebhookConfiguration,
 } from '../objects/admission.ts';
 import { REVIEW_VERSIONS } from '../review-versions.ts';
-import type { Causes } from './causes.ts';
+import type { ValidationCauses } from './causes.ts';
 import { validateLabelSelector } from './metadata.ts';
 import { validateClientConfig, validateReviewVersions } from './webhook-client.ts';
 
@@ -28,7 +28,7 @@ const MATCH_CONDITIONS_MAX = 64;
 const TIMEOUT_SECONDS_MAX = 30;
 
 export function validateWebhooks(
-  causes: Causes,
+  causes: ValidationCauses,
   configuration: MutatingWebhookConfiguration | ValidatingWebhookConfiguration,
 ): void {
   const names = new Set<string>();
@@ -39,11 +39,11 @@ export function validateWebhooks(
   }
 }
 
-function validateWebhook(causes: Causes, field: string, webhook: MutatingWebhook | ValidatingWebhook): void {
+function validateWebhook(causes: ValidationCauses, field: string, webhook: MutatingWebhook | ValidatingWebhook): void {
   const name = webhook.name ?? '';
   if (name === '') causes.required(`${field}.name`);
   else {
-    causes.invalidEach(`${field}.name`, name, isDns1123Subdomain(name));
+    causes.invalidEach(`${field}.name`, name, dns1123SubdomainErrors(name));
     if (name.split('.').length < 3) {
       causes.invalid(`${field}.name`, name, 'should be a domain with at least three segments separated by dots');
     }
@@ -78,7 +78,7 @@ function validateWebhook(causes: Causes, field: string, webhook: MutatingWebhook
   validateMatchConditions(causes, `${field}.matchConditions`, webhook.matchConditions ?? []);
 }
 
-function validateRule(causes: Causes, field: string, rule: RuleWithOperations): void {
+function validateRule(causes: ValidationCauses, field: string, rule: RuleWithOperations): void {
   const { operations = [], apiGroups = [], apiVersions = [], resources = [] } = rule;
   if (operations.length === 0) causes.required(`${field}.operations`);
   if (operations.length > 1 && operations.includes('*')) {
@@ -112,25 +112,25 @@ function validateRule(causes: Causes, field: string, rule: RuleWithOperations): 
   causes.oneOf(`${field}.scope`, rule.scope, ['*', 'Cluster', 'Namespaced']);
 }
 
-function validateNames(causes: Causes, field: string, names: readonly string[], what: string): void {
+function validateNames(causes: ValidationCauses, field: string, names: readonly string[], what: string): void {
   if (names.length === 0) causes.required(field);
   else if (names.length > 1 && names.includes('*')) {
     causes.invalid(field, names, `if '*' is present, must not specify other ${what}`);
   }
 }
 
-function validateMatchConditions(causes: Causes, field: string, conditions: readonly MatchCondition[]): void {
+function validateMatchConditions(causes: ValidationCauses, field: string, conditions: readonly MatchCondition[]): void {
   causes.atMostItems(field, conditions, MATCH_CONDITIONS_MAX);
   const names = new Set<string>();
   for (const [index, { name, expression }] of conditions.slice(0, MATCH_CONDITIONS_MAX).entries()) {
     const path = `${field}[${index}]`;
     if (!expression?.trim()) causes.required(`${path}.expression`);
-    causes.requiredAndValid(`${path}.name`, name, isQualifiedName);
+    causes.requiredAndValid(`${path}.name`, name, qualifiedNameErrors);
     causes.unique(`${path}.name`, name, names);
   }
 }
 
-export function validateAdmissionPolicy(causes: Causes, policy: ValidatingAdmissionPolicy): void {
+export function validateAdmissionPolicy(causes: ValidationCauses, policy: ValidatingAdmissionPolicy): void {
   const spec = policy.spec ?? {};
   const { validations = [], auditAnnotations = [] } = spec;
   validatePolicy(causes, spec);
@@ -146,13 +146,13 @@ export function validateAdmissionPolicy(causes: Causes, policy: ValidatingAdmiss
   const keys = new Set<string>();
   for (const [index, { key, valueExpression }] of auditAnnotations.entries()) {
     const field = `spec.auditAnnotations[${index}]`;
-    causes.invalidEach(`${field}.key`, key, isQualifiedName(key));
+    causes.invalidEach(`${field}.key`, key, qualifiedNameErrors(key));
     causes.unique(`${field}.key`, key, keys);
     if (!valueExpression?.trim()) causes.required(`${field}.valueExpression`, 'valueExpression is not specified');
   }
 }
 
-export function validateMutatingPolicy(causes: Causes, policy: MutatingAdmissionPolicy): void {
+export function validateMutatingPolicy(causes: ValidationCauses, policy: MutatingAdmissionPolicy): void {
   const spec = policy.spec ?? {};
   validatePolicy(causes, spec);
   const mutations = spec.mutations ?? [];
@@ -178,7 +178,7 @@ interface PolicySpec {
   variables?: { name: string; expression: string }[];
 }
 
-function validatePolicy(causes: Causes, spec: PolicySpec): void {
+function validatePolicy(causes: ValidationCauses, spec: PolicySpec): void {
   if (spec.failurePolicy === undefined) causes.required('spec.failurePolicy');
   else causes.oneOf('spec.failurePolicy', spec.failurePolicy, ['Fail', 'Ignore']);
   if (spec.paramKind !== undefined) {
@@ -193,7 +193,7 @@ function validatePolicy(causes: Causes, spec: PolicySpec): void {
   for (const [index, { name, expression }] of (spec.variables ?? []).entries()) {
     const field = `spec.variables[${index}]`;
     if (!name?.trim()) causes.required(`${field}.name`, 'name is not specified');
-    else if (!/^[_a-zA-Z][_a-zA-Z0-9]*$/.test(name) || KEYWORDS.has(name)) {
+    else if (!/^[_a-zA-Z][_a-zA-Z0-9]*$/.test(name) || CEL_RESERVED_WORDS.has(name)) {
       causes.invalid(`${field}.name`, name, 'name is not a valid CEL identifier');
     }
     if (!expression?.trim()) causes.required(`${field}.expression`, 'expression is not specified');
@@ -201,7 +201,7 @@ function validatePolicy(causes: Causes, spec: PolicySpec): void {
   validateMatchConditions(causes, 'spec.matchConditions', spec.matchConditions ?? []);
 }
 
-function validateMatch(causes: Causes, field: string, match: MatchResources): void {
+function validateMatch(causes: ValidationCauses, field: string, match: MatchResources): void {
   if (match.namespaceSelector !== undefined) {
     validateLabelSelector(causes, `${field}.namespaceSelector`, match.namespaceSelector);
   }
@@ -213,7 +213,7 @@ function validateMatch(causes: Causes, field: string, match: MatchResources): vo
   causes.oneOf(`${field}.matchPolicy`, match.matchPolicy, ['Equivalent', 'Exact']);
 }
 
-export function validatePolicyBinding(causes: Causes, binding: ValidatingAdmissionPolicyBinding): void {
+export function validatePolicyBinding(causes: ValidationCauses, binding: ValidatingAdmissionPolicyBinding): void {
   const actions = binding.spec?.validationActions ?? [];
   validateBinding(causes, binding.spec ?? {});
   if (actions.length === 0) causes.required('spec.validationActions', 'at least one validation action is required');
@@ -231,17 +231,17 @@ export function validatePolicyBinding(causes: Causes, binding: ValidatingAdmissi
 
 /** Validates a MutatingAdmissionPolicyBinding, which has only the rules common to all bindings. */
 export function validateMutatingBinding(
-  causes: Causes,
+  causes: ValidationCauses,
   binding: { spec?: { policyName?: string; paramRef?: ParamRef; matchResources?: MatchResources } },
 ): void {
   validateBinding(causes, binding.spec ?? {});
 }
 
 function validateBinding(
-  causes: Causes,
+  causes: ValidationCauses,
   spec: { policyName?: string; paramRef?: ParamRef; matchResources?: MatchResources },
 ): void {
-  causes.requiredAndValid('spec.policyName', spec.policyName, isDns1123Subdomain);
+  causes.requiredAndValid('spec.policyName', spec.policyName, dns1123SubdomainErrors);
   const { paramRef } = spec;
   if (paramRef !== undefined) {
     if (paramRef.name && paramRef.selector !== undefined) {

@@ -1,18 +1,18 @@
 /** Validation rules for Deployments and ReplicaSets. Source: Kubernetes 1.36 pkg/apis/apps/validation/validation.go. */
-import { type IntOrString, percentOf } from '../int-or-string.ts';
+import { type IntOrString, parsePercent } from '../int-or-string.ts';
 import type { PodTemplateSpec } from '../objects/pod.ts';
 import type { LabelSelector } from '../objects/reference.ts';
 import type { Deployment, DeploymentSpec, ReplicaSet } from '../objects/workloads.ts';
 import { labelSelectorMatcher } from '../selectors.ts';
-import { Causes } from './causes.ts';
-import { validateLabelSelector, validateAnnotations, validateLabels, validateUsedSelector } from './metadata.ts';
+import { ValidationCauses } from './causes.ts';
+import { validateLabelSelector, validateAnnotations, validateLabels, validateControllerSelector } from './metadata.ts';
 import { validatePodSpec } from './pod.ts';
 
-export function validateDeployment(causes: Causes, deployment: Deployment): void {
+export function validateDeployment(causes: ValidationCauses, deployment: Deployment): void {
   const spec = deployment.spec ?? ({} as Partial<DeploymentSpec>);
   causes.nonNegative('spec.replicas', spec.replicas);
-  validateSelector(causes, 'deployment', spec.selector);
-  validateTemplate(causes, 'Deployment', spec.selector, spec.template);
+  validateWorkloadSelector(causes, 'deployment', spec.selector);
+  validateWorkloadTemplate(causes, 'Deployment', spec.selector, spec.template);
   validateStrategy(causes, spec);
   causes.nonNegative('spec.minReadySeconds', spec.minReadySeconds);
   causes.nonNegative('spec.revisionHistoryLimit', spec.revisionHistoryLimit);
@@ -23,17 +23,17 @@ export function validateDeployment(causes: Causes, deployment: Deployment): void
   }
 }
 
-export function validateReplicaSet(causes: Causes, replicaSet: ReplicaSet): void {
+export function validateReplicaSet(causes: ValidationCauses, replicaSet: ReplicaSet): void {
   const spec: Partial<ReplicaSet['spec']> = replicaSet.spec ?? {};
   causes.nonNegative('spec.replicas', spec?.replicas);
   causes.nonNegative('spec.minReadySeconds', spec?.minReadySeconds);
-  validateSelector(causes, 'deployment', spec?.selector);
-  validateTemplate(causes, 'ReplicaSet', spec?.selector, spec?.template);
+  validateWorkloadSelector(causes, 'deployment', spec?.selector);
+  validateWorkloadTemplate(causes, 'ReplicaSet', spec?.selector, spec?.template);
 }
 
 /** Checks that a workload's selector is unchanged, since it identifies the workload's objects. */
 export function validateSelectorUpdate(
-  causes: Causes,
+  causes: ValidationCauses,
   updated: { spec?: { selector?: LabelSelector } },
   current: { spec?: { selector?: LabelSelector } },
 ): void {
@@ -41,13 +41,17 @@ export function validateSelectorUpdate(
   causes.unchanged('spec.selector', selector, current.spec?.selector);
 }
 
-export function validateSelector(causes: Causes, owner: string, selector: LabelSelector | undefined): void {
+export function validateWorkloadSelector(
+  causes: ValidationCauses,
+  owner: string,
+  selector: LabelSelector | undefined,
+): void {
   if (selector === undefined) {
     causes.required('spec.selector');
     return;
   }
   // Kubernetes reports an additional cause for an invalid selector in all workloads except DaemonSets.
-  (owner === 'daemonset' ? validateLabelSelector : validateUsedSelector)(causes, 'spec.selector', selector);
+  (owner === 'daemonset' ? validateLabelSelector : validateControllerSelector)(causes, 'spec.selector', selector);
   if (isEmpty(selector)) causes.invalid('spec.selector', selector, `empty selector is invalid for ${owner}`);
 }
 
@@ -56,8 +60,8 @@ function isEmpty(selector: LabelSelector): boolean {
 }
 
 /** Validates the Pod template of a long-running workload, whose Pods must restart their containers. */
-export function validateTemplate(
-  causes: Causes,
+export function validateWorkloadTemplate(
+  causes: ValidationCauses,
   owner: string,
   selector: LabelSelector | undefined,
   template: PodTemplateSpec | undefined,
@@ -73,7 +77,7 @@ export function validateTemplate(
 
 /** Checks that the selector matches the labels of the template. */
 export function validateTemplateLabels(
-  causes: Causes,
+  causes: ValidationCauses,
   field: string,
   selector: LabelSelector | undefined,
   template: PodTemplateSpec | undefined,
@@ -89,7 +93,7 @@ export function validateTemplateLabels(
   }
   if (isEmpty(selector)) return;
   // Skip the comparison for an invalid selector, which is reported separately.
-  const own = new Causes();
+  const own = new ValidationCauses();
   validateLabelSelector(own, 'spec.selector', selector);
   if (own.list.length === 0 && !labelSelectorMatcher(selector).matches(labels)) {
     causes.invalid(`${field}.metadata.labels`, labels ?? null, '`selector` does not match template `labels`');
@@ -97,7 +101,7 @@ export function validateTemplateLabels(
 }
 
 export function validatePodTemplate(
-  causes: Causes,
+  causes: ValidationCauses,
   field: string,
   template: PodTemplateSpec | undefined,
   claims?: readonly string[],
@@ -107,7 +111,7 @@ export function validatePodTemplate(
   validatePodSpec(causes, `${field}.spec`, template?.spec, claims);
 }
 
-function validateStrategy(causes: Causes, spec: Partial<DeploymentSpec>): void {
+function validateStrategy(causes: ValidationCauses, spec: Partial<DeploymentSpec>): void {
   const strategy = spec.strategy;
   causes.oneOf('spec.strategy', strategy?.type, ['Recreate', 'RollingUpdate']);
   const rolling = strategy?.rollingUpdate;
@@ -118,25 +122,25 @@ function validateStrategy(causes: Causes, spec: Partial<DeploymentSpec>): void {
   const { maxSurge, maxUnavailable } = rolling ?? {};
   validateCountOrPercent(causes, 'spec.strategy.rollingUpdate.maxUnavailable', maxUnavailable, true);
   validateCountOrPercent(causes, 'spec.strategy.rollingUpdate.maxSurge', maxSurge, false);
-  if (isZero(maxUnavailable) && isZero(maxSurge)) {
+  if (isZeroCountOrPercent(maxUnavailable) && isZeroCountOrPercent(maxSurge)) {
     causes.invalid('spec.strategy.rollingUpdate.maxUnavailable', maxUnavailable, 'may not be 0 when `maxSurge` is 0');
   }
 }
 
 /** Returns true if a count or percentage is zero. A string that is not a percentage counts as 0, as in Kubernetes. */
-export function isZero(value: IntOrString | undefined): boolean {
-  return value === 0 || (typeof value === 'string' && !(percentOf(value) ?? Number(value)));
+export function isZeroCountOrPercent(value: IntOrString | undefined): boolean {
+  return value === 0 || (typeof value === 'string' && !(parsePercent(value) ?? Number(value)));
 }
 
 export function validateCountOrPercent(
-  causes: Causes,
+  causes: ValidationCauses,
   field: string,
   value: IntOrString | undefined,
   capped: boolean,
 ): void {
   if (typeof value === 'number') causes.nonNegative(field, value);
   if (typeof value !== 'string') return;
-  const percent = percentOf(value);
+  const percent = parsePercent(value);
   if (percent === undefined) {
     const text =
       "a valid percent string must be a numeric string followed by an ending '%' (e.g. '1%',  or '93%', regex used for validation is '[0-9]+%')";

@@ -2,7 +2,7 @@
  * Validation rules for HorizontalPodAutoscalers. Source: Kubernetes 1.36 pkg/apis/autoscaling/validation/validation.go.
  */
 import { hpaToV2 } from '../convert-autoscaling.ts';
-import { isPathSegmentName } from '../names.ts';
+import { pathSegmentNameErrors } from '../names.ts';
 import type { HorizontalPodAutoscaler as AutoscalerV1 } from '../objects/autoscaling-v1.ts';
 import type {
   CrossVersionObjectReference,
@@ -13,16 +13,16 @@ import type {
   MetricTarget,
 } from '../objects/autoscaling-v2.ts';
 import { isQuantity, parseQuantity } from '../quantity.ts';
-import type { Causes } from './causes.ts';
+import type { ValidationCauses } from './causes.ts';
 
 const STABILIZATION_SECONDS_MAX = 3600;
 const PERIOD_SECONDS_MAX = 1800;
 
-export function validateAutoscalerV1(causes: Causes, object: AutoscalerV1): void {
+export function validateAutoscalerV1(causes: ValidationCauses, object: AutoscalerV1): void {
   validateAutoscaler(causes, hpaToV2(object));
 }
 
-export function validateAutoscaler(causes: Causes, object: HorizontalPodAutoscaler): void {
+export function validateAutoscaler(causes: ValidationCauses, object: HorizontalPodAutoscaler): void {
   const spec: Partial<NonNullable<HorizontalPodAutoscaler['spec']>> = object.spec ?? {};
   const { minReplicas, maxReplicas = 0 } = spec;
   causes.atLeast('spec.minReplicas', minReplicas, 1);
@@ -43,10 +43,14 @@ export function validateAutoscaler(causes: Causes, object: HorizontalPodAutoscal
   validateRules(causes, 'spec.behavior.scaleDown', spec.behavior?.scaleDown);
 }
 
-function validateReference(causes: Causes, field: string, reference: CrossVersionObjectReference | undefined): void {
+function validateReference(
+  causes: ValidationCauses,
+  field: string,
+  reference: CrossVersionObjectReference | undefined,
+): void {
   for (const key of ['kind', 'name'] as const) {
     const value = reference?.[key] ?? '';
-    causes.requiredAndValid(`${field}.${key}`, value, isPathSegmentName);
+    causes.requiredAndValid(`${field}.${key}`, value, pathSegmentNameErrors);
   }
 }
 
@@ -59,7 +63,7 @@ const SOURCES: Record<string, 'object' | 'pods' | 'resource' | 'containerResourc
   ContainerResource: 'containerResource',
 };
 
-function validateMetric(causes: Causes, field: string, metric: MetricSpec): void {
+function validateMetric(causes: ValidationCauses, field: string, metric: MetricSpec): void {
   const { type } = metric;
   if (type === '') causes.required(`${field}.type`, 'must specify a metric source type');
   const wanted = Object.hasOwn(SOURCES, type) ? SOURCES[type] : undefined;
@@ -73,7 +77,7 @@ function validateMetric(causes: Causes, field: string, metric: MetricSpec): void
     if (source !== wanted) causes.forbidden(`${field}.${source}`, 'must populate the given metric source only');
 }
 
-function validateSource(causes: Causes, field: string, metric: Partial<MetricSpec>): void {
+function validateSource(causes: ValidationCauses, field: string, metric: Partial<MetricSpec>): void {
   const { resource, containerResource, pods, object, external } = metric;
   if (resource !== undefined) validateResource(causes, field, resource);
   if (containerResource !== undefined) {
@@ -107,7 +111,11 @@ function validateSource(causes: Causes, field: string, metric: Partial<MetricSpe
   }
 }
 
-function validateResource(causes: Causes, field: string, source: { name: string; target: MetricTarget }): void {
+function validateResource(
+  causes: ValidationCauses,
+  field: string,
+  source: { name: string; target: MetricTarget },
+): void {
   if (!source.name) causes.required(`${field}.name`, 'must specify a resource name');
   validateTarget(causes, `${field}.target`, source.target);
   const { averageUtilization, averageValue } = source.target ?? {};
@@ -120,12 +128,12 @@ function validateResource(causes: Causes, field: string, source: { name: string;
   }
 }
 
-function validateIdentifier(causes: Causes, field: string, metric: MetricIdentifier | undefined): void {
+function validateIdentifier(causes: ValidationCauses, field: string, metric: MetricIdentifier | undefined): void {
   if (!metric?.name) causes.required(`${field}.name`, 'must specify a metric name');
-  else causes.invalidEach(`${field}.name`, metric.name, isPathSegmentName(metric.name));
+  else causes.invalidEach(`${field}.name`, metric.name, pathSegmentNameErrors(metric.name));
 }
 
-function validateTarget(causes: Causes, field: string, target: MetricTarget | undefined): void {
+function validateTarget(causes: ValidationCauses, field: string, target: MetricTarget | undefined): void {
   const type = target?.type ?? '';
   if (type === '') causes.required(`${field}.type`, 'must specify a metric target type');
   if (!['Utilization', 'Value', 'AverageValue'].includes(type)) {
@@ -144,7 +152,7 @@ function isPositive(quantity: string): boolean {
   return isQuantity(quantity) && parseQuantity(quantity).nano > 0n;
 }
 
-function validateRules(causes: Causes, field: string, rules: HPAScalingRules | undefined): void {
+function validateRules(causes: ValidationCauses, field: string, rules: HPAScalingRules | undefined): void {
   if (rules === undefined) return;
   const { stabilizationWindowSeconds: seconds, selectPolicy, policies = [] } = rules;
   if (seconds !== undefined && seconds < 0) {

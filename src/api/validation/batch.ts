@@ -2,7 +2,7 @@
 import { isFault } from '#src/base/fault.ts';
 import { isTimeZone } from '../cron-times.ts';
 import { parseCron } from '../cron.ts';
-import { isDns1123Label, isPrefixedPath, isQualifiedName } from '../names.ts';
+import { dns1123LabelErrors, prefixedPathErrors, qualifiedNameErrors } from '../names.ts';
 import { deepCopy, isConditionTrue } from '../object.ts';
 import type { CronJob, Job, JobSpec, PodFailurePolicyRule } from '../objects/jobs.ts';
 import type { Affinity } from '../objects/placement.ts';
@@ -10,7 +10,7 @@ import type { PodTemplateSpec } from '../objects/pod.ts';
 import { labelSelectorMatcher } from '../selectors.ts';
 import { JOB_NAME_LABEL, JOB_UID_LABEL } from '../well-known.ts';
 import { validatePodTemplate, validateTemplateLabels } from './apps.ts';
-import type { Causes } from './causes.ts';
+import type { ValidationCauses } from './causes.ts';
 import { validateLabelSelector } from './metadata.ts';
 import { isSelectorOperator } from './vocabulary.ts';
 
@@ -23,7 +23,7 @@ const OF_MANY_MAX = 10_000;
 const FAILURE_RULES_MAX = 20;
 const EXIT_CODES_MAX = 255;
 
-export function validateJob(causes: Causes, job: Job): void {
+export function validateJob(causes: ValidationCauses, job: Job): void {
   const spec = job.spec ?? ({} as Partial<JobSpec>);
   validateJobSpec(causes, 'spec', spec);
   validateHostnames(causes, job);
@@ -36,16 +36,17 @@ export function validateJob(causes: Causes, job: Job): void {
 }
 
 /** Checks that the Pod host names of an indexed Job, which contain the index, are valid DNS labels. */
-function validateHostnames(causes: Causes, { metadata, spec }: Job): void {
+function validateHostnames(causes: ValidationCauses, { metadata, spec }: Job): void {
   const { completionMode, completions = 0 } = spec ?? ({} as Partial<JobSpec>);
   const name = metadata?.name ?? '';
   const longest = `${name}-${completions - 1}`;
-  if (completionMode !== 'Indexed' || completions < 1 || name === '' || isDns1123Label(longest).length === 0) return;
+  if (completionMode !== 'Indexed' || completions < 1 || name === '' || dns1123LabelErrors(longest).length === 0)
+    return;
   causes.invalid('metadata.name', name, `will not able to create pod with invalid DNS label: ${longest}`);
 }
 
 /** Checks that the generated selector still matches only this Job's Pods. */
-function validateGeneratedSelector(causes: Causes, job: Job): void {
+function validateGeneratedSelector(causes: ValidationCauses, job: Job): void {
   const uid = job.metadata?.uid ?? '';
   // Without a uid there is nothing to compare with.
   if (uid === '') return;
@@ -62,8 +63,8 @@ function validateGeneratedSelector(causes: Causes, job: Job): void {
   }
 }
 
-export function validateOwnLabels(
-  causes: Causes,
+export function validateGeneratedJobLabels(
+  causes: ValidationCauses,
   { metadata, spec }: Job,
   { uidKey, nameKey }: { uidKey: string; nameKey: string },
 ): void {
@@ -79,12 +80,12 @@ export function validateOwnLabels(
  * Validates the prefixed controller-uid and job-name labels. It applies to a new Job, and to an updated one that had
  * these labels.
  */
-export function validatePrefixedLabels(causes: Causes, job: Job): void {
+export function validatePrefixedJobLabels(causes: ValidationCauses, job: Job): void {
   if (job.spec?.manualSelector !== true && job.spec?.selector !== undefined && job.metadata?.uid)
-    validateOwnLabels(causes, job, { uidKey: JOB_UID_LABEL, nameKey: JOB_NAME_LABEL });
+    validateGeneratedJobLabels(causes, job, { uidKey: JOB_UID_LABEL, nameKey: JOB_NAME_LABEL });
 }
 
-function validateJobSpec(causes: Causes, field: string, spec: Partial<JobSpec>): void {
+function validateJobSpec(causes: ValidationCauses, field: string, spec: Partial<JobSpec>): void {
   for (const key of [
     'parallelism',
     'completions',
@@ -110,14 +111,14 @@ function validateJobSpec(causes: Causes, field: string, spec: Partial<JobSpec>):
   }
   if (spec.managedBy === '') causes.required(`${field}.managedBy`);
   else if (spec.managedBy !== undefined)
-    causes.invalidEach(`${field}.managedBy`, spec.managedBy, isPrefixedPath(spec.managedBy));
+    causes.invalidEach(`${field}.managedBy`, spec.managedBy, prefixedPathErrors(spec.managedBy));
   validateFailurePolicy(causes, `${field}.podFailurePolicy`, spec);
   validateSuccessPolicy(causes, `${field}.successPolicy`, spec);
   validatePodTemplate(causes, `${field}.template`, spec.template);
   validateRestartPolicy(causes, `${field}.template.spec.restartPolicy`, spec);
 }
 
-function validateIndexed(causes: Causes, field: string, spec: Partial<JobSpec>): void {
+function validateIndexed(causes: ValidationCauses, field: string, spec: Partial<JobSpec>): void {
   if (spec.completions === undefined) {
     causes.required(`${field}.completions`, 'when completion mode is Indexed');
   } else if (spec.maxFailedIndexes !== undefined && spec.maxFailedIndexes > spec.completions) {
@@ -133,7 +134,7 @@ function validateIndexed(causes: Causes, field: string, spec: Partial<JobSpec>):
 }
 
 /** Limits the failed indexes of a very large Job, because the status records each of them. */
-function validateManyIndexes(causes: Causes, field: string, spec: Partial<JobSpec>): void {
+function validateManyIndexes(causes: ValidationCauses, field: string, spec: Partial<JobSpec>): void {
   const many = `completions are above ${COMPLETIONS_MANY} and used with backoff limit per index`;
   if (spec.maxFailedIndexes === undefined) {
     const text = `must be specified when completions is above ${COMPLETIONS_MANY}`;
@@ -144,7 +145,7 @@ function validateManyIndexes(causes: Causes, field: string, spec: Partial<JobSpe
       causes.invalid(`${field}.${key}`, spec[key], `must be less than or equal to ${OF_MANY_MAX} when ${many}`);
 }
 
-function validateRestartPolicy(causes: Causes, field: string, spec: Partial<JobSpec>): void {
+function validateRestartPolicy(causes: ValidationCauses, field: string, spec: Partial<JobSpec>): void {
   const policy = spec.template?.spec?.restartPolicy;
   if (policy === undefined || policy === 'Always') causes.required(field, 'valid values: "OnFailure", "Never"');
   else if (spec.podFailurePolicy !== undefined && policy === 'OnFailure') {
@@ -152,7 +153,7 @@ function validateRestartPolicy(causes: Causes, field: string, spec: Partial<JobS
   }
 }
 
-function validateFailurePolicy(causes: Causes, field: string, spec: Partial<JobSpec>): void {
+function validateFailurePolicy(causes: ValidationCauses, field: string, spec: Partial<JobSpec>): void {
   const rules = spec.podFailurePolicy?.rules ?? [];
   causes.atMostItems(`${field}.rules`, rules, FAILURE_RULES_MAX);
   for (const [index, rule] of rules.slice(0, FAILURE_RULES_MAX).entries()) {
@@ -160,7 +161,12 @@ function validateFailurePolicy(causes: Causes, field: string, spec: Partial<JobS
   }
 }
 
-function validateFailureRule(causes: Causes, field: string, rule: PodFailurePolicyRule, spec: Partial<JobSpec>): void {
+function validateFailureRule(
+  causes: ValidationCauses,
+  field: string,
+  rule: PodFailurePolicyRule,
+  spec: Partial<JobSpec>,
+): void {
   const { action, onExitCodes: codes, onPodConditions: conditions = [] } = rule;
   if (!action) causes.required(`${field}.action`, 'valid values: ["Count" "FailIndex" "FailJob" "Ignore"]');
   else causes.oneOf(`${field}.action`, action, ['Count', 'FailIndex', 'FailJob', 'Ignore']);
@@ -198,13 +204,13 @@ function validateFailureRule(causes: Causes, field: string, rule: PodFailurePoli
   }
   for (const [index, condition] of conditions.entries()) {
     const path = `${field}.onPodConditions[${index}]`;
-    causes.invalidEach(`${path}.type`, condition.type ?? '', isQualifiedName(condition.type ?? ''));
+    causes.invalidEach(`${path}.type`, condition.type ?? '', qualifiedNameErrors(condition.type ?? ''));
     if (!condition.status) causes.required(`${path}.status`, 'valid values: ["False" "True" "Unknown"]');
     else causes.oneOf(`${path}.status`, condition.status, ['False', 'True', 'Unknown']);
   }
 }
 
-function validateSuccessPolicy(causes: Causes, field: string, spec: Partial<JobSpec>): void {
+function validateSuccessPolicy(causes: ValidationCauses, field: string, spec: Partial<JobSpec>): void {
   if (spec.successPolicy === undefined) return;
   if (spec.completionMode !== 'Indexed') {
     causes.invalid(field, spec.successPolicy, 'requires indexed completion mode');
@@ -266,11 +272,11 @@ const IMMUTABLE = [
   'successPolicy',
 ] as const;
 
-export function validateJobUpdate(causes: Causes, updated: Job, current: Job): void {
+export function validateJobUpdate(causes: ValidationCauses, updated: Job, current: Job): void {
   const after = updated.spec;
   const before = current.spec;
   if (after === undefined || before === undefined) return;
-  if (before.template?.metadata?.labels?.[JOB_UID_LABEL] !== undefined) validatePrefixedLabels(causes, updated);
+  if (before.template?.metadata?.labels?.[JOB_UID_LABEL] !== undefined) validatePrefixedJobLabels(causes, updated);
   const elastic = after.completionMode === 'Indexed' && after.completions === after.parallelism;
   if (after.completions !== before.completions) {
     if (after.completionMode !== 'Indexed') causes.immutable('spec.completions', after.completions ?? null);
@@ -317,7 +323,7 @@ function withAdjustable(template: PodTemplateSpec, from: PodTemplateSpec | undef
   return mixed;
 }
 
-export function validateCronJob(causes: Causes, cronJob: CronJob): void {
+export function validateCronJob(causes: ValidationCauses, cronJob: CronJob): void {
   const name = cronJob.metadata?.name ?? '';
   if (name.length > CRON_JOB_NAME_LENGTH_MAX) {
     causes.invalid('metadata.name', name, `must be no more than ${CRON_JOB_NAME_LENGTH_MAX} characters`);
@@ -338,7 +344,7 @@ export function validateCronJob(causes: Causes, cronJob: CronJob): void {
   if (manualSelector === true) causes.notSupported(`${field}.manualSelector`, true, ['nil', 'false']);
 }
 
-function validateSchedule(causes: Causes, schedule: string): void {
+function validateSchedule(causes: ValidationCauses, schedule: string): void {
   if (schedule === '') {
     causes.required('spec.schedule');
     return;
@@ -355,7 +361,7 @@ function validateSchedule(causes: Causes, schedule: string): void {
   }
 }
 
-function validateTimeZone(causes: Causes, zone: string | undefined): void {
+function validateTimeZone(causes: ValidationCauses, zone: string | undefined): void {
   if (zone === undefined) return;
   if (zone === '') causes.invalid('spec.timeZone', zone, 'timeZone must be nil or non-empty string');
   else if (zone.toLowerCase() === 'local') {

@@ -7,12 +7,12 @@ import { deepEqual } from '../object.ts';
 import { isQuantity, parseQuantity } from '../quantity.ts';
 
 /** The maximum number of causes in one error. */
-export const CAUSES_MAX = 100;
+export const VALIDATION_CAUSES_MAX = 100;
 
 /** The placeholder for a secret value in a message. */
-export const REDACTED = '<secret contents redacted>';
+export const REDACTED_SECRET_TEXT = '<secret contents redacted>';
 
-export class Causes {
+export class ValidationCauses {
   readonly list: StatusCause[] = [];
   readonly #silent = new Set<StatusCause>();
 
@@ -28,7 +28,7 @@ export class Causes {
   }
 
   invalid(field: string, value: unknown, detail: string): void {
-    const isSilent = value === '' || value === null || value === REDACTED;
+    const isSilent = value === '' || value === null || value === REDACTED_SECRET_TEXT;
     this.#add('FieldValueInvalid', field, `Invalid value: ${shown(value)}: ${detail}`, isSilent);
   }
 
@@ -145,7 +145,7 @@ export class Causes {
   }
 
   #add(reason: string, field: string, message: string, isSilent = false): void {
-    if (this.list.length >= CAUSES_MAX) return;
+    if (this.list.length >= VALIDATION_CAUSES_MAX) return;
     const cause = { reason, message, field };
     this.list.push(cause);
     if (isSilent) this.#silent.add(cause);

@@ -1,5 +1,11 @@
 /** Validation rules for a container. Source: Kubernetes 1.36 pkg/apis/core/validation/validation.go. */
-import { isDns1123Label, isEnvVarName, isPortName, isPortNumber, isQualifiedName } from '../names.ts';
+import {
+  dns1123LabelErrors,
+  envVarNameErrors,
+  portNameErrors,
+  portNumberErrors,
+  qualifiedNameErrors,
+} from '../names.ts';
 import type {
   Container,
   ContainerPort,
@@ -11,23 +17,23 @@ import type {
   VolumeMount,
 } from '../objects/container.ts';
 import { compareQuantity, isQuantity, parseQuantity } from '../quantity.ts';
-import type { Causes } from './causes.ts';
-import { ENV_FIELDS, validateFieldRef, validateResourceFieldRef } from './downward.ts';
-import { CONTAINER_RESOURCE, hasFraction, isExtendedResource, PROTOCOLS } from './vocabulary.ts';
+import type { ValidationCauses } from './causes.ts';
+import { DOWNWARD_ENV_FIELDS, validateFieldRef, validateResourceFieldRef } from './downward.ts';
+import { CONTAINER_RESOURCE_PATTERN, isExtendedResource, isFractionalQuantity, PORT_PROTOCOLS } from './vocabulary.ts';
 
-export interface ContainerPlace {
+export interface ContainerValidationContext {
   group: 'containers' | 'initContainers' | 'ephemeralContainers';
   /** The names of the Pod's volumes. */
   volumes: ReadonlySet<string>;
 }
 
 export function validateContainer(
-  causes: Causes,
+  causes: ValidationCauses,
   field: string,
   container: Container | EphemeralContainer,
-  { group, volumes }: ContainerPlace,
+  { group, volumes }: ContainerValidationContext,
 ): void {
-  causes.requiredAndValid(`${field}.name`, container.name, isDns1123Label);
+  causes.requiredAndValid(`${field}.name`, container.name, dns1123LabelErrors);
   if (!container.image) causes.required(`${field}.image`);
   causes.oneOf(`${field}.imagePullPolicy`, container.imagePullPolicy, ['Always', 'IfNotPresent', 'Never']);
   causes.oneOf(`${field}.terminationMessagePolicy`, container.terminationMessagePolicy, [
@@ -69,7 +75,7 @@ export function validateContainer(
 }
 
 function validateDevices(
-  causes: Causes,
+  causes: ValidationCauses,
   field: string,
   { volumeDevices = [], volumeMounts = [] }: Container | EphemeralContainer,
   volumes: ReadonlySet<string>,
@@ -96,7 +102,7 @@ function validateDevices(
 
 /** Validates `recursiveReadOnly` of a volume mount (KEP-3857). */
 function validateRecursion(
-  causes: Causes,
+  causes: ValidationCauses,
   field: string,
   { recursiveReadOnly, readOnly, mountPropagation = 'None' }: VolumeMount,
 ): void {
@@ -107,27 +113,27 @@ function validateRecursion(
     causes.forbidden(field, 'may only be specified when mountPropagation is None or not specified');
 }
 
-function validatePorts(causes: Causes, field: string, ports: readonly ContainerPort[]): void {
+function validatePorts(causes: ValidationCauses, field: string, ports: readonly ContainerPort[]): void {
   const names = new Set<string>();
   for (const [index, port] of ports.entries()) {
     const path = `${field}[${index}]`;
     if (port.name !== undefined && port.name !== '') {
-      const problems = isPortName(port.name);
+      const problems = portNameErrors(port.name);
       causes.invalidEach(`${path}.name`, port.name, problems);
       if (problems.length === 0 && names.has(port.name)) causes.duplicate(`${path}.name`, port.name);
       names.add(port.name);
     }
-    causes.requiredAndValid(`${path}.containerPort`, port.containerPort, isPortNumber);
+    causes.requiredAndValid(`${path}.containerPort`, port.containerPort, portNumberErrors);
     if (port.hostPort !== undefined && port.hostPort !== 0) {
-      causes.invalidEach(`${path}.hostPort`, port.hostPort, isPortNumber(port.hostPort));
+      causes.invalidEach(`${path}.hostPort`, port.hostPort, portNumberErrors(port.hostPort));
     }
     if (!port.protocol) causes.required(`${path}.protocol`);
-    else causes.oneOf(`${path}.protocol`, port.protocol, PROTOCOLS);
+    else causes.oneOf(`${path}.protocol`, port.protocol, PORT_PROTOCOLS);
   }
 }
 
-function validateEnv(causes: Causes, field: string, variable: EnvVar): void {
-  causes.requiredAndValid(`${field}.name`, variable.name, isEnvVarName);
+function validateEnv(causes: ValidationCauses, field: string, variable: EnvVar): void {
+  causes.requiredAndValid(`${field}.name`, variable.name, envVarNameErrors);
   const from = variable.valueFrom;
   if (from === undefined) return;
   const sources = Object.values(from).filter((source) => source !== undefined).length;
@@ -141,7 +147,8 @@ function validateEnv(causes: Causes, field: string, variable: EnvVar): void {
     );
   } else if (sources > 1)
     causes.invalid(`${field}.valueFrom`, '', 'may not have more than one field specified at a time');
-  if (from.fieldRef !== undefined) validateFieldRef(causes, `${field}.valueFrom.fieldRef`, from.fieldRef, ENV_FIELDS);
+  if (from.fieldRef !== undefined)
+    validateFieldRef(causes, `${field}.valueFrom.fieldRef`, from.fieldRef, DOWNWARD_ENV_FIELDS);
   if (from.resourceFieldRef !== undefined)
     validateResourceFieldRef(causes, `${field}.valueFrom.resourceFieldRef`, from.resourceFieldRef, false);
   for (const key of ['configMapKeyRef', 'secretKeyRef'] as const) {
@@ -152,7 +159,7 @@ function validateEnv(causes: Causes, field: string, variable: EnvVar): void {
   }
 }
 
-export function validateResources(causes: Causes, field: string, resources: ResourceRequirements): void {
+export function validateResources(causes: ValidationCauses, field: string, resources: ResourceRequirements): void {
   validateAmounts(causes, `${field}.limits`, resources.limits);
   validateAmounts(causes, `${field}.requests`, resources.requests);
   for (const [name, request] of Object.entries(resources.requests ?? {})) {
@@ -164,19 +171,19 @@ export function validateResources(causes: Causes, field: string, resources: Reso
   }
 }
 
-function validateAmounts(causes: Causes, field: string, amounts: Record<string, string> | undefined): void {
+function validateAmounts(causes: ValidationCauses, field: string, amounts: Record<string, string> | undefined): void {
   for (const [name, amount] of Object.entries(amounts ?? {})) {
-    causes.invalidEach(`${field}[${name}]`, name, isQualifiedName(name));
-    const standard = name === 'storage' || CONTAINER_RESOURCE.test(name);
+    causes.invalidEach(`${field}[${name}]`, name, qualifiedNameErrors(name));
+    const standard = name === 'storage' || CONTAINER_RESOURCE_PATTERN.test(name);
     if (!name.includes('/') && !standard)
       causes.invalid(`${field}[${name}]`, name, 'must be a standard resource type or fully qualified');
     causes.nonNegativeQuantity(`${field}[${name}]`, amount);
-    if (isExtendedResource(name) && hasFraction(amount))
+    if (isExtendedResource(name) && isFractionalQuantity(amount))
       causes.invalid(`${field}[${name}]`, amount, 'must be an integer');
   }
 }
 
-function validateProbes(causes: Causes, field: string, container: Container | EphemeralContainer): void {
+function validateProbes(causes: ValidationCauses, field: string, container: Container | EphemeralContainer): void {
   for (const key of ['livenessProbe', 'readinessProbe', 'startupProbe'] as const) {
     const probe = container[key];
     if (probe === undefined) continue;
@@ -187,7 +194,7 @@ function validateProbes(causes: Causes, field: string, container: Container | Ep
   }
 }
 
-function validateProbe(causes: Causes, field: string, probe: Probe): void {
+function validateProbe(causes: ValidationCauses, field: string, probe: Probe): void {
   validateHandlerOf(causes, field, probe);
   for (const key of [
     'initialDelaySeconds',
@@ -206,7 +213,7 @@ function validateProbe(causes: Causes, field: string, probe: Probe): void {
 type Handler = LifecycleHandler & Pick<Probe, 'grpc'>;
 
 /** A handler must have exactly one action. */
-function validateHandlerOf(causes: Causes, field: string, handler: Handler | undefined): void {
+function validateHandlerOf(causes: ValidationCauses, field: string, handler: Handler | undefined): void {
   if (handler === undefined) return;
   const kinds = (['exec', 'httpGet', 'tcpSocket', 'grpc', 'sleep'] as const).filter(
     (kind) => handler[kind] !== undefined,
@@ -217,8 +224,8 @@ function validateHandlerOf(causes: Causes, field: string, handler: Handler | und
   for (const kind of ['httpGet', 'tcpSocket'] as const) {
     const port = handler[kind]?.port;
     if (handler[kind] === undefined) continue;
-    if (typeof port === 'string') causes.invalidEach(`${field}.${kind}.port`, port, isPortName(port));
-    else causes.invalidEach(`${field}.${kind}.port`, port ?? 0, isPortNumber(port ?? 0));
+    if (typeof port === 'string') causes.invalidEach(`${field}.${kind}.port`, port, portNameErrors(port));
+    else causes.invalidEach(`${field}.${kind}.port`, port ?? 0, portNumberErrors(port ?? 0));
   }
   if (handler.httpGet !== undefined) {
     if (!handler.httpGet.path) causes.required(`${field}.httpGet.path`);

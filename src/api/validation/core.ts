@@ -5,40 +5,40 @@
 import { messageOf } from '#src/base/fault.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
 import { deepEqual } from '../object.ts';
-import { isConfigMapKey, isLabelValue, isQualifiedName } from '../names.ts';
+import { configMapKeyErrors, labelValueErrors, qualifiedNameErrors } from '../names.ts';
 import type { Event } from '../objects/event.ts';
 import type { ConfigMap, Lease, Secret } from '../objects/namespace.ts';
 import type { Node } from '../objects/node.ts';
-import { REDACTED, type Causes } from './causes.ts';
+import { REDACTED_SECRET_TEXT, type ValidationCauses } from './causes.ts';
 import { utf8Length } from './metadata.ts';
 import { ACCOUNT_NAME_ANNOTATION, ACCOUNT_TOKEN_TYPE } from '../well-known.ts';
 
 /** The maximum total size of the values in a ConfigMap or a Secret. */
-export const DATA_BYTES_MAX = 1_048_576;
+export const CONFIG_DATA_BYTES_MAX = 1_048_576;
 
-export function validateConfigMap(causes: Causes, configMap: ConfigMap): void {
+export function validateConfigMap(causes: ValidationCauses, configMap: ConfigMap): void {
   let bytes = 0;
   for (const [key, value] of Object.entries(configMap.data ?? {})) {
-    causes.invalidEach(`data[${key}]`, key, isConfigMapKey(key));
+    causes.invalidEach(`data[${key}]`, key, configMapKeyErrors(key));
     if (configMap.binaryData !== undefined && Object.hasOwn(configMap.binaryData, key)) {
       causes.invalid(`data[${key}]`, key, 'duplicate of key present in binaryData');
     }
     bytes += utf8Length(value);
   }
   for (const [key, value] of Object.entries(configMap.binaryData ?? {})) {
-    causes.invalidEach(`binaryData[${key}]`, key, isConfigMapKey(key));
+    causes.invalidEach(`binaryData[${key}]`, key, configMapKeyErrors(key));
     bytes += base64Bytes(value);
   }
-  if (bytes > DATA_BYTES_MAX) causes.tooLong('', DATA_BYTES_MAX);
+  if (bytes > CONFIG_DATA_BYTES_MAX) causes.tooLong('', CONFIG_DATA_BYTES_MAX);
 }
 
-export function validateConfigMapUpdate(causes: Causes, updated: ConfigMap, current: ConfigMap): void {
+export function validateConfigMapUpdate(causes: ValidationCauses, updated: ConfigMap, current: ConfigMap): void {
   validateImmutable(causes, updated, current, ['data', 'binaryData']);
 }
 
 /** Checks that `immutable: true` is not unset, and that the data of an immutable object is unchanged. */
 function validateImmutable<T extends { immutable?: boolean }>(
-  causes: Causes,
+  causes: ValidationCauses,
   updated: T,
   current: T,
   fields: readonly (keyof T & string)[],
@@ -63,13 +63,13 @@ const REQUIRED_KEYS: ReadonlyMap<string, readonly string[]> = new Map([
   ['kubernetes.io/tls', ['tls.crt', 'tls.key']],
 ]);
 
-export function validateSecret(causes: Causes, secret: Secret): void {
+export function validateSecret(causes: ValidationCauses, secret: Secret): void {
   let bytes = 0;
   for (const [key, value] of Object.entries(secret.data ?? {})) {
-    causes.invalidEach(`data[${key}]`, key, isConfigMapKey(key));
+    causes.invalidEach(`data[${key}]`, key, configMapKeyErrors(key));
     bytes += base64Bytes(value);
   }
-  if (bytes > DATA_BYTES_MAX) causes.tooLong('data', DATA_BYTES_MAX);
+  if (bytes > CONFIG_DATA_BYTES_MAX) causes.tooLong('data', CONFIG_DATA_BYTES_MAX);
   const type = secret.type ?? '';
   for (const key of REQUIRED_KEYS.get(type) ?? []) {
     const value = secret.data?.[key];
@@ -91,7 +91,7 @@ export function validateSecret(causes: Causes, secret: Secret): void {
 }
 
 /** Checks that a Secret value is a JSON object. The message reveals nothing of the content. */
-function validateJsonObject(causes: Causes, field: string, base64: string): void {
+function validateJsonObject(causes: ValidationCauses, field: string, base64: string): void {
   let problem: string | undefined;
   try {
     const { value } = parseStrictJson(Uint8Array.fromBase64(base64));
@@ -100,20 +100,20 @@ function validateJsonObject(causes: Causes, field: string, base64: string): void
   } catch (error) {
     problem = messageOf(error);
   }
-  if (problem !== undefined) causes.invalid(field, REDACTED, problem);
+  if (problem !== undefined) causes.invalid(field, REDACTED_SECRET_TEXT, problem);
 }
 
-export function validateSecretUpdate(causes: Causes, updated: Secret, current: Secret): void {
+export function validateSecretUpdate(causes: ValidationCauses, updated: Secret, current: Secret): void {
   causes.unchanged('type', updated.type, current.type);
   validateImmutable(causes, updated, current, ['data']);
 }
 
-export function validateNode(causes: Causes, node: Node): void {
+export function validateNode(causes: ValidationCauses, node: Node): void {
   const seen = new Set<string>();
   for (const [index, taint] of (node.spec?.taints ?? []).entries()) {
     const field = `spec.taints[${index}]`;
-    causes.invalidEach(`${field}.key`, taint.key ?? '', isQualifiedName(taint.key ?? ''));
-    causes.invalidEach(`${field}.value`, taint.value ?? '', isLabelValue(taint.value ?? ''));
+    causes.invalidEach(`${field}.key`, taint.key ?? '', qualifiedNameErrors(taint.key ?? ''));
+    causes.invalidEach(`${field}.value`, taint.value ?? '', labelValueErrors(taint.value ?? ''));
     if (!taint.effect) causes.required(`${field}.effect`);
     else causes.oneOf(`${field}.effect`, taint.effect, ['NoSchedule', 'PreferNoSchedule', 'NoExecute']);
     const identity = `${taint.key}:${taint.effect}`;
@@ -121,7 +121,7 @@ export function validateNode(causes: Causes, node: Node): void {
   }
 }
 
-export function validateNodeUpdate(causes: Causes, updated: Node, current: Node): void {
+export function validateNodeUpdate(causes: ValidationCauses, updated: Node, current: Node): void {
   const before = current.spec?.podCIDR || current.spec?.podCIDRs?.[0];
   // Only the first range is immutable. The range of the second IP family depends on a node setting and may change,
   // since a Pod's primary address does not depend on it.
@@ -134,14 +134,14 @@ export function validateNodeUpdate(causes: Causes, updated: Node, current: Node)
   }
 }
 
-export function validateLease(causes: Causes, lease: Lease): void {
+export function validateLease(causes: ValidationCauses, lease: Lease): void {
   const seconds = lease.spec?.leaseDurationSeconds;
   if (seconds !== undefined && seconds <= 0)
     causes.invalid('spec.leaseDurationSeconds', seconds, 'must be greater than 0');
   causes.nonNegative('spec.leaseTransitions', lease.spec?.leaseTransitions);
 }
 
-export function validateEvent(causes: Causes, event: Event): void {
+export function validateEvent(causes: ValidationCauses, event: Event): void {
   const about = event.involvedObject?.namespace ?? '';
   // Events about objects without a namespace are in `default`.
   const expected = about === '' ? ['default', 'kube-system'] : [about];

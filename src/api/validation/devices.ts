@@ -3,7 +3,7 @@
  * the CEL selectors.
  */
 import { deepEqual } from '../object.ts';
-import { isDns1123Label, isDns1123Subdomain } from '../names.ts';
+import { dns1123LabelErrors, dns1123SubdomainErrors } from '../names.ts';
 import type {
   Device,
   DeviceClaim,
@@ -17,7 +17,7 @@ import type {
   ResourceClaimTemplate,
   ResourceSlice,
 } from '../objects/devices.ts';
-import type { Causes } from './causes.ts';
+import type { ValidationCauses } from './causes.ts';
 import { validateDriverName } from './storage.ts';
 
 const REQUESTS_MAX = 32;
@@ -33,20 +33,28 @@ const MODES = ['All', 'ExactCount'];
 const ONE_REQUEST = 'exactly one of `exactly` or `firstAvailable` is required';
 const ONE_PLACE = 'exactly one of `nodeName`, `nodeSelector`, `allNodes`, `perDeviceNodeSelection` is required';
 
-export function validateDeviceClass(causes: Causes, { spec }: DeviceClass): void {
+export function validateDeviceClass(causes: ValidationCauses, { spec }: DeviceClass): void {
   validateSelectors(causes, 'spec.selectors', spec.selectors);
   validateConfigs(causes, 'spec.config', spec.config);
 }
 
-export function validateResourceClaim(causes: Causes, { spec }: ResourceClaim): void {
+export function validateResourceClaim(causes: ValidationCauses, { spec }: ResourceClaim): void {
   validateDeviceClaim(causes, 'spec.devices', spec.devices ?? {});
 }
 
-export function validateResourceClaimUpdate(causes: Causes, updated: ResourceClaim, current: ResourceClaim): void {
+export function validateResourceClaimUpdate(
+  causes: ValidationCauses,
+  updated: ResourceClaim,
+  current: ResourceClaim,
+): void {
   causes.unchanged('spec', updated.spec, current.spec);
 }
 
-export function validateResourceClaimStatus(causes: Causes, updated: ResourceClaim, current: ResourceClaim): void {
+export function validateResourceClaimStatus(
+  causes: ValidationCauses,
+  updated: ResourceClaim,
+  current: ResourceClaim,
+): void {
   const { allocation, reservedFor = [] } = updated.status ?? {};
   const before = current.status?.allocation;
   if (allocation !== undefined && before !== undefined && !deepEqual(allocation, before))
@@ -73,24 +81,25 @@ export function validateResourceClaimStatus(causes: Causes, updated: ResourceCla
   }
 }
 
-export function validateResourceClaimTemplate(causes: Causes, { spec }: ResourceClaimTemplate): void {
+export function validateResourceClaimTemplate(causes: ValidationCauses, { spec }: ResourceClaimTemplate): void {
   validateDeviceClaim(causes, 'spec.spec.devices', spec.spec?.devices ?? {});
 }
 
 export function validateResourceClaimTemplateUpdate(
-  causes: Causes,
+  causes: ValidationCauses,
   updated: ResourceClaimTemplate,
   current: ResourceClaimTemplate,
 ): void {
   causes.unchanged('spec', updated.spec, current.spec);
 }
 
-export function validateResourceSlice(causes: Causes, { spec }: ResourceSlice): void {
+export function validateResourceSlice(causes: ValidationCauses, { spec }: ResourceSlice): void {
   const { driver, pool, devices = [] } = spec;
   validateDriverName(causes, 'spec.driver', driver ?? '');
   if (!pool?.name) causes.required('spec.pool.name');
   else
-    for (const part of pool.name.split('/')) causes.invalidEach('spec.pool.name', pool.name, isDns1123Subdomain(part));
+    for (const part of pool.name.split('/'))
+      causes.invalidEach('spec.pool.name', pool.name, dns1123SubdomainErrors(part));
   if (!((pool?.resourceSliceCount ?? 0) > 0))
     causes.invalid('spec.pool.resourceSliceCount', pool?.resourceSliceCount ?? 0, 'must be greater than zero');
   causes.nonNegative('spec.pool.generation', pool?.generation);
@@ -106,7 +115,11 @@ export function validateResourceSlice(causes: Causes, { spec }: ResourceSlice): 
   }
 }
 
-export function validateResourceSliceUpdate(causes: Causes, updated: ResourceSlice, current: ResourceSlice): void {
+export function validateResourceSliceUpdate(
+  causes: ValidationCauses,
+  updated: ResourceSlice,
+  current: ResourceSlice,
+): void {
   const after = updated.spec;
   const before = current.spec;
   causes.unchanged('spec.driver', after.driver, before.driver);
@@ -114,7 +127,7 @@ export function validateResourceSliceUpdate(causes: Causes, updated: ResourceSli
   causes.unchanged('spec.nodeName', after.nodeName, before.nodeName, '');
 }
 
-function validateDevice(causes: Causes, field: string, { name, attributes = {}, taints = [] }: Device): void {
+function validateDevice(causes: ValidationCauses, field: string, { name, attributes = {}, taints = [] }: Device): void {
   validateLabel(causes, `${field}.name`, name);
   const entries = Object.entries(attributes);
   causes.atMostItems(`${field}.attributes`, entries, ATTRIBUTES_MAX);
@@ -129,7 +142,7 @@ function validateDevice(causes: Causes, field: string, { name, attributes = {}, 
   }
 }
 
-function validateDeviceClaim(causes: Causes, field: string, claim: DeviceClaim): void {
+function validateDeviceClaim(causes: ValidationCauses, field: string, claim: DeviceClaim): void {
   const { requests = [], constraints = [], config = [] } = claim;
   causes.atMostItems(`${field}.requests`, requests, REQUESTS_MAX);
   const taken = new Set<string>();
@@ -160,7 +173,11 @@ function validateDeviceClaim(causes: Causes, field: string, claim: DeviceClaim):
   for (const [index, { requests: given }] of config.entries()) validateNames(`${field}.config[${index}]`, given);
 }
 
-function validateRequest(causes: Causes, field: string, { exactly, firstAvailable = [] }: DeviceRequest): void {
+function validateRequest(
+  causes: ValidationCauses,
+  field: string,
+  { exactly, firstAvailable = [] }: DeviceRequest,
+): void {
   if (exactly === undefined && firstAvailable.length === 0) causes.required(field, ONE_REQUEST);
   if (exactly !== undefined && firstAvailable.length > 0)
     causes.invalid(field, null, `${ONE_REQUEST}, but multiple fields are set`);
@@ -175,9 +192,9 @@ function validateRequest(causes: Causes, field: string, { exactly, firstAvailabl
   }
 }
 
-function validateWish(causes: Causes, field: string, wish: ExactDeviceRequest | DeviceSubRequest): void {
+function validateWish(causes: ValidationCauses, field: string, wish: ExactDeviceRequest | DeviceSubRequest): void {
   const { deviceClassName, allocationMode = '', count } = wish;
-  causes.requiredAndValid(`${field}.deviceClassName`, deviceClassName, isDns1123Subdomain);
+  causes.requiredAndValid(`${field}.deviceClassName`, deviceClassName, dns1123SubdomainErrors);
   validateSelectors(causes, `${field}.selectors`, wish.selectors);
   if (!MODES.includes(allocationMode)) causes.notSupported(`${field}.allocationMode`, allocationMode, MODES);
   if (allocationMode === 'All' && count !== undefined && count !== 0)
@@ -187,7 +204,11 @@ function validateWish(causes: Causes, field: string, wish: ExactDeviceRequest | 
   validateTolerations(causes, `${field}.tolerations`, wish.tolerations);
 }
 
-function validateTolerations(causes: Causes, field: string, tolerations: readonly DeviceToleration[] = []): void {
+function validateTolerations(
+  causes: ValidationCauses,
+  field: string,
+  tolerations: readonly DeviceToleration[] = [],
+): void {
   causes.atMostItems(field, tolerations, TOLERATIONS_MAX);
   for (const [index, { operator, value }] of tolerations.entries()) {
     const at = `${field}[${index}]`;
@@ -196,7 +217,11 @@ function validateTolerations(causes: Causes, field: string, tolerations: readonl
   }
 }
 
-function validateSelectors(causes: Causes, field: string, selectors: DeviceClass['spec']['selectors'] = []): void {
+function validateSelectors(
+  causes: ValidationCauses,
+  field: string,
+  selectors: DeviceClass['spec']['selectors'] = [],
+): void {
   causes.atMostItems(field, selectors, SELECTORS_MAX);
   for (const [index, { cel }] of selectors.entries()) {
     if (cel === undefined) causes.required(`${field}[${index}].cel`);
@@ -204,7 +229,11 @@ function validateSelectors(causes: Causes, field: string, selectors: DeviceClass
   }
 }
 
-function validateConfigs(causes: Causes, field: string, configs: readonly DeviceClassConfiguration[] = []): void {
+function validateConfigs(
+  causes: ValidationCauses,
+  field: string,
+  configs: readonly DeviceClassConfiguration[] = [],
+): void {
   causes.atMostItems(field, configs, CONFIGS_MAX);
   for (const [index, { opaque }] of configs.entries()) {
     const at = `${field}[${index}].opaque`;
@@ -224,6 +253,6 @@ function namesOf({ requests = [] }: DeviceClaim): Set<string> {
   );
 }
 
-function validateLabel(causes: Causes, field: string, name: string | undefined): void {
-  causes.invalidEach(field, name ?? '', isDns1123Label(name ?? ''));
+function validateLabel(causes: ValidationCauses, field: string, name: string | undefined): void {
+  causes.invalidEach(field, name ?? '', dns1123LabelErrors(name ?? ''));
 }

@@ -2,21 +2,27 @@
  * Validation rules for the downward API, a Pod's references to its own fields. Source: Kubernetes 1.36
  * pkg/apis/core/validation/validation.go.
  */
-import { isQualifiedName } from '../names.ts';
+import { qualifiedNameErrors } from '../names.ts';
 import type { ObjectFieldSelector, ResourceFieldSelector } from '../objects/volume.ts';
-import type { Causes } from './causes.ts';
+import type { ValidationCauses } from './causes.ts';
 
 /** The Pod fields that environment variables may reference. */
-export const ENV_FIELDS = [
+export const DOWNWARD_ENV_FIELDS = [
   ...['metadata.name', 'metadata.namespace', 'metadata.uid', 'spec.nodeName', 'spec.serviceAccountName'],
   ...['status.hostIP', 'status.hostIPs', 'status.podIP', 'status.podIPs'],
 ];
 /** The Pod fields that downward API volume files may reference. */
-export const FILE_FIELDS = [
+export const DOWNWARD_FILE_FIELDS = [
   ...['metadata.annotations', 'metadata.labels', 'metadata.name', 'metadata.namespace', 'metadata.uid'],
 ];
 /** All field paths that the API recognises, whether or not they can be used. */
-const KNOWN = new Set([...ENV_FIELDS, ...FILE_FIELDS, 'spec.restartPolicy', 'spec.schedulerName', 'status.phase']);
+const KNOWN = new Set([
+  ...DOWNWARD_ENV_FIELDS,
+  ...DOWNWARD_FILE_FIELDS,
+  'spec.restartPolicy',
+  'spec.schedulerName',
+  'status.phase',
+]);
 /** Maps legacy field paths from old manifests to their current names. */
 const OLD_NAMES: Readonly<Record<string, string>> = { 'spec.host': 'spec.nodeName' };
 const WITH_KEYS = ['metadata.annotations', 'metadata.labels'];
@@ -30,7 +36,7 @@ const BYTE_UNITS = [
 ];
 
 export function validateFieldRef(
-  causes: Causes,
+  causes: ValidationCauses,
   field: string,
   { apiVersion = 'v1', fieldPath }: ObjectFieldSelector,
   usable: readonly string[],
@@ -45,7 +51,7 @@ export function validateFieldRef(
   if (apiVersion !== 'v1') wrong(`unsupported pod version: ${apiVersion}`);
   else if (key !== undefined) {
     if (!WITH_KEYS.includes(path)) wrong(`field label does not support subscript: ${fieldPath}`);
-    else causes.invalidEach(field, key, isQualifiedName(path === 'metadata.annotations' ? key.toLowerCase() : key));
+    else causes.invalidEach(field, key, qualifiedNameErrors(path === 'metadata.annotations' ? key.toLowerCase() : key));
   } else {
     const name = OLD_NAMES[path] ?? path;
     if (!KNOWN.has(name)) wrong(`field label not supported: ${fieldPath}`);
@@ -55,7 +61,7 @@ export function validateFieldRef(
 
 /** Validates a resourceFieldRef. With `isFile` it must name a container, since a volume belongs to none. */
 export function validateResourceFieldRef(
-  causes: Causes,
+  causes: ValidationCauses,
   field: string,
   { containerName, resource, divisor }: ResourceFieldSelector,
   isFile: boolean,

@@ -2,7 +2,7 @@
 import { deepEqual } from '../object.ts';
 import type { EphemeralContainer } from '../objects/container.ts';
 import type { Pod, PodSpec } from '../objects/pod.ts';
-import type { Causes } from './causes.ts';
+import type { ValidationCauses } from './causes.ts';
 
 const NOT_FOR_THEM = 'cannot be set for an Ephemeral Container';
 const FORBIDDEN = [
@@ -17,7 +17,7 @@ const FORBIDDEN = [
 ] as const;
 
 /** The rules for ephemeral containers only; those for every container are checked with the others. */
-export function validateEphemeralContainers(causes: Causes, field: string, spec: Partial<PodSpec>): void {
+export function validateEphemeralContainers(causes: ValidationCauses, field: string, spec: Partial<PodSpec>): void {
   const names = new Set([...(spec.containers ?? []), ...(spec.initContainers ?? [])].map(({ name }) => name));
   for (const [index, container] of (spec.ephemeralContainers ?? []).entries()) {
     const path = `${field}.ephemeralContainers[${index}]`;
@@ -39,7 +39,7 @@ function isSet(container: EphemeralContainer, key: (typeof FORBIDDEN)[number]): 
 }
 
 /** Ephemeral containers may be added through their subresource, but never changed or removed. */
-export function validateEphemeralUpdate(causes: Causes, updated: Pod, current: Pod): void {
+export function validateEphemeralUpdate(causes: ValidationCauses, updated: Pod, current: Pod): void {
   const after = updated.spec?.ephemeralContainers ?? [];
   for (const old of current.spec?.ephemeralContainers ?? []) {
     const same = after.find(({ name }) => name === old.name);

@@ -1,18 +1,18 @@
 /** Validation rules for flow control. Source: Kubernetes 1.36 pkg/apis/flowcontrol/validation/validation.go. */
-import { isPathSegmentName } from '../names.ts';
+import { pathSegmentNameErrors } from '../names.ts';
 import type {
   FlowSchema,
   PolicyRulesWithSubjects,
   PriorityLevelConfiguration,
   Subject,
 } from '../objects/flowcontrol.ts';
-import type { Causes } from './causes.ts';
+import type { ValidationCauses } from './causes.ts';
 
 const PRECEDENCE_MAX = 10_000;
 const QUEUES_MAX = 10_000_000;
 const HAND_BITS_MAX = 60;
 
-export function validateFlowSchema(causes: Causes, schema: FlowSchema): void {
+export function validateFlowSchema(causes: ValidationCauses, schema: FlowSchema): void {
   const spec: Partial<NonNullable<FlowSchema['spec']>> = schema.spec ?? {};
   const precedence = spec.matchingPrecedence ?? 0;
   if (precedence <= 0) causes.invalid('spec.matchingPrecedence', precedence, 'must be a positive value');
@@ -31,11 +31,11 @@ export function validateFlowSchema(causes: Causes, schema: FlowSchema): void {
   }
   const level = spec.priorityLevelConfiguration?.name ?? '';
   if (level === '') causes.required('spec.priorityLevelConfiguration.name', 'must reference a priority level');
-  else causes.invalidEach('spec.priorityLevelConfiguration.name', level, isPathSegmentName(level));
+  else causes.invalidEach('spec.priorityLevelConfiguration.name', level, pathSegmentNameErrors(level));
   for (const [index, rule] of (spec.rules ?? []).entries()) validateRules(causes, `spec.rules[${index}]`, rule);
 }
 
-function validateRules(causes: Causes, field: string, rule: PolicyRulesWithSubjects): void {
+function validateRules(causes: ValidationCauses, field: string, rule: PolicyRulesWithSubjects): void {
   if (!rule.subjects?.length) causes.required(`${field}.subjects`, 'subjects must contain at least one value');
   for (const [index, subject] of (rule.subjects ?? []).entries()) {
     validateFlowSubject(causes, `${field}.subjects[${index}]`, subject);
@@ -67,14 +67,19 @@ function validateRules(causes: Causes, field: string, rule: PolicyRulesWithSubje
   }
 }
 
-function requireValues(causes: Causes, field: string, values: readonly string[] | undefined, text: string): void {
+function requireValues(
+  causes: ValidationCauses,
+  field: string,
+  values: readonly string[] | undefined,
+  text: string,
+): void {
   if (!values?.length) causes.required(field, text);
   else if (values.includes('*') && values.length > 1) {
     causes.invalid(field, values, "if '*' is present, must not specify other values");
   }
 }
 
-function validateFlowSubject(causes: Causes, field: string, subject: Subject): void {
+function validateFlowSubject(causes: ValidationCauses, field: string, subject: Subject): void {
   const parts = { User: 'user', Group: 'group', ServiceAccount: 'serviceAccount' } as const;
   const kind = subject.kind ?? '';
   if (!Object.hasOwn(parts, kind)) {
@@ -93,7 +98,7 @@ function validateFlowSubject(causes: Causes, field: string, subject: Subject): v
   }
 }
 
-export function validatePriorityLevel(causes: Causes, level: PriorityLevelConfiguration): void {
+export function validatePriorityLevel(causes: ValidationCauses, level: PriorityLevelConfiguration): void {
   const { type, limited, exempt } = level.spec ?? {};
   const isExempt = level.metadata?.name === 'exempt';
   if (isExempt !== (type === 'Exempt')) {
@@ -112,7 +117,7 @@ export function validatePriorityLevel(causes: Causes, level: PriorityLevelConfig
 
 type Limited = NonNullable<NonNullable<PriorityLevelConfiguration['spec']>['limited']>;
 
-function validateLimited(causes: Causes, limited: Limited): void {
+function validateLimited(causes: ValidationCauses, limited: Limited): void {
   const field = 'spec.limited';
   causes.nonNegative(`${field}.nominalConcurrencyShares`, limited.nominalConcurrencyShares);
   causes.between(`${field}.lendablePercent`, limited.lendablePercent, 0, 100);

@@ -1,9 +1,15 @@
 /** Validation rules for ObjectMeta. Source: apimachinery pkg/api/validation/objectmeta.go 1.36. */
-import type { Kind } from '../kind.ts';
+import type { ApiKind } from '../kind.ts';
 import { type ObjectMeta, type OwnerReference } from '../object.ts';
-import { isDns1123Label, isDns1123Subdomain, isLabelValue, isPathSegmentName, isQualifiedName } from '../names.ts';
+import {
+  dns1123LabelErrors,
+  dns1123SubdomainErrors,
+  labelValueErrors,
+  pathSegmentNameErrors,
+  qualifiedNameErrors,
+} from '../names.ts';
 import type { LabelSelector } from '../objects/reference.ts';
-import type { Causes } from './causes.ts';
+import type { ValidationCauses } from './causes.ts';
 
 /** The maximum total size of an object's annotations, counting keys and values. */
 export const ANNOTATIONS_BYTES_MAX = 262_144;
@@ -13,21 +19,21 @@ const STANDARD_FINALIZERS = ['kubernetes', 'orphan', 'foregroundDeletion'];
 type NameRule = (name: string) => string[];
 /** The name rules, keyed by apiVersion and kind. Names of other kinds must be DNS subdomains. */
 const NAME_RULES: Record<string, NameRule> = {
-  'v1 Namespace': isDns1123Label,
-  'v1 Service': isDns1123Label,
+  'v1 Namespace': dns1123LabelErrors,
+  'v1 Service': dns1123LabelErrors,
   // The APIService of the core group is called `v1.`.
-  'apiregistration.k8s.io/v1 APIService': isPathSegmentName,
-  'rbac.authorization.k8s.io/v1 Role': isPathSegmentName,
-  'rbac.authorization.k8s.io/v1 RoleBinding': isPathSegmentName,
-  'rbac.authorization.k8s.io/v1 ClusterRole': isPathSegmentName,
-  'rbac.authorization.k8s.io/v1 ClusterRoleBinding': isPathSegmentName,
+  'apiregistration.k8s.io/v1 APIService': pathSegmentNameErrors,
+  'rbac.authorization.k8s.io/v1 Role': pathSegmentNameErrors,
+  'rbac.authorization.k8s.io/v1 RoleBinding': pathSegmentNameErrors,
+  'rbac.authorization.k8s.io/v1 ClusterRole': pathSegmentNameErrors,
+  'rbac.authorization.k8s.io/v1 ClusterRoleBinding': pathSegmentNameErrors,
   // The name is an IP address, which a separate rule validates.
   'networking.k8s.io/v1 IPAddress': () => [],
 };
 
-export function validateMetadata(causes: Causes, kind: Kind, metadata: ObjectMeta): void {
+export function validateMetadata(causes: ValidationCauses, kind: ApiKind, metadata: ObjectMeta): void {
   const known = kind.custom === undefined ? NAME_RULES[`${kind.apiVersion} ${kind.kind}`] : undefined;
-  const rule = known ?? isDns1123Subdomain;
+  const rule = known ?? dns1123SubdomainErrors;
   if (metadata.generateName !== undefined && metadata.generateName !== '') {
     // A trailing dash is valid here, since a suffix follows it.
     causes.invalidEach('metadata.generateName', metadata.generateName, rule(metadata.generateName.replace(/-+$/, 'a')));
@@ -42,30 +48,34 @@ export function validateMetadata(causes: Causes, kind: Kind, metadata: ObjectMet
   validateOwnerReferences(causes, metadata.ownerReferences);
 }
 
-function validateNamespaceOf(causes: Causes, kind: Kind, metadata: ObjectMeta): void {
+function validateNamespaceOf(causes: ValidationCauses, kind: ApiKind, metadata: ObjectMeta): void {
   const namespace = metadata.namespace ?? '';
   if (!kind.namespaced) {
     if (namespace !== '') causes.forbidden('metadata.namespace', 'not allowed on this type');
   } else if (namespace === '') causes.required('metadata.namespace');
-  else causes.invalidEach('metadata.namespace', namespace, isDns1123Label(namespace));
+  else causes.invalidEach('metadata.namespace', namespace, dns1123LabelErrors(namespace));
 }
 
-export function validateLabels(causes: Causes, field: string, labels: Record<string, string> | undefined): void {
+export function validateLabels(
+  causes: ValidationCauses,
+  field: string,
+  labels: Record<string, string> | undefined,
+): void {
   for (const [key, value] of Object.entries(labels ?? {})) {
-    causes.invalidEach(field, key, isQualifiedName(key));
-    causes.invalidEach(field, value, isLabelValue(value));
+    causes.invalidEach(field, key, qualifiedNameErrors(key));
+    causes.invalidEach(field, value, labelValueErrors(value));
   }
 }
 
 export function validateAnnotations(
-  causes: Causes,
+  causes: ValidationCauses,
   field: string,
   annotations: Record<string, string> | undefined,
 ): void {
   let bytes = 0;
   for (const [key, value] of Object.entries(annotations ?? {})) {
     // The prefix of an annotation may have capital letters.
-    causes.invalidEach(field, key, isQualifiedName(key.toLowerCase()));
+    causes.invalidEach(field, key, qualifiedNameErrors(key.toLowerCase()));
     bytes += utf8Length(key) + utf8Length(value);
   }
   if (bytes > ANNOTATIONS_BYTES_MAX) causes.tooLong(field, ANNOTATIONS_BYTES_MAX);
@@ -92,9 +102,13 @@ export function utf8Length(text: string): number {
  */
 const DEFINITIONS_GROUP = 'apiextensions.k8s.io';
 
-function validateFinalizers(causes: Causes, finalizers: readonly string[] | undefined, qualified: boolean): void {
+function validateFinalizers(
+  causes: ValidationCauses,
+  finalizers: readonly string[] | undefined,
+  qualified: boolean,
+): void {
   for (const [index, finalizer] of (finalizers ?? []).entries()) {
-    causes.invalidEach('metadata.finalizers', finalizer, isQualifiedName(finalizer));
+    causes.invalidEach('metadata.finalizers', finalizer, qualifiedNameErrors(finalizer));
     if (qualified && !finalizer.includes('/') && !STANDARD_FINALIZERS.includes(finalizer)) {
       const text = 'name is neither a standard finalizer name nor is it fully qualified';
       causes.invalid(`metadata.finalizers[${index}]`, finalizer, text);
@@ -105,7 +119,7 @@ function validateFinalizers(causes: Causes, finalizers: readonly string[] | unde
   }
 }
 
-function validateOwnerReferences(causes: Causes, references: readonly OwnerReference[] | undefined): void {
+function validateOwnerReferences(causes: ValidationCauses, references: readonly OwnerReference[] | undefined): void {
   let controller: string | undefined;
   for (const [index, reference] of (references ?? []).entries()) {
     const field = `metadata.ownerReferences[${index}]`;
@@ -126,7 +140,7 @@ function validateOwnerReferences(causes: Causes, references: readonly OwnerRefer
 }
 
 /** Checks that an update leaves server-set and write-once metadata fields unchanged. */
-export function validateMetadataUpdate(causes: Causes, updated: ObjectMeta, current: ObjectMeta): void {
+export function validateMetadataUpdate(causes: ValidationCauses, updated: ObjectMeta, current: ObjectMeta): void {
   for (const key of ['name', 'namespace', 'uid', 'creationTimestamp'] as const) {
     causes.unchanged(`metadata.${key}`, updated[key], current[key], '');
   }
@@ -146,30 +160,30 @@ export function validateMetadataUpdate(causes: Causes, updated: ObjectMeta, curr
 }
 
 /** Validates a label selector. Source: apimachinery pkg/apis/meta/v1/validation 1.36. */
-export function validateLabelSelector(causes: Causes, field: string, selector: LabelSelector): void {
+export function validateLabelSelector(causes: ValidationCauses, field: string, selector: LabelSelector): void {
   validateLabels(causes, `${field}.matchLabels`, selector.matchLabels);
-  validateRequirements(causes, `${field}.matchExpressions`, selector.matchExpressions);
+  validateSelectorRequirements(causes, `${field}.matchExpressions`, selector.matchExpressions);
 }
 
 /**
  * Validates a selector that a controller must be able to use. Like Kubernetes, it adds a cause for the selector as a
  * whole.
  */
-export function validateUsedSelector(causes: Causes, field: string, selector: LabelSelector): void {
+export function validateControllerSelector(causes: ValidationCauses, field: string, selector: LabelSelector): void {
   const before = causes.list.length;
   validateLabelSelector(causes, field, selector);
   if (causes.list.length > before) causes.invalid(field, selector, 'invalid label selector');
 }
 
-export function validateRequirements(
-  causes: Causes,
+export function validateSelectorRequirements(
+  causes: ValidationCauses,
   field: string,
   requirements: LabelSelector['matchExpressions'] = [],
 ): void {
   for (const [index, { key, operator, values }] of requirements.entries()) {
     const path = `${field}[${index}]`;
     const count = values?.length ?? 0;
-    causes.invalidEach(`${path}.key`, key ?? '', isQualifiedName(key ?? ''));
+    causes.invalidEach(`${path}.key`, key ?? '', qualifiedNameErrors(key ?? ''));
     if (operator === 'In' || operator === 'NotIn') {
       if (count === 0) causes.required(`${path}.values`, "must be specified when `operator` is 'In' or 'NotIn'");
     } else if (operator === 'Exists' || operator === 'DoesNotExist') {
@@ -177,6 +191,6 @@ export function validateRequirements(
         causes.forbidden(`${path}.values`, "may not be specified when `operator` is 'Exists' or 'DoesNotExist'");
     } else causes.invalid(`${path}.operator`, operator ?? '', 'not a valid selector operator');
     for (const [at, value] of (values ?? []).entries())
-      causes.invalidEach(`${path}.values[${at}]`, value, isLabelValue(value));
+      causes.invalidEach(`${path}.values[${at}]`, value, labelValueErrors(value));
   }
 }

@@ -1,15 +1,15 @@
 /** Validation rules for networking.k8s.io. Source: Kubernetes 1.36 pkg/apis/networking/validation/validation.go. */
-import { isCidr, isWithin, parseCidr } from '../cidr.ts';
+import { isCidr, isCidrWithin, parseCidr } from '../cidr.ts';
 import {
-  isDns1123Label,
-  isDns1123Subdomain,
-  isIp,
+  dns1123LabelErrors,
+  dns1123SubdomainErrors,
+  ipAddressErrors,
   isIpv4,
   isIpv6,
-  isPortName,
-  isPortNumber,
-  isPrefixedPath,
-  isPathSegmentName,
+  portNameErrors,
+  portNumberErrors,
+  prefixedPathErrors,
+  pathSegmentNameErrors,
 } from '../names.ts';
 import { deepEqual } from '../object.ts';
 import type {
@@ -25,13 +25,13 @@ import type {
   ServiceCIDR,
 } from '../objects/networking.ts';
 import { INGRESS_CLASS_ANNOTATION } from '../well-known.ts';
-import type { Causes } from './causes.ts';
+import type { ValidationCauses } from './causes.ts';
 import { validateLabelSelector } from './metadata.ts';
-import { PROTOCOLS } from './vocabulary.ts';
+import { PORT_PROTOCOLS } from './vocabulary.ts';
 
 const CONTROLLER_LENGTH_MAX = 250;
 
-export function validateIngress(causes: Causes, ingress: Ingress): void {
+export function validateIngress(causes: ValidationCauses, ingress: Ingress): void {
   const spec = ingress.spec ?? {};
   if (!spec.rules?.length && spec.defaultBackend === undefined) {
     causes.invalid('spec', spec.rules ?? null, 'either `defaultBackend` or `rules` must be specified');
@@ -49,7 +49,7 @@ export function validateIngress(causes: Causes, ingress: Ingress): void {
     }
   }
   if (spec.ingressClassName !== undefined) {
-    causes.invalidEach('spec.ingressClassName', spec.ingressClassName, isDns1123Subdomain(spec.ingressClassName));
+    causes.invalidEach('spec.ingressClassName', spec.ingressClassName, dns1123SubdomainErrors(spec.ingressClassName));
   }
 }
 
@@ -57,7 +57,7 @@ export function validateIngress(causes: Causes, ingress: Ingress): void {
  * Checks that the ingress class annotation agrees with spec.ingressClassName. It applies only to new objects; stored
  * ones with both stay valid.
  */
-export function validateIngressClassAnnotation(causes: Causes, ingress: Ingress): void {
+export function validateIngressClassAnnotation(causes: ValidationCauses, ingress: Ingress): void {
   const annotation = ingress.metadata?.annotations?.[INGRESS_CLASS_ANNOTATION];
   const { ingressClassName } = ingress.spec ?? {};
   if (annotation === undefined || ingressClassName === undefined || annotation === ingressClassName) return;
@@ -65,14 +65,14 @@ export function validateIngressClassAnnotation(causes: Causes, ingress: Ingress)
   causes.invalid(field, annotation, 'can not be set when the class field is also set');
 }
 
-function validateHost(causes: Causes, field: string, host: string): void {
+function validateHost(causes: ValidationCauses, field: string, host: string): void {
   if (isIpv4(host) || isIpv6(host)) causes.invalid(field, host, 'must be a DNS name, not an IP address');
   causes.invalidEach(field, host, hostProblems(host));
 }
 
 function hostProblems(host: string): string[] {
-  if (!host.includes('*')) return isDns1123Subdomain(host);
-  const rest = host.startsWith('*.') ? isDns1123Subdomain(host.slice(2)) : ['*'];
+  if (!host.includes('*')) return dns1123SubdomainErrors(host);
+  const rest = host.startsWith('*.') ? dns1123SubdomainErrors(host.slice(2)) : ['*'];
   return rest.length === 0
     ? []
     : [
@@ -83,7 +83,7 @@ function hostProblems(host: string): string[] {
 const INVALID_SEQUENCES = ['//', '/./', '/../', '%2f', '%2F'];
 const INVALID_SUFFIXES = ['/..', '/.'];
 
-function validatePath(causes: Causes, field: string, path: HTTPIngressPath): void {
+function validatePath(causes: ValidationCauses, field: string, path: HTTPIngressPath): void {
   const text = path.path ?? '';
   if (path.pathType === undefined) {
     causes.required(`${field}.pathType`, 'pathType must be specified');
@@ -103,7 +103,7 @@ function validatePath(causes: Causes, field: string, path: HTTPIngressPath): voi
   validateBackend(causes, `${field}.backend`, path.backend ?? {});
 }
 
-function validateBackend(causes: Causes, field: string, backend: IngressBackend): void {
+function validateBackend(causes: ValidationCauses, field: string, backend: IngressBackend): void {
   const { service, resource } = backend;
   if (service !== undefined && resource !== undefined) {
     causes.invalid(field, '', 'cannot set both resource and service backends');
@@ -112,19 +112,19 @@ function validateBackend(causes: Causes, field: string, backend: IngressBackend)
     if (!resource.name) causes.required(`${field}.resource.name`);
   } else if (service === undefined) causes.invalid(field, '', 'resource or service backend is required');
   else {
-    causes.requiredAndValid(`${field}.service.name`, service.name, isDns1123Label);
+    causes.requiredAndValid(`${field}.service.name`, service.name, dns1123LabelErrors);
     const { name = '', number = 0 } = service.port ?? {};
     if (name !== '' && number !== 0) causes.invalid(field, '', 'cannot set both port name & port number');
-    else if (name !== '') causes.invalidEach(`${field}.service.port.name`, name, isPortName(name));
-    else if (number !== 0) causes.invalidEach(`${field}.service.port.number`, number, isPortNumber(number));
+    else if (name !== '') causes.invalidEach(`${field}.service.port.name`, name, portNameErrors(name));
+    else if (number !== 0) causes.invalidEach(`${field}.service.port.number`, number, portNumberErrors(number));
     else causes.required(field, 'port name or number is required');
   }
 }
 
-export function validateIngressClass(causes: Causes, ingressClass: IngressClass): void {
+export function validateIngressClass(causes: ValidationCauses, ingressClass: IngressClass): void {
   const { controller = '', parameters } = ingressClass.spec ?? {};
   causes.atMostBytes('spec.controller', controller, CONTROLLER_LENGTH_MAX);
-  causes.requiredAndValid('spec.controller', controller, isPrefixedPath);
+  causes.requiredAndValid('spec.controller', controller, prefixedPathErrors);
   if (parameters === undefined) return;
   const field = 'spec.parameters';
   if (!parameters.kind) causes.required(`${field}.kind`, 'kind is required');
@@ -138,11 +138,15 @@ export function validateIngressClass(causes: Causes, ingressClass: IngressClass)
   }
 }
 
-export function validateIngressClassUpdate(causes: Causes, updated: IngressClass, current: IngressClass): void {
+export function validateIngressClassUpdate(
+  causes: ValidationCauses,
+  updated: IngressClass,
+  current: IngressClass,
+): void {
   causes.unchanged('spec.controller', updated.spec?.controller, current.spec?.controller, '');
 }
 
-export function validateNetworkPolicy(causes: Causes, policy: NetworkPolicy): void {
+export function validateNetworkPolicy(causes: ValidationCauses, policy: NetworkPolicy): void {
   const { podSelector, ingress = [], egress = [], policyTypes = [] } = policy.spec ?? {};
   if (podSelector !== undefined) validateLabelSelector(causes, 'spec.podSelector', podSelector);
   for (const [index, rule] of ingress.entries()) {
@@ -166,25 +170,29 @@ interface Rule {
   key: 'from' | 'to';
 }
 
-function validateRule(causes: Causes, field: string, { ports = [], peers = [], key }: Rule): void {
+function validateRule(causes: ValidationCauses, field: string, { ports = [], peers = [], key }: Rule): void {
   for (const [index, port] of ports.entries()) validatePolicyPort(causes, `${field}.ports[${index}]`, port);
   for (const [index, peer] of peers.entries()) validatePeer(causes, `${field}.${key}[${index}]`, peer);
 }
 
-function validatePolicyPort(causes: Causes, field: string, { protocol, port, endPort }: NetworkPolicyPort): void {
-  causes.oneOf(`${field}.protocol`, protocol, PROTOCOLS);
-  if (typeof port === 'number') causes.invalidEach(`${field}.port`, port, isPortNumber(port));
-  else if (port !== undefined) causes.invalidEach(`${field}.port`, port, isPortName(port));
+function validatePolicyPort(
+  causes: ValidationCauses,
+  field: string,
+  { protocol, port, endPort }: NetworkPolicyPort,
+): void {
+  causes.oneOf(`${field}.protocol`, protocol, PORT_PROTOCOLS);
+  if (typeof port === 'number') causes.invalidEach(`${field}.port`, port, portNumberErrors(port));
+  else if (port !== undefined) causes.invalidEach(`${field}.port`, port, portNameErrors(port));
   if (endPort === undefined) return;
   if (port === undefined)
     causes.invalidTogether(`${field}.endPort`, 'may not be specified when `port` is not specified');
   else if (typeof port === 'string') {
     causes.invalid(`${field}.endPort`, endPort, 'may not be specified when `port` is non-numeric');
   } else if (endPort < port) causes.invalid(`${field}.endPort`, endPort, 'must be greater than or equal to `port`');
-  causes.invalidEach(`${field}.endPort`, endPort, isPortNumber(endPort));
+  causes.invalidEach(`${field}.endPort`, endPort, portNumberErrors(endPort));
 }
 
-function validatePeer(causes: Causes, field: string, peer: NetworkPolicyPeer): void {
+function validatePeer(causes: ValidationCauses, field: string, peer: NetworkPolicyPeer): void {
   const { podSelector, namespaceSelector, ipBlock } = peer;
   if (podSelector !== undefined) validateLabelSelector(causes, `${field}.podSelector`, podSelector);
   if (namespaceSelector !== undefined) validateLabelSelector(causes, `${field}.namespaceSelector`, namespaceSelector);
@@ -196,7 +204,7 @@ function validatePeer(causes: Causes, field: string, peer: NetworkPolicyPeer): v
 
 const CIDR_TEXT = 'must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)';
 
-function validateBlock(causes: Causes, field: string, block: IPBlock): void {
+function validateBlock(causes: ValidationCauses, field: string, block: IPBlock): void {
   const outer = parseCidr(block.cidr ?? '');
   if (!block.cidr) causes.required(`${field}.cidr`);
   else if (outer === undefined) causes.invalid(`${field}.cidr`, block.cidr, CIDR_TEXT);
@@ -204,29 +212,29 @@ function validateBlock(causes: Causes, field: string, block: IPBlock): void {
     const path = `${field}.except[${index}]`;
     const inner = parseCidr(except);
     if (inner === undefined) causes.invalid(path, except, CIDR_TEXT);
-    else if (outer !== undefined && (!isWithin(inner, outer) || inner.prefix <= outer.prefix)) {
+    else if (outer !== undefined && (!isCidrWithin(inner, outer) || inner.prefix <= outer.prefix)) {
       causes.invalid(path, except, 'must be a strict subset of `cidr`');
     }
   }
 }
 
-export function validateIpAddress(causes: Causes, address: IPAddress): void {
+export function validateIpAddress(causes: ValidationCauses, address: IPAddress): void {
   const name = address.metadata?.name ?? '';
-  if (name !== '') causes.invalidEach('metadata.name', name, isIp(name));
+  if (name !== '') causes.invalidEach('metadata.name', name, ipAddressErrors(name));
   const parent = address.spec?.parentRef;
   if (parent === undefined) {
     causes.required('spec.parentRef');
     return;
   }
-  causes.requiredAndValid('spec.parentRef.resource', parent.resource, isPathSegmentName);
+  causes.requiredAndValid('spec.parentRef.resource', parent.resource, pathSegmentNameErrors);
   if (!parent.name) causes.required('spec.parentRef.name');
 }
 
-export function validateIpAddressUpdate(causes: Causes, updated: IPAddress, current: IPAddress): void {
+export function validateIpAddressUpdate(causes: ValidationCauses, updated: IPAddress, current: IPAddress): void {
   causes.unchanged('spec.parentRef', updated.spec?.parentRef, current.spec?.parentRef, null);
 }
 
-export function validateServiceCidr(causes: Causes, serviceCidr: ServiceCIDR): void {
+export function validateServiceCidr(causes: ValidationCauses, serviceCidr: ServiceCIDR): void {
   const cidrs = serviceCidr.spec?.cidrs ?? [];
   if (cidrs.length === 0) causes.required('spec.cidrs', 'at least one CIDR required');
   if (cidrs.length > 2) {
@@ -245,7 +253,7 @@ export function validateServiceCidr(causes: Causes, serviceCidr: ServiceCIDR): v
   }
 }
 
-export function validateServiceCidrUpdate(causes: Causes, updated: ServiceCIDR, current: ServiceCIDR): void {
+export function validateServiceCidrUpdate(causes: ValidationCauses, updated: ServiceCIDR, current: ServiceCIDR): void {
   const [after = [], before = []] = [updated.spec?.cidrs, current.spec?.cidrs];
   // A range of the second IP family may be added.
   if (!deepEqual(before.length === 1 && after.length === 2 ? after.slice(0, 1) : after, before)) {

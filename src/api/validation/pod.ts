@@ -3,7 +3,14 @@
  * pkg/apis/core/validation/validation.go.
  */
 import { deepCopy, deepEqual } from '../object.ts';
-import { isDns1123Label, isDns1123Subdomain, isLabelValue, isQualifiedName, isIp, isSysctlName } from '../names.ts';
+import {
+  dns1123LabelErrors,
+  dns1123SubdomainErrors,
+  labelValueErrors,
+  qualifiedNameErrors,
+  ipAddressErrors,
+  sysctlNameErrors,
+} from '../names.ts';
 import type {
   Toleration,
   TopologySpreadConstraint,
@@ -15,12 +22,12 @@ import type {
 } from '../objects/placement.ts';
 import type { Pod, PodSpec } from '../objects/pod.ts';
 import type { Volume, DownwardAPIVolumeFile, KeyToPath, VolumeProjection } from '../objects/volume.ts';
-import type { Causes } from './causes.ts';
+import type { ValidationCauses } from './causes.ts';
 import { validateContainer } from './container.ts';
-import { FILE_FIELDS, validateFieldRef, validateResourceFieldRef } from './downward.ts';
+import { DOWNWARD_FILE_FIELDS, validateFieldRef, validateResourceFieldRef } from './downward.ts';
 import { validateEphemeralContainers } from './ephemeral.ts';
 import { validateLabels, validateLabelSelector } from './metadata.ts';
-import { POD_SOURCES, validateOneSource } from './volume-sources.ts';
+import { POD_VOLUME_SOURCES, validateSingleVolumeSource } from './volume-sources.ts';
 
 const UPDATABLE =
   'pod updates may not change fields other than `spec.containers[*].image`,`spec.initContainers[*].image`,' +
@@ -31,7 +38,7 @@ const UPDATABLE =
  * Validates a Pod. Its images are checked only here, because a template may have a blank image that a webhook or
  * another controller replaces.
  */
-export function validatePod(causes: Causes, { spec }: Pod): void {
+export function validatePod(causes: ValidationCauses, { spec }: Pod): void {
   validatePodSpec(causes, 'spec', spec);
   for (const group of ['containers', 'initContainers', 'ephemeralContainers'] as const)
     for (const [index, { image = '' }] of (spec?.[group] ?? []).entries())
@@ -41,7 +48,7 @@ export function validatePod(causes: Causes, { spec }: Pod): void {
 
 /** Validates a PodSpec. `claims` names the volumes that the Pod gets without an entry in its spec. */
 export function validatePodSpec(
-  causes: Causes,
+  causes: ValidationCauses,
   field: string,
   spec: PodSpec | undefined,
   claims: readonly string[] = [],
@@ -75,7 +82,7 @@ export function validatePodSpec(
   validatePodNames(causes, field, pod);
 }
 
-function validatePodScalars(causes: Causes, field: string, pod: Partial<PodSpec>): void {
+function validatePodScalars(causes: ValidationCauses, field: string, pod: Partial<PodSpec>): void {
   causes.oneOf(`${field}.restartPolicy`, pod.restartPolicy, ['Always', 'OnFailure', 'Never']);
   causes.oneOf(`${field}.dnsPolicy`, pod.dnsPolicy, ['ClusterFirst', 'ClusterFirstWithHostNet', 'Default', 'None']);
   if (pod.dnsPolicy === 'None' && !pod.dnsConfig?.nameservers?.length) {
@@ -91,25 +98,25 @@ function validatePodScalars(causes: Causes, field: string, pod: Partial<PodSpec>
     causes.invalidEach(
       `${field}.serviceAccountName`,
       pod.serviceAccountName,
-      isDns1123Subdomain(pod.serviceAccountName),
+      dns1123SubdomainErrors(pod.serviceAccountName),
     );
   }
-  if (pod.nodeName) causes.invalidEach(`${field}.nodeName`, pod.nodeName, isDns1123Subdomain(pod.nodeName));
-  if (pod.hostname) causes.invalidEach(`${field}.hostname`, pod.hostname, isDns1123Label(pod.hostname));
-  if (pod.subdomain) causes.invalidEach(`${field}.subdomain`, pod.subdomain, isDns1123Label(pod.subdomain));
+  if (pod.nodeName) causes.invalidEach(`${field}.nodeName`, pod.nodeName, dns1123SubdomainErrors(pod.nodeName));
+  if (pod.hostname) causes.invalidEach(`${field}.hostname`, pod.hostname, dns1123LabelErrors(pod.hostname));
+  if (pod.subdomain) causes.invalidEach(`${field}.subdomain`, pod.subdomain, dns1123LabelErrors(pod.subdomain));
   if (pod.runtimeClassName !== undefined) {
-    causes.invalidEach(`${field}.runtimeClassName`, pod.runtimeClassName, isDns1123Subdomain(pod.runtimeClassName));
+    causes.invalidEach(`${field}.runtimeClassName`, pod.runtimeClassName, dns1123SubdomainErrors(pod.runtimeClassName));
   }
   if (pod.shareProcessNamespace === true && pod.hostPID === true) {
     causes.invalid(`${field}.shareProcessNamespace`, true, 'ShareProcessNamespace and HostPID cannot both be enabled');
   }
 }
 
-function validateVolume(causes: Causes, field: string, volume: Volume, names: Set<string>): void {
+function validateVolume(causes: ValidationCauses, field: string, volume: Volume, names: Set<string>): void {
   const { name } = volume;
-  causes.requiredAndValid(`${field}.name`, name, isDns1123Label);
+  causes.requiredAndValid(`${field}.name`, name, dns1123LabelErrors);
   causes.unique(`${field}.name`, name, names);
-  validateOneSource(causes, field, volume, POD_SOURCES);
+  validateSingleVolumeSource(causes, field, volume, POD_VOLUME_SOURCES);
   if (volume.hostPath !== undefined && !volume.hostPath.path) causes.required(`${field}.hostPath.path`);
   if (volume.hostPath?.path.split('/').includes('..') === true) {
     causes.invalid(`${field}.hostPath.path`, volume.hostPath.path, "must not contain '..'");
@@ -122,9 +129,9 @@ function validateVolume(causes: Causes, field: string, volume: Volume, names: Se
   validateVolumeFiles(causes, field, volume);
 }
 
-export function validateToleration(causes: Causes, field: string, toleration: Toleration): void {
+export function validateToleration(causes: ValidationCauses, field: string, toleration: Toleration): void {
   const { key = '', operator = 'Equal', value = '', effect } = toleration;
-  if (key !== '') causes.invalidEach(`${field}.key`, key, isQualifiedName(key));
+  if (key !== '') causes.invalidEach(`${field}.key`, key, qualifiedNameErrors(key));
   else if (operator !== 'Exists') {
     causes.invalid(
       `${field}.operator`,
@@ -135,7 +142,7 @@ export function validateToleration(causes: Causes, field: string, toleration: To
   // Accept Gt and Lt here, since stored templates may have them and their Pods must still be created. fields/pods.ts
   // rejects new ones.
   causes.oneOf(`${field}.operator`, operator, ['Equal', 'Exists', 'Gt', 'Lt']);
-  if (operator === 'Equal') causes.invalidEach(`${field}.operator`, value, isLabelValue(value));
+  if (operator === 'Equal') causes.invalidEach(`${field}.operator`, value, labelValueErrors(value));
   if (operator === 'Exists' && value !== '') {
     causes.invalid(`${field}.operator`, toleration, "value must be empty when `operator` is 'Exists'");
   }
@@ -145,7 +152,7 @@ export function validateToleration(causes: Causes, field: string, toleration: To
   }
 }
 
-function validateSpread(causes: Causes, field: string, constraint: TopologySpreadConstraint): void {
+function validateSpread(causes: ValidationCauses, field: string, constraint: TopologySpreadConstraint): void {
   if (!(constraint.maxSkew > 0))
     causes.invalid(`${field}.maxSkew`, constraint.maxSkew ?? 0, 'must be greater than zero');
   if (!constraint.topologyKey) causes.required(`${field}.topologyKey`, 'can not be empty');
@@ -156,7 +163,7 @@ function validateSpread(causes: Causes, field: string, constraint: TopologySprea
 }
 
 /** Validates a Pod update. Nearly all of a Pod's spec is immutable. */
-export function validatePodUpdate(causes: Causes, updated: Pod, current: Pod): void {
+export function validatePodUpdate(causes: ValidationCauses, updated: Pod, current: Pod): void {
   if (updated.spec === undefined || current.spec === undefined) return;
   const before = current.spec;
   const after = updated.spec;
@@ -197,7 +204,7 @@ const isGated = (spec: PodSpec): boolean => (spec.schedulingGates ?? []).length 
  * Checks that an update only narrows the choice of nodes. That is allowed for a Pod with scheduling gates, which has no
  * node yet (KEP-3838).
  */
-function validateNarrowing(causes: Causes, after: PodSpec, before: PodSpec): void {
+function validateNarrowing(causes: ValidationCauses, after: PodSpec, before: PodSpec): void {
   if (Object.entries(before.nodeSelector ?? {}).some(([key, value]) => after.nodeSelector?.[key] !== value)) {
     const text = 'only additions to spec.nodeSelector are allowed (no mutations or deletions)';
     causes.invalid('spec.nodeSelector', after.nodeSelector, text);
@@ -252,45 +259,45 @@ const SEARCHES_MAX = 32;
  * Rejects names in a Pod's spec that can never be valid, so that the user finds out at once rather than when the Pod
  * starts.
  */
-function validatePodNames(causes: Causes, field: string, pod: Partial<PodSpec>): void {
+function validatePodNames(causes: ValidationCauses, field: string, pod: Partial<PodSpec>): void {
   validateSysctls(causes, `${field}.securityContext.sysctls`, pod.securityContext?.sysctls ?? []);
   validateDnsConfig(causes, `${field}.dnsConfig`, pod.dnsConfig ?? {});
   for (const [index, { ip = '', hostnames = [] }] of (pod.hostAliases ?? []).entries()) {
     const path = `${field}.hostAliases[${index}]`;
-    causes.invalidEach(`${path}.ip`, ip, isIp(ip));
+    causes.invalidEach(`${path}.ip`, ip, ipAddressErrors(ip));
     for (const [at, name] of hostnames.entries())
-      causes.invalidEach(`${path}.hostnames[${at}]`, name, isDns1123Subdomain(name));
+      causes.invalidEach(`${path}.hostnames[${at}]`, name, dns1123SubdomainErrors(name));
   }
   for (const [index, { conditionType = '' }] of (pod.readinessGates ?? []).entries()) {
     causes.invalidEach(
       `${field}.readinessGates[${index}].conditionType`,
       conditionType,
-      isQualifiedName(conditionType),
+      qualifiedNameErrors(conditionType),
     );
   }
   const gates = new Set<string>();
   for (const [index, { name = '' }] of (pod.schedulingGates ?? []).entries()) {
-    causes.invalidEach(`${field}.schedulingGates[${index}]`, name, isQualifiedName(name));
+    causes.invalidEach(`${field}.schedulingGates[${index}]`, name, qualifiedNameErrors(name));
     causes.unique(`${field}.schedulingGates[${index}]`, name, gates);
   }
 }
 
-function validateSysctls(causes: Causes, field: string, sysctls: readonly { name?: string }[]): void {
+function validateSysctls(causes: ValidationCauses, field: string, sysctls: readonly { name?: string }[]): void {
   const names = new Set<string>();
   for (const [index, { name = '' }] of sysctls.entries()) {
     const path = `${field}[${index}].name`;
-    causes.requiredAndValid(path, name, isSysctlName);
+    causes.requiredAndValid(path, name, sysctlNameErrors);
     causes.unique(path, name, names);
   }
 }
 
-function validateDnsConfig(causes: Causes, field: string, config: NonNullable<PodSpec['dnsConfig']>): void {
+function validateDnsConfig(causes: ValidationCauses, field: string, config: NonNullable<PodSpec['dnsConfig']>): void {
   const { nameservers = [], searches = [], options = [] } = config;
   if (nameservers.length > NAMESERVERS_MAX) {
     causes.invalid(`${field}.nameservers`, nameservers, `must not have more than ${NAMESERVERS_MAX} nameservers`);
   }
   for (const [index, address] of nameservers.entries())
-    causes.invalidEach(`${field}.nameservers[${index}]`, address, isIp(address));
+    causes.invalidEach(`${field}.nameservers[${index}]`, address, ipAddressErrors(address));
   if (searches.length > SEARCHES_MAX) {
     causes.invalid(`${field}.searches`, searches, `must not have more than ${SEARCHES_MAX} search paths`);
   }
@@ -298,7 +305,7 @@ function validateDnsConfig(causes: Causes, field: string, config: NonNullable<Po
     // Search domains may contain underscores or be the root, although host names may not (allowed since Kubernetes
     // 1.34).
     const name = search.replace(/\.$/, '').replaceAll('_', 'x');
-    if (search !== '.') causes.invalidEach(`${field}.searches[${index}]`, search, isDns1123Subdomain(name));
+    if (search !== '.') causes.invalidEach(`${field}.searches[${index}]`, search, dns1123SubdomainErrors(name));
   }
   for (const [index, { name = '' }] of options.entries())
     if (name === '') causes.required(`${field}.options[${index}]`, 'must not be empty');
@@ -312,7 +319,7 @@ const TOKEN_SECONDS_MAX = 2 ** 32;
  * Validates volumes that project objects and fields into files. Source: Kubernetes 1.36
  * pkg/apis/core/validation/validation.go.
  */
-function validateVolumeFiles(causes: Causes, field: string, volume: Volume): void {
+function validateVolumeFiles(causes: ValidationCauses, field: string, volume: Volume): void {
   for (const key of ['secret', 'configMap', 'downwardAPI', 'projected'] as const) {
     validateMode(causes, `${field}.${key}.defaultMode`, volume[key]?.defaultMode);
   }
@@ -322,7 +329,7 @@ function validateVolumeFiles(causes: Causes, field: string, volume: Volume): voi
     validateSource(causes, `${field}.projected.sources[${index}]`, source);
 }
 
-function validateSource(causes: Causes, field: string, source: VolumeProjection): void {
+function validateSource(causes: ValidationCauses, field: string, source: VolumeProjection): void {
   const [, second] = Object.entries(source).filter(([, value]) => value !== undefined);
   if (second !== undefined) causes.forbidden(field, 'may not specify more than 1 volume type per source');
   for (const key of ['secret', 'configMap'] as const) {
@@ -341,7 +348,7 @@ function validateSource(causes: Causes, field: string, source: VolumeProjection)
   validatePath(causes, `${field}.serviceAccountToken.path`, token.path);
 }
 
-function validateItems(causes: Causes, field: string, items: readonly KeyToPath[] = []): void {
+function validateItems(causes: ValidationCauses, field: string, items: readonly KeyToPath[] = []): void {
   for (const [index, { key, path, mode }] of items.entries()) {
     if (!key) causes.required(`${field}.items[${index}].key`);
     validatePath(causes, `${field}.items[${index}].path`, path);
@@ -350,11 +357,11 @@ function validateItems(causes: Causes, field: string, items: readonly KeyToPath[
 }
 
 /** Validates a downward API item. As in Kubernetes, the messages do not give the item's index. */
-function validateField(causes: Causes, field: string, item: DownwardAPIVolumeFile): void {
+function validateField(causes: ValidationCauses, field: string, item: DownwardAPIVolumeFile): void {
   validatePath(causes, `${field}.path`, item.path);
   const { fieldRef, resourceFieldRef, mode } = item;
   if (fieldRef !== undefined) {
-    validateFieldRef(causes, `${field}.fieldRef`, fieldRef, FILE_FIELDS);
+    validateFieldRef(causes, `${field}.fieldRef`, fieldRef, DOWNWARD_FILE_FIELDS);
     if (resourceFieldRef !== undefined)
       causes.invalid(field, 'resource', 'fieldRef and resourceFieldRef can not be specified simultaneously');
   } else if (resourceFieldRef === undefined) causes.required(field, 'one of fieldRef and resourceFieldRef is required');
@@ -362,12 +369,12 @@ function validateField(causes: Causes, field: string, item: DownwardAPIVolumeFil
   validateMode(causes, `${field}.mode`, mode);
 }
 
-function validateMode(causes: Causes, field: string, mode: number | undefined): void {
+function validateMode(causes: ValidationCauses, field: string, mode: number | undefined): void {
   if (mode !== undefined && (mode < 0 || mode > 0o777)) causes.invalid(field, mode, MODE);
 }
 
 /** Checks that a file path stays inside its volume and does not begin with two dots, which the kubelet reserves. */
-function validatePath(causes: Causes, field: string, path: string | undefined): void {
+function validatePath(causes: ValidationCauses, field: string, path: string | undefined): void {
   if (!path) {
     causes.required(field);
     return;
@@ -383,7 +390,7 @@ const PREFERRED = 'preferredDuringSchedulingIgnoredDuringExecution';
 /**
  * Validates affinity, which the scheduler relies on. Source: Kubernetes 1.36 pkg/apis/core/validation/validation.go.
  */
-function validateAffinity(causes: Causes, field: string, affinity: Affinity | undefined): void {
+function validateAffinity(causes: ValidationCauses, field: string, affinity: Affinity | undefined): void {
   const node = affinity?.nodeAffinity;
   const required = node?.requiredDuringSchedulingIgnoredDuringExecution;
   if (required !== undefined) validateNodeSelector(causes, `${field}.nodeAffinity.${REQUIRED}`, required);
@@ -399,7 +406,7 @@ function validateAffinity(causes: Causes, field: string, affinity: Affinity | un
 }
 
 export function validateNodeSelector(
-  causes: Causes,
+  causes: ValidationCauses,
   field: string,
   selector: { nodeSelectorTerms?: NodeSelectorTerm[] },
 ): void {
@@ -409,18 +416,18 @@ export function validateNodeSelector(
   for (const [index, term] of terms.entries()) validateNodeTerm(causes, `${path}[${index}]`, term);
 }
 
-function validateWeight(causes: Causes, field: string, weight: number | undefined): void {
+function validateWeight(causes: ValidationCauses, field: string, weight: number | undefined): void {
   if (weight === undefined || weight < 1 || weight > 100)
     causes.invalid(field, weight ?? 0, 'must be in the range 1-100');
 }
 
-function validateNodeTerm(causes: Causes, field: string, term: NodeSelectorTerm): void {
+function validateNodeTerm(causes: ValidationCauses, field: string, term: NodeSelectorTerm): void {
   for (const [index, requirement] of (term.matchExpressions ?? []).entries()) {
     validateNodeRequirement(causes, `${field}.matchExpressions[${index}]`, requirement);
     causes.invalidEach(
       `${field}.matchExpressions[${index}].key`,
       requirement.key ?? '',
-      isQualifiedName(requirement.key ?? ''),
+      qualifiedNameErrors(requirement.key ?? ''),
     );
   }
   for (const [index, requirement] of (term.matchFields ?? []).entries()) {
@@ -438,7 +445,11 @@ function validateNodeTerm(causes: Causes, field: string, term: NodeSelectorTerm)
   }
 }
 
-function validateNodeRequirement(causes: Causes, field: string, { operator, values }: NodeSelectorRequirement): void {
+function validateNodeRequirement(
+  causes: ValidationCauses,
+  field: string,
+  { operator, values }: NodeSelectorRequirement,
+): void {
   const count = values?.length ?? 0;
   switch (operator) {
     case 'In':
@@ -460,7 +471,7 @@ function validateNodeRequirement(causes: Causes, field: string, { operator, valu
   }
 }
 
-function validatePodAffinity(causes: Causes, field: string, affinity: PodAffinity | undefined): void {
+function validatePodAffinity(causes: ValidationCauses, field: string, affinity: PodAffinity | undefined): void {
   for (const [index, term] of (affinity?.requiredDuringSchedulingIgnoredDuringExecution ?? []).entries()) {
     validatePodTerm(causes, `${field}.${REQUIRED}[${index}]`, term);
   }
@@ -471,13 +482,13 @@ function validatePodAffinity(causes: Causes, field: string, affinity: PodAffinit
   }
 }
 
-function validatePodTerm(causes: Causes, field: string, term: Partial<PodAffinityTerm>): void {
+function validatePodTerm(causes: ValidationCauses, field: string, term: Partial<PodAffinityTerm>): void {
   const { topologyKey = '' } = term;
   if (topologyKey === '') causes.required(`${field}.topologyKey`, 'can not be empty');
   causes.invalidEach(
     `${field}.topologyKey`,
     topologyKey,
-    topologyKey === '' ? ['must be the key of a label'] : isQualifiedName(topologyKey),
+    topologyKey === '' ? ['must be the key of a label'] : qualifiedNameErrors(topologyKey),
   );
   if (term.labelSelector !== undefined) validateLabelSelector(causes, `${field}.labelSelector`, term.labelSelector);
   if (term.namespaceSelector !== undefined)

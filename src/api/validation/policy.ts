@@ -3,7 +3,7 @@
  * pkg/apis/{policy,core,scheduling,node}/validation.
  */
 import { deepEqual } from '../object.ts';
-import { isDns1123Label, isQualifiedName } from '../names.ts';
+import { dns1123LabelErrors, qualifiedNameErrors } from '../names.ts';
 import type {
   LimitRange,
   LimitRangeItem,
@@ -15,11 +15,11 @@ import type {
 } from '../objects/policy.ts';
 import { compareQuantity, isQuantity, parseQuantity } from '../quantity.ts';
 import { validateCountOrPercent } from './apps.ts';
-import type { Causes } from './causes.ts';
+import type { ValidationCauses } from './causes.ts';
 import { validateLabels, validateLabelSelector } from './metadata.ts';
-import { hasFraction } from './vocabulary.ts';
+import { isFractionalQuantity } from './vocabulary.ts';
 
-export function validateDisruptionBudget(causes: Causes, object: PodDisruptionBudget): void {
+export function validateDisruptionBudget(causes: ValidationCauses, object: PodDisruptionBudget): void {
   const spec = object.spec ?? {};
   if (spec.minAvailable !== undefined && spec.maxUnavailable !== undefined) {
     causes.invalid('spec', spec, 'minAvailable and maxUnavailable cannot be both set');
@@ -76,15 +76,15 @@ const SCOPES = [
 export const isQuotaResource = (name: string): boolean =>
   QUOTA_RESOURCES.has(name) || /^(?:requests\.)?hugepages-/.test(name);
 
-export function validateQuota(causes: Causes, quota: ResourceQuota): void {
+export function validateQuota(causes: ValidationCauses, quota: ResourceQuota): void {
   const { hard = {}, scopes = [], scopeSelector } = quota.spec ?? {};
   for (const [name, value] of Object.entries(hard)) {
     const field = `spec.hard[${name}]`;
-    causes.invalidEach(field, name, isQualifiedName(name));
+    causes.invalidEach(field, name, qualifiedNameErrors(name));
     if (!name.includes('/') && !isQuotaResource(name))
       causes.invalid(field, name, 'must be a standard resource for quotas');
     causes.nonNegativeQuantity(field, value);
-    if ((COUNTED.has(name) || name.startsWith('count/')) && hasFraction(value)) {
+    if ((COUNTED.has(name) || name.startsWith('count/')) && isFractionalQuantity(value)) {
       causes.invalid(field, value, 'must be an integer');
     }
   }
@@ -120,17 +120,17 @@ export function validateQuota(causes: Causes, quota: ResourceQuota): void {
   }
 }
 
-export function validateQuotaUpdate(causes: Causes, updated: ResourceQuota, current: ResourceQuota): void {
+export function validateQuotaUpdate(causes: ValidationCauses, updated: ResourceQuota, current: ResourceQuota): void {
   const after = updated.spec?.scopes ?? [];
   const before = current.spec?.scopes ?? [];
   if (!deepEqual([...after].sort(), [...before].sort())) causes.immutable('spec.scopes', after);
 }
 
-export function validateLimitRange(causes: Causes, range: LimitRange): void {
+export function validateLimitRange(causes: ValidationCauses, range: LimitRange): void {
   const seen = new Set<string>();
   for (const [index, item] of (range.spec?.limits ?? []).entries()) {
     const field = `spec.limits[${index}]`;
-    causes.invalidEach(`${field}.type`, item.type ?? '', isQualifiedName(item.type ?? ''));
+    causes.invalidEach(`${field}.type`, item.type ?? '', qualifiedNameErrors(item.type ?? ''));
     causes.unique(`${field}.type`, item.type, seen);
     validateLimitItem(causes, field, item);
   }
@@ -138,7 +138,7 @@ export function validateLimitRange(causes: Causes, range: LimitRange): void {
 
 type Amounts = Record<string, string>;
 
-function validateLimitItem(causes: Causes, field: string, item: LimitRangeItem): void {
+function validateLimitItem(causes: ValidationCauses, field: string, item: LimitRangeItem): void {
   if (item.type === 'Pod') {
     for (const key of ['default', 'defaultRequest'] as const) {
       if (item[key] !== undefined) causes.forbidden(`${field}.${key}`, "may not be specified when `type` is 'Pod'");
@@ -164,7 +164,7 @@ function validateLimitItem(causes: Causes, field: string, item: LimitRangeItem):
 }
 
 /** If both values are given, the first must not be greater than the second. */
-function validateOrder(causes: Causes, field: string, low: [string, Amounts], high: [string, Amounts]): void {
+function validateOrder(causes: ValidationCauses, field: string, low: [string, Amounts], high: [string, Amounts]): void {
   for (const [name, value] of Object.entries(low[1])) {
     const other = high[1][name];
     if (other === undefined || !isQuantity(value) || !isQuantity(other)) continue;
@@ -179,7 +179,7 @@ const SYSTEM_CLASSES: Record<string, number> = {
 };
 const USER_PRIORITY_MAX = 1_000_000_000;
 
-export function validatePriorityClass(causes: Causes, priorityClass: PriorityClass): void {
+export function validatePriorityClass(causes: ValidationCauses, priorityClass: PriorityClass): void {
   const name = priorityClass.metadata?.name ?? '';
   const value = priorityClass.value ?? 0;
   if (name.startsWith('system-')) {
@@ -198,12 +198,16 @@ export function validatePriorityClass(causes: Causes, priorityClass: PriorityCla
   else causes.oneOf('preemptionPolicy', priorityClass.preemptionPolicy, ['Never', 'PreemptLowerPriority']);
 }
 
-export function validatePriorityClassUpdate(causes: Causes, updated: PriorityClass, current: PriorityClass): void {
+export function validatePriorityClassUpdate(
+  causes: ValidationCauses,
+  updated: PriorityClass,
+  current: PriorityClass,
+): void {
   if ((updated.value ?? 0) !== (current.value ?? 0)) causes.forbidden('value', 'may not be changed in an update.');
   causes.unchanged('preemptionPolicy', updated.preemptionPolicy, current.preemptionPolicy, '');
 }
 
-export function validatePodGroup(causes: Causes, { spec }: PodGroup): void {
+export function validatePodGroup(causes: ValidationCauses, { spec }: PodGroup): void {
   const { basic, gang } = spec?.schedulingPolicy ?? {};
   const given = [basic, gang].filter((policy) => policy !== undefined).length;
   if (given === 0) causes.required('spec.schedulingPolicy', 'must specify one of: `basic`, `gang`');
@@ -212,16 +216,20 @@ export function validatePodGroup(causes: Causes, { spec }: PodGroup): void {
   if (gang !== undefined) causes.atLeast('spec.schedulingPolicy.gang.minCount', gang.minCount ?? 0, 1);
 }
 
-export function validatePodGroupUpdate(causes: Causes, updated: PodGroup, current: PodGroup): void {
+export function validatePodGroupUpdate(causes: ValidationCauses, updated: PodGroup, current: PodGroup): void {
   causes.unchanged('spec', updated.spec, current.spec, null);
 }
 
-export function validateRuntimeClass(causes: Causes, runtimeClass: RuntimeClass): void {
+export function validateRuntimeClass(causes: ValidationCauses, runtimeClass: RuntimeClass): void {
   const handler = runtimeClass.handler ?? '';
-  causes.invalidEach('handler', handler, isDns1123Label(handler));
+  causes.invalidEach('handler', handler, dns1123LabelErrors(handler));
   validateLabels(causes, 'scheduling.nodeSelector', runtimeClass.scheduling?.nodeSelector);
 }
 
-export function validateRuntimeClassUpdate(causes: Causes, updated: RuntimeClass, current: RuntimeClass): void {
+export function validateRuntimeClassUpdate(
+  causes: ValidationCauses,
+  updated: RuntimeClass,
+  current: RuntimeClass,
+): void {
   causes.unchanged('handler', updated.handler, current.handler, '');
 }

@@ -4,7 +4,7 @@
  * sometimes misspelled; the message then ends with `(at PATH)`. Source: the responses of kube-apiserver 1.34.
  */
 import type { StatusCause } from '../api-error.ts';
-import type { Definition } from '../custom/definition.ts';
+import type { CustomResourceDefinition } from '../custom/definition.ts';
 import { deepEqual } from '../object.ts';
 
 /**
@@ -124,7 +124,7 @@ const SURPLUS = /^Forbidden: may not (?:specify more than 1 \w+ type|be specifie
  * Rewrites causes as Kubernetes reports them. `kind` is the group and kind of a built-in kind. `object` is needed only
  * for CustomResourceDefinitions.
  */
-export function asReported(kind: string, causes: readonly StatusCause[], object?: object): StatusCause[] {
+export function toKubernetesCauses(kind: string, causes: readonly StatusCause[], object?: object): StatusCause[] {
   const renames = [...sharedByVersions(kind, object), ...(BY_KIND[kind] ?? []), ...IN_ANY_KIND];
   return withoutHidden(kind, causes).map((cause) => {
     const { field, message } = cause;
@@ -169,7 +169,7 @@ const SHARED = {
  */
 function sharedByVersions(kind: string, object: object | undefined): Rename[] {
   if (kind !== 'apiextensions.k8s.io/CustomResourceDefinition') return [];
-  const versions = (object as Partial<Definition> | undefined)?.spec?.versions ?? [];
+  const versions = (object as Partial<CustomResourceDefinition> | undefined)?.spec?.versions ?? [];
   return (Object.keys(SHARED) as (keyof typeof SHARED)[])
     .filter(
       (member) =>

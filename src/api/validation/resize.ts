@@ -6,14 +6,14 @@ import { deepEqual } from '../object.ts';
 import type { Container } from '../objects/container.ts';
 import type { Pod } from '../objects/pod.ts';
 import { qosClassOf } from '../pod-qos.ts';
-import { MIRROR_ANNOTATION } from '../well-known.ts';
-import type { Causes } from './causes.ts';
+import { MIRROR_POD_ANNOTATION } from '../well-known.ts';
+import type { ValidationCauses } from './causes.ts';
 
 const GROUPS = ['containers', 'initContainers'] as const;
 const RESIZABLE = ['cpu', 'memory'];
 
-export function validateResize(causes: Causes, updated: Pod, current: Pod): void {
-  if (current.metadata?.annotations?.[MIRROR_ANNOTATION] !== undefined)
+export function validateResize(causes: ValidationCauses, updated: Pod, current: Pod): void {
+  if (current.metadata?.annotations?.[MIRROR_POD_ANNOTATION] !== undefined)
     causes.forbidden('', 'static pods cannot be resized');
   if (current.spec?.os?.name === 'windows') causes.forbidden('', 'windows pods cannot be resized');
   const before = current.status?.qosClass ?? qosClassOf(current);
@@ -29,7 +29,7 @@ export function validateResize(causes: Causes, updated: Pod, current: Pod): void
 }
 
 function judgeContainer(
-  causes: Causes,
+  causes: ValidationCauses,
   at: string,
   { container, old, group }: { container: Container; old: Container; group: (typeof GROUPS)[number] },
 ): void {
@@ -57,7 +57,7 @@ function isSupported({ status }: Pod): boolean {
 }
 
 /** Returns the stored spec with each container's resources and resize policies taken from the requested spec. */
-export function resizedSpec(current: Pod['spec'], wanted: Pod['spec']): Pod['spec'] {
+export function applyResizeToPodSpec(current: Pod['spec'], wanted: Pod['spec']): Pod['spec'] {
   const spec = { containers: [], ...current };
   for (const group of GROUPS) {
     const list = spec[group];

@@ -1,5 +1,5 @@
 /** Assigns the validation rules to kinds. For a kind without rules only the metadata is checked. */
-import type { Kind } from '../kind.ts';
+import type { ApiKind } from '../kind.ts';
 import type { KubeObject } from '../object.ts';
 import type { Ingress } from '../objects/networking.ts';
 import type { Pod } from '../objects/pod.ts';
@@ -8,7 +8,7 @@ import * as access from './access.ts';
 import * as admission from './admission.ts';
 import * as autoscaling from './autoscaling.ts';
 import * as batch from './batch.ts';
-import type { Causes } from './causes.ts';
+import type { ValidationCauses } from './causes.ts';
 import * as core from './core.ts';
 import * as devices from './devices.ts';
 import * as flowcontrol from './flowcontrol.ts';
@@ -21,13 +21,13 @@ import * as workloads from './workloads.ts';
 import { validateDeployment, validateReplicaSet, validateSelectorUpdate } from './apps.ts';
 
 /** `always` checks new and changed objects, `create` only new ones; `update` compares an object with its old state. */
-export interface KindRules {
-  readonly always?: (causes: Causes, object: never) => void;
-  readonly create?: (causes: Causes, object: never) => void;
-  readonly update?: (causes: Causes, updated: never, current: never) => void;
+export interface KindValidators {
+  readonly always?: (causes: ValidationCauses, object: never) => void;
+  readonly create?: (causes: ValidationCauses, object: never) => void;
+  readonly update?: (causes: ValidationCauses, updated: never, current: never) => void;
   /** The validators for subresource writes. For other subresources only the metadata is checked. */
-  readonly status?: (causes: Causes, updated: never, current: never) => void;
-  readonly approval?: (causes: Causes, updated: never, current: never) => void;
+  readonly status?: (causes: ValidationCauses, updated: never, current: never) => void;
+  readonly approval?: (causes: ValidationCauses, updated: never, current: never) => void;
 }
 
 const RBAC = 'rbac.authorization.k8s.io/v1';
@@ -37,10 +37,10 @@ const ADMISSION = 'admissionregistration.k8s.io/v1';
 const DEVICES = 'resource.k8s.io/v1';
 const FLOW = 'flowcontrol.apiserver.k8s.io/v1';
 
-export const KIND_RULES: Record<string, KindRules> = {
+export const KIND_VALIDATORS: Record<string, KindValidators> = {
   'v1 Pod': {
     always: validatePod,
-    create: (causes: Causes, { spec }: Pod) => {
+    create: (causes: ValidationCauses, { spec }: Pod) => {
       if ((spec?.ephemeralContainers ?? []).length > 0)
         causes.forbidden('spec.ephemeralContainers', 'cannot be set on create');
     },
@@ -60,15 +60,15 @@ export const KIND_RULES: Record<string, KindRules> = {
   'apps/v1 ReplicaSet': { always: validateReplicaSet, update: validateSelectorUpdate },
   'discovery.k8s.io/v1 EndpointSlice': {
     always: services.validateEndpointSlice,
-    update: (causes: Causes, updated: EndpointSlice, current: EndpointSlice) => {
+    update: (causes: ValidationCauses, updated: EndpointSlice, current: EndpointSlice) => {
       causes.unchanged('addressType', updated.addressType, current.addressType, '');
     },
   },
   'coordination.k8s.io/v1 Lease': { always: core.validateLease },
   'v1 PodTemplate': { always: workloads.validatePodTemplateObject },
   'v1 ReplicationController': { always: workloads.validateReplicationController },
-  'v1 PersistentVolumeClaim': { always: storage.validateClaim, update: storage.validateClaimUpdate },
-  'v1 PersistentVolume': { always: storage.validateVolume, update: storage.validateVolumeUpdate },
+  'v1 PersistentVolumeClaim': { always: storage.validateVolumeClaim, update: storage.validateClaimUpdate },
+  'v1 PersistentVolume': { always: storage.validatePersistentVolume, update: storage.validateVolumeUpdate },
   'v1 LimitRange': { always: policy.validateLimitRange },
   'v1 ResourceQuota': { always: policy.validateQuota, update: policy.validateQuotaUpdate },
   'apps/v1 StatefulSet': { always: workloads.validateStatefulSet, update: workloads.validateStatefulSetUpdate },
@@ -77,14 +77,18 @@ export const KIND_RULES: Record<string, KindRules> = {
     always: workloads.validateControllerRevision,
     update: workloads.validateControllerRevisionUpdate,
   },
-  'batch/v1 Job': { always: batch.validateJob, create: batch.validatePrefixedLabels, update: batch.validateJobUpdate },
+  'batch/v1 Job': {
+    always: batch.validateJob,
+    create: batch.validatePrefixedJobLabels,
+    update: batch.validateJobUpdate,
+  },
   'batch/v1 CronJob': { always: batch.validateCronJob },
   'autoscaling/v1 HorizontalPodAutoscaler': { always: autoscaling.validateAutoscalerV1 },
   'autoscaling/v2 HorizontalPodAutoscaler': { always: autoscaling.validateAutoscaler },
   'policy/v1 PodDisruptionBudget': { always: policy.validateDisruptionBudget },
   [`${NETWORKING} Ingress`]: {
     always: networking.validateIngress,
-    create: (causes: Causes, ingress: Ingress) => networking.validateIngressClassAnnotation(causes, ingress),
+    create: (causes: ValidationCauses, ingress: Ingress) => networking.validateIngressClassAnnotation(causes, ingress),
   },
   [`${NETWORKING} IngressClass`]: {
     always: networking.validateIngressClass,
@@ -98,17 +102,23 @@ export const KIND_RULES: Record<string, KindRules> = {
   },
   [`${RBAC} Role`]: { always: access.validateRole },
   [`${RBAC} ClusterRole`]: { always: access.validateClusterRole },
-  [`${RBAC} RoleBinding`]: { always: access.validateRoleBinding, update: access.validateBindingUpdate },
-  [`${RBAC} ClusterRoleBinding`]: { always: access.validateClusterRoleBinding, update: access.validateBindingUpdate },
+  [`${RBAC} RoleBinding`]: { always: access.validateRoleBinding, update: access.validateRoleBindingUpdate },
+  [`${RBAC} ClusterRoleBinding`]: {
+    always: access.validateClusterRoleBinding,
+    update: access.validateRoleBindingUpdate,
+  },
   'certificates.k8s.io/v1 CertificateSigningRequest': {
     always: access.validateSigningRequest,
     status: access.validateSigningStatus,
-    approval: access.validateVerdict,
+    approval: access.validateSigningApprovalFinal,
   },
   [`${STORAGE} StorageClass`]: { always: storage.validateStorageClass, update: storage.validateStorageClassUpdate },
   [`${STORAGE} CSIDriver`]: { always: storage.validateCsiDriver, update: storage.validateCsiDriverUpdate },
   [`${STORAGE} CSINode`]: { always: storage.validateCsiNode },
-  [`${STORAGE} CSIStorageCapacity`]: { always: storage.validateCapacity, update: storage.validateCapacityUpdate },
+  [`${STORAGE} CSIStorageCapacity`]: {
+    always: storage.validateStorageCapacity,
+    update: storage.validateStorageCapacityUpdate,
+  },
   [`${STORAGE} VolumeAttachment`]: {
     always: storage.validateAttachment,
     create: storage.validateAttacher,
@@ -148,15 +158,15 @@ export const KIND_RULES: Record<string, KindRules> = {
   },
 };
 
-/** `KindRules` typed to accept any object, since the lookup by kind guarantees the right type. */
+/** `KindValidators` typed to accept any object, since the lookup by kind guarantees the right type. */
 interface RulesOfKind {
-  readonly always?: (causes: Causes, object: KubeObject) => void;
-  readonly create?: (causes: Causes, object: KubeObject) => void;
-  readonly update?: (causes: Causes, updated: KubeObject, current: KubeObject) => void;
-  readonly status?: (causes: Causes, updated: KubeObject, current: KubeObject) => void;
-  readonly approval?: (causes: Causes, updated: KubeObject, current: KubeObject) => void;
+  readonly always?: (causes: ValidationCauses, object: KubeObject) => void;
+  readonly create?: (causes: ValidationCauses, object: KubeObject) => void;
+  readonly update?: (causes: ValidationCauses, updated: KubeObject, current: KubeObject) => void;
+  readonly status?: (causes: ValidationCauses, updated: KubeObject, current: KubeObject) => void;
+  readonly approval?: (causes: ValidationCauses, updated: KubeObject, current: KubeObject) => void;
 }
 
-export function rulesOf({ apiVersion, kind }: Kind): RulesOfKind {
-  return (KIND_RULES[`${apiVersion} ${kind}`] ?? {}) as RulesOfKind;
+export function validatorsOfKind({ apiVersion, kind }: ApiKind): RulesOfKind {
+  return (KIND_VALIDATORS[`${apiVersion} ${kind}`] ?? {}) as RulesOfKind;
 }

@@ -2,19 +2,27 @@
  * Validation rules for Services, Endpoints and EndpointSlices. Source: Kubernetes 1.36
  * pkg/apis/{core,discovery}/validation.
  */
-import { isCidr, specialRangeOf } from '../cidr.ts';
-import { isDns1123Label, isDns1123Subdomain, isIp, isIpv4, isIpv6, isPortName, isPortNumber } from '../names.ts';
+import { isCidr, specialIpRangeOf } from '../cidr.ts';
+import {
+  dns1123LabelErrors,
+  dns1123SubdomainErrors,
+  ipAddressErrors,
+  isIpv4,
+  isIpv6,
+  portNameErrors,
+  portNumberErrors,
+} from '../names.ts';
 import { deepEqual } from '../object.ts';
 import type { Endpoints, EndpointSlice, Service, ServicePort, ServiceSpec } from '../objects/service.ts';
-import type { Causes } from './causes.ts';
+import type { ValidationCauses } from './causes.ts';
 import { validateLabels } from './metadata.ts';
-import { PROTOCOLS } from './vocabulary.ts';
+import { PORT_PROTOCOLS } from './vocabulary.ts';
 
 const ENDPOINTS_MAX = 1000;
 const ADDRESSES_MAX = 100;
 const PORTS_MAX = 20_000;
 
-export function validateService(causes: Causes, service: Service): void {
+export function validateService(causes: ValidationCauses, service: Service): void {
   const spec = service.spec ?? {};
   const type = spec.type ?? '';
   const headless = spec.clusterIP === 'None';
@@ -70,8 +78,8 @@ export function validateService(causes: Causes, service: Service): void {
   for (const [index, family] of (spec.ipFamilies ?? []).entries())
     causes.oneOf(`spec.ipFamilies[${index}]`, family, ['IPv4', 'IPv6']);
   for (const [index, ip] of (spec.externalIPs ?? []).entries()) {
-    const special = specialRangeOf(ip);
-    causes.invalidEach(`spec.externalIPs[${index}]`, ip, isIp(ip));
+    const special = specialIpRangeOf(ip);
+    causes.invalidEach(`spec.externalIPs[${index}]`, ip, ipAddressErrors(ip));
     // A special address such as loopback would redirect the packets of programs on every node.
     if (special !== undefined) causes.invalid(`spec.externalIPs[${index}]`, ip, `may not be ${special}`);
   }
@@ -81,23 +89,23 @@ export function validateService(causes: Causes, service: Service): void {
   }
 }
 
-function validateExternalName(causes: Causes, spec: ServiceSpec): void {
+function validateExternalName(causes: ValidationCauses, spec: ServiceSpec): void {
   if (spec.clusterIP) causes.forbidden('spec.clusterIPs', 'may not be set for ExternalName services');
   const name = spec.externalName?.replace(/\.$/, '') ?? '';
   if (name === '') causes.required('spec.externalName');
-  else causes.invalidEach('spec.externalName', spec.externalName, isDns1123Subdomain(name));
+  else causes.invalidEach('spec.externalName', spec.externalName, dns1123SubdomainErrors(name));
 }
 
-function validateClusterIps(causes: Causes, spec: ServiceSpec): void {
+function validateClusterIps(causes: ValidationCauses, spec: ServiceSpec): void {
   for (const [index, ip] of (spec.clusterIPs ?? [spec.clusterIP ?? '']).entries()) {
-    if (ip !== 'None' && ip !== '') causes.invalidEach(`spec.clusterIPs[${index}]`, ip, isIp(ip));
+    if (ip !== 'None' && ip !== '') causes.invalidEach(`spec.clusterIPs[${index}]`, ip, ipAddressErrors(ip));
   }
   if (spec.clusterIP !== undefined && spec.clusterIPs !== undefined && spec.clusterIPs[0] !== spec.clusterIP) {
     causes.invalid('spec.clusterIPs', spec.clusterIPs, 'first value must match `clusterIP`');
   }
 }
 
-function validateServicePorts(causes: Causes, ports: readonly ServicePort[], type: string): void {
+function validateServicePorts(causes: ValidationCauses, ports: readonly ServicePort[], type: string): void {
   const names = new Set<string>();
   const pairs = new Set<string>();
   const nodePorts = new Set<string>();
@@ -106,16 +114,16 @@ function validateServicePorts(causes: Causes, ports: readonly ServicePort[], typ
     if (!port.name) {
       if (ports.length > 1) causes.required(`${field}.name`);
     } else {
-      causes.invalidEach(`${field}.name`, port.name, isDns1123Label(port.name));
+      causes.invalidEach(`${field}.name`, port.name, dns1123LabelErrors(port.name));
       causes.unique(`${field}.name`, port.name, names);
     }
-    causes.invalidEach(`${field}.port`, port.port ?? 0, isPortNumber(port.port ?? 0));
+    causes.invalidEach(`${field}.port`, port.port ?? 0, portNumberErrors(port.port ?? 0));
     if (!port.protocol) causes.required(`${field}.protocol`);
-    else causes.oneOf(`${field}.protocol`, port.protocol, PROTOCOLS);
+    else causes.oneOf(`${field}.protocol`, port.protocol, PORT_PROTOCOLS);
     if (typeof port.targetPort === 'string')
-      causes.invalidEach(`${field}.targetPort`, port.targetPort, isPortName(port.targetPort));
+      causes.invalidEach(`${field}.targetPort`, port.targetPort, portNameErrors(port.targetPort));
     else if (port.targetPort !== undefined)
-      causes.invalidEach(`${field}.targetPort`, port.targetPort, isPortNumber(port.targetPort));
+      causes.invalidEach(`${field}.targetPort`, port.targetPort, portNumberErrors(port.targetPort));
     if (port.nodePort !== undefined && port.nodePort !== 0) {
       if (type === 'ClusterIP' || type === 'ExternalName') {
         causes.forbidden(`${field}.nodePort`, `may not be used when \`type\` is '${type}'`);
@@ -129,7 +137,7 @@ function validateServicePorts(causes: Causes, ports: readonly ServicePort[], typ
 }
 
 /** Validates a Service update. A ClusterIP cannot change while the Service's type needs one. */
-export function validateServiceUpdate(causes: Causes, updated: Service, current: Service): void {
+export function validateServiceUpdate(causes: ValidationCauses, updated: Service, current: Service): void {
   const areBalancers = [updated, current].every(({ spec }) => spec?.type === 'LoadBalancer');
   if (areBalancers && updated.spec?.loadBalancerClass !== current.spec?.loadBalancerClass)
     causes.invalid('spec.loadBalancerClass', updated.spec?.loadBalancerClass, 'may not change once set');
@@ -147,7 +155,7 @@ export function validateServiceUpdate(causes: Causes, updated: Service, current:
 }
 
 /** Validates a Service's load balancer status, which becomes packet rules on every node. */
-export function validateServiceStatus(causes: Causes, updated: Service, current: Service): void {
+export function validateServiceStatus(causes: ValidationCauses, updated: Service, current: Service): void {
   const ingress = updated.status?.loadBalancer?.ingress ?? [];
   if (ingress.length === 0 || deepEqual(ingress, current.status?.loadBalancer?.ingress)) return;
   const field = 'status.loadBalancer.ingress';
@@ -155,13 +163,13 @@ export function validateServiceStatus(causes: Causes, updated: Service, current:
     causes.forbidden(field, "may only be used when `spec.type` is 'LoadBalancer'");
   for (const [index, { ip = '', hostname = '', ipMode }] of ingress.entries()) {
     const at = `${field}[${index}]`;
-    if (ip !== '') causes.invalidEach(`${at}.ip`, ip, isIp(ip));
-    if (hostname !== '') causes.invalidEach(`${at}.hostname`, hostname, isDns1123Subdomain(hostname));
+    if (ip !== '') causes.invalidEach(`${at}.ip`, ip, ipAddressErrors(ip));
+    if (hostname !== '') causes.invalidEach(`${at}.hostname`, hostname, dns1123SubdomainErrors(hostname));
     causes.oneOf(`${at}.ipMode`, ipMode, ['Proxy', 'VIP']);
   }
 }
 
-export function validateEndpoints(causes: Causes, endpoints: Endpoints): void {
+export function validateEndpoints(causes: ValidationCauses, endpoints: Endpoints): void {
   for (const [index, subset] of (endpoints.subsets ?? []).entries()) {
     const field = `subsets[${index}]`;
     if (!subset.addresses?.length && !subset.notReadyAddresses?.length) {
@@ -170,19 +178,19 @@ export function validateEndpoints(causes: Causes, endpoints: Endpoints): void {
     for (const list of ['addresses', 'notReadyAddresses'] as const)
       for (const [at, { ip = '', hostname = '', nodeName }] of (subset[list] ?? []).entries()) {
         const place = `${field}.${list}[${at}]`;
-        causes.invalidEach(`${place}.ip`, ip, isIp(ip));
+        causes.invalidEach(`${place}.ip`, ip, ipAddressErrors(ip));
         // hostname and nodeName are copied into EndpointSlices, whose rules apply.
-        if (hostname !== '') causes.invalidEach(`${place}.hostname`, hostname, isDns1123Label(hostname));
-        if (nodeName !== undefined) causes.invalidEach(`${place}.nodeName`, nodeName, isDns1123Subdomain(nodeName));
+        if (hostname !== '') causes.invalidEach(`${place}.hostname`, hostname, dns1123LabelErrors(hostname));
+        if (nodeName !== undefined) causes.invalidEach(`${place}.nodeName`, nodeName, dns1123SubdomainErrors(nodeName));
       }
     for (const [at, port] of (subset.ports ?? []).entries()) {
-      causes.invalidEach(`${field}.ports[${at}].port`, port.port ?? 0, isPortNumber(port.port ?? 0));
+      causes.invalidEach(`${field}.ports[${at}].port`, port.port ?? 0, portNumberErrors(port.port ?? 0));
       if ((subset.ports?.length ?? 0) > 1 && !port.name) causes.required(`${field}.ports[${at}].name`);
     }
   }
 }
 
-export function validateEndpointSlice(causes: Causes, slice: EndpointSlice): void {
+export function validateEndpointSlice(causes: ValidationCauses, slice: EndpointSlice): void {
   if (!slice.addressType) causes.required('addressType');
   else causes.oneOf('addressType', slice.addressType, ['FQDN', 'IPv4', 'IPv6']);
   const endpoints = slice.endpoints ?? [];
@@ -195,29 +203,30 @@ export function validateEndpointSlice(causes: Causes, slice: EndpointSlice): voi
     for (const [at, address] of addresses.entries())
       causes.invalidEach(`${field}[${at}]`, address, addressProblems(slice.addressType, address));
     const { hostname, nodeName } = endpoint;
-    if (hostname !== undefined) causes.invalidEach(`endpoints[${index}].hostname`, hostname, isDns1123Label(hostname));
+    if (hostname !== undefined)
+      causes.invalidEach(`endpoints[${index}].hostname`, hostname, dns1123LabelErrors(hostname));
     if (nodeName !== undefined)
-      causes.invalidEach(`endpoints[${index}].nodeName`, nodeName, isDns1123Subdomain(nodeName));
+      causes.invalidEach(`endpoints[${index}].nodeName`, nodeName, dns1123SubdomainErrors(nodeName));
   }
   const ports = slice.ports ?? [];
   causes.atMostItems('ports', ports, PORTS_MAX);
   const names = new Set<string>();
   for (const [index, port] of ports.entries()) {
     const name = port.name ?? '';
-    if (name !== '') causes.invalidEach(`ports[${index}].name`, name, isDns1123Label(name));
+    if (name !== '') causes.invalidEach(`ports[${index}].name`, name, dns1123LabelErrors(name));
     causes.unique(`ports[${index}].name`, name, names);
     if (port.protocol === undefined) causes.required(`ports[${index}].protocol`);
-    else causes.oneOf(`ports[${index}].protocol`, port.protocol, PROTOCOLS);
-    if (port.port !== undefined) causes.invalidEach(`ports[${index}].port`, port.port, isPortNumber(port.port));
+    else causes.oneOf(`ports[${index}].protocol`, port.protocol, PORT_PROTOCOLS);
+    if (port.port !== undefined) causes.invalidEach(`ports[${index}].port`, port.port, portNumberErrors(port.port));
   }
 }
 
 function addressProblems(type: string, address: string): string[] {
   if (type === 'FQDN') {
     const name = address.replace(/\.$/, '');
-    return name.includes('.') ? isDns1123Subdomain(name) : ['must be a domain with at least two labels'];
+    return name.includes('.') ? dns1123SubdomainErrors(name) : ['must be a domain with at least two labels'];
   }
   if (type !== 'IPv4' && type !== 'IPv6') return [];
   if ((type === 'IPv4' ? isIpv4 : isIpv6)(address)) return [];
-  return isIp(address).length > 0 ? isIp(address) : [`must be an ${type} address`];
+  return ipAddressErrors(address).length > 0 ? ipAddressErrors(address) : [`must be an ${type} address`];
 }

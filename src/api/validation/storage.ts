@@ -3,7 +3,7 @@
  * pkg/apis/{core,storage}/validation/validation.go.
  */
 import { deepCopy, deepEqual } from '../object.ts';
-import { isDns1123Subdomain, isQualifiedName } from '../names.ts';
+import { dns1123SubdomainErrors, qualifiedNameErrors } from '../names.ts';
 import type { PersistentVolumeClaimSpec } from '../objects/volume.ts';
 import type {
   CSIDriver,
@@ -17,14 +17,14 @@ import type {
   VolumeAttributesClass,
 } from '../objects/storage.ts';
 import { compareQuantity, isQuantity, parseQuantity } from '../quantity.ts';
-import type { Causes } from './causes.ts';
+import type { ValidationCauses } from './causes.ts';
 import { validateLabelSelector } from './metadata.ts';
-import { PERSISTENT_SOURCES, validateOneSource } from './volume-sources.ts';
+import { PERSISTENT_VOLUME_SOURCES, validateSingleVolumeSource } from './volume-sources.ts';
 
 export const ACCESS_MODES = ['ReadOnlyMany', 'ReadWriteMany', 'ReadWriteOnce', 'ReadWriteOncePod'];
 const DRIVER_NAME_LENGTH_MAX = 63;
 
-function validateAccessModes(causes: Causes, field: string, modes: readonly string[]): void {
+function validateAccessModes(causes: ValidationCauses, field: string, modes: readonly string[]): void {
   if (modes.length === 0) causes.required(field, 'at least 1 access mode is required');
   for (const mode of modes) causes.oneOf(field, mode, ACCESS_MODES);
   if (modes.includes('ReadWriteOncePod') && modes.length > 1) {
@@ -32,22 +32,26 @@ function validateAccessModes(causes: Causes, field: string, modes: readonly stri
   }
 }
 
-function validatePositive(causes: Causes, field: string, value: string): void {
+function validatePositive(causes: ValidationCauses, field: string, value: string): void {
   if (isQuantity(value) && parseQuantity(value).nano <= 0n) causes.invalid(field, value, 'must be greater than zero');
 }
 
-export function validateClaim(causes: Causes, claim: PersistentVolumeClaim): void {
+export function validateVolumeClaim(causes: ValidationCauses, claim: PersistentVolumeClaim): void {
   validateClaimSpec(causes, 'spec', claim.spec ?? {});
 }
 
-export function validateClaimSpec(causes: Causes, field: string, spec: PersistentVolumeClaimSpec): void {
+export function validateClaimSpec(causes: ValidationCauses, field: string, spec: PersistentVolumeClaimSpec): void {
   if (spec.selector !== undefined) validateLabelSelector(causes, `${field}.selector`, spec.selector);
   validateAccessModes(causes, `${field}.accessModes`, spec.accessModes ?? []);
   const storage = spec.resources?.requests?.['storage'];
   if (storage === undefined) causes.required(`${field}.resources[storage]`);
   else validatePositive(causes, `${field}.resources[storage]`, storage);
   if (spec.storageClassName) {
-    causes.invalidEach(`${field}.storageClassName`, spec.storageClassName, isDns1123Subdomain(spec.storageClassName));
+    causes.invalidEach(
+      `${field}.storageClassName`,
+      spec.storageClassName,
+      dns1123SubdomainErrors(spec.storageClassName),
+    );
   }
   causes.oneOf(`${field}.volumeMode`, spec.volumeMode, ['Block', 'Filesystem']);
   for (const key of ['dataSource', 'dataSourceRef'] as const) {
@@ -66,7 +70,7 @@ export function validateClaimSpec(causes: Causes, field: string, spec: Persisten
 }
 
 export function validateClaimUpdate(
-  causes: Causes,
+  causes: ValidationCauses,
   updated: PersistentVolumeClaim,
   current: PersistentVolumeClaim,
 ): void {
@@ -98,9 +102,10 @@ export function validateClaimUpdate(
   }
 }
 
-const sourceOf = (spec: object): unknown[] => PERSISTENT_SOURCES.map((name) => (spec as Record<string, unknown>)[name]);
+const sourceOf = (spec: object): unknown[] =>
+  PERSISTENT_VOLUME_SOURCES.map((name) => (spec as Record<string, unknown>)[name]);
 
-export function validateVolume(causes: Causes, volume: PersistentVolume): void {
+export function validatePersistentVolume(causes: ValidationCauses, volume: PersistentVolume): void {
   const spec = volume.spec ?? {};
   validateAccessModes(causes, 'spec.accessModes', spec.accessModes ?? []);
   const capacity = spec.capacity ?? {};
@@ -116,13 +121,13 @@ export function validateVolume(causes: Causes, volume: PersistentVolume): void {
   ]);
   validateVolumeSource(causes, 'spec', spec);
   if (spec.storageClassName) {
-    causes.invalidEach('spec.storageClassName', spec.storageClassName, isDns1123Subdomain(spec.storageClassName));
+    causes.invalidEach('spec.storageClassName', spec.storageClassName, dns1123SubdomainErrors(spec.storageClassName));
   }
   causes.oneOf('spec.volumeMode', spec.volumeMode, ['Block', 'Filesystem']);
 }
 
-export function validateVolumeSource(causes: Causes, field: string, spec: PersistentVolumeSpec): void {
-  const source = validateOneSource(causes, field, spec, PERSISTENT_SOURCES);
+export function validateVolumeSource(causes: ValidationCauses, field: string, spec: PersistentVolumeSpec): void {
+  const source = validateSingleVolumeSource(causes, field, spec, PERSISTENT_VOLUME_SOURCES);
   const { hostPath, nfs, local, csi } = spec;
   if (hostPath !== undefined && !hostPath.path) causes.required(`${field}.hostPath.path`);
   if (hostPath?.path?.split('/').includes('..') === true) {
@@ -172,7 +177,11 @@ function isSameAffinity(
   return deepEqual(after, before);
 }
 
-export function validateVolumeUpdate(causes: Causes, updated: PersistentVolume, current: PersistentVolume): void {
+export function validateVolumeUpdate(
+  causes: ValidationCauses,
+  updated: PersistentVolume,
+  current: PersistentVolume,
+): void {
   const after = updated.spec ?? {};
   const before = current.spec ?? {};
   if (!deepEqual(sourceOf(after), sourceOf(before))) {
@@ -188,12 +197,12 @@ export function validateVolumeUpdate(causes: Causes, updated: PersistentVolume, 
   }
 }
 
-function validateProvisioner(causes: Causes, field: string, name = ''): void {
+function validateProvisioner(causes: ValidationCauses, field: string, name = ''): void {
   if (name === '') causes.required(field);
-  else causes.invalidEach(field, name, isQualifiedName(name.toLowerCase()));
+  else causes.invalidEach(field, name, qualifiedNameErrors(name.toLowerCase()));
 }
 
-export function validateStorageClass(causes: Causes, storageClass: StorageClass): void {
+export function validateStorageClass(causes: ValidationCauses, storageClass: StorageClass): void {
   validateProvisioner(causes, 'provisioner', storageClass.provisioner);
   causes.oneOf('reclaimPolicy', storageClass.reclaimPolicy, ['Delete', 'Retain']);
   causes.oneOf('volumeBindingMode', storageClass.volumeBindingMode, ['Immediate', 'WaitForFirstConsumer']);
@@ -202,20 +211,24 @@ export function validateStorageClass(causes: Causes, storageClass: StorageClass)
   }
 }
 
-export function validateStorageClassUpdate(causes: Causes, updated: StorageClass, current: StorageClass): void {
+export function validateStorageClassUpdate(
+  causes: ValidationCauses,
+  updated: StorageClass,
+  current: StorageClass,
+): void {
   for (const key of ['parameters', 'provisioner', 'reclaimPolicy'] as const) {
     if (!deepEqual(updated[key], current[key])) causes.forbidden(key, `updates to ${key} are forbidden.`);
   }
   causes.unchanged('volumeBindingMode', updated.volumeBindingMode, current.volumeBindingMode, null);
 }
 
-export function validateDriverName(causes: Causes, field: string, name: string): void {
+export function validateDriverName(causes: ValidationCauses, field: string, name: string): void {
   if (name === '') causes.required(field);
   causes.atMostBytes(field, name, DRIVER_NAME_LENGTH_MAX);
-  causes.invalidEach(field, name, isDns1123Subdomain(name.toLowerCase()));
+  causes.invalidEach(field, name, dns1123SubdomainErrors(name.toLowerCase()));
 }
 
-export function validateCsiDriver(causes: Causes, driver: CSIDriver): void {
+export function validateCsiDriver(causes: ValidationCauses, driver: CSIDriver): void {
   validateDriverName(causes, 'metadata.name', driver.metadata?.name ?? '');
   const spec = driver.spec ?? {};
   for (const key of ['attachRequired', 'podInfoOnMount', 'storageCapacity'] as const) {
@@ -239,13 +252,13 @@ export function validateCsiDriver(causes: Causes, driver: CSIDriver): void {
   }
 }
 
-export function validateCsiDriverUpdate(causes: Causes, updated: CSIDriver, current: CSIDriver): void {
+export function validateCsiDriverUpdate(causes: ValidationCauses, updated: CSIDriver, current: CSIDriver): void {
   for (const key of ['attachRequired', 'volumeLifecycleModes'] as const) {
     causes.unchanged(`spec.${key}`, updated.spec?.[key], current.spec?.[key], null);
   }
 }
 
-export function validateCsiNode(causes: Causes, node: CSINode): void {
+export function validateCsiNode(causes: ValidationCauses, node: CSINode): void {
   const names = new Set<string>();
   for (const [index, driver] of (node.spec?.drivers ?? []).entries()) {
     const field = `spec.drivers[${index}]`;
@@ -256,7 +269,7 @@ export function validateCsiNode(causes: Causes, node: CSINode): void {
   }
 }
 
-export function validateAttachment(causes: Causes, attachment: VolumeAttachment): void {
+export function validateAttachment(causes: ValidationCauses, attachment: VolumeAttachment): void {
   const spec: Partial<VolumeAttachment['spec']> = attachment.spec ?? {};
   if (!spec.attacher) causes.required('spec.attacher');
   const { persistentVolumeName: name, inlineVolumeSpec: inline } = spec.source ?? {};
@@ -265,30 +278,38 @@ export function validateAttachment(causes: Causes, attachment: VolumeAttachment)
   } else if (name !== undefined && inline !== undefined) {
     causes.forbidden('spec.source', 'must specify exactly one of inlineVolumeSpec and persistentVolumeName');
   }
-  causes.invalidEach('spec.nodeName', spec.nodeName ?? '', isDns1123Subdomain(spec.nodeName ?? ''));
+  causes.invalidEach('spec.nodeName', spec.nodeName ?? '', dns1123SubdomainErrors(spec.nodeName ?? ''));
 }
 
-export function validateAttacher(causes: Causes, { spec }: Partial<VolumeAttachment>): void {
+export function validateAttacher(causes: ValidationCauses, { spec }: Partial<VolumeAttachment>): void {
   validateDriverName(causes, 'spec.attacher', spec?.attacher ?? '');
 }
 
-export function validateAttachmentUpdate(causes: Causes, updated: VolumeAttachment, current: VolumeAttachment): void {
+export function validateAttachmentUpdate(
+  causes: ValidationCauses,
+  updated: VolumeAttachment,
+  current: VolumeAttachment,
+): void {
   if (!deepEqual(updated.spec, current.spec)) causes.invalid('spec', updated.spec, 'field is immutable');
 }
 
-export function validateCapacity(causes: Causes, capacity: CSIStorageCapacity): void {
+export function validateStorageCapacity(causes: ValidationCauses, capacity: CSIStorageCapacity): void {
   const name = capacity.storageClassName ?? '';
-  causes.invalidEach('storageClassName', name, isDns1123Subdomain(name));
+  causes.invalidEach('storageClassName', name, dns1123SubdomainErrors(name));
   causes.nonNegativeQuantity('capacity', capacity.capacity);
   if (capacity.nodeTopology !== undefined) validateLabelSelector(causes, 'nodeTopology', capacity.nodeTopology);
 }
 
-export function validateCapacityUpdate(causes: Causes, updated: CSIStorageCapacity, current: CSIStorageCapacity): void {
+export function validateStorageCapacityUpdate(
+  causes: ValidationCauses,
+  updated: CSIStorageCapacity,
+  current: CSIStorageCapacity,
+): void {
   causes.unchanged('nodeTopology', updated.nodeTopology, current.nodeTopology, null);
   causes.unchanged('storageClassName', updated.storageClassName, current.storageClassName);
 }
 
-export function validateAttributesClass(causes: Causes, attributesClass: VolumeAttributesClass): void {
+export function validateAttributesClass(causes: ValidationCauses, attributesClass: VolumeAttributesClass): void {
   validateProvisioner(causes, 'driverName', attributesClass.driverName);
   if (Object.keys(attributesClass.parameters ?? {}).length === 0) {
     causes.required('parameters', 'must contain at least one key/value pair');
@@ -296,7 +317,7 @@ export function validateAttributesClass(causes: Causes, attributesClass: VolumeA
 }
 
 export function validateAttributesClassUpdate(
-  causes: Causes,
+  causes: ValidationCauses,
   updated: VolumeAttributesClass,
   current: VolumeAttributesClass,
 ): void {

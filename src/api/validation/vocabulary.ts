@@ -1,18 +1,19 @@
 /** Constants and small predicates that the validation rules of several kinds share. */
 import { isQuantity, parseQuantity } from '../quantity.ts';
 
-export const PROTOCOLS = ['SCTP', 'TCP', 'UDP'];
+export const PORT_PROTOCOLS = ['SCTP', 'TCP', 'UDP'];
 
 /** The resources that a container can ask for without a domain in their name. */
-export const CONTAINER_RESOURCE = /^(?:cpu|memory|ephemeral-storage|hugepages-.+)$/;
+export const CONTAINER_RESOURCE_PATTERN = /^(?:cpu|memory|ephemeral-storage|hugepages-.+)$/;
 
 export const isSelectorOperator = (operator: string): boolean => /^(?:In|NotIn|Exists|DoesNotExist)$/.test(operator);
 
 /** Returns true for an extended resource, which a device plugin or a driver provides. */
 export const isExtendedResource = (name: string): boolean => name.includes('/') && !name.includes('kubernetes.io/');
 
-export const hasFraction = (amount: string): boolean =>
+export const isFractionalQuantity = (amount: string): boolean =>
   isQuantity(amount) && parseQuantity(amount).nano % 1_000_000_000n !== 0n;
 
 /** Returns true for a relative path that stays below its starting folder. */
-export const isLocalPath = (path: string): boolean => !path.startsWith('/') && !path.split('/').includes('..');
+export const isContainedRelativePath = (path: string): boolean =>
+  !path.startsWith('/') && !path.split('/').includes('..');

@@ -2,21 +2,21 @@
  * The volume source fields, in Kubernetes' order of precedence. A volume must have exactly one source; of several, the
  * first counts.
  */
-import type { Causes } from './causes.ts';
+import type { ValidationCauses } from './causes.ts';
 
-export const POD_SOURCES =
+export const POD_VOLUME_SOURCES =
   'emptyDir hostPath gitRepo gcePersistentDisk awsElasticBlockStore secret nfs iscsi glusterfs flocker persistentVolumeClaim rbd cinder cephfs quobyte downwardAPI fc flexVolume configMap azureFile vsphereVolume photonPersistentDisk portworxVolume azureDisk storageos projected scaleIO csi ephemeral image'.split(
     ' ',
   );
 
-export const PERSISTENT_SOURCES =
+export const PERSISTENT_VOLUME_SOURCES =
   'hostPath gcePersistentDisk awsElasticBlockStore glusterfs flocker nfs rbd quobyte cephfs iscsi cinder fc flexVolume azureFile vsphereVolume photonPersistentDisk portworxVolume azureDisk scaleIO local storageos csi'.split(
     ' ',
   );
 
 /** Checks that a volume has exactly one source, and returns the source that counts. */
-export function validateOneSource(
-  causes: Causes,
+export function validateSingleVolumeSource(
+  causes: ValidationCauses,
   field: string,
   volume: object,
   order: readonly string[],

@@ -2,16 +2,16 @@
  * Validation rules for the address and review versions of admission and conversion webhooks. Source: Kubernetes 1.36
  * apiserver/pkg/util/webhook.
  */
-import { isDns1035Label, isDns1123Subdomain } from '../names.ts';
+import { dns1035LabelErrors, dns1123SubdomainErrors } from '../names.ts';
 import type { WebhookClientConfig } from '../objects/admission.ts';
 import { REVIEW_VERSIONS } from '../review-versions.ts';
-import type { Causes } from './causes.ts';
+import type { ValidationCauses } from './causes.ts';
 
-export function validateReviewVersions(causes: Causes, field: string, versions: readonly string[]): void {
+export function validateReviewVersions(causes: ValidationCauses, field: string, versions: readonly string[]): void {
   const seen = new Set<string>();
   for (const [index, version] of versions.entries()) {
     if (seen.has(version)) causes.invalid(`${field}[${index}]`, version, 'duplicate version');
-    else causes.invalidEach(`${field}[${index}]`, version, isDns1035Label(version));
+    else causes.invalidEach(`${field}[${index}]`, version, dns1035LabelErrors(version));
     seen.add(version);
   }
   if (!REVIEW_VERSIONS.some((known) => seen.has(known))) {
@@ -19,7 +19,7 @@ export function validateReviewVersions(causes: Causes, field: string, versions: 
   }
 }
 
-export function validateClientConfig(causes: Causes, field: string, config: WebhookClientConfig): void {
+export function validateClientConfig(causes: ValidationCauses, field: string, config: WebhookClientConfig): void {
   const { url, service } = config;
   if ((url === undefined) === (service === undefined)) {
     causes.required(field, 'exactly one of url or service is required');
@@ -37,7 +37,7 @@ export function validateClientConfig(causes: Causes, field: string, config: Webh
 }
 
 /** Validates a webhook's service path. An empty path means the root, since Go clients send it for an omitted path. */
-function validatePath(causes: Causes, field: string, path: string): void {
+function validatePath(causes: ValidationCauses, field: string, path: string): void {
   if (path === '' || path === '/') return;
   if (!path.startsWith('/')) {
     causes.invalid(field, path, "must start with a '/'");
@@ -46,11 +46,12 @@ function validatePath(causes: Causes, field: string, path: string): void {
   const segments = path.slice(1).replace(/\/$/, '').split('/');
   for (const [index, segment] of segments.entries()) {
     if (segment === '') causes.invalid(field, path, `segment[${index}] may not be empty`);
-    else for (const wrong of isDns1123Subdomain(segment)) causes.invalid(field, path, `segment[${index}]: ${wrong}`);
+    else
+      for (const wrong of dns1123SubdomainErrors(segment)) causes.invalid(field, path, `segment[${index}]: ${wrong}`);
   }
 }
 
-function validateUrl(causes: Causes, field: string, text: string): void {
+function validateUrl(causes: ValidationCauses, field: string, text: string): void {
   const form = 'desired format: https://host[/path]';
   const url = URL.parse(text);
   if (url === null) {

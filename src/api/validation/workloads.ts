@@ -3,7 +3,7 @@
  * pkg/apis/{apps,core}/validation.
  */
 import { deepEqual } from '../object.ts';
-import { isDns1123Label } from '../names.ts';
+import { dns1123LabelErrors } from '../names.ts';
 import type {
   ControllerRevision,
   DaemonSet,
@@ -12,10 +12,16 @@ import type {
   StatefulSet,
   StatefulSetSpec,
 } from '../objects/workloads.ts';
-import { isZero, validateCountOrPercent, validatePodTemplate, validateSelector, validateTemplate } from './apps.ts';
-import type { Causes } from './causes.ts';
+import {
+  isZeroCountOrPercent,
+  validateCountOrPercent,
+  validatePodTemplate,
+  validateWorkloadSelector,
+  validateWorkloadTemplate,
+} from './apps.ts';
+import type { ValidationCauses } from './causes.ts';
 
-export function validateStatefulSet(causes: Causes, object: StatefulSet): void {
+export function validateStatefulSet(causes: ValidationCauses, object: StatefulSet): void {
   const spec = object.spec ?? ({} as Partial<StatefulSetSpec>);
   if (!spec.podManagementPolicy) causes.required('spec.podManagementPolicy');
   else if (!['OrderedReady', 'Parallel'].includes(spec.podManagementPolicy)) {
@@ -29,15 +35,15 @@ export function validateStatefulSet(causes: Causes, object: StatefulSet): void {
   causes.nonNegative('spec.replicas', spec.replicas);
   causes.nonNegative('spec.minReadySeconds', spec.minReadySeconds);
   causes.nonNegative('spec.ordinals.start', spec.ordinals?.start);
-  if (spec.serviceName) causes.invalidEach('spec.serviceName', spec.serviceName, isDns1123Label(spec.serviceName));
-  validateSelector(causes, 'statefulset', spec.selector);
+  if (spec.serviceName) causes.invalidEach('spec.serviceName', spec.serviceName, dns1123LabelErrors(spec.serviceName));
+  validateWorkloadSelector(causes, 'statefulset', spec.selector);
   const claims = (spec.volumeClaimTemplates ?? []).map(({ metadata }) => metadata?.name ?? '');
   // The controller gives each Pod its own hostname and subdomain, whatever the template says.
   const pod = spec.template?.spec && { ...spec.template.spec, hostname: '', subdomain: '' };
-  validateTemplate(causes, 'StatefulSet', spec.selector, { ...spec.template, spec: pod }, claims);
+  validateWorkloadTemplate(causes, 'StatefulSet', spec.selector, { ...spec.template, spec: pod }, claims);
 }
 
-function validateStatefulSetStrategy(causes: Causes, spec: Partial<StatefulSetSpec>): void {
+function validateStatefulSetStrategy(causes: ValidationCauses, spec: Partial<StatefulSetSpec>): void {
   const { type, rollingUpdate } = spec.updateStrategy ?? {};
   const field = 'spec.updateStrategy';
   if (!type) causes.required(field);
@@ -51,7 +57,7 @@ function validateStatefulSetStrategy(causes: Causes, spec: Partial<StatefulSetSp
   causes.nonNegative(`${field}.rollingUpdate.partition`, rollingUpdate?.partition);
   const most = rollingUpdate?.maxUnavailable;
   validateCountOrPercent(causes, `${field}.rollingUpdate.maxUnavailable`, most, true);
-  if (isZero(most)) causes.invalid(`${field}.rollingUpdate.maxUnavailable`, most, 'cannot be 0');
+  if (isZeroCountOrPercent(most)) causes.invalid(`${field}.rollingUpdate.maxUnavailable`, most, 'cannot be 0');
 }
 
 const STATEFUL_SET_MUTABLE = [
@@ -64,7 +70,7 @@ const STATEFUL_SET_MUTABLE = [
   'minReadySeconds',
 ];
 
-export function validateStatefulSetUpdate(causes: Causes, updated: StatefulSet, current: StatefulSet): void {
+export function validateStatefulSetUpdate(causes: ValidationCauses, updated: StatefulSet, current: StatefulSet): void {
   const fixed = (object: StatefulSet): unknown =>
     Object.fromEntries(Object.entries(object.spec ?? {}).filter(([key]) => !STATEFUL_SET_MUTABLE.includes(key)));
   if (deepEqual(fixed(updated), fixed(current))) return;
@@ -73,10 +79,10 @@ export function validateStatefulSetUpdate(causes: Causes, updated: StatefulSet, 
   causes.forbidden('spec', `updates to statefulset spec for fields other than ${list} are forbidden`);
 }
 
-export function validateDaemonSet(causes: Causes, object: DaemonSet): void {
+export function validateDaemonSet(causes: ValidationCauses, object: DaemonSet): void {
   const spec: Partial<NonNullable<DaemonSet['spec']>> = object.spec ?? {};
-  if (spec.selector !== undefined) validateSelector(causes, 'daemonset', spec.selector);
-  validateTemplate(causes, 'DaemonSet', spec.selector, spec.template);
+  if (spec.selector !== undefined) validateWorkloadSelector(causes, 'daemonset', spec.selector);
+  validateWorkloadTemplate(causes, 'DaemonSet', spec.selector, spec.template);
   causes.nonNegative('spec.minReadySeconds', spec.minReadySeconds);
   causes.nonNegative('spec.revisionHistoryLimit', spec.revisionHistoryLimit);
   const { type, rollingUpdate } = spec.updateStrategy ?? {};
@@ -86,14 +92,14 @@ export function validateDaemonSet(causes: Causes, object: DaemonSet): void {
   const { maxUnavailable, maxSurge } = rollingUpdate ?? {};
   validateCountOrPercent(causes, `${field}.rollingUpdate.maxUnavailable`, maxUnavailable, true);
   validateCountOrPercent(causes, `${field}.rollingUpdate.maxSurge`, maxSurge, true);
-  if (!isZero(maxUnavailable) && !isZero(maxSurge)) {
+  if (!isZeroCountOrPercent(maxUnavailable) && !isZeroCountOrPercent(maxSurge)) {
     causes.invalid(`${field}.rollingUpdate.maxSurge`, maxSurge, 'may not be set when maxUnavailable is non-zero');
-  } else if (isZero(maxUnavailable) && isZero(maxSurge)) {
+  } else if (isZeroCountOrPercent(maxUnavailable) && isZeroCountOrPercent(maxSurge)) {
     causes.required(`${field}.rollingUpdate.maxUnavailable`, 'cannot be 0 when maxSurge is 0');
   }
 }
 
-export function validateReplicationController(causes: Causes, object: ReplicationController): void {
+export function validateReplicationController(causes: ValidationCauses, object: ReplicationController): void {
   const spec = object.spec ?? {};
   causes.nonNegative('spec.replicas', spec.replicas);
   causes.nonNegative('spec.minReadySeconds', spec.minReadySeconds);
@@ -110,17 +116,17 @@ export function validateReplicationController(causes: Causes, object: Replicatio
   causes.oneOf('spec.template.spec.restartPolicy', spec.template.spec?.restartPolicy, ['Always']);
 }
 
-export function validatePodTemplateObject(causes: Causes, object: PodTemplate): void {
+export function validatePodTemplateObject(causes: ValidationCauses, object: PodTemplate): void {
   validatePodTemplate(causes, 'template', object.template);
 }
 
-export function validateControllerRevision(causes: Causes, object: ControllerRevision): void {
+export function validateControllerRevision(causes: ValidationCauses, object: ControllerRevision): void {
   if (object.data === undefined || object.data === null) causes.required('data', 'data is mandatory');
   causes.nonNegative('revision', object.revision);
 }
 
 export function validateControllerRevisionUpdate(
-  causes: Causes,
+  causes: ValidationCauses,
   updated: ControllerRevision,
   current: ControllerRevision,
 ): void {

@@ -4,12 +4,12 @@
  */
 import type { PersistentVolume, StorageClass } from '#src/api/objects/storage.ts';
 import {
-  classOf,
-  LOCAL_PATH,
+  LOCAL_PATH_DRIVER,
   NO_PROVISIONER,
-  REPLICATED,
+  REPLICATED_VOLUME_DRIVER,
   SCRATCH_ANNOTATION,
-  waitsForPod,
+  storageClassNameOf,
+  waitsForFirstConsumer,
 } from '#src/api/volume-binding.ts';
 import type { VolumesView } from '#src/node/volumes.ts';
 import { runPod } from './pods.ts';
@@ -42,13 +42,13 @@ export async function testClass(run: Run, test: ClassTest, sites: readonly Site[
   const name = storageClass.metadata.name ?? '';
   const everywhere = (result: Result): Result[] => sites.map(() => result);
   if (storageClass.provisioner === NO_PROVISIONER) return everywhere(notMeasured('the class provisions no volumes'));
-  const free = volumes.find((volume) => classOf(volume) === name && volume.spec?.claimRef === undefined);
+  const free = volumes.find((volume) => storageClassNameOf(volume) === name && volume.spec?.claimRef === undefined);
   if (free !== undefined)
     return everywhere(notMeasured(`a claim might take your PersistentVolume ${free.metadata.name}`));
 
-  const isOwn = [LOCAL_PATH, REPLICATED].includes(storageClass.provisioner);
+  const isOwn = [LOCAL_PATH_DRIVER, REPLICATED_VOLUME_DRIVER].includes(storageClass.provisioner);
   const size = isOwn ? OWN_SIZE : OTHER_SIZE;
-  if (isOwn && waitsForPod(storageClass) && storageClass.allowedTopologies === undefined)
+  if (isOwn && waitsForFirstConsumer(storageClass) && storageClass.allowedTopologies === undefined)
     return await Promise.all(
       sites.map(async (site) => {
         if (site.unready !== undefined) return notMeasured('the node runs no Pods');
@@ -90,7 +90,8 @@ async function testClaim(run: Run, claim: Claim): Promise<{ result: Result; node
     await runPod(nextStep(own), { name: `${name}-read`, node, task: 'read', claim: name });
     return PASSED;
   });
-  const unable = storageClass.provisioner === REPLICATED ? untilUnable(own, node).catch(() => used) : used;
+  const unable =
+    storageClass.provisioner === REPLICATED_VOLUME_DRIVER ? untilUnable(own, node).catch(() => used) : used;
   const result = await Promise.race([used, unable]);
   ended.abort();
   await Promise.all([used, unable]);

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import { DEMO_IMAGE } from '#src/drivers/engines/demo-name.ts';
 import type { Explanation } from '#src/node/health/why/read-objects.ts';
 import { reasonOf } from '../local/admin.ts';
@@ -63,7 +63,7 @@ async function startedPod(run: Run, { name, task }: PodWish): Promise<Pod> {
   const { phase, podIP } = pod?.status ?? {};
   if (pod && (task === 'serve' ? phase === 'Running' && podIP : phase === 'Running' || phase === 'Succeeded'))
     return pod;
-  throw pod && hasEnded(pod) ? new Hopeless('it has ended') : new Error(`it is ${phase ?? 'missing'}`);
+  throw pod && isPodTerminal(pod) ? new Hopeless('it has ended') : new Error(`it is ${phase ?? 'missing'}`);
 }
 
 /**

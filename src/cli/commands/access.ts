@@ -9,7 +9,7 @@ import { askNewer } from '../local/admin.ts';
 import { DATA_FLAG, type Flags, JSON_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
 import { secondsOf } from './token.ts';
 import { excludeStandardOutput } from '#src/host/git-ignore.ts';
-import { runsProcesses } from '#src/api/isolation.ts';
+import { usesProcessRuntime } from '#src/api/isolation.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { messageOf } from '#src/base/fault.ts';
 
@@ -85,7 +85,7 @@ export async function accessCommand(args: string[]): Promise<number> {
 async function warnOfProcesses(ask: (method: string, path: string) => Promise<unknown>): Promise<void> {
   try {
     const { items } = (await ask('GET', '/api/v1/nodes')) as { items: Node[] };
-    const names = items.filter(runsProcesses).map(({ metadata }) => metadata.name);
+    const names = items.filter(usesProcessRuntime).map(({ metadata }) => metadata.name);
     if (names.length === 0) return;
     console.error(
       `warning: Pods on ${names.join(', ')} are processes of the machine (the process runtime), so whoever may create Pods there ` +

@@ -2,7 +2,7 @@
  * `kontiki can-i get pods --as jane --why`: shows whether a user may perform an action, the rule that allows it, or the
  * binding that is missing. The API server decides; this command only queries it, with the caller's permissions.
  */
-import { KINDS } from '#src/api/kinds.ts';
+import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import type { SelfSubjectAccessReview, SelfSubjectReview } from '#src/api/objects/access.ts';
 import { isFault } from '#src/base/fault.ts';
 import { layoutOf } from '../local/layout.ts';
@@ -68,7 +68,7 @@ async function questionOf(api: UserApi, [verb, what, name, ...more]: string[], n
     [one.resource, one.singular, ...one.shortNames].includes(typed) &&
     (group.length === 0 || group.join('.') === one.group);
   const isRight = WORDS.has(typed) || typed === '*';
-  const kind = KINDS.find(isMeant) ?? (isRight ? undefined : (await customKinds(api)).find(isMeant));
+  const kind = BUILT_IN_KINDS.find(isMeant) ?? (isRight ? undefined : (await customKinds(api)).find(isMeant));
   if (kind === undefined && !isRight)
     console.error(`the cluster has no resource '${whole}'; the answer is for its name alone`);
   if (subresource !== undefined && kind?.subresources?.some((one) => one.name === subresource) === false)
@@ -90,7 +90,7 @@ async function questionOf(api: UserApi, [verb, what, name, ...more]: string[], n
   };
 }
 
-type Named = Pick<(typeof KINDS)[number], 'group' | 'resource' | 'singular' | 'shortNames' | 'namespaced'> & {
+type Named = Pick<(typeof BUILT_IN_KINDS)[number], 'group' | 'resource' | 'singular' | 'shortNames' | 'namespaced'> & {
   /** The kind's subresources. Absent if they are unknown. */
   subresources?: readonly { name: string }[];
 };

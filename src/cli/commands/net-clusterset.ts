@@ -1,5 +1,5 @@
 /** `kontiki net why POD NAME.NAMESPACE.svc.clusterset.local`: follows a connection to a Service of several clusters into each of them. */
-import { CLUSTERSET_ZONE, importedName, relaySliceName, SOURCE_LABEL } from '#src/api/clusterset.ts';
+import { CLUSTERSET_ZONE, importedServiceName, relaySliceName, SOURCE_CLUSTER_LABEL } from '#src/api/clusterset.ts';
 import type { EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import { explainFlow, type FlowFacts, type Place, type Verdict } from '#src/network/explain-flow.ts';
@@ -37,7 +37,7 @@ export async function explainClusterset(get: Get, facts: FlowFacts, flow: Cluste
   const [namespace = '', name = '', ...below] = labels;
   if (name === '' || below.length === 1 || below.length > 2)
     throw new UsageError(`'${flow.to}' must be NAME.NAMESPACE${END} or HOST.CLUSTER.NAME.NAMESPACE${END}`);
-  const service = find(facts, namespace, importedName(name));
+  const service = find(facts, namespace, importedServiceName(name));
   if (service === undefined)
     return refused(`no cluster exports a Service ${namespace}/${name}, or this one has no namespace ${namespace}`);
   if (service.spec?.clusterIP !== 'None')
@@ -112,7 +112,7 @@ async function followEndpoints(
 ): Promise<Verdict> {
   const verdicts: Verdict[] = [];
   for (const { metadata, endpoints, ports } of slicesOf(facts, service)) {
-    const source = metadata.labels?.[SOURCE_LABEL] ?? '';
+    const source = metadata.labels?.[SOURCE_CLUSTER_LABEL] ?? '';
     if (cluster !== undefined && source !== cluster) continue;
     for (const { hostname = '', addresses } of endpoints ?? []) {
       const ip = addresses[0] ?? '';

@@ -1,5 +1,5 @@
 /** The lines of `kontiki status` about nodes that are short of a resource, and about evicted Pods. */
-import { evictedText, evictionsOf, shortagesOf } from '#src/api/evictions.ts';
+import { formatEvictedCount, groupEvictedPodsByCause, nodePressuresOf } from '#src/api/evictions.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { askNode, readCredentials } from '../local/admin.ts';
@@ -32,21 +32,21 @@ export async function evictionLines(layout: Layout, shape: Shape, node: string):
 
 export function describeEvictions(nodes: readonly Node[], pods: readonly Pod[]): string[] {
   const short = nodes.flatMap((node) =>
-    shortagesOf(node).map(
+    nodePressuresOf(node).map(
       ({ resource, remedy }) =>
         `${node.metadata.name} is short of ${resource}, so it evicts Pods and refuses new ones: ${remedy}`,
     ),
   );
-  const evictions = evictionsOf(pods);
+  const evictions = groupEvictedPodsByCause(pods);
   const evicted = evictions.slice(0, CAUSES_SHOWN).map(({ cause, pods: group }) => {
     const { name, namespace } = (group[0] as Pod).metadata;
-    return `${evictedText(group.length)}: ${cause} ('kontiki why pod/${name} -n ${namespace}')`;
+    return `${formatEvictedCount(group.length)}: ${cause} ('kontiki why pod/${name} -n ${namespace}')`;
   });
   const others = evictions.slice(CAUSES_SHOWN).flatMap((one) => one.pods).length;
   return [
     ...short,
     ...evicted,
-    ...(others > 0 ? [`${evictedText(others)} for other causes`] : []),
+    ...(others > 0 ? [`${formatEvictedCount(others)} for other causes`] : []),
     ...(evicted.length > 0 ? [`'kubectl delete pods -A --field-selector ${FAILED}' removes all failed Pods`] : []),
   ];
 }

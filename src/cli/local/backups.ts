@@ -1,5 +1,5 @@
 /** The status of scheduled backups, as the cluster records it (docs/operations.md). */
-import { humanDuration } from '#src/api/human-duration.ts';
+import { formatHumanDuration } from '#src/api/human-duration.ts';
 import {
   type ClusterSettings,
   type Section,
@@ -62,7 +62,7 @@ export async function settingsTwice(layout: Layout, shape: Shape, node: string):
 export function describeBackups(backups: Backups | undefined, nowMs: number): string[] {
   if (backups === undefined) return [];
   const { goodAt, place, bytes, error, trouble, triedAt, next, disk } = backups;
-  const age = (time: string): string => humanDuration(Math.max(0, nowMs - Date.parse(time)));
+  const age = (time: string): string => formatHumanDuration(Math.max(0, nowMs - Date.parse(time)));
   const then = next === undefined ? '' : `; the next at ${next}`;
   return [
     goodAt === undefined

@@ -4,10 +4,10 @@
  * request.
  */
 import { ApiError, type StatusDetails, type StatusReason } from '#src/api/api-error.ts';
-import { findKind, KINDS } from '#src/api/kinds.ts';
+import { BUILT_IN_KINDS, findKindByResource } from '#src/api/kinds.ts';
 import type { KubeObject, ObjectList } from '#src/api/object.ts';
 import { PODS, type ResourceRef } from '#src/api/resources.ts';
-import type { TokenRequest } from '#src/api/token-request.ts';
+import type { TokenRequestObject } from '#src/api/token-request.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { HttpAnswer, HttpHeaders } from '#src/base/ports/http.ts';
@@ -74,7 +74,7 @@ export function createRemoteClient({ ask, identity }: { ask: Ask; identity: Iden
 
   return {
     identity,
-    kinds: () => KINDS,
+    kinds: () => BUILT_IN_KINDS,
     // This node applies no log entries, so revision 0 keeps readers from waiting for a cache to catch up with it.
     revision: () => 0,
     get: async <T extends KubeObject>(
@@ -105,7 +105,7 @@ export function createRemoteClient({ ask, identity }: { ask: Ask; identity: Iden
     requestToken: async ({ namespace, name }, request) => {
       const path = pathOf({ group: '', version: 'v1', resource: 'serviceaccounts' }, { namespace, name });
       const body = { apiVersion: 'authentication.k8s.io/v1', kind: 'TokenRequest', ...request };
-      return await call<TokenRequest>('POST', `${path}/token`, { body });
+      return await call<TokenRequestObject>('POST', `${path}/token`, { body });
     },
     async batch(writes, options = {}) {
       const results: Awaited<ReturnType<Client['batch']>> = [];
@@ -204,7 +204,7 @@ const deleteBody = ({ gracePeriodSeconds, propagationPolicy, preconditions, dryR
 /** Adds `apiVersion` and `kind`, which the HTTP API requires but a node's components may omit. */
 function withType<T extends KubeObject>(resource: ResourceRef, object: T): T {
   if (object.apiVersion !== undefined && object.kind !== undefined) return object;
-  const kind = findKind(resource);
+  const kind = findKindByResource(resource);
   return kind === undefined ? object : { ...object, apiVersion: kind.apiVersion, kind: kind.kind };
 }
 

@@ -7,7 +7,7 @@
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from '#src/api/objects/networking.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import { formatLabelSelector, labelSelectorMatcher } from '#src/api/selectors.ts';
 import { type Direction, directionsOf } from '#src/network/policy-rules.ts';
 import type { Workload } from '../workloads.ts';
@@ -70,7 +70,7 @@ function alikeOf(pods: readonly Pod[], workloadOf: TalkFacts['workloadOf']): Ali
   const found = new Map<string, Alike>();
   const workloads = new Map<string, Workload>();
   for (const pod of pods) {
-    if (pod.spec?.hostNetwork === true || hasEnded(pod)) continue;
+    if (pod.spec?.hostNetwork === true || isPodTerminal(pod)) continue;
     const { namespace, labels } = pod.metadata;
     const own = workloadOf(pod);
     const name = `${own.kind}/${namespace}/${own.name}`;

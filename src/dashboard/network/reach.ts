@@ -3,9 +3,9 @@
  * the same functions as `kontiki net why`.
  */
 import { ApiError } from '#src/api/api-error.ts';
-import { findKind } from '#src/api/kinds.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { isActive, isReady } from '#src/api/pod-state.ts';
+import { isPodActive, isPodReady } from '#src/api/pod-state.ts';
 import { NETWORK_POLICIES, PODS, SERVICES } from '#src/api/resources.ts';
 import type { Identity } from '#src/client/client.ts';
 import { explainFlow, type FlowFacts } from '#src/network/explain-flow.ts';
@@ -51,7 +51,7 @@ export function requireSight(registry: Registry, identity: Identity, { from, to 
   const verbs = registry.verbsFor(identity);
   for (const namespace of new Set([from.namespace, to.namespace]))
     for (const resource of NEEDED) {
-      const kind = findKind(resource);
+      const kind = findKindByResource(resource);
       if (kind !== undefined) verbs.require(kind, 'list', { namespace });
     }
 }
@@ -77,7 +77,7 @@ export function reachOf(
 function podFor(pods: readonly Pod[], end: End, workloadOf: (pod: Pod) => Workload): End {
   const here = pods.filter(({ metadata }) => metadata.namespace === end.namespace);
   if (here.some(({ metadata }) => metadata.name === end.name)) return end;
-  const own = here.filter((pod) => isActive(pod) && workloadOf(pod).name === end.name);
-  const chosen = own.find(isReady) ?? own[0];
+  const own = here.filter((pod) => isPodActive(pod) && workloadOf(pod).name === end.name);
+  const chosen = own.find(isPodReady) ?? own[0];
   return chosen === undefined ? end : { namespace: end.namespace, name: chosen.metadata.name ?? '' };
 }

@@ -1,9 +1,9 @@
 /** Services with their endpoints, and the reason if none is ready. Pure. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';
-import { isReady } from '#src/api/pod-state.ts';
+import { isPodReady } from '#src/api/pod-state.ts';
 import { formatLabels, labelMapMatcher } from '#src/api/selectors.ts';
-import { isAnsweredByNodes, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
+import { isDnsServedByNodes, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { ServiceNow } from './answer.ts';
 
 /** The maximum number of endpoints that the page lists for one Service. */
@@ -25,7 +25,7 @@ export function servicesNow(of: {
     const slices = slicesOf.get(`${namespace}/${name}`) ?? [];
     const endpoints = endpointsOf(service, slices);
     const ready = endpoints.filter((one) => one.isReady).length;
-    const isAtNodes = isAnsweredByNodes(service, slices);
+    const isAtNodes = isDnsServedByNodes(service, slices);
     const trouble =
       ready > 0 || isAtNodes
         ? undefined
@@ -95,6 +95,6 @@ function troubleOf({ spec }: Service, known: number, pods: readonly Pod[] | unde
   const matcher = labelMapMatcher(selector);
   const selected = pods.filter(({ metadata }) => matcher.matches(metadata.labels));
   if (selected.length === 0) return `No Pod matches its selector: ${formatLabels(selector)}.`;
-  const isAnyReady = selected.some(isReady);
+  const isAnyReady = selected.some(isPodReady);
   return isAnyReady ? 'Its Pods have no port with the name in targetPort.' : 'None of its Pods is ready.';
 }

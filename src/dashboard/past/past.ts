@@ -8,9 +8,9 @@
  * creation of that namespace.
  */
 import { ApiError } from '#src/api/api-error.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { controllerOf, type KubeObject } from '#src/api/object.ts';
-import { tableOf, type Table } from '#src/api/table.ts';
+import { buildMetaTable, type MetaTable } from '#src/api/table.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
@@ -54,7 +54,7 @@ export interface Past {
    */
   changed(identity: Identity, query: URLSearchParams): Promise<ChangedThen>;
   /** Returns the objects of a kind, or one object, as of a past time. @throws ApiError 403, 404, 410. */
-  objects(identity: Identity, query: URLSearchParams): Promise<Table | KubeObject>;
+  objects(identity: Identity, query: URLSearchParams): Promise<MetaTable | KubeObject>;
 }
 
 export interface PastOptions {
@@ -109,8 +109,8 @@ export function createPast(options: PastOptions): Past {
   }
 
   /** The listable kinds by storage prefix, each in its preferred version. */
-  function kindsByPrefix(): Map<string, Kind> {
-    const kinds = new Map<string, Kind>();
+  function kindsByPrefix(): Map<string, ApiKind> {
+    const kinds = new Map<string, ApiKind>();
     for (const kind of registry.kinds.all())
       if (kind.verbs.includes('list') && !kinds.has(kind.storagePrefix)) kinds.set(kind.storagePrefix, kind);
     return kinds;
@@ -138,8 +138,8 @@ export function createPast(options: PastOptions): Past {
    * Returns a function that gives the lifetime of the namespace to which the user's view of a kind is limited, or
    * undefined if the view is not limited.
    */
-  function limitsOf(identity: Identity): (kind: Kind, namespace: string) => NamespaceLife | undefined {
-    const isUnlimited = new Map<Kind, boolean>();
+  function limitsOf(identity: Identity): (kind: ApiKind, namespace: string) => NamespaceLife | undefined {
+    const isUnlimited = new Map<ApiKind, boolean>();
     return (kind, namespace) => {
       if (!isUnlimited.has(kind)) isUnlimited.set(kind, !kind.namespaced || listingOf(registry, identity, kind)());
       return isUnlimited.get(kind) === true ? undefined : registry.lifeOf(namespace);
@@ -197,7 +197,7 @@ export function createPast(options: PastOptions): Past {
       const life = limitsOf(identity)(kind, namespace);
       const objects = objectsThen(kind, { view: view(), range, changed, life, max: name === '' ? ROWS_MAX + 1 : 1 });
       if (name === '')
-        return tableOf(kind, objects.slice(0, ROWS_MAX), {
+        return buildMetaTable(kind, objects.slice(0, ROWS_MAX), {
           nowMs: atMs,
           includeObject: 'Metadata',
           version: 'v1',
@@ -223,19 +223,19 @@ function namespacesIn(view: StoreView): string[] {
   return items.map(({ key }) => key.slice(from.length));
 }
 
-const isSecret = ({ group, resource }: Kind): boolean => group === '' && resource === 'secrets';
+const isSecret = ({ group, resource }: ApiKind): boolean => group === '' && resource === 'secrets';
 
 /**
  * Decodes a current object in the same form as the history stores it, without the values of Secrets. Returns undefined
  * for an encrypted value.
  */
-function presentOf(kind: Kind, value: Value | undefined): KubeObject | undefined {
+function presentOf(kind: ApiKind, value: Value | undefined): KubeObject | undefined {
   if (value === undefined || isSealed(value)) return undefined;
   const object = objectOf(kind, value, true);
   return isSecret(kind) ? withoutValues(object) : object;
 }
 
-const pastOf = (kind: Kind, { text }: Was): KubeObject | undefined =>
+const pastOf = (kind: ApiKind, { text }: Was): KubeObject | undefined =>
   text === null ? undefined : foundRaw(kind, parseExactJson(new TextEncoder().encode(text)) as KubeObject).object(true);
 
 /** Returns the object, or undefined if this version of it is older than its namespace. */
@@ -243,7 +243,7 @@ const within = (life: NamespaceLife | undefined, object: KubeObject | undefined)
   life === undefined || Number(object?.metadata?.resourceVersion) > life.revision ? object : undefined;
 
 function changeOf(
-  kind: Kind,
+  kind: ApiKind,
   one: Between,
   { place, view, life }: { place: string; view: StoreView; life: NamespaceLife | undefined },
 ): ChangedObject | 'passed' | undefined {
@@ -287,7 +287,7 @@ function byImportance(a: ChangedObject, b: ChangedObject): number {
 
 /** Reconstructs past objects: starts from the current ones, and reverts each object that has changed since. */
 function objectsThen(
-  kind: Kind,
+  kind: ApiKind,
   of: {
     view: StoreView;
     range: { from: string; to: string };

@@ -1,10 +1,10 @@
 /** GET /ui/api/storage: claims with the Pods that use them, volumes and classes, from what the user may list. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
-import { parseQuantity, quantityValue } from '#src/api/quantity.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
+import { parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
 import { PERSISTENT_VOLUMES, STORAGE_CLASSES, VOLUME_CLAIMS } from '#src/api/resources.ts';
-import { claimsOf, classOf, waitsForPod } from '#src/api/volume-binding.ts';
+import { storageClassNameOf, volumeClaimNamesOf, waitsForFirstConsumer } from '#src/api/volume-binding.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { cutTo, listsFor } from '../lists.ts';
@@ -47,13 +47,13 @@ export function createStorage(options: {
 }
 
 const bytesOf = (quantity: string | undefined): number | undefined =>
-  quantity === undefined ? undefined : quantityValue(parseQuantity(quantity));
+  quantity === undefined ? undefined : quantityWholeValue(parseQuantity(quantity));
 
 export function claimsNow(claims: readonly PersistentVolumeClaim[], pods: readonly Pod[]): ClaimNow[] {
   const users = new Map<string, string[]>();
   for (const pod of pods) {
-    if (hasEnded(pod)) continue;
-    for (const claim of claimsOf(pod)) {
+    if (isPodTerminal(pod)) continue;
+    for (const claim of volumeClaimNamesOf(pod)) {
       const key = `${pod.metadata.namespace}/${claim}`;
       const names = users.get(key) ?? [];
       names.push(pod.metadata.name ?? '');
@@ -71,7 +71,7 @@ export function claimsNow(claims: readonly PersistentVolumeClaim[], pods: readon
       state: deletionTimestamp === undefined ? (status?.phase ?? 'Pending') : 'Terminating',
       askedBytes: bytesOf(spec?.resources?.requests?.['storage']) ?? 0,
       ...(hasBytes === undefined ? {} : { hasBytes }),
-      storageClass: classOf(claim),
+      storageClass: storageClassNameOf(claim),
       ...(spec?.volumeName ? { volume: spec.volumeName } : {}),
       accessModes: spec?.accessModes ?? [],
       pods: own.slice(0, PODS_MAX),
@@ -105,7 +105,7 @@ export function volumeNow(volume: PersistentVolume): VolumeNow {
     name: metadata.name ?? '',
     state: metadata.deletionTimestamp === undefined ? (status?.phase ?? 'Available') : 'Terminating',
     bytes: bytesOf(spec.capacity?.['storage']) ?? 0,
-    storageClass: classOf(volume),
+    storageClass: storageClassNameOf(volume),
     ...(claimRef?.name === undefined ? {} : { claim: { namespace: claimRef.namespace ?? '', name: claimRef.name } }),
     afterwards: spec.persistentVolumeReclaimPolicy ?? 'Retain',
     source: csi?.driver ?? Object.keys(spec).find((field) => !NO_SOURCE.includes(field)) ?? '',
@@ -119,7 +119,7 @@ export function classNow(storageClass: StorageClass): ClassNow {
     name: metadata.name ?? '',
     provisioner,
     isDefault: metadata.annotations?.[DEFAULT_CLASS] === 'true',
-    waitsForPod: waitsForPod(storageClass),
+    waitsForPod: waitsForFirstConsumer(storageClass),
     afterwards: reclaimPolicy,
     mayGrow: allowVolumeExpansion,
   };

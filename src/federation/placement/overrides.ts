@@ -1,5 +1,5 @@
 /** Applies OverridePolicies and ClusterOverridePolicies, which make an object's copies differ between clusters. */
-import { type ResourceSelector, selects } from '#src/api/claims.ts';
+import { type ResourceSelector, selectorMatchPrecision } from '#src/api/claims.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { matchesCluster } from './affinity.ts';
 import type { Member } from './member.ts';
@@ -51,7 +51,7 @@ export function overridden<T extends KubeObject>(object: T, policies: OverridePo
  */
 function precisionOf({ spec }: OverridePolicy, object: KubeObject): number {
   if (spec.resourceSelectors === undefined || spec.resourceSelectors.length === 0) return 0;
-  const found = selects(spec.resourceSelectors, object);
+  const found = selectorMatchPrecision(spec.resourceSelectors, object);
   return found === 0 ? -1 : found;
 }
 

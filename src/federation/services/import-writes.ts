@@ -1,10 +1,10 @@
 /** Writes the objects that a cluster derives from exports, if they differ from the last write, and deletes obsolete ones. */
 import { isApiError } from '#src/api/api-error.ts';
-import { importedName } from '#src/api/clusterset.ts';
+import { importedServiceName } from '#src/api/clusterset.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { ENDPOINT_SLICES, type ResourceRef, SERVICES } from '#src/api/resources.ts';
-import { SERVICE_LABEL } from '#src/api/well-known.ts';
+import { MULTICLUSTER_SERVICE_LABEL } from '#src/api/well-known.ts';
 import type { Client } from '#src/client/client.ts';
 import type { LocalObjects } from '#src/federation/workloads/local-objects.ts';
 import type { ObjectErrors } from '#src/federation/workloads/object-errors.ts';
@@ -17,8 +17,8 @@ export const keyOf = ({ metadata }: KubeObject): ServiceKey => `${metadata?.name
 
 /** The exported name that a Service was derived from; undefined for an ordinary Service. */
 export function derivedFrom({ metadata }: KubeObject): string | undefined {
-  const name = metadata?.labels?.[SERVICE_LABEL];
-  return name !== undefined && metadata?.name === importedName(name) ? name : undefined;
+  const name = metadata?.labels?.[MULTICLUSTER_SERVICE_LABEL];
+  return name !== undefined && metadata?.name === importedServiceName(name) ? name : undefined;
 }
 
 interface Applying {

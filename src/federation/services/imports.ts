@@ -2,10 +2,10 @@
  * The objects that a cluster derives from an exported Service: a ServiceImport, and a Service whose endpoints lead to
  * the exporting clusters. Pure.
  */
-import { importedName, relaySliceName, SOURCE_LABEL } from '#src/api/clusterset.ts';
+import { importedServiceName, relaySliceName, SOURCE_CLUSTER_LABEL } from '#src/api/clusterset.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { SERVICE_LABEL, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
+import { MULTICLUSTER_SERVICE_LABEL, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import { type ImportedPort, type MergedExport, portKey } from './exports.ts';
 import type { RemoteEndpoint } from './headless.ts';
@@ -115,9 +115,9 @@ function serviceOf({ namespace, name, merged }: ImportInput, numbers: Record<str
     ...(sessionAffinityConfig === undefined || merged.type === 'Headless' ? {} : { sessionAffinityConfig }),
   };
   const metadata = {
-    name: importedName(name),
+    name: importedServiceName(name),
     namespace,
-    labels: { [SERVICE_LABEL]: name },
+    labels: { [MULTICLUSTER_SERVICE_LABEL]: name },
     annotations: { [OUTLETS_ANNOTATION]: JSON.stringify(numbers) },
   };
   return { apiVersion: 'v1', kind: 'Service', metadata, spec } as KubeObject;
@@ -133,13 +133,16 @@ const sliceOf = (
   kind: 'EndpointSlice',
   addressType: 'IPv4',
   metadata: {
-    name: suffix === undefined ? relaySliceName(importedName(input.name)) : `${importedName(input.name)}-${suffix}`,
+    name:
+      suffix === undefined
+        ? relaySliceName(importedServiceName(input.name))
+        : `${importedServiceName(input.name)}-${suffix}`,
     namespace: input.namespace,
     labels: {
       ...MANAGED_BY,
-      [SERVICE_NAME_LABEL]: importedName(input.name),
-      [SERVICE_LABEL]: input.name,
-      [SOURCE_LABEL]: source,
+      [SERVICE_NAME_LABEL]: importedServiceName(input.name),
+      [MULTICLUSTER_SERVICE_LABEL]: input.name,
+      [SOURCE_CLUSTER_LABEL]: source,
     },
   },
   ...fields,

@@ -3,12 +3,12 @@
  * ServiceImports, their Services and the table for the nodes' relays.
  * Read next: exports.ts and imports.ts (the pure parts).
  */
-import { importedName } from '#src/api/clusterset.ts';
+import { importedServiceName } from '#src/api/clusterset.ts';
 import { deepEqual, findCondition, formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { ENDPOINT_SLICES, SERVICES } from '#src/api/resources.ts';
-import { SERVICE_NAME_LABEL, SERVICE_LABEL } from '#src/api/well-known.ts';
+import { SERVICE_NAME_LABEL, MULTICLUSTER_SERVICE_LABEL } from '#src/api/well-known.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { createEventRecorder, type EventRecorder } from '#src/client/event-recorder.ts';
@@ -209,7 +209,7 @@ class ServiceRounds {
   }
 
   async #findImports(): Promise<boolean> {
-    const { items } = await this.#options.client.list(SERVICES, { labelSelector: SERVICE_LABEL });
+    const { items } = await this.#options.client.list(SERVICES, { labelSelector: MULTICLUSTER_SERVICE_LABEL });
     return items.some((service) => derivedFrom(service) !== undefined);
   }
 
@@ -350,7 +350,7 @@ class ServiceRounds {
   #remoteAddresses(key: ServiceKey, services: Map<ServiceKey, Service>): (RemoteEndpoint & { ip: string })[] {
     const [namespace = ''] = key.split('/');
     const all = (this.#remoteEndpoints.get(key) ?? []).flatMap((endpoint) => {
-      const ip = addressIn(services.get(`${namespace}/${importedName(endpoint.name)}`));
+      const ip = addressIn(services.get(`${namespace}/${importedServiceName(endpoint.name)}`));
       return ip === undefined ? [] : [{ ...endpoint, ip }];
     });
     const heard = this.#heard();
@@ -369,7 +369,7 @@ class ServiceRounds {
       const [namespace = '', name = ''] = key.split('/');
       if (!namespaces.has(namespace)) continue;
       const own = one.clusters.includes(this.#federation.self) ? services.get(key) : undefined;
-      const derived = services.get(`${namespace}/${importedName(name)}`);
+      const derived = services.get(`${namespace}/${importedServiceName(name)}`);
       const far = this.#remoteAddresses(key, services);
       const isTaken = (port: number): boolean => (this.#outlets.get(port) ?? key) !== key;
       const input = { self: this.#federation.self, namespace, name, merged: one, derived, relays, isTaken, far };
@@ -379,7 +379,7 @@ class ServiceRounds {
         const plan = planImport({ ...input, own: own && { service: own, slices: this.#slicesOf(key) } });
         table.outlets.push(...plan.outlets);
         for (const port of Object.values(numbersOf(plan.service))) this.#outlets.set(port, key);
-        const known = this.#slicesOf(`${namespace}/${importedName(name)}`);
+        const known = this.#slicesOf(`${namespace}/${importedServiceName(name)}`);
         await this.#writes.apply(SERVICES, plan.service, { term, isThere: derived !== undefined });
         for (const slice of plan.slices) {
           const isThere = known.some(({ metadata }) => metadata.name === slice.metadata.name);

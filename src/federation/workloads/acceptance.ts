@@ -14,13 +14,13 @@
  * privileges.
  */
 import { isApiError } from '#src/api/api-error.ts';
-import { mayTravel } from '#src/api/claims.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import { isPropagatable } from '#src/api/claims.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { ClusterRoleBinding, RoleBinding, SubjectAccessReview } from '#src/api/objects/access.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { HOME_LABEL } from '#src/api/well-known.ts';
+import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Federation } from '#src/federation/federation.ts';
@@ -122,7 +122,7 @@ export class Acceptance {
   async refusal(sent: Sent): Promise<Refusal | undefined> {
     const rights = this.#present();
     const { key, record, copy, stored } = sent;
-    const isCopy = stored?.metadata?.labels?.[HOME_LABEL];
+    const isCopy = stored?.metadata?.labels?.[OWNER_CLUSTER_LABEL];
     const verdict = this.#authorized.of(key, [rights, record, copy, isCopy], () => this.#authorize(sent, rights));
     const why = await verdict;
     // A rejection is not cached, so that an owner cluster that did not respond is asked again.
@@ -160,7 +160,7 @@ export class Acceptance {
     const { self } = this.#federation;
     const what = `${copy.kind} ${copy.metadata?.name}`;
     if (key !== keyOfObject(copy)) return { message: `cluster ${home} sends ${what} under the name of ${key}` };
-    if (!mayTravel(copy)) return { message: `${what} is local to each cluster, and is never accepted` };
+    if (!isPropagatable(copy)) return { message: `${what} is local to each cluster, and is never accepted` };
     const kind = this.#kindOf(copy);
     // A kind that this cluster does not serve is reported later, when the copy is written.
     if (kind === undefined) return undefined;
@@ -248,7 +248,7 @@ export class Acceptance {
     return { user: 'kontiki:cluster', groups };
   }
 
-  #kindOf(object: KubeObject): Kind | undefined {
+  #kindOf(object: KubeObject): ApiKind | undefined {
     return this.#client.kinds().find((one) => typeOf(one) === typeOf(object));
   }
 
@@ -270,7 +270,7 @@ export class Acceptance {
         if (!bound.has(key) && !bound.has(`${namespace}/`) && !bound.has('/')) return false;
         // A ServiceAccount that came from the same owner cluster does not count, because an administrator who grants
         // permissions to it does so deliberately.
-        return accounts.get(key)?.metadata?.labels?.[HOME_LABEL] !== home;
+        return accounts.get(key)?.metadata?.labels?.[OWNER_CLUSTER_LABEL] !== home;
       },
     };
   }

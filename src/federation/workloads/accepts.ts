@@ -3,7 +3,7 @@
  * permissions of other clusters. Writing them by hand has the same effect.
  */
 import { isApiError } from '#src/api/api-error.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { ClusterRoleBinding, RoleBinding, Subject } from '#src/api/objects/access.ts';
 import { CLUSTER_ROLES, NAMESPACES } from '#src/api/resources.ts';
@@ -257,7 +257,7 @@ function roleFor({ client }: LocalWriter, asked: GrantRequest): { role: Role; de
 }
 
 /** Finds a kind by any of its names, such as `deployments`, `Deployment` or `deployments.apps`. */
-function kindOf(kinds: readonly Kind[], text: string): Kind | undefined {
+function kindOf(kinds: readonly ApiKind[], text: string): ApiKind | undefined {
   const wanted = text.toLowerCase();
   return kinds.find(({ resource, group, kind, singular, shortNames }) =>
     [`${resource}.${group}`, resource, kind.toLowerCase(), singular, ...shortNames].includes(wanted),

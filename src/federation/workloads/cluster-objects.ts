@@ -3,17 +3,17 @@
  * cluster id.
  */
 import { isApiError } from '#src/api/api-error.ts';
-import { importedName } from '#src/api/clusterset.ts';
-import { nothingOfSpec } from '#src/api/local-share.ts';
+import { importedServiceName } from '#src/api/clusterset.ts';
+import { idleSpecPatch } from '#src/api/local-share.ts';
 import { deepEqual, formatTime, type KubeObject } from '#src/api/object.ts';
 import { CONFIG_MAPS, ENDPOINT_SLICES, SECRETS, SERVICES, type ResourceRef } from '#src/api/resources.ts';
 import {
   FEDERATION_MANAGER as MANAGER,
-  HERE_ANNOTATION,
-  HOME_LABEL,
+  LOCAL_SHARE_ANNOTATION,
+  OWNER_CLUSTER_LABEL,
   SERVICE_NAME_LABEL,
-  STATUS_HERE_ANNOTATION,
-  SERVICE_LABEL,
+  LOCAL_STATUS_ANNOTATION,
+  MULTICLUSTER_SERVICE_LABEL,
 } from '#src/api/well-known.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { Federation } from '#src/federation/federation.ts';
@@ -23,7 +23,7 @@ import type { LocalWriter } from './default-access.ts';
 import { performStep } from './local-writes.ts';
 import { PROVIDER_LABEL, SILENT_MS } from './members.ts';
 import { typeOf } from './records.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { KNOWN_CLUSTERS } from './known-clusters.ts';
 import { KEYS_SECRET } from './secret-keys.ts';
 import type { ClusterView } from '#src/federation/own-records.ts';
@@ -249,7 +249,7 @@ async function releaseCopies(writer: LocalWriter): Promise<void> {
   for (const kind of writer.client.kinds()) {
     if (seen.has(kind.storagePrefix) || !kind.verbs.includes('list') || !kind.verbs.includes('patch')) continue;
     seen.add(kind.storagePrefix);
-    for (const copy of await allOf(writer, kind, HOME_LABEL))
+    for (const copy of await allOf(writer, kind, OWNER_CLUSTER_LABEL))
       await unlessRefused(() => performStep(writer, kind, { type: 'release', key: '', copy }));
   }
 }
@@ -271,9 +271,9 @@ async function unmarkObjects(writer: LocalWriter): Promise<void> {
     }
   }
   // Objects that were still waiting for a placement have no binding, and are found by their annotation.
-  for (const kind of writer.client.kinds().filter((one) => Object.keys(nothingOfSpec(one)).length > 0)) {
+  for (const kind of writer.client.kinds().filter((one) => Object.keys(idleSpecPatch(one)).length > 0)) {
     for (const { metadata } of await allOf(writer, kind)) {
-      if (metadata?.annotations?.[HERE_ANNOTATION] === undefined) continue;
+      if (metadata?.annotations?.[LOCAL_SHARE_ANNOTATION] === undefined) continue;
       await unlessRefused(() =>
         performStep(writer, kind, { type: 'mark', key: '', object: { metadata }, here: undefined }),
       );
@@ -281,18 +281,22 @@ async function unmarkObjects(writer: LocalWriter): Promise<void> {
   }
 }
 
-async function unmark(writer: LocalWriter, kind: Kind, metadata: { name: string; namespace?: string }): Promise<void> {
+async function unmark(
+  writer: LocalWriter,
+  kind: ApiKind,
+  metadata: { name: string; namespace?: string },
+): Promise<void> {
   const { name, ...place } = metadata;
   const { metadata: { annotations = {} } = {} } = await writer.client.get<KubeObject>(kind, name, place);
-  if (annotations[HERE_ANNOTATION] === undefined && annotations[STATUS_HERE_ANNOTATION] === undefined) return;
+  if (annotations[LOCAL_SHARE_ANNOTATION] === undefined && annotations[LOCAL_STATUS_ANNOTATION] === undefined) return;
   await performStep(writer, kind, { type: 'mark', key: '', object: { metadata }, here: undefined });
 }
 
 async function removeImports(writer: LocalWriter): Promise<void> {
-  for (const service of await allOf(writer, SERVICES, SERVICE_LABEL)) {
+  for (const service of await allOf(writer, SERVICES, MULTICLUSTER_SERVICE_LABEL)) {
     const { name = '', namespace = '', labels = {} } = service.metadata ?? {};
-    const exported = labels[SERVICE_LABEL] ?? '';
-    if (name !== importedName(exported)) continue;
+    const exported = labels[MULTICLUSTER_SERVICE_LABEL] ?? '';
+    if (name !== importedServiceName(exported)) continue;
     await remove(writer, IMPORTS, { metadata: { name: exported, namespace } });
     for (const slice of await allOf(writer, ENDPOINT_SLICES, `${SERVICE_NAME_LABEL}=${name}`, namespace))
       await remove(writer, ENDPOINT_SLICES, slice);

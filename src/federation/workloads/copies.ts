@@ -2,10 +2,10 @@
  * Computes the desired form of a propagated object in one cluster, with its share of the replicas and its overrides
  * applied.
  */
-import { nothingOfSpec } from '#src/api/local-share.ts';
+import { idleSpecPatch } from '#src/api/local-share.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { differenceOf } from '#src/api/patch/merge-patch.ts';
-import { HOME_LABEL } from '#src/api/well-known.ts';
+import { computeMergePatch } from '#src/api/patch/merge-patch.ts';
+import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import type { Member } from '../placement/member.ts';
 import { overridden } from '../placement/overrides.ts';
@@ -20,7 +20,7 @@ export const KEEP_ANNOTATION = 'kontiki/keep';
 function formFor(record: ObjectRecord, placement: PlacementRecord, member: Member): KubeObject {
   const share = placement.shares[member.name] ?? placement.lost?.[member.name] ?? keptIn(placement, member.name);
   const { object, overrides } = record;
-  if (share === undefined) return withSpec(object, nothingOfSpec(object));
+  if (share === undefined) return withSpec(object, idleSpecPatch(object));
   const total = Object.values(placement.shares).reduce((sum, { replicas }) => sum + replicas, 0);
   // The share is capped, because the federation's leader writes the placement and must not be able to assign more
   // replicas than the owner cluster asks for.
@@ -46,7 +46,7 @@ export function copyFor(record: ObjectRecord, placement: PlacementRecord, member
     ...form,
     metadata: {
       ...place,
-      labels: { ...labels, ...preservedOf(record, placement), [HOME_LABEL]: record.home },
+      labels: { ...labels, ...preservedOf(record, placement), [OWNER_CLUSTER_LABEL]: record.home },
       ...(isKept ? { annotations: { ...annotations, [KEEP_ANNOTATION]: 'true' } } : annotations && { annotations }),
     },
   };
@@ -70,7 +70,7 @@ export function hereFor(
   { isFinished = false }: { isFinished?: boolean } = {},
 ): object {
   const form = formFor(record, placement, member);
-  return (differenceOf(record.object, isFinished ? form : withoutTtl(form)) ?? {}) as object;
+  return (computeMergePatch(record.object, isFinished ? form : withoutTtl(form)) ?? {}) as object;
 }
 
 /**

@@ -2,11 +2,11 @@
  * Plans a cluster's work for the placements that include it: the copies to write and delete, and the status to report
  * about them. Pure.
  */
-import { isSuspendedIn } from '#src/api/claims.ts';
-import { changesOf } from '#src/api/copy-changes.ts';
-import { asHere, nothingOfSpec } from '#src/api/local-share.ts';
+import { isPropagationSuspended } from '#src/api/claims.ts';
+import { recordedCopyEdits } from '#src/api/copy-changes.ts';
+import { idleSpecPatch, localClusterView } from '#src/api/local-share.ts';
 import { formatTime, type KubeObject } from '#src/api/object.ts';
-import { CHANGES_ANNOTATION, HERE_ANNOTATION, HOME_LABEL } from '#src/api/well-known.ts';
+import { COPY_EDITS_ANNOTATION, LOCAL_SHARE_ANNOTATION, OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import { isFault } from '#src/base/fault.ts';
 import type { Author } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
@@ -119,7 +119,7 @@ function planCopy(key: ObjectKey, record: ObjectRecord, planned: PlacementRecord
   const why = input.unaccepted?.get(key);
   if (!isHome && !isHere(placement, self.name)) {
     // The rejection is reported for as long as it lasts, so that other clusters keep running the replicas.
-    const isCopy = object?.metadata?.labels?.[HOME_LABEL] === record.home;
+    const isCopy = object?.metadata?.labels?.[OWNER_CLUSTER_LABEL] === record.home;
     if (why !== undefined && why.isWaiting !== true && !isCopy)
       return { share: { ...refusedShare(record, why.message), isRefused: true } };
     return { edit: lastEdit(key, record, placement, input) };
@@ -129,7 +129,7 @@ function planCopy(key: ObjectKey, record: ObjectRecord, planned: PlacementRecord
     if (isHome) {
       if (object === undefined) return {};
       const policy = input.own?.get(key)?.policy ?? record.policy;
-      if (policy !== undefined && isSuspendedIn(policy.spec, self.name))
+      if (policy !== undefined && isPropagationSuspended(policy.spec, self.name))
         return runsNothing(object) ? {} : shareOf(object, record, placement, input);
       // The overrides come from this cluster's own store, so that no other cluster can decide how an object is changed
       // in its owner cluster.
@@ -141,15 +141,15 @@ function planCopy(key: ObjectKey, record: ObjectRecord, planned: PlacementRecord
       return record.isWithheld === true ? refusal(withheld(record.home, self.name)) : {};
     }
     if (why !== undefined) return unaccepted(key, why, { record, placement, object }, input);
-    if (isSuspendedIn(record.policy?.spec ?? {}, self.name))
+    if (isPropagationSuspended(record.policy?.spec ?? {}, self.name))
       return object === undefined ? {} : shareOf(object, record, placement, input);
     const { copy, form } = formOf(record, placement, input);
-    const takesOver = object !== undefined && object.metadata?.labels?.[HOME_LABEL] !== record.home;
+    const takesOver = object !== undefined && object.metadata?.labels?.[OWNER_CLUSTER_LABEL] !== record.home;
     const isFormer = object?.metadata?.annotations?.[FORMER_HOME_ANNOTATION] === record.home;
     if (takesOver && !isFormer && !mayTakeOver(record)) {
       return refusal(`${key} exists in this cluster already; conflictResolution: Overwrite would take it over`);
     }
-    const last = object === undefined || takesOver ? undefined : changesOf(object).at(-1);
+    const last = object === undefined || takesOver ? undefined : recordedCopyEdits(object).at(-1);
     if (object !== undefined && !takesOver) {
       const edit = reportOf(record, { key, copy, object }, input);
       // A difference without a recorded change was left by a leader that died during a write. No user asked for it, so
@@ -163,7 +163,7 @@ function planCopy(key: ObjectKey, record: ObjectRecord, planned: PlacementRecord
     const annotations = {
       ...copy.metadata?.annotations,
       [FORM_ANNOTATION]: form,
-      ...(last === undefined ? {} : { [CHANGES_ANNOTATION]: last.id }),
+      ...(last === undefined ? {} : { [COPY_EDITS_ANNOTATION]: last.id }),
     };
     const wanted = { ...copy, metadata: { ...copy.metadata, annotations } };
     return { step: { type: 'apply', key, copy: wanted, takesOver, over: takesOver ? undefined : object } };
@@ -198,7 +198,7 @@ function unaccepted(
   input: CopyPlanInput,
 ): Result {
   const refused = refusedShare(record, message);
-  if (object?.metadata?.labels?.[HOME_LABEL] !== record.home)
+  if (object?.metadata?.labels?.[OWNER_CLUSTER_LABEL] !== record.home)
     return { share: isWaiting === true ? refused : { ...refused, isRefused: true } };
   const share = shareOf(object, record, placement, input);
   // A copy that is already up to date needs no write, and so no confirmation.
@@ -218,7 +218,7 @@ function withKept(
 ): PlacementRecord {
   const share = placement.shares[name];
   if (object === undefined || share === undefined) return placement;
-  const replicas = keptReplicas(record, placement, name, replicasOf(asHere(object)) ?? 0);
+  const replicas = keptReplicas(record, placement, name, replicasOf(localClusterView(object)) ?? 0);
   return replicas === share.replicas
     ? placement
     : { ...placement, shares: { ...placement.shares, [name]: { replicas } } };
@@ -264,7 +264,7 @@ function mayTakeOver({ object, policy }: ObjectRecord): boolean {
 
 /** Whether the object has not been started in its owner cluster. */
 const runsNothing = (object: KubeObject): boolean =>
-  object.metadata?.annotations?.[HERE_ANNOTATION] === JSON.stringify({ spec: nothingOfSpec(object) });
+  object.metadata?.annotations?.[LOCAL_SHARE_ANNOTATION] === JSON.stringify({ spec: idleSpecPatch(object) });
 
 function marking(
   key: ObjectKey,
@@ -277,7 +277,9 @@ function marking(
   const patch = hereFor(record, placement, self, { isFinished });
   // If the status is not aggregated, an object that is unchanged here needs no annotation.
   const here = hasSummedStatus(object) || Object.keys(patch).length > 0 ? JSON.stringify(patch) : undefined;
-  return object.metadata?.annotations?.[HERE_ANNOTATION] === here ? undefined : { type: 'mark', key, object, here };
+  return object.metadata?.annotations?.[LOCAL_SHARE_ANNOTATION] === here
+    ? undefined
+    : { type: 'mark', key, object, here };
 }
 
 /** Whether a Job has finished in all clusters. Its status in the owner cluster is the aggregate. */
@@ -300,7 +302,7 @@ function shareOf(
   { self, nowMs, reported }: CopyPlanInput,
 ): Pick<Result, 'share'> {
   if (!isHere(placement, self.name)) return {};
-  const { status } = asHere(object);
+  const { status } = localClusterView(object);
   const replicas = placement.shares[self.name]?.replicas;
   const seen = { ...object, status, ...(replicas === undefined ? {} : { spec: { ...object.spec, replicas } }) };
   const health = healthOf(seen);
@@ -334,11 +336,11 @@ function leftOver(key: ObjectKey, object: KubeObject, input: CopyPlanInput): Ste
   const { self, members, records, placements } = input;
   const { labels, annotations, deletionTimestamp } = object.metadata ?? {};
   const record = records.get(key);
-  const home = labels?.[HOME_LABEL];
+  const home = labels?.[OWNER_CLUSTER_LABEL];
   if (deletionTimestamp !== undefined) return undefined;
   if (home === undefined) {
     const isSpread = record?.home === self.name || input.awaiting.has(key);
-    return annotations?.[HERE_ANNOTATION] === undefined || isSpread
+    return annotations?.[LOCAL_SHARE_ANNOTATION] === undefined || isSpread
       ? undefined
       : { type: 'mark', key, object, here: undefined };
   }
@@ -385,8 +387,8 @@ function lastEdit(
 ): Edit | undefined {
   const { self, objects } = input;
   const object = objects.get(key);
-  if (object?.metadata?.labels?.[HOME_LABEL] !== record.home || record.sealed !== undefined) return undefined;
-  if (changesOf(object).length === 0) return undefined;
+  if (object?.metadata?.labels?.[OWNER_CLUSTER_LABEL] !== record.home || record.sealed !== undefined) return undefined;
+  if (recordedCopyEdits(object).length === 0) return undefined;
   // The copy is compared with its current number of replicas, so that losing its share does not count as an edit.
   const shares = { ...placement.shares, [self.name]: { replicas: replicasOf(object) ?? 0 } };
   const copy = copyFor(record, { ...placement, shares }, self);

@@ -19,7 +19,7 @@ import {
   VOLUME_CLAIMS,
   type ResourceRef,
 } from '#src/api/resources.ts';
-import { FEDERATION_MANAGER, HOME_LABEL, SERVICE_LABEL } from '#src/api/well-known.ts';
+import { FEDERATION_MANAGER, MULTICLUSTER_SERVICE_LABEL, OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import {
@@ -229,7 +229,7 @@ export async function openAtFirst(
   const { items } = await client.list(NAMESPACES);
   const opened = items.flatMap(({ metadata }) => (used.has(metadata?.name ?? '') ? [metadata?.name ?? ''] : []));
   for (const namespace of opened) await openNamespace(writer, namespace, federation, [...used.get(namespace)!]);
-  const imported = await client.list(SERVICES, { labelSelector: SERVICE_LABEL, isLean: true });
+  const imported = await client.list(SERVICES, { labelSelector: MULTICLUSTER_SERVICE_LABEL, isLean: true });
   for (const namespace of new Set(imported.items.map(({ metadata }) => metadata?.namespace ?? ''))) {
     const binding = bindingOf('RoleBinding', `${marker}:imports`, IMPORTS, [group(marker)]);
     if (!used.has(namespace)) await ignoreExisting(client.create(ROLE_BINDINGS, binding, { namespace, term }));
@@ -282,7 +282,7 @@ async function isOpenToAll({ client }: LocalWriter, namespace: string, federatio
 /** Whether this cluster's users have objects in a namespace that another cluster created. */
 export async function hasOwnObjects({ client }: LocalWriter, namespace: string): Promise<boolean> {
   for (const resource of [...HOLDING, DEPLOYMENTS, STATEFUL_SETS, DAEMON_SETS, CRON_JOBS]) {
-    const selector = `!${HOME_LABEL},!${SERVICE_LABEL}`;
+    const selector = `!${OWNER_CLUSTER_LABEL},!${MULTICLUSTER_SERVICE_LABEL}`;
     const { items } = await client.list(resource, { namespace, labelSelector: selector, isLean: true });
     if (items.some((one) => !GIVEN.has(one.metadata?.name ?? '') && controllerOf(one) === undefined)) return true;
   }

@@ -11,14 +11,14 @@
  * and a leader can crash between any two. Each step therefore stores its receipt in the same write as its effect, and
  * is safe to repeat. Without the receipts, a repeated step could apply an old edit again and undo a newer change.
  */
-import { changesAfter, changesOf, type CopyChange } from '#src/api/copy-changes.ts';
+import { copyEditsAfter, type PropagatedCopyEdit, recordedCopyEdits } from '#src/api/copy-changes.ts';
 import { typeNameOf } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { withEmptied } from '#src/api/patch/emptied.ts';
-import { applyMergePatch, differenceOf } from '#src/api/patch/merge-patch.ts';
-import { strategicDifference } from '#src/api/patch/strategic-difference.ts';
+import { restoreEmptyCollections } from '#src/api/patch/emptied.ts';
+import { applyMergePatch, computeMergePatch } from '#src/api/patch/merge-patch.ts';
+import { computeStrategicMergePatch } from '#src/api/patch/strategic-difference.ts';
 import { applyStrategicMerge } from '#src/api/patch/strategic-merge.ts';
-import { TAKEN_ANNOTATION } from '#src/api/well-known.ts';
+import { ACCEPTED_EDITS_ANNOTATION } from '#src/api/well-known.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { clusterOfAuthor, type Author } from '#src/federation/identities.ts';
 import type { ObjectRecord } from './records.ts';
@@ -61,9 +61,9 @@ export const patchOf = (edit: object): object =>
  * equality, because a former leader of the cluster may see a copy that is older than the record. Earlier releases write
  * only the `heard` entry under the cluster's name.
  */
-export function unreported(copy: KubeObject, { heard = {} }: ObjectRecord, self: Author): CopyChange[] {
+export function unreported(copy: KubeObject, { heard = {} }: ObjectRecord, self: Author): PropagatedCopyEdit[] {
   const last = Number(heard[self] ?? -1);
-  return changesAfter(changesOf(copy), heard[clusterOfAuthor(self)]).filter(({ id }) => Number(id) > last);
+  return copyEditsAfter(recordedCopyEdits(copy), heard[clusterOfAuthor(self)]).filter(({ id }) => Number(id) > last);
 }
 
 /**
@@ -113,10 +113,12 @@ export function inForce(record: ObjectRecord): ObjectRecord {
 const typeNameFor = ({ apiVersion = '', kind = '' }: KubeObject): string => typeNameOf(apiVersion, kind) ?? '';
 
 /** The changes recorded on a copy, as one merge patch for the effective object; undefined if it already has them. */
-export function editOfChanges(object: KubeObject, changes: CopyChange[]): object | undefined {
+export function editOfChanges(object: KubeObject, changes: PropagatedCopyEdit[]): object | undefined {
   const type = typeNameFor(object);
   const changed = changes.reduce<unknown>((value, { patch = {} }) => applyStrategicMerge(value, patch, type), object);
-  return differenceOf(withEmptied(object, changed), withEmptied(changed, object)) as object | undefined;
+  return computeMergePatch(restoreEmptyCollections(object, changed), restoreEmptyCollections(changed, object)) as
+    | object
+    | undefined;
 }
 
 // ── take ────────────────────────────────────────────────────────────────────
@@ -150,10 +152,14 @@ export function untaken({ object, edits = [] }: ObjectRecord, atHome: KubeObject
 export function changeAtHome({ edit, before }: Untaken, atHome: KubeObject): object | undefined {
   const type = typeNameFor(before);
   const sent = asSent(atHome);
-  const change = strategicDifference({ ...before }, applyMergePatch(before, edit) as Record<string, unknown>, type);
+  const change = computeStrategicMergePatch(
+    { ...before },
+    applyMergePatch(before, edit) as Record<string, unknown>,
+    type,
+  );
   const merged = change === undefined ? sent : applyStrategicMerge(sent, change, type);
   const wanted = applyMergePatch(merged, withoutLists(patchOf(edit)) ?? {});
-  return differenceOf(withEmptied(sent, wanted), wanted) as object | undefined;
+  return computeMergePatch(restoreEmptyCollections(sent, wanted), wanted) as object | undefined;
 }
 
 /** Removes all lists from a merge patch. Returns undefined if nothing is left. */
@@ -177,14 +183,14 @@ export function takingOf(one: Untaken, atHome: KubeObject): object | undefined {
   const cluster = clusterOfAuthor(stamp.author);
   const others = Object.entries(takenBy(atHome)).filter(([author]) => clusterOfAuthor(author) !== cluster);
   const receipt = JSON.stringify({ ...Object.fromEntries(others), [stamp.author]: stamp.id });
-  const annotations = { ...change?.metadata?.annotations, [TAKEN_ANNOTATION]: receipt };
+  const annotations = { ...change?.metadata?.annotations, [ACCEPTED_EDITS_ANNOTATION]: receipt };
   return { ...change, metadata: { ...change?.metadata, annotations } };
 }
 
 /** For each author, the id of the last edit that was applied to the object. */
 function takenBy({ metadata }: KubeObject): Record<Author, unknown> {
   try {
-    const taken: unknown = JSON.parse(metadata?.annotations?.[TAKEN_ANNOTATION] ?? '{}');
+    const taken: unknown = JSON.parse(metadata?.annotations?.[ACCEPTED_EDITS_ANNOTATION] ?? '{}');
     return isRecord(taken) ? taken : {};
   } catch {
     return {}; // The annotation is malformed.

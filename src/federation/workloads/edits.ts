@@ -1,11 +1,11 @@
 /** Compares a copy with its desired form, and defines the steps that bring it back to that form. Pure. */
-import { withImplied } from '#src/api/always-written.ts';
-import { EDITABLE } from '#src/api/copy-changes.ts';
+import { withImpliedValues } from '#src/api/always-written.ts';
+import { EDITABLE_COPY_KINDS } from '#src/api/copy-changes.ts';
 import { applyDefaults } from '#src/api/defaults.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { deepCopy, type KubeObject } from '#src/api/object.ts';
-import { applyMergePatch, differenceOf } from '#src/api/patch/merge-patch.ts';
-import { HOME_LABEL } from '#src/api/well-known.ts';
+import { applyMergePatch, computeMergePatch } from '#src/api/patch/merge-patch.ts';
+import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import type { ObjectKey } from './records.ts';
 import { asSent } from './sent-form.ts';
 
@@ -13,11 +13,11 @@ import { asSent } from './sent-form.ts';
  * The changes that users made to a copy since it was written in this form, as a merge patch; undefined if there are
  * none.
  */
-export function editOf(kind: Kind, form: KubeObject, stored: KubeObject): object | undefined {
-  if (!EDITABLE.has(kind.kind)) return undefined;
+export function editOf(kind: ApiKind, form: KubeObject, stored: KubeObject): object | undefined {
+  if (!EDITABLE_COPY_KINDS.has(kind.kind)) return undefined;
   const given = deepCopy(form);
   applyDefaults(kind, given);
-  return differenceOf(comparable(kind, given), comparable(kind, stored)) as object | undefined;
+  return computeMergePatch(comparable(kind, given), comparable(kind, stored)) as object | undefined;
 }
 
 /**
@@ -38,20 +38,20 @@ export function withAdded(form: KubeObject, stored: KubeObject): KubeObject {
 }
 
 /** The merge patch that reduces a copy to its desired form; undefined if the copy has nothing extra. */
-export function excessOf(kind: Kind, form: KubeObject, stored: KubeObject): object | undefined {
-  if (!EDITABLE.has(kind.kind)) return undefined;
+export function excessOf(kind: ApiKind, form: KubeObject, stored: KubeObject): object | undefined {
+  if (!EDITABLE_COPY_KINDS.has(kind.kind)) return undefined;
   const given = deepCopy(form);
   applyDefaults(kind, given);
-  return differenceOf(comparable(kind, stored), comparable(kind, given)) as object | undefined;
+  return computeMergePatch(comparable(kind, stored), comparable(kind, given)) as object | undefined;
 }
 
 /**
  * The parts of an object that are compared. Annotations are ignored, because programs use them for things that concern
  * only one cluster.
  */
-function comparable({ typeName }: Kind, object: KubeObject): object {
-  const { metadata = {}, apiVersion: _version, kind: _kind, ...fields } = asSent(withImplied(typeName, object));
-  const { [HOME_LABEL]: _home, ...labels } = metadata.labels ?? {};
+function comparable({ typeName }: ApiKind, object: KubeObject): object {
+  const { metadata = {}, apiVersion: _version, kind: _kind, ...fields } = asSent(withImpliedValues(typeName, object));
+  const { [OWNER_CLUSTER_LABEL]: _home, ...labels } = metadata.labels ?? {};
   return { ...fields, metadata: { labels } };
 }
 

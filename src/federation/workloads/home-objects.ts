@@ -1,10 +1,10 @@
 /** The work of an owner cluster (`home`): it publishes its objects, and applies the edits made to their copies. */
 import { isApiError } from '#src/api/api-error.ts';
-import { decidingPolicy, isSuspendedIn } from '#src/api/claims.ts';
-import { EDITABLE } from '#src/api/copy-changes.ts';
+import { findGoverningPolicy, isPropagationSuspended } from '#src/api/claims.ts';
+import { EDITABLE_COPY_KINDS } from '#src/api/copy-changes.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
-import { HERE_ANNOTATION } from '#src/api/well-known.ts';
+import { LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
 import { Fault } from '#src/base/fault.ts';
 import { inSlices } from '#src/base/slices.ts';
 import { type ClusterName, OBJECTS } from '#src/federation/shared-records.ts';
@@ -84,7 +84,7 @@ export class Publisher {
     const waiting = new Map<string, { sinceMs: number; isReported: boolean }>();
     for (const key of awaiting) {
       const object = objects.get(key);
-      if (object?.metadata?.annotations?.[HERE_ANNOTATION] === undefined) continue;
+      if (object?.metadata?.annotations?.[LOCAL_SHARE_ANNOTATION] === undefined) continue;
       const uid = object.metadata.uid ?? '';
       const nowMs = this.#context.options.clock.monotonicMs();
       const wait = this.#waiting.get(uid) ?? { sinceMs: nowMs, isReported: false };
@@ -94,7 +94,7 @@ export class Publisher {
       const isAllowed =
         record !== undefined &&
         own !== undefined &&
-        !isSuspendedIn(record.policy?.spec ?? {}, self) &&
+        !isPropagationSuspended(record.policy?.spec ?? {}, self) &&
         mayRunAlone(record, own);
       if (!wait.isReported) this.#warnLate(object, record, isAllowed);
       wait.isReported = true;
@@ -183,7 +183,7 @@ export class Publisher {
     if (resource === undefined) return 'conflict';
     if (change === undefined) return { object };
     const changed = applyMergePatch(object, change) as KubeObject;
-    const refusal = await acceptance.refusedEdit(object, changed, EDITABLE.has(object.kind ?? ''));
+    const refusal = await acceptance.refusedEdit(object, changed, EDITABLE_COPY_KINDS.has(object.kind ?? ''));
     if (refusal !== undefined) return { object, refusal };
     try {
       const { apiVersion, kind } = object;
@@ -238,7 +238,7 @@ export class Publisher {
 
   #missingOverrides(object: KubeObject): string {
     const { local } = this.#context;
-    const policy = decidingPolicy(object, local.policies());
+    const policy = findGoverningPolicy(object, local.policies());
     const present = new Set(local.overrides().map(({ metadata }) => `${metadata?.namespace}/${metadata?.name}`));
     const missing = (policy?.spec.dependentOverrides ?? []).filter(
       (name) => !present.has(`${policy?.metadata?.namespace}/${name}`),

@@ -2,8 +2,8 @@
  * Writes what users see of a propagated object in its owner cluster: its aggregated status, its ResourceBinding, and
  * Events.
  */
-import { isSuspendedIn } from '#src/api/claims.ts';
-import { asHere } from '#src/api/local-share.ts';
+import { isPropagationSuspended } from '#src/api/claims.ts';
+import { localClusterView } from '#src/api/local-share.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import { untilExpiredMs, watchClock, type ClockReading } from '#src/base/stored-time.ts';
@@ -87,7 +87,7 @@ export class HomeStatus {
   ): Promise<void> {
     this.#recordWarnings(key, object, spread);
     const resource = this.#context.local.resourceOf(typeOf(object));
-    const status = statusAtHome(spread) ?? (asHere(object).status as object | undefined);
+    const status = statusAtHome(spread) ?? (localClusterView(object).status as object | undefined);
     if (resource !== undefined && status !== undefined && !deepEqual(status, object.status ?? {})) {
       await writeStatus(writer, resource, object, status);
     }
@@ -188,7 +188,7 @@ export function bindingOf({ record, placement, reported }: PropagatedObject): Ku
         condition('FullyApplied', isApplied, isApplied ? 'FullyAppliedSuccess' : 'FullyAppliedFailed', refusal),
       ],
       aggregatedStatus: asked.map((name) =>
-        aggregated(name, reported.get(name), isSuspendedIn(record.policy?.spec ?? {}, name)),
+        aggregated(name, reported.get(name), isPropagationSuspended(record.policy?.spec ?? {}, name)),
       ),
       schedulerObservedGeneration: 1,
       ...(placement.affinityName === undefined ? {} : { schedulerObservingAffinityName: placement.affinityName }),

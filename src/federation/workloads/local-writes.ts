@@ -1,14 +1,14 @@
 /** Executes the steps of a plan in this cluster, fenced by the term of its leader. */
 import { isApiError } from '#src/api/api-error.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { NAMESPACES, type ResourceRef } from '#src/api/resources.ts';
 import {
-  CHANGES_ANNOTATION,
+  COPY_EDITS_ANNOTATION,
   FEDERATION_MANAGER as MANAGER,
-  HERE_ANNOTATION,
-  HOME_LABEL,
-  STATUS_HERE_ANNOTATION,
+  LOCAL_SHARE_ANNOTATION,
+  LOCAL_STATUS_ANNOTATION,
+  OWNER_CLUSTER_LABEL,
 } from '#src/api/well-known.ts';
 import type { Client } from '#src/client/client.ts';
 import { KEEP_ANNOTATION } from './copies.ts';
@@ -62,25 +62,27 @@ export async function performStep(
       await client.delete(resource, name, { ...place, preconditions, term, propagationPolicy: 'Background' });
     } else if (step.type === 'release') {
       await change({
-        labels: { [HOME_LABEL]: null },
+        labels: { [OWNER_CLUSTER_LABEL]: null },
         annotations: {
           [FORM_ANNOTATION]: null,
           [KEEP_ANNOTATION]: null,
           [ADDED_ANNOTATION]: null,
-          [CHANGES_ANNOTATION]: null,
-          ...(annotations?.[KEEP_ANNOTATION] === 'true' ? {} : { [FORMER_HOME_ANNOTATION]: labels?.[HOME_LABEL] }),
+          [COPY_EDITS_ANNOTATION]: null,
+          ...(annotations?.[KEEP_ANNOTATION] === 'true'
+            ? {}
+            : { [FORMER_HOME_ANNOTATION]: labels?.[OWNER_CLUSTER_LABEL] }),
         },
       });
     } else {
       const here = step.here ?? null;
       const { status } = step.object as KubeObject & { status?: object };
       // An object that has so far run only here has this cluster's own status, which is preserved.
-      const isFirst = annotations?.[HERE_ANNOTATION] === undefined && status !== undefined;
+      const isFirst = annotations?.[LOCAL_SHARE_ANNOTATION] === undefined && status !== undefined;
       const own =
         here === null
-          ? { [STATUS_HERE_ANNOTATION]: null }
-          : isFirst && { [STATUS_HERE_ANNOTATION]: JSON.stringify(status) };
-      await change({ annotations: { [HERE_ANNOTATION]: here, ...own } });
+          ? { [LOCAL_STATUS_ANNOTATION]: null }
+          : isFirst && { [LOCAL_STATUS_ANNOTATION]: JSON.stringify(status) };
+      await change({ annotations: { [LOCAL_SHARE_ANNOTATION]: here, ...own } });
     }
   } catch (error) {
     // After a conflict, the next round sees the copy's current state.
@@ -110,7 +112,7 @@ async function unlessEdited(
       if (!isApiError(error, 'Conflict') || tries === TRIES_MAX) throw error;
     }
     const now = (await found(client, resource, name, namespace))?.metadata;
-    if (now?.uid !== uid || now?.annotations?.[CHANGES_ANNOTATION] !== annotations?.[CHANGES_ANNOTATION])
+    if (now?.uid !== uid || now?.annotations?.[COPY_EDITS_ANNOTATION] !== annotations?.[COPY_EDITS_ANNOTATION])
       return undefined;
     resourceVersion = now?.resourceVersion ?? '';
   }
@@ -119,7 +121,7 @@ async function unlessEdited(
 async function applyCopy(writer: LocalWriter, resource: ResourceRef, copy: KubeObject): Promise<KubeObject> {
   const { client, term, federation } = writer;
   const open = async (name: string): Promise<void> => {
-    const home = copy.metadata?.labels?.[HOME_LABEL];
+    const home = copy.metadata?.labels?.[OWNER_CLUSTER_LABEL];
     if (federation !== undefined && home !== undefined) await openNamespace(writer, name, federation, [home]);
   };
   const { name = '', namespace } = copy.metadata ?? {};
@@ -163,7 +165,7 @@ async function found(
  */
 export async function makeExact(
   { client, term }: LocalWriter,
-  kind: Kind,
+  kind: ApiKind,
   { form, written }: { form: KubeObject; written: KubeObject },
 ): Promise<KubeObject> {
   const { name = '', namespace, uid } = written.metadata ?? {};

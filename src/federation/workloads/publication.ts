@@ -1,7 +1,7 @@
 /** Computes what an owner cluster publishes: the objects that its policies select. Pure. */
-import { decidingPolicy, mayTravel, selects } from '#src/api/claims.ts';
+import { findGoverningPolicy, isPropagatable, selectorMatchPrecision } from '#src/api/claims.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
-import { HOME_LABEL } from '#src/api/well-known.ts';
+import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import { dependenciesOf } from '../placement/dependencies.ts';
 import type { OverridePolicy } from '../placement/overrides.ts';
@@ -100,7 +100,7 @@ function lackingEdits(
 }
 
 const isPresent = ({ metadata }: KubeObject): boolean =>
-  metadata?.deletionTimestamp === undefined && metadata?.labels?.[HOME_LABEL] === undefined;
+  metadata?.deletionTimestamp === undefined && metadata?.labels?.[OWNER_CLUSTER_LABEL] === undefined;
 
 const formerHomeOf = ({ metadata }: KubeObject): ClusterName => metadata?.annotations?.[FORMER_HOME_ANNOTATION] ?? '';
 
@@ -146,7 +146,7 @@ function recordFor(object: KubeObject, input: Published, known: ObjectRecord | u
 function newRecordFor(object: KubeObject, input: Published, known: ObjectRecord | undefined): Publishable {
   // The record of an earlier object with this name must not cause a new object to be propagated.
   const own = known?.home === input.self && known.uid === object.metadata?.uid ? known : undefined;
-  const found = decidingPolicy(object, input.policies, own?.policy?.uid);
+  const found = findGoverningPolicy(object, input.policies, own?.policy?.uid);
   if (found !== undefined && own?.policy === undefined && !hasOverrides(found, input.overrides)) return 'held';
   const generation = object.metadata?.generation ?? 0;
   const isLater = found?.spec.activationPreference === 'Lazy' && own?.generation === generation;
@@ -184,7 +184,7 @@ function policyOf({ metadata = {}, spec }: PropagationPolicy): NonNullable<Objec
 
 const concerns = ({ metadata, spec }: OverridePolicy, object: KubeObject): boolean =>
   (metadata?.namespace === undefined || metadata.namespace === object.metadata?.namespace) &&
-  (spec.resourceSelectors === undefined || selects(spec.resourceSelectors, object) > 0);
+  (spec.resourceSelectors === undefined || selectorMatchPrecision(spec.resourceSelectors, object) > 0);
 
 function overrideOf({ metadata = {}, spec }: OverridePolicy): OverridePolicy {
   const { name = '', namespace } = metadata;
@@ -201,7 +201,7 @@ function addNeeds(key: ObjectKey, record: ObjectRecord, input: Published, wanted
     const needed = keyOfObject({ apiVersion: 'v1', kind, metadata: { namespace, name } });
     const object = input.objects.get(needed);
     const held = input.records.get(needed);
-    if (object === undefined || !isPresent(object) || !mayTravel(object)) continue;
+    if (object === undefined || !isPresent(object) || !isPropagatable(object)) continue;
     if (held === undefined && isFormerCopy(object, input)) continue;
     if (((held ?? input.unproven.get(needed))?.home ?? input.self) !== input.self) continue;
     const known = wanted.get(needed) ?? recordOf(object, input, held);

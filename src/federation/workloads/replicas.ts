@@ -1,6 +1,6 @@
 /** Reads how many replicas an object asks for, and adapts a copy's spec to its share. */
 import type { KubeObject } from '#src/api/object.ts';
-import { parseQuantity, quantityMilliValue, quantityValue } from '#src/api/quantity.ts';
+import { parseQuantity, quantityMilliValue, quantityWholeValue } from '#src/api/quantity.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import type { Amounts } from '../placement/member.ts';
 import type { ObjectRecord, PlacementRecord, Share } from './records.ts';
@@ -71,7 +71,8 @@ export function requestOf(object: KubeObject): Amounts {
   for (const { resources } of (object as Workload).spec?.template?.spec?.containers ?? []) {
     for (const [name, text] of Object.entries(resources?.requests ?? {})) {
       const quantity = parseQuantity(text);
-      amounts[name] = (amounts[name] ?? 0) + (name === 'cpu' ? quantityMilliValue(quantity) : quantityValue(quantity));
+      amounts[name] =
+        (amounts[name] ?? 0) + (name === 'cpu' ? quantityMilliValue(quantity) : quantityWholeValue(quantity));
     }
   }
   return amounts;

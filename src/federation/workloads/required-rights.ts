@@ -7,11 +7,11 @@
  *   pods/account           Pods that run as a ServiceAccount, given by name, that has permissions here
  *   services/externalips   Services that claim addresses which are not their own
  */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { violationsOf } from '#src/api/pod-security.ts';
-import { HOME_LABEL, NAMESPACE_NAME_LABEL } from '#src/api/well-known.ts';
+import { podSecurityViolations } from '#src/api/pod-security.ts';
+import { NAMESPACE_NAME_LABEL, OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import { podTemplateOf } from '../placement/dependencies.ts';
 
 export interface Need {
@@ -34,7 +34,7 @@ export interface Surroundings {
   home: string;
 }
 
-type Placed = Pick<Kind, 'group' | 'resource'>;
+type Placed = Pick<ApiKind, 'group' | 'resource'>;
 
 export function needsOf(object: KubeObject, { group, resource }: Placed, here: Surroundings): Need[] {
   const { name = '', namespace } = object.metadata ?? {};
@@ -70,8 +70,10 @@ export function beyond(object: KubeObject, namespace: string, here: Surroundings
  * Pod Security, NetworkPolicies and webhooks.
  */
 function isPlain({ metadata = {} }: KubeObject, { stored, home }: Surroundings): boolean {
-  const labels = Object.keys(metadata.labels ?? {}).filter((one) => one !== HOME_LABEL && one !== NAMESPACE_NAME_LABEL);
-  return labels.length === 0 && (stored === undefined || stored.metadata?.labels?.[HOME_LABEL] === home);
+  const labels = Object.keys(metadata.labels ?? {}).filter(
+    (one) => one !== OWNER_CLUSTER_LABEL && one !== NAMESPACE_NAME_LABEL,
+  );
+  return labels.length === 0 && (stored === undefined || stored.metadata?.labels?.[OWNER_CLUSTER_LABEL] === home);
 }
 
 const CONTROL_PLANE = /^node-role\.kubernetes\.io\/(control-plane|master)$/u;
@@ -84,7 +86,7 @@ const CRITICAL = /^system-(cluster|node)-critical$/u;
 function hostAccessOf(pod: Pod): string[] {
   const { nodeName, priorityClassName = '', tolerations = [] } = pod.spec ?? {};
   return [
-    ...violationsOf('baseline', Number.POSITIVE_INFINITY, pod).map(({ reason }) => reason),
+    ...podSecurityViolations('baseline', Number.POSITIVE_INFINITY, pod).map(({ reason }) => reason),
     ...(nodeName === undefined || nodeName === '' ? [] : [`node ${nodeName}`]),
     ...(CRITICAL.test(priorityClassName) ? [`priority ${priorityClassName}`] : []),
     ...(tolerations.some(({ key = '' }) => CONTROL_PLANE.test(key)) ? ['nodes of the control plane'] : []),

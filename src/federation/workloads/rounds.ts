@@ -1,9 +1,9 @@
 /** The reconciliation rounds of a cluster's leader for propagated objects. Each round starts from the stored state. */
 import { isApiError } from '#src/api/api-error.ts';
-import type { Kind } from '#src/api/kinds.ts';
-import { asHere } from '#src/api/local-share.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
+import { localClusterView } from '#src/api/local-share.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
-import { HERE_ANNOTATION, HOME_LABEL } from '#src/api/well-known.ts';
+import { LOCAL_SHARE_ANNOTATION, OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
@@ -379,7 +379,7 @@ export class Rounds {
       if (isKnown || why.isWaiting === true) continue;
       const sender = this.#local.of(CLUSTER_TYPE).find(({ metadata }) => metadata?.name === record.home);
       this.#note(
-        stored?.metadata?.labels?.[HOME_LABEL] === record.home ? stored : sender,
+        stored?.metadata?.labels?.[OWNER_CLUSTER_LABEL] === record.home ? stored : sender,
         'Warning',
         'NotAccepted',
         why.message,
@@ -425,7 +425,7 @@ export class Rounds {
     return edit;
   }
 
-  #kindOf(object: KubeObject): Kind | undefined {
+  #kindOf(object: KubeObject): ApiKind | undefined {
     return this.#options.client.kinds().find((one) => typeOf(one) === typeOf(object));
   }
 
@@ -467,7 +467,8 @@ function copyOrNone(...[record, placement, self]: Parameters<typeof copyFor>): K
 
 /** Whether an object is a copy, or a propagated original. */
 const isMarked = ({ metadata }: KubeObject = {}): boolean =>
-  metadata?.labels?.[HOME_LABEL] !== undefined || metadata?.annotations?.[HERE_ANNOTATION] !== undefined;
+  metadata?.labels?.[OWNER_CLUSTER_LABEL] !== undefined ||
+  metadata?.annotations?.[LOCAL_SHARE_ANNOTATION] !== undefined;
 
 /**
  * Whether nothing of an object runs here any more: its copy is deleted or, in the owner cluster, its last Pod is gone.
@@ -475,8 +476,10 @@ const isMarked = ({ metadata }: KubeObject = {}): boolean =>
 function runsNothing(object: KubeObject | undefined, record: ObjectRecord | undefined): boolean {
   if (object === undefined) return true;
   const { replicas = 0, active = 0 } =
-    (asHere(object) as { status?: { replicas?: number; active?: number } }).status ?? {};
-  return object.metadata?.labels?.[HOME_LABEL] === undefined && record !== undefined && replicas + active === 0;
+    (localClusterView(object) as { status?: { replicas?: number; active?: number } }).status ?? {};
+  return (
+    object.metadata?.labels?.[OWNER_CLUSTER_LABEL] === undefined && record !== undefined && replicas + active === 0
+  );
 }
 
 /**

@@ -1,6 +1,6 @@
 /** Publishes this node's CSI drivers to the cluster: in its CSINode, and in labels and an annotation of its Node. */
 import { isApiError } from '#src/api/api-error.ts';
-import { CONTROLLER_ANNOTATION } from '#src/api/csi-volumes.ts';
+import { CSI_CONTROLLER_ANNOTATION } from '#src/api/csi-volumes.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { CSINode } from '#src/api/objects/storage.ts';
@@ -44,7 +44,7 @@ export async function writeCsiNode(
   const abilities = JSON.stringify(
     Object.fromEntries(drivers.filter((one) => one.abilities.length > 0).map((one) => [one.shown.name, one.abilities])),
   );
-  const annotations = { ...before?.metadata.annotations, [CONTROLLER_ANNOTATION]: abilities };
+  const annotations = { ...before?.metadata.annotations, [CSI_CONTROLLER_ANNOTATION]: abilities };
   if (before === undefined) {
     const { metadata } = await client.get<Node>(NODES, nodeName);
     const ownerReferences = [{ apiVersion: 'v1', kind: 'Node', name: nodeName, uid: metadata.uid ?? '' }];

@@ -1,7 +1,7 @@
 /** Queries a CSI driver's capabilities when it registers. */
-import type { ControllerAbility } from '#src/api/csi-volumes.ts';
+import type { CsiControllerCapability } from '#src/api/csi-volumes.ts';
 import type { CSINodeDriver } from '#src/api/objects/storage.ts';
-import { Causes } from '#src/api/validation/causes.ts';
+import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { validateLabels } from '#src/api/validation/metadata.ts';
 import { validateCsiNode } from '#src/api/validation/storage.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -32,7 +32,7 @@ const COUNT_MAX = 2 ** 31 - 1;
  * PluginCapability.Service.Type.
  */
 const NODE_RPC = { stage: 1, expand: 3, onePod: 5, mountGroup: 6 };
-const CONTROLLER_RPC: Record<number, ControllerAbility> = {
+const CONTROLLER_RPC: Record<number, CsiControllerCapability> = {
   1: 'create',
   2: 'attach',
   5: 'snapshot',
@@ -46,7 +46,7 @@ const SERVICE = { controller: 1, topology: 2 };
 export interface Registered extends Driver {
   readonly shown: CSINodeDriver;
   readonly topology: Readonly<Record<string, string>>;
-  readonly abilities: readonly ControllerAbility[];
+  readonly abilities: readonly CsiControllerCapability[];
 }
 
 /** Queries a driver's node information and capabilities. Faults: KUBELET_PLUGIN if the response is unusable. */
@@ -105,7 +105,7 @@ function callerOf(plugins: Plugins, plugin: PluginInfo): Driver['call'] {
 
 /** Rejects invalid driver information, because the API would reject it, and with it all other drivers of the node. */
 function refuseNonsense(shown: CSINodeDriver, topology: Record<string, string>): void {
-  const causes = new Causes();
+  const causes = new ValidationCauses();
   validateCsiNode(causes, { metadata: {}, spec: { drivers: [shown] } });
   validateLabels(causes, 'accessibleTopology', topology);
   const [first] = causes.list;

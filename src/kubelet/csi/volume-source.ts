@@ -1,5 +1,5 @@
 /** Builds the description of a volume for its CSI driver, from the PersistentVolume or from the Pod itself. */
-import { attachmentName, capabilityOf, type VolumeCapability } from '#src/api/csi-volumes.ts';
+import { attachmentName, type VolumeCapability, volumeMountCapability } from '#src/api/csi-volumes.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { CSIDriver, PersistentVolume, SecretReference, VolumeAttachment } from '#src/api/objects/storage.ts';
@@ -44,7 +44,7 @@ export async function csiVolumeOf(
     publishContext = status.attachmentMetadata ?? {};
   }
   const secretOf = (ref: SecretReference | undefined) => secretData(references, ref);
-  const capability = capabilityOf(volume);
+  const capability = volumeMountCapability(volume);
   return {
     podUid: pod.metadata.uid ?? '',
     name,
@@ -69,7 +69,7 @@ export async function grownVolumeOf(
   return {
     podUid: pod.metadata.uid ?? '',
     name: volume.metadata.name ?? '',
-    capability: capabilityOf(volume),
+    capability: volumeMountCapability(volume),
     secrets: await secretData(references, volume.spec?.csi?.nodeExpandSecretRef),
   };
 }

@@ -2,8 +2,8 @@
  * Mounts the volumes of CSI drivers for the Pods of this node. Each mount is first recorded in a file next to the
  * mounts, so that the node's next process can take it over, and unmount whatever no longer belongs to a Pod.
  */
-import { isForOnePod, volumeInUse } from '#src/api/csi-volumes.ts';
-import { REPLICATED } from '#src/api/volume-binding.ts';
+import { csiVolumeInUseName, isSinglePodCapability } from '#src/api/csi-volumes.ts';
+import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { createSequences } from '#src/base/in-sequence.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -102,7 +102,7 @@ export function createCsiVolumes(options: {
 
   const fileSystemOf = (note: MountNote): string | undefined => folder.fileSystemAt?.(note.target);
   const isWatched = (note: MountNote): boolean =>
-    note.fileSystem !== undefined || (note.driver === REPLICATED && folder.fileSystemAt !== undefined);
+    note.fileSystem !== undefined || (note.driver === REPLICATED_VOLUME_DRIVER && folder.fileSystemAt !== undefined);
   const isLost = (note: MountNote): boolean => isWatched(note) && fileSystemOf(note) === undefined;
   /** The mount records, keyed by the host paths that `publish` has returned. */
   const published = new Map<string, MountNote>();
@@ -111,7 +111,8 @@ export function createCsiVolumes(options: {
     const note = published.get(hostPath);
     // The replicated volume driver is pinged first, because its file systems still look mounted after its process has
     // died. A process that responds has unmounted the stale ones.
-    if (note?.driver === REPLICATED) await drivers.driver(REPLICATED).call('csi.v1.Node/NodeGetInfo', {}, ALIVE_MS);
+    if (note?.driver === REPLICATED_VOLUME_DRIVER)
+      await drivers.driver(REPLICATED_VOLUME_DRIVER).call('csi.v1.Node/NodeGetInfo', {}, ALIVE_MS);
     const fileSystem = note && fileSystemOf(note);
     if (note === undefined || fileSystem === undefined) throw new Fault('KUBELET_VOLUME', 'it is not mounted', 'later');
     if (note.fileSystem !== fileSystem)
@@ -128,7 +129,7 @@ export function createCsiVolumes(options: {
     const isTaken = [...notes.values()].some((one) => keyOf(one) === keyOf(note) && one.podUid !== note.podUid);
     // The volume also counts as in use while it is being mounted for the other Pod, or is still mounted after that Pod
     // has terminated.
-    if (isForOnePod(volume.capability) && isTaken) {
+    if (isSinglePodCapability(volume.capability) && isTaken) {
       const why = 'volume uses the ReadWriteOncePod access mode and is already in use by another pod';
       throw new Fault('KUBELET_VOLUME', why, 'later');
     }
@@ -211,7 +212,9 @@ export function createCsiVolumes(options: {
     ownPath: (path) => folder.ownPath(path),
     inUse() {
       if (!isRecovered) return undefined;
-      return [...new Set([...notes.values()].map(({ driver, handle }) => volumeInUse(driver, handle)))].toSorted();
+      return [
+        ...new Set([...notes.values()].map(({ driver, handle }) => csiVolumeInUseName(driver, handle))),
+      ].toSorted();
     },
   };
 }

@@ -4,7 +4,7 @@
  */
 import type { Container } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { parseQuantity, quantityValue } from '#src/api/quantity.ts';
+import { parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createSequences } from '#src/base/in-sequence.ts';
 import type { PluginFolder, PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
@@ -119,7 +119,7 @@ export function createAllocations(options: {
       const given: Allocated[] = [];
       for (const [name, text] of Object.entries(container.resources?.limits ?? {})) {
         const resource = registry.find(name);
-        const count = resource === undefined ? 0 : quantityValue(parseQuantity(text));
+        const count = resource === undefined ? 0 : quantityWholeValue(parseQuantity(text));
         if (resource === undefined || count === 0) continue;
         const isInit =
           container.restartPolicy !== 'Always' &&

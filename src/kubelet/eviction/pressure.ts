@@ -1,6 +1,6 @@
 /** Detects a shortage of memory, disk or process ids, and ranks the Pods for eviction. Pure. */
 import type { Pod } from '#src/api/objects/pod.ts';
-import { binaryQuantity } from '#src/api/quantity.ts';
+import { formatBinaryQuantity } from '#src/api/quantity.ts';
 import { CRITICAL_PRIORITY } from '../preemption.ts';
 import { isStatic } from '../static-pods.ts';
 import type { HostRoom } from '../stats/disk-meter.ts';
@@ -45,7 +45,7 @@ export function isDiskNarrow(
 export function shortagesOf({ memoryAvailableBytes, disk, imageDisk, pids }: HostRoom): Map<Shortage, string> {
   const found = new Map<Shortage, string>();
   const say = (resource: string, least: number, left: number, inBytes = true): string => {
-    const text = (value: number): string => (inBytes ? binaryQuantity(value) : String(Math.floor(value)));
+    const text = (value: number): string => (inBytes ? formatBinaryQuantity(value) : String(Math.floor(value)));
     return `The node was low on resource: ${resource}. Threshold quantity: ${text(least)}, available: ${text(left)}. `;
   };
   if (memoryAvailableBytes < MEMORY_BYTES_MIN)

@@ -1,12 +1,12 @@
 /** Adds up the CPU and memory of a node's containers, and decides whether more fits. Pure. */
 import type { ResourceRequirements } from '#src/api/objects/container.ts';
-import { parseQuantity, quantityMilliValue, quantityValue } from '#src/api/quantity.ts';
+import { parseQuantity, quantityMilliValue, quantityWholeValue } from '#src/api/quantity.ts';
 import type { Claimed } from '../parts.ts';
 import type { ResizeView } from './status.ts';
 
 export const claimedBy = ({ requests }: ResourceRequirements): Claimed => ({
   cpuMillis: quantityMilliValue(parseQuantity(requests?.['cpu'] ?? '0')),
-  memoryBytes: quantityValue(parseQuantity(requests?.['memory'] ?? '0')),
+  memoryBytes: quantityWholeValue(parseQuantity(requests?.['memory'] ?? '0')),
 });
 
 export function sumOf(claims: Claimed[]): Claimed {

@@ -5,7 +5,7 @@
 import { isSuccessfulExit, type StopCause } from '#actors/container/outcome.ts';
 import { STOPPED_POD_STATES } from '#actors/pod/pod.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import type { ContainerState } from '#src/base/ports/runtime.ts';
 
 interface ContainerFacts {
@@ -38,7 +38,7 @@ const hasStartedOnce = ({ current, previous }: ContainerFacts): boolean =>
  */
 export function phaseOf({ pod, machine, containers, initialized, ending }: PodFacts): string {
   // Succeeded and Failed are final, whichever component wrote them.
-  if (hasEnded(pod)) return pod.status?.phase ?? 'Failed';
+  if (isPodTerminal(pod)) return pod.status?.phase ?? 'Failed';
   const main = containers.filter(({ isInit, isEphemeral }) => !isInit && !isEphemeral);
   if (!STOPPED_POD_STATES.includes(machine)) return initialized && main.every(hasStartedOnce) ? 'Running' : 'Pending';
   return machine !== 'expired' && ending === undefined && main.every(hasSucceeded) ? 'Succeeded' : 'Failed';

@@ -3,7 +3,7 @@
  * feeds the runtime's responses back as events.
  */
 import type { ContainerIntent } from '#actors/container/container.ts';
-import { goDuration } from '#src/api/human-duration.ts';
+import { formatGoDuration } from '#src/api/human-duration.ts';
 import type { Container, EphemeralContainer } from '#src/api/objects/container.ts';
 import type { ContainerState } from '#src/base/ports/runtime.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -141,7 +141,7 @@ export class PodContainers {
         // A container that could not even start keeps its own failure message instead.
         if (tracked.state.value === 'backoff' && intent.delayMs > 0 && tracked.state.context.reason === '') {
           const { name = '', namespace = '' } = this.#pod.pod.metadata;
-          const message = `back-off ${goDuration(intent.delayMs)} restarting failed container=${tracked.spec.name} pod=${name}_${namespace}(${this.#pod.uid})`;
+          const message = `back-off ${formatGoDuration(intent.delayMs)} restarting failed container=${tracked.spec.name} pod=${name}_${namespace}(${this.#pod.uid})`;
           tracked.state = { ...tracked.state, context: { ...tracked.state.context, message } };
           this.#pod.reports.event(
             'Warning',

@@ -2,7 +2,7 @@
  * What a Pod's worker reports to other components: Events, the Pod's status, and the information that containers get.
  */
 import type { Pod, PodStatus } from '#src/api/objects/pod.ts';
-import { secondAddress } from '#src/api/second-family.ts';
+import { ipv6AddressFor } from '#src/api/second-family.ts';
 import type { SandboxState } from '#src/base/ports/runtime.ts';
 import { allocatableOf } from '../config.ts';
 import type { KubeletParts } from '../parts.ts';
@@ -54,7 +54,7 @@ export class PodReports {
       memory: String(memoryBytes),
       'ephemeral-storage': String(diskBytes),
     };
-    const secondIp = hasSecond ? secondAddress(secondPods, own) : undefined;
+    const secondIp = hasSecond ? ipv6AddressFor(secondPods, own) : undefined;
     return { podIp: own, secondIp, hostIp, nodeName, allocatable };
   }
 

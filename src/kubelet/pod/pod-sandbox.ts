@@ -1,5 +1,5 @@
 /** Creates, adopts, releases and cleans up the sandbox of one Pod, with its network and volumes. */
-import { secondAddress } from '#src/api/second-family.ts';
+import { ipv6AddressFor } from '#src/api/second-family.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { SandboxState } from '#src/base/ports/runtime.ts';
@@ -328,7 +328,7 @@ export class PodSandbox {
     const { ip } = this.#state ?? {};
     if (ip === undefined || this.#pod.pod.spec?.hostNetwork) return;
     const { secondPods } = this.#kubelet.config;
-    const ip6 = secondPods === undefined ? {} : { ip6: secondAddress(secondPods, ip) };
+    const ip6 = secondPods === undefined ? {} : { ip6: ipv6AddressFor(secondPods, ip) };
     await this.#kubelet.dataplane.attachPod({ podUid: this.#pod.uid, ip, ...ip6, netnsPath });
   }
 

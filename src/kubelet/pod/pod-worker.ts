@@ -17,7 +17,7 @@ import {
 } from '#actors/pod/pod.ts';
 import type { MachineState } from '#actors/container/stepper.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { RuntimeView } from '../runtime-view.ts';
@@ -105,7 +105,7 @@ export class PodWorker implements PodSide {
     this.containers.push(...trackContainers({ pod, sandboxId: sandbox?.id, seen, stops: this.stops }));
     this.#state = derivePodState({
       deleting: pod.metadata.deletionTimestamp !== undefined,
-      finished: hasEnded(pod),
+      finished: isPodTerminal(pod),
       expiring: this.ending.reason !== undefined,
       sandbox: { state: sandbox?.state ?? 'absent', attempt: sandbox?.attempt ?? 0 },
       initialized: isInitialized(this.containers),
@@ -154,7 +154,7 @@ export class PodWorker implements PodSide {
 
   /** Terminates the Pod if another client has set a final phase, because the Pod may have been replaced since. */
   #heedPhase(): void {
-    if (hasEnded(this.#pod) && !this.isOver && !this.isEnding) this.dispatch({ type: 'EXPIRED' });
+    if (isPodTerminal(this.#pod) && !this.isOver && !this.isEnding) this.dispatch({ type: 'EXPIRED' });
   }
 
   /** Terminates the Pod because it no longer exists in the API. */

@@ -3,7 +3,7 @@
  * it fits on the node, and then applied in place, or by a restart if the container's resizePolicy requires that.
  */
 import { stateText } from '#src/base/state-texts.ts';
-import { equalAsWritten, withImplied } from '#src/api/always-written.ts';
+import { isSemanticallyEqual, withImpliedValues } from '#src/api/always-written.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Claimed, KubeletParts } from '../parts.ts';
 import { resourcesOf } from '../spec/environment.ts';
@@ -47,7 +47,7 @@ export class PodResize {
   /** Re-evaluates the resize, since the Pod's desired resources may have changed, or an earlier request may fit now. */
   look(): void {
     const own = this.#pod.containers.filter(counts);
-    const wants = own.filter(({ allocated, spec }) => !equalAsWritten(RESOURCES, allocated, spec.resources ?? {}));
+    const wants = own.filter(({ allocated, spec }) => !isSemanticallyEqual(RESOURCES, allocated, spec.resources ?? {}));
     this.#pending = undefined;
     if (wants.length > 0) {
       const { cpuMillis, memoryBytes } = this.#kubelet.config;
@@ -63,13 +63,13 @@ export class PodResize {
     const { spec, allocated, applied, current, state } = tracked;
     if (state.value !== 'running' || current?.state !== 'running' || applied === undefined) return;
     if (this.#applying.has(current.id)) return;
-    if (equalAsWritten(RESOURCES, applied, allocated)) {
+    if (isSemanticallyEqual(RESOURCES, applied, allocated)) {
       // The resize was reverted, or applies only to the next attempt.
       if (this.#errors.delete(spec.name)) this.#pod.report();
       return;
     }
-    const before = withImplied(RESOURCES, applied);
-    const after = withImplied(RESOURCES, allocated);
+    const before = withImpliedValues(RESOURCES, applied);
+    const after = withImpliedValues(RESOURCES, allocated);
     const changed = ['cpu', 'memory'].filter(
       (name) => before.limits?.[name] !== after.limits?.[name] || before.requests?.[name] !== after.requests?.[name],
     );

@@ -2,7 +2,7 @@
  * Evicts a Pod when one of its emptyDirs or containers, or all of them together, use more disk space than their limit.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
-import { binaryQuantity, parseQuantity, quantityValue } from '#src/api/quantity.ts';
+import { formatBinaryQuantity, parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -26,7 +26,7 @@ interface Limit {
 }
 
 function limitOf(name: string, text: string | undefined): Limit[] {
-  const bytes = text === undefined ? 0 : quantityValue(parseQuantity(text));
+  const bytes = text === undefined ? 0 : quantityWholeValue(parseQuantity(text));
   return text === undefined || bytes <= 0 ? [] : [{ name, text, bytes }];
 }
 
@@ -85,7 +85,7 @@ export function watchSizeLimits(options: {
     for (const { name, emptyDir } of pod().spec?.volumes ?? [])
       if (emptyDir && emptyDir.medium !== 'Memory') all += await volumeBytes(name);
     if (all <= most) return undefined;
-    const message = `Pod ephemeral local storage usage exceeds the total limit of containers ${binaryQuantity(most)}. `;
+    const message = `Pod ephemeral local storage usage exceeds the total limit of containers ${formatBinaryQuantity(most)}. `;
     return { signal: 'ephemeralpodfs.limit', message };
   }
 

@@ -1,5 +1,5 @@
 /** Starts a container: pull, create, start, each reported in Kubernetes' wording. */
-import { goDuration } from '#src/api/human-duration.ts';
+import { formatGoDuration } from '#src/api/human-duration.ts';
 import type { Container } from '#src/api/objects/container.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { ContainerState } from '#src/base/ports/runtime.ts';
@@ -74,7 +74,7 @@ export async function runContainer(kubelet: KubeletParts, options: RunOptions): 
     const found = await Promise.race([getImage(kubelet, { ...options, image, policy }), options.dismissed]);
     if (!found) return { ok: false, reason: '', message: '', leftover };
     const { pulled, bytes, user, engineImage } = found;
-    const took = goDuration(kubelet.clock.monotonicMs() - begun);
+    const took = formatGoDuration(kubelet.clock.monotonicMs() - begun);
     reportImage = () => {
       reportImage = () => undefined;
       event(

@@ -1,7 +1,7 @@
 /** Computes a Pod's status from what its node observes, with Kubernetes' rules and messages. Pure. */
 import type { StopCause } from '#actors/container/outcome.ts';
 import { STOPPED_POD_STATES } from '#actors/pod/pod.ts';
-import { equalAsWritten } from '#src/api/always-written.ts';
+import { isSemanticallyEqual } from '#src/api/always-written.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { Container, ResourceRequirements, VolumeMount } from '#src/api/objects/container.ts';
 import type {
@@ -13,7 +13,7 @@ import type {
   VolumeMountStatus,
 } from '#src/api/objects/pod.ts';
 import { qosClassOf } from '#src/api/pod-qos.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import type { ContainerState } from '#src/base/ports/runtime.ts';
 import { phaseOf } from './phase.ts';
 
@@ -161,7 +161,7 @@ export function containerStatus(view: ContainerView, scheme: string, hasInit: bo
   };
 }
 
-const isFinal = (phase: string | undefined): boolean => hasEnded({ status: { phase } });
+const isFinal = (phase: string | undefined): boolean => isPodTerminal({ status: { phase } });
 
 interface Wanted {
   type: string;
@@ -302,7 +302,7 @@ export function podStatus(view: PodView, scheme: string): PodStatus {
 }
 
 export function sameStatus(a: PodStatus | undefined, b: PodStatus): boolean {
-  return equalAsWritten('io.k8s.api.core.v1.PodStatus', a, b);
+  return isSemanticallyEqual('io.k8s.api.core.v1.PodStatus', a, b);
 }
 
 /** The state of a resize, for the Pod's conditions. */

@@ -8,7 +8,7 @@ import type { MachineState } from '#actors/container/stepper.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { Container, ResourceRequirements } from '#src/api/objects/container.ts';
 import type { ContainerStateTerminated, ContainerStatus, Pod } from '#src/api/objects/pod.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { ContainerState } from '#src/base/ports/runtime.ts';
 import type { RuntimeView } from '../runtime-view.ts';
@@ -100,12 +100,12 @@ export function trackContainer(spec: Container, role: Role, from: TrackedFrom): 
   ].find((status) => status.name === spec.name);
   const isSidecar = isInit && spec.restartPolicy === 'Always';
   // A Pod that its node has terminated (a deadline, a full disk, a machine shutdown) is replaced, not run again.
-  const isForGood = isEphemeral || hasEnded(pod);
+  const isForGood = isEphemeral || isPodTerminal(pod);
   const restartPolicy = isForGood ? 'Never' : policyOf(pod, spec, { isInit, isSidecar });
   const { rules } = isForGood ? {} : rulesOf(spec);
   // `docker container prune` removes exited containers, but the API status still shows that they ran. Init containers
   // may belong to an earlier sandbox, and run again in a new one.
-  const mayRunAgain = !hasEnded(pod) && pod.metadata.deletionTimestamp === undefined;
+  const mayRunAgain = !isPodTerminal(pod) && pod.metadata.deletionTimestamp === undefined;
   const isForgotten = found !== undefined || (isInit && mayRunAgain && (isSidecar || !isPassed(spec, from)));
   const remembered = isForgotten ? undefined : rememberedOf(stored, from.sandboxId);
   const stop = isForGood ? undefined : from.stops.of(spec.name, (found ?? remembered)?.id);

@@ -1,12 +1,12 @@
 /** The DNS settings of a Pod, from its dnsPolicy and dnsConfig, as Kubernetes' kubelet reads them. Pure. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
-import { CLUSTER_DOMAIN, isAnsweredByNodes, isClusterDns } from '#src/api/well-known.ts';
+import { CLUSTER_DOMAIN, isClusterDns, isDnsServedByNodes } from '#src/api/well-known.ts';
 import type { DnsServers, DnsSpec } from '#src/base/ports/runtime.ts';
 
 function clusterServer(services: readonly Service[], answersNames: boolean, address?: string): string | undefined {
   const found = services.find(isClusterDns);
-  if (found && isAnsweredByNodes(found, [])) {
+  if (found && isDnsServedByNodes(found, [])) {
     if (!answersNames) return undefined;
     if (address !== undefined) return address;
   }

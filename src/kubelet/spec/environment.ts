@@ -3,7 +3,7 @@ import type { Container, EnvVarSource } from '#src/api/objects/container.ts';
 import type { ConfigMap, Secret } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
-import { parseQuantity, quantityMilliValue, quantityValue } from '#src/api/quantity.ts';
+import { parseQuantity, quantityMilliValue, quantityWholeValue } from '#src/api/quantity.ts';
 import type { ContainerResources } from '#src/base/ports/runtime.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { CsiReferences } from '../csi/volume-source.ts';
@@ -238,7 +238,7 @@ export function resourcesOf(pod: Pod, container: Container): ContainerResources 
     ...(requests?.['cpu'] === undefined
       ? {}
       : { cpuRequestMillis: quantityMilliValue(parseQuantity(requests['cpu'])) }),
-    ...(limits?.['memory'] === undefined ? {} : { memoryBytes: quantityValue(parseQuantity(limits['memory'])) }),
+    ...(limits?.['memory'] === undefined ? {} : { memoryBytes: quantityWholeValue(parseQuantity(limits['memory'])) }),
   };
 }
 

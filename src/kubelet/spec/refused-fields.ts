@@ -1,7 +1,7 @@
 /** Finds the fields of a Pod that this node does not support, using the tables in src/api/effects/. Pure. */
-import { effectOf } from '#src/api/effects/effects.ts';
-import { findType } from '#src/api/facts/facts.ts';
-import { isolatedLevelOf, ISOLATION_ANNOTATION, whyNotIsolated } from '#src/api/isolation.ts';
+import { fieldSupportOf } from '#src/api/effects/effects.ts';
+import { findTypeSchema } from '#src/api/facts/facts.ts';
+import { enforcedPodSecurityLevel, ISOLATION_ANNOTATION, processRuntimeRejection } from '#src/api/isolation.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { RuntimeInfo } from '#src/base/ports/runtime.ts';
@@ -12,8 +12,8 @@ const CORE = 'io.k8s.api.core.v1.';
  * A message about the first unsupported field, such as `spec.hostUsers: …`; undefined if the whole Pod is supported.
  */
 export function refusedField(pod: Pod, containers: RuntimeInfo['containers']): string | undefined {
-  const level = containers === 'hostProcess' ? isolatedLevelOf(pod) : undefined;
-  if (level !== undefined) return `metadata.annotations[${ISOLATION_ANNOTATION}]: ${whyNotIsolated(level)}`;
+  const level = containers === 'hostProcess' ? enforcedPodSecurityLevel(pod) : undefined;
+  if (level !== undefined) return `metadata.annotations[${ISOLATION_ANNOTATION}]: ${processRuntimeRejection(level)}`;
   return refusedIn(pod.spec, { type: 'PodSpec', path: 'spec', containers });
 }
 
@@ -24,12 +24,12 @@ function refusedIn(
   if (typeof value !== 'object' || value === null) return undefined;
   const { containers } = at;
   for (const [name, given] of Object.entries(value)) {
-    const effect = effectOf(at.type, name, containers === 'hostProcess' ? 'process' : 'docker');
+    const effect = fieldSupportOf(at.type, name, containers === 'hostProcess' ? 'process' : 'docker');
     if (effect === undefined || isNothing(given)) continue;
     const path = `${at.path}.${name}`;
     if (effect.is === 'refused' && !effect.except.some((harmless) => deepEqual(harmless, given)))
       return `${path}: ${effect.note}`;
-    const field = findType(`${CORE}${at.type}`)?.byName.get(name);
+    const field = findTypeSchema(`${CORE}${at.type}`)?.byName.get(name);
     if (effect.is !== 'works' || !field?.type.startsWith(CORE)) continue;
     const type = field.type.slice(CORE.length);
     const parts: [string, unknown][] = Array.isArray(given)

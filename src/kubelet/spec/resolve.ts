@@ -5,7 +5,7 @@
  */
 import type { Capabilities, Container, HTTPGetAction, LifecycleHandler, Probe } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { parseQuantity, quantityValue } from '#src/api/quantity.ts';
+import { parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { ProbeTarget } from '#src/base/ports/prober.ts';
 import { expand } from './environment.ts';
@@ -139,7 +139,8 @@ export function memoryVolumeBytes(pod: Pod, sizeLimit: string | undefined): numb
   return bytes === Infinity ? undefined : bytes;
 }
 
-const bytesOf = (quantity: string | undefined): number => quantityValue(parseQuantity(quantity ?? '0')) || Infinity;
+const bytesOf = (quantity: string | undefined): number =>
+  quantityWholeValue(parseQuantity(quantity ?? '0')) || Infinity;
 
 /**
  * The limit for all containers together, as Kubernetes computes it (KEP-753). If one container has no limit, the Pod

@@ -2,7 +2,7 @@
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { SAFE_SYSCTLS } from '#src/api/scalars.ts';
-import { secondAddress } from '#src/api/second-family.ts';
+import { ipv6AddressFor } from '#src/api/second-family.ts';
 import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { HostPort, SandboxSpec } from '#src/base/ports/runtime.ts';
@@ -104,7 +104,7 @@ export function sandboxSpec(
     ...(from.podIp === undefined ? {} : { podIp: from.podIp }),
     ...(from.podIp === undefined || from.secondPods === undefined
       ? {}
-      : { secondIp: secondAddress(from.secondPods, from.podIp) }),
+      : { secondIp: ipv6AddressFor(from.secondPods, from.podIp) }),
     ...(dns ? { dns } : {}),
     ...(spec?.hostAliases
       ? { hostAliases: spec.hostAliases.map(({ ip, hostnames = [] }) => ({ ip, hostnames })) }

@@ -2,7 +2,7 @@
 import type { Container, SeccompProfile, SecurityContext } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { qosClassOf } from '#src/api/pod-qos.ts';
-import { parseQuantity, quantityValue } from '#src/api/quantity.ts';
+import { parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { ContainerSpec, SecurityProfile } from '#src/base/ports/runtime.ts';
 
@@ -113,6 +113,6 @@ export function oomScoreOf(pod: Pod, container: Container, memoryBytes: number):
   if (qos === 'Guaranteed') return SPARED;
   if (qos === 'BestEffort') return FIRST;
   const request = container.resources?.requests?.['memory'];
-  const asked = request === undefined ? 0 : quantityValue(parseQuantity(request));
+  const asked = request === undefined ? 0 : quantityWholeValue(parseQuantity(request));
   return Math.min(FIRST - 1, Math.max(FIRST + SPARED, FIRST - Math.floor((FIRST * asked) / memoryBytes)));
 }

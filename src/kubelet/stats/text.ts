@@ -5,7 +5,7 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { qosClassOf } from '#src/api/pod-qos.ts';
-import { parseQuantity, quantityMilliValue, quantityValue } from '#src/api/quantity.ts';
+import { parseQuantity, quantityMilliValue, quantityWholeValue } from '#src/api/quantity.ts';
 import type { ContainerUsage, InterfaceTraffic } from '#src/base/ports/runtime.ts';
 import type { ContainerStats, MeasuredNode, NodeStats, PodStats } from './measurements.ts';
 
@@ -183,7 +183,7 @@ function addLimits(text: Figures, labels: Labels, { pod }: PodStats, name: strin
     text.add(['container_spec_cpu_quota', 'gauge', 'CPU quota of the container.'], labels, quota);
     text.add(['container_spec_cpu_period', 'gauge', 'CPU period of the container.'], labels, CPU_PERIOD_MICROS);
   }
-  const memory = limits['memory'] === undefined ? 0 : quantityValue(parseQuantity(limits['memory']));
+  const memory = limits['memory'] === undefined ? 0 : quantityWholeValue(parseQuantity(limits['memory']));
   text.add(['container_spec_memory_limit_bytes', 'gauge', 'Memory limit for the container.'], labels, memory);
 }
 

@@ -2,7 +2,7 @@
  * Serves `kubelet.usage`: the resource usage of this node and its Pods, for metrics.k8s.io. Measurements are taken only
  * on request. The first request, or a request after a long idle period, waits for two samples.
  */
-import type { Usage, UsageReport } from '#src/api/usage.ts';
+import type { CpuMemoryUsage, UsageReport } from '#src/api/usage.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -99,7 +99,7 @@ export function compare(before: Sample, now: Sample): UsageReport {
   const windowMs = Math.max(1, Math.round(now.monotonicMs - before.monotonicMs));
   const earlier = new Map(before.containers.map(({ id, used }) => [id, used.cpuMicros]));
   const pods = new Map<string, UsageReport['pods'][number]>();
-  const sum: Usage = { cpuNanos: 0, memoryBytes: 0 };
+  const sum: CpuMemoryUsage = { cpuNanos: 0, memoryBytes: 0 };
   for (const { id, podUid, name, used, startedAtMs = 0 } of now.containers) {
     const { cpuMicros, memoryBytes } = used;
     // A container that started after the first sample has used all of its CPU time since its start.
@@ -124,8 +124,8 @@ export function compare(before: Sample, now: Sample): UsageReport {
 function ownUsage(
   { own: before }: Sample,
   { own }: Sample,
-  { windowMs, sum }: { windowMs: number; sum: Usage },
-): Usage | undefined {
+  { windowMs, sum }: { windowMs: number; sum: CpuMemoryUsage },
+): CpuMemoryUsage | undefined {
   if (own === undefined || before === undefined) return undefined;
   const cpuNanos = rate(own.cpuMicros - before.cpuMicros, windowMs);
   if (own.isWhole) return { cpuNanos, memoryBytes: own.memoryBytes };

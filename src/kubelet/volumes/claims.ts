@@ -3,24 +3,24 @@
  * to the Pod volumes, under the volume's name instead of a Pod's uid, and its directory is removed when the
  * PersistentVolume is deleted.
  */
-import { RESIZE_PENDING } from '#src/api/csi-volumes.ts';
+import { RESIZE_PENDING_CONDITION } from '#src/api/csi-volumes.ts';
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import { parseQuantity, quantityValue } from '#src/api/quantity.ts';
+import { parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
 import { PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import {
-  AWAITS_RESTORE,
-  CLAIM_DIRECTORY,
-  CLAIM_HANDLE,
+  AWAITS_RESTORE_ANNOTATION,
   claimNameOf,
-  DIRECTORY_FINALIZER,
-  DIRECTORY_USED,
-  isBound,
-  LOCAL_PATH,
-  NODE_ATTRIBUTE,
-  strangerTo,
-  VOLUME_PROTECTION,
+  foreignEphemeralClaimError,
+  isClaimBound,
+  LOCAL_PATH_DATA_DIRECTORY,
+  LOCAL_PATH_DRIVER,
+  LOCAL_PATH_FINALIZER,
+  LOCAL_PATH_HANDLE_PATTERN,
+  LOCAL_PATH_NODE_ATTRIBUTE,
+  LOCAL_PATH_USED_MARKER,
+  PV_PROTECTION_FINALIZER,
 } from '#src/api/volume-binding.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
@@ -68,14 +68,14 @@ export async function openClaim(
     throw new Fault('KUBELET_VOLUME', why, retry);
   };
   const claim = (await references.claim(name)) ?? refuse(`persistentvolumeclaim "${name}" not found`);
-  const stranger = strangerTo(pod, claim);
+  const stranger = foreignEphemeralClaimError(pod, claim);
   if (stranger !== undefined) return refuse(stranger);
-  if (!isBound(claim)) return refuse(`persistentvolumeclaim "${name}" is not bound`);
+  if (!isClaimBound(claim)) return refuse(`persistentvolumeclaim "${name}" is not bound`);
   const volumeName = claim.spec?.volumeName ?? '';
   const volume = (await references.volume(volumeName)) ?? refuse(`persistentvolume "${volumeName}" not found`);
   const { claimRef, hostPath, local, csi, volumeMode } = volume.spec ?? {};
   if (claimRef?.uid !== claim.metadata.uid) return refuse(`persistentvolume "${volumeName}" is bound to another claim`);
-  if (volume.metadata.annotations?.[AWAITS_RESTORE] !== undefined)
+  if (volume.metadata.annotations?.[AWAITS_RESTORE_ANNOTATION] !== undefined)
     return refuse(`persistentvolume "${volumeName}" waits for its data from 'kontiki restore --cluster'`);
   const misuse = misuseOf(pod, name, volumeMode);
   if (misuse !== undefined) return refuse(misuse, 'never');
@@ -85,7 +85,7 @@ export async function openClaim(
     await volumes.openHostPath({ path: local.path, type: 'BlockDevice' });
     return local.path;
   }
-  if (volumeMode === 'Block' && (csi === undefined || csi.driver === LOCAL_PATH))
+  if (volumeMode === 'Block' && (csi === undefined || csi.driver === LOCAL_PATH_DRIVER))
     return refuse(`persistentvolume "${volumeName}" has volumeMode Block, which only csi and local volumes can have`);
   if (hostPath !== undefined) {
     await volumes.openHostPath({ path: hostPath.path, type: hostPath.type ?? '' });
@@ -100,15 +100,16 @@ export async function openClaim(
     return local.path;
   }
   if (csi === undefined) return refuse('this kind of volume is not supported here', 'never');
-  if (csi.driver !== LOCAL_PATH) return await place.publish(await csiVolumeOf(volume, { ...place, node: nodeName }));
-  const home = csi.volumeAttributes?.[NODE_ATTRIBUTE] ?? '';
+  if (csi.driver !== LOCAL_PATH_DRIVER)
+    return await place.publish(await csiVolumeOf(volume, { ...place, node: nodeName }));
+  const home = csi.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE] ?? '';
   if (home !== nodeName) return refuse(`persistentvolume "${volumeName}" is on the node ${home}`, 'never');
-  if (!CLAIM_HANDLE.test(csi.volumeHandle))
+  if (!LOCAL_PATH_HANDLE_PATTERN.test(csi.volumeHandle))
     return refuse(`volumeHandle "${csi.volumeHandle}" is not the name of a volume`, 'never');
   try {
     const made = await volumes.makeEmptyDir({
       podUid: csi.volumeHandle,
-      name: CLAIM_DIRECTORY,
+      name: LOCAL_PATH_DATA_DIRECTORY,
       medium: '',
       ...(fsGroup === undefined ? {} : { fsGroup }),
       mustExist: isMarked(volume),
@@ -153,7 +154,8 @@ function misuseOf(pod: Pod, claim: string, volumeMode = 'Filesystem'): string | 
   return undefined;
 }
 
-const isMarked = ({ metadata }: PersistentVolume): boolean => metadata.annotations?.[DIRECTORY_USED] !== undefined;
+const isMarked = ({ metadata }: PersistentVolume): boolean =>
+  metadata.annotations?.[LOCAL_PATH_USED_MARKER] !== undefined;
 
 /**
  * Annotates the PersistentVolume to record that its directory was created. From then on, a missing directory means data
@@ -162,7 +164,7 @@ const isMarked = ({ metadata }: PersistentVolume): boolean => metadata.annotatio
 async function markUsed(volume: PersistentVolume, client: Client): Promise<void> {
   if (isMarked(volume)) return;
   const { name = '', uid = '' } = volume.metadata;
-  const body = { metadata: { uid, annotations: { [DIRECTORY_USED]: 'yes' } } };
+  const body = { metadata: { uid, annotations: { [LOCAL_PATH_USED_MARKER]: 'yes' } } };
   await client.patch(PERSISTENT_VOLUMES, name, { type: 'strategic', body }).catch(() => undefined);
 }
 
@@ -183,7 +185,7 @@ export async function tendClaim(
 
 /** Returns true if the PersistentVolume is a local-path directory on this node. */
 const isHere = ({ spec }: PersistentVolume, nodeName: string): boolean =>
-  spec?.csi?.driver === LOCAL_PATH && spec.csi.volumeAttributes?.[NODE_ATTRIBUTE] === nodeName;
+  spec?.csi?.driver === LOCAL_PATH_DRIVER && spec.csi.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE] === nodeName;
 
 /** Expands the file system of a claim's volume, while it is in use, after the volume has been enlarged. */
 export async function growClaim(
@@ -192,13 +194,14 @@ export async function growClaim(
 ): Promise<void> {
   const { pod, references, csi, client } = place;
   const claim = await references.claim(name);
-  if (csi === undefined || !isConditionTrue(claim?.status?.conditions, RESIZE_PENDING) || claim === undefined) return;
+  if (csi === undefined || !isConditionTrue(claim?.status?.conditions, RESIZE_PENDING_CONDITION) || claim === undefined)
+    return;
   const volume = await references.volume(claim.spec?.volumeName ?? '');
   const size = volume?.spec?.capacity?.['storage'];
   if (volume === undefined || size === undefined) return;
-  await csi.expand(await grownVolumeOf(volume, pod, references), quantityValue(parseQuantity(size)));
+  await csi.expand(await grownVolumeOf(volume, pod, references), quantityWholeValue(parseQuantity(size)));
   const conditions = (claim.status?.conditions ?? []).filter(
-    ({ type }) => type !== RESIZE_PENDING && type !== 'Resizing',
+    ({ type }) => type !== RESIZE_PENDING_CONDITION && type !== 'Resizing',
   );
   const status = { ...claim.status, capacity: { ...claim.status?.capacity, storage: size }, conditions };
   await client.update(VOLUME_CLAIMS, { ...claim, status }, { subresource: 'status' });
@@ -233,7 +236,7 @@ export function createVolumeRemover(options: {
    */
   const isDue = (volume: PersistentVolume): boolean => {
     const { finalizers = [], deletionTimestamp } = volume.metadata;
-    const isFree = finalizers.includes(DIRECTORY_FINALIZER) && !finalizers.includes(VOLUME_PROTECTION);
+    const isFree = finalizers.includes(LOCAL_PATH_FINALIZER) && !finalizers.includes(PV_PROTECTION_FINALIZER);
     return isHere(volume, nodeName) && isFree && deletionTimestamp !== undefined;
   };
 
@@ -243,9 +246,9 @@ export function createVolumeRemover(options: {
     busy.add(uid);
     try {
       const handle = spec?.csi?.volumeHandle ?? '';
-      if (spec?.persistentVolumeReclaimPolicy === 'Delete' && CLAIM_HANDLE.test(handle))
+      if (spec?.persistentVolumeReclaimPolicy === 'Delete' && LOCAL_PATH_HANDLE_PATTERN.test(handle))
         await directories.remove(handle);
-      const body = { metadata: { uid, '$deleteFromPrimitiveList/finalizers': [DIRECTORY_FINALIZER] } };
+      const body = { metadata: { uid, '$deleteFromPrimitiveList/finalizers': [LOCAL_PATH_FINALIZER] } };
       await client.patch(PERSISTENT_VOLUMES, name, { type: 'strategic', body });
     } catch (error) {
       log.warn('failed to remove a volume; retrying', { volume: name, error: messageOf(error) }, NOT_REMOVED);

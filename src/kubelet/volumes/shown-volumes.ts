@@ -5,7 +5,7 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Volume } from '#src/api/objects/volume.ts';
-import { claimNameOf, LOCAL_PATH } from '#src/api/volume-binding.ts';
+import { claimNameOf, LOCAL_PATH_DRIVER } from '#src/api/volume-binding.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { createSequences } from '#src/base/in-sequence.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -149,6 +149,6 @@ async function placeOf(pod: Pod, volume: Volume, references: ClaimReferences): P
   const claimName = claimNameOf(pod, volume);
   const name = claimName === undefined ? undefined : (await references.claim(claimName))?.spec?.volumeName;
   const spec = name === undefined ? undefined : (await references.volume(name))?.spec;
-  if (spec?.csi?.driver === LOCAL_PATH) return `kubernetes.io~csi/${name}/mount`;
+  if (spec?.csi?.driver === LOCAL_PATH_DRIVER) return `kubernetes.io~csi/${name}/mount`;
   return spec?.local === undefined || spec.volumeMode === 'Block' ? undefined : `kubernetes.io~local-volume/${name}`;
 }

@@ -5,7 +5,7 @@
  * Pods.
  */
 import { ApiClient } from './api-client.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { SimCluster } from './cluster.ts';
 import { newestView } from './node.ts';
@@ -192,7 +192,7 @@ function finalPhaseCheck(cluster: SimCluster): () => void {
       for (let at = revision + 1; at < view.revision; at += 1) last = view.getAt(key, at) ?? last;
       const pod = last && (parse(last.bytes) as PodObject);
       // A Pod without a node is removed at once.
-      if (pod?.metadata.deletionTimestamp === undefined || !pod.spec.nodeName || hasEnded(pod)) continue;
+      if (pod?.metadata.deletionTimestamp === undefined || !pod.spec.nodeName || isPodTerminal(pod)) continue;
       const message = `the deleted Pod ${pod.metadata.name} left ${pod.spec.nodeName} in the phase ${pod.status?.phase}`;
       cluster.report({ kind: 'removed', message });
     }

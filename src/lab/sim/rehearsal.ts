@@ -3,7 +3,7 @@
  * Nothing touches a network, a disk or the cluster from which the backup came.
  * Read next: src/node/rehearsal.ts (how the state is prepared), cluster.ts.
  */
-import { KINDS, type Kind } from '#src/api/kinds.ts';
+import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isServing, readState, replaceTrust, workloadOf, type StoredState } from '#src/node/rehearsal.ts';
@@ -238,7 +238,7 @@ async function leaveNodes(
   if (left.length > 0) notes.push(`these machines do not come back here, and their Pods move: ${left.join(', ')}`);
 }
 
-type Served = Pick<Kind, 'group' | 'version' | 'resource' | 'namespaced'>;
+type Served = Pick<ApiKind, 'group' | 'version' | 'resource' | 'namespaced'>;
 
 /** Rewrites every object as a dry run, so that the API server validates it like a user's update. */
 async function judgeAll(admin: Admin): Promise<[problems: string[], found: string]> {
@@ -273,7 +273,7 @@ async function judge(admin: Admin, path: string): Promise<string | undefined> {
 
 function judgedKinds(): Served[] {
   const seen = new Set<string>();
-  return KINDS.filter(({ group, resource, verbs }) => {
+  return BUILT_IN_KINDS.filter(({ group, resource, verbs }) => {
     const isNew = !seen.has(`${group}/${resource}`);
     seen.add(`${group}/${resource}`);
     return isNew && verbs.includes('update') && verbs.includes('list');

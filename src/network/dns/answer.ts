@@ -14,8 +14,8 @@
  * - db-0.berlin.db.shop.svc.clusterset.local: one endpoint of a headless Service, in the cluster berlin
  */
 import type { Answer, Question, RecordType } from 'dns-packet';
-import { isWithin, parseCidr } from '#src/api/cidr.ts';
-import { CLUSTERSET_ZONE, importedName, SOURCE_LABEL } from '#src/api/clusterset.ts';
+import { isCidrWithin, parseCidr } from '#src/api/cidr.ts';
+import { CLUSTERSET_ZONE, importedServiceName, SOURCE_CLUSTER_LABEL } from '#src/api/clusterset.ts';
 import { isIpv4, isIpv6 } from '#src/api/names.ts';
 import type { Endpoint, EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
@@ -79,16 +79,16 @@ function ofClusterset(question: Question, view: DnsView): Reply {
     podsAt: () => [],
     hasNamespace: (one) => view.hasNamespace(one),
     service(inNamespace, called) {
-      const found = view.service(inNamespace, importedName(called));
+      const found = view.service(inNamespace, importedServiceName(called));
       return found && { ...found, metadata: { ...found.metadata, name: called } };
     },
-    slices: (inNamespace, called) => view.slices(inNamespace, importedName(called)).map(belowCluster),
+    slices: (inNamespace, called) => view.slices(inNamespace, importedServiceName(called)).map(belowCluster),
   });
 }
 
 /** Appends the source cluster to each hostname, because endpoints in two clusters may have the same name. */
 function belowCluster(slice: EndpointSlice): EndpointSlice {
-  const cluster = slice.metadata.labels?.[SOURCE_LABEL] ?? '';
+  const cluster = slice.metadata.labels?.[SOURCE_CLUSTER_LABEL] ?? '';
   const endpoints = (slice.endpoints ?? []).map((one) => ({ ...one, hostname: `${hostnameOf(one)}.${cluster}` }));
   return { ...slice, endpoints };
 }
@@ -319,7 +319,7 @@ function ofAddress(question: Question, ip: string, view: DnsView): Reply | undef
     const address = parseCidr(`${ip}/${ip.includes(':') ? 128 : 32}`);
     const isOurs = view.ranges.some((text) => {
       const range = parseCidr(text);
-      return address !== undefined && range !== undefined && isWithin(address, range);
+      return address !== undefined && range !== undefined && isCidrWithin(address, range);
     });
     return isOurs ? { ...nothing(view), code: 'NXDOMAIN' } : undefined;
   }
@@ -330,7 +330,7 @@ function ofAddress(question: Question, ip: string, view: DnsView): Reply | undef
 
 function endpointNames(key: string, view: DnsView): { hostname: string; service: string; namespace: string }[] {
   // Skip imported slices, because the endpoints of an exported headless Service also appear in a slice of its import.
-  const own = view.slicesAt(key).filter(({ metadata }) => metadata.labels?.[SOURCE_LABEL] === undefined);
+  const own = view.slicesAt(key).filter(({ metadata }) => metadata.labels?.[SOURCE_CLUSTER_LABEL] === undefined);
   return own.flatMap(({ metadata, endpoints }) => {
     const service = metadata.labels?.[SERVICE_NAME_LABEL] ?? '';
     const namespace = metadata.namespace ?? '';

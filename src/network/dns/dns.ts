@@ -8,7 +8,7 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { isAnsweredByNodes } from '#src/api/well-known.ts';
+import { isDnsServedByNodes } from '#src/api/well-known.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Metrics } from '#src/base/metrics.ts';
@@ -89,7 +89,7 @@ export function createDns(options: {
 
   function wantedIps(): string[] {
     const service = view.service('kube-system', 'kube-dns');
-    if (!service || !isAnsweredByNodes(service, view.slices('kube-system', 'kube-dns'))) return [];
+    if (!service || !isDnsServedByNodes(service, view.slices('kube-system', 'kube-dns'))) return [];
     return (service.spec?.clusterIPs ?? [service.spec?.clusterIP ?? '']).filter((ip) => ip !== '' && ip !== 'None');
   }
 

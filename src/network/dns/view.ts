@@ -6,7 +6,7 @@ import { parseCidr } from '#src/api/cidr.ts';
 import type { NetworkPod } from '#src/api/network-pod.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { Informer } from '#src/client/informer.ts';
 import type { IndexFunction } from '#src/client/object-copy.ts';
@@ -53,7 +53,7 @@ export const podIndices: Record<string, IndexFunction<NetworkPod>> = {
   // Host-network Pods are not indexed, because they share their machine's address. Finished Pods are not indexed,
   // because they have released theirs.
   address: ({ spec, status }) =>
-    spec?.hostNetwork || hasEnded({ status })
+    spec?.hostNetwork || isPodTerminal({ status })
       ? []
       : keysOf([status?.podIP, ...(status?.podIPs ?? []).map(({ ip }) => ip)]),
 };

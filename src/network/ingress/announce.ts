@@ -2,7 +2,7 @@
  * Publishes where the cluster accepts outside traffic: each node writes its ports to its Node object, and Ingresses
  * show them in `status`. Pure.
  */
-import { forTraffic } from '#src/api/node-problems.ts';
+import { nodesForExternalTraffic } from '#src/api/node-problems.ts';
 import { isConditionTrue } from '#src/api/object.ts';
 import type { IngressLoadBalancerIngress } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -22,7 +22,7 @@ const USUAL = '80,443';
  */
 export function addressesOf(nodes: readonly Node[]): IngressLoadBalancerIngress[] {
   const found = new Map<string, IngressLoadBalancerIngress>();
-  for (const { metadata, status } of forTraffic(
+  for (const { metadata, status } of nodesForExternalTraffic(
     nodes.filter(({ status }) => isConditionTrue(status?.conditions, 'Ready')),
   )) {
     const ports = metadata.annotations?.[PORTS_ANNOTATION];

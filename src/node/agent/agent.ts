@@ -6,7 +6,7 @@
  * Imports: what runs and connects Pods. Never: the replica, the registry, controllers.
  * Read next: servers.ts (how it chooses a server), ../pod-parts.ts (its components), ../agents.ts (the server side).
  */
-import { bounded } from '#src/api/node-problems.ts';
+import { truncateNodeProblems } from '#src/api/node-problems.ts';
 import type { ObjectList } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { ZONE_LABEL } from '#src/api/well-known.ts';
@@ -215,7 +215,7 @@ export function createAgent(options: NodeOptions): AgentNode {
         keys: viewOfKeys(crypto, keys),
         isCarrying: !isRouted,
         ...readiness(),
-        problems: bounded(log.problems.list()),
+        problems: truncateNodeProblems(log.problems.list()),
       }),
       onHeir(clusterId) {
         identity.heir = clusterId;

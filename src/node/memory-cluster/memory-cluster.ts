@@ -6,7 +6,7 @@
  */
 import { CONTROLLER_NAMES, createControllers } from '#actors/controllers/controllers.ts';
 import { createScheduler } from '#actors/scheduler/scheduler.ts';
-import { kindOf } from '#src/api/kinds.ts';
+import { findKindByName } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import { type Cache, createCache } from '#src/client/cache.ts';
@@ -86,7 +86,7 @@ export async function startMemoryCluster(options: MemoryClusterOptions): Promise
 function isForTests({ apiVersion = '', kind = '', metadata }: KubeObject): boolean {
   if (kind === 'StorageClass') return metadata?.name === 'local-path';
   const isLeftOut = ['Namespace', 'CustomResourceDefinition', 'IngressClass', 'CSIDriver'].includes(kind);
-  return !isLeftOut && kindOf(apiVersion, kind) !== undefined;
+  return !isLeftOut && findKindByName(apiVersion, kind) !== undefined;
 }
 
 const clientOf = (registry: Registry, user: string, ...groups: string[]): Client =>

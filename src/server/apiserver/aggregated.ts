@@ -1,6 +1,6 @@
 /** Proxies requests to aggregated API servers: plain requests, watches, and their discovery. */
-import { groupEntry } from '#src/api/discovery.ts';
-import { findKind } from '#src/api/kinds.ts';
+import { buildApiGroupEntry } from '#src/api/discovery.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpAnswer, HttpRequest, HttpUpgrade, RawStream } from '#src/base/ports/http.ts';
@@ -35,7 +35,7 @@ export function isRemote(registry: Registry, route: Route): boolean {
 
 /** Whether the request is for a built-in kind. Most requests are, and they need no lookup of APIServices and CRDs. */
 export function isFixed(route: Route): boolean {
-  return route.type === 'resource' && findKind(route) !== undefined;
+  return route.type === 'resource' && findKindByResource(route) !== undefined;
 }
 
 /**
@@ -188,7 +188,7 @@ function sendGroup(aggregation: Aggregation, exchange: Exchange, group: string):
   const versions = aggregation.all().filter(({ spec }) => spec?.group === group);
   if (versions.length === 0) return false;
   const names = versions.map(({ spec }) => spec?.version ?? '');
-  exchange.sendJson(200, { kind: 'APIGroup', apiVersion: 'v1', ...groupEntry(group, names) });
+  exchange.sendJson(200, { kind: 'APIGroup', apiVersion: 'v1', ...buildApiGroupEntry(group, names) });
   return true;
 }
 

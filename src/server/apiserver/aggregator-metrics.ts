@@ -1,5 +1,5 @@
 /** Metrics about unavailable APIServices, under the names that kube-aggregator uses (status/metrics, 1.36). */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { findCondition } from '#src/api/object.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { ApiService } from '#src/server/registry/api-services.ts';
@@ -7,7 +7,7 @@ import type { ApiService } from '#src/server/registry/api-services.ts';
 /** The values are computed when the metrics are requested. */
 export function exportApiServiceMetrics(
   metrics: Metrics,
-  from: { kinds: () => readonly Kind[]; remote: () => readonly ApiService[] },
+  from: { kinds: () => readonly ApiKind[]; remote: () => readonly ApiService[] },
 ): void {
   const unavailable = metrics.gauge('aggregator_unavailable_apiservice', '1 for an APIService that does not answer', [
     'name',

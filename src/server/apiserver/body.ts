@@ -1,10 +1,10 @@
 /** Reads request bodies: decodes JSON, YAML or protobuf into objects of a known type. */
 import { ApiError } from '#src/api/api-error.ts';
-import { type Decoded, decodeKind, decodeObject, type FieldValidation } from '#src/api/decode.ts';
-import type { CustomType } from '#src/api/kinds.ts';
+import { decodeKind, decodeObject, type DecodeResult, type FieldValidation } from '#src/api/decode.ts';
+import type { CustomResourceType } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { decodeProtobuf } from '#src/api/protobuf.ts';
-import { REDACTED } from '#src/api/validation/causes.ts';
+import { REDACTED_SECRET_TEXT } from '#src/api/validation/causes.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { isFault } from '#src/base/fault.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
@@ -37,7 +37,7 @@ export interface ExpectedBody {
   /** Other versions of the group with the same meaning. */
   olderApiVersions?: readonly string[];
   /** Set for a custom resource, which has no protobuf form. */
-  custom?: CustomType;
+  custom?: CustomResourceType;
 }
 
 export function mediaTypeOf(request: HttpRequest): string {
@@ -86,7 +86,7 @@ const SHOWN_BYTES_MAX = 30;
 /** Builds the error for a body without a readable kind. It names the expected kind and quotes the start of the body. */
 function unrecognized(bytes: Uint8Array, kind: string): (problem: string) => ApiError {
   const start = Buffer.from(bytes.subarray(0, SHOWN_BYTES_MAX));
-  const quoted = kind === 'Secret' ? REDACTED : start.toString(bytes[0] === 0x7b ? 'utf8' : 'hex');
+  const quoted = kind === 'Secret' ? REDACTED_SECRET_TEXT : start.toString(bytes[0] === 0x7b ? 'utf8' : 'hex');
   const shown = bytes.length === 0 ? '<empty>' : quoted;
   const more = bytes.length > SHOWN_BYTES_MAX ? ' ...' : '';
   return (problem) =>
@@ -144,7 +144,7 @@ export async function readObjectBody(
     ),
   );
   requireKind(parsed.value as KubeObject, expected);
-  const decoded: Decoded = decodeKind(withKind(parsed.value as KubeObject, expected), expected, {
+  const decoded: DecodeResult = decodeKind(withKind(parsed.value as KubeObject, expected), expected, {
     fieldValidation,
     duplicates: parsed.duplicates,
     isBody: true,

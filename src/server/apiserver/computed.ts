@@ -3,8 +3,8 @@
  * external.metrics.k8s.io. They are read-only. An APIService for such a group takes precedence (aggregated.ts).
  */
 import { ApiError } from '#src/api/api-error.ts';
-import { groupEntry } from '#src/api/discovery.ts';
-import { findKind } from '#src/api/kinds.ts';
+import { buildApiGroupEntry } from '#src/api/discovery.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import { assert } from '#src/base/fault.ts';
 import type { RequirePermission } from '#src/server/registry/planners.ts';
 import type { RemoteGroup } from './aggregated.ts';
@@ -77,14 +77,14 @@ function requireRead(
   require: RequirePermission,
   { group, version, resource, namespace, name, subresource }: ResourceRoute,
 ): void {
-  const pods = findKind({ group: '', version: 'v1', resource: 'pods' });
+  const pods = findKindByResource({ group: '', version: 'v1', resource: 'pods' });
   assert(pods !== undefined, 'the kind of Pods is known');
   const kind = { ...pods, group, version, resource, namespaced: namespace !== undefined };
   require(kind, name === undefined ? 'list' : 'get', { namespace, name, subresource });
 }
 
 function documentOf({ name, versions, resource }: ComputedGroup, version: string): object {
-  if (version === '') return { kind: 'APIGroup', apiVersion: 'v1', ...groupEntry(name, versions) };
+  if (version === '') return { kind: 'APIGroup', apiVersion: 'v1', ...buildApiGroupEntry(name, versions) };
   const resources = [{ name: resource.name, singularName: '', namespaced: true, kind: resource.kind, verbs: ['get'] }];
   return { kind: 'APIResourceList', apiVersion: 'v1', groupVersion: `${name}/${version}`, resources };
 }

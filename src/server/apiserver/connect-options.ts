@@ -1,5 +1,5 @@
 /** Converts the query of exec, attach, portforward and proxy to the options object that admission sees, and back. */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import { booleanOf } from './query.ts';
 
@@ -18,7 +18,7 @@ const PORT_MAX = 65_535;
 
 /** Builds the options object for admission. `rest` is the path after `proxy`. */
 export function connectOptionsOf(
-  { resource }: Kind,
+  { resource }: ApiKind,
   asked: { subresource: string; query: URLSearchParams; rest?: string },
 ): KubeObject {
   const { subresource, query, rest = '' } = asked;

@@ -3,7 +3,7 @@
  * generated from the v3 documents on the first request, yielding to other work, and cached until one of them changes.
  */
 import { swaggerProtobufParts } from '#src/api/openapi-v2-protobuf.ts';
-import { emptySwagger, type Json, type SwaggerDocument, swaggerSteps } from '#src/api/openapi-v2.ts';
+import { emptySwagger, mergeIntoSwagger, type SwaggerDocument, type SwaggerJson } from '#src/api/openapi-v2.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 
@@ -55,9 +55,9 @@ async function turn(clock: Clock): Promise<void> {
 async function makeSwagger(clock: Clock, sources: readonly V3Document[]): Promise<SwaggerDocument> {
   const swagger = emptySwagger();
   for (const source of sources) {
-    const document = JSON.parse(new TextDecoder().decode(source.bytes)) as Json;
+    const document = JSON.parse(new TextDecoder().decode(source.bytes)) as SwaggerJson;
     await turn(clock);
-    const steps = swaggerSteps(swagger, document);
+    const steps = mergeIntoSwagger(swagger, document);
     for (let taken = 1; steps.next().done !== true; taken += 1) if (taken % STEPS_A_TURN === 0) await turn(clock);
     await turn(clock);
   }

@@ -1,14 +1,20 @@
 /** Serves all non-resource paths: discovery, OpenAPI, version and health. */
 import {
   aggregatedDiscovery,
-  apiGroup,
-  apiGroupList,
-  apiResourceList,
-  apiVersions,
-  groupEntry,
+  buildApiGroup,
+  buildApiGroupEntry,
+  buildApiGroupList,
+  buildApiResourceList,
+  buildApiVersions,
 } from '#src/api/discovery.ts';
-import type { Kind } from '#src/api/kinds.ts';
-import { type Describe, openApiDocuments, openApiV3Parts, openApiV3Paths, pathOf } from '#src/api/openapi.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
+import {
+  type FieldDescriptionLookup,
+  groupVersionPath,
+  openApiDocumentPaths,
+  openApiV3Parts,
+  openApiV3Paths,
+} from '#src/api/openapi.ts';
 import { FNV_START, fnvStep } from '#src/base/fnv1a.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -41,12 +47,12 @@ export interface PathSettings extends HealthSettings {
   /** The server's `host:port`, which `/api` reports. */
   serverAddress: string;
   /** Returns the served kinds. The same array is returned as long as nothing has changed. */
-  kinds(): readonly Kind[];
+  kinds(): readonly ApiKind[];
   /** Returns the groups of aggregated API servers, in the form of aggregated discovery. */
   remoteGroups(): Promise<RemoteGroup[]>;
   /** The OpenAPI v3 documents of those groups. */
   remoteOpenApi: RemoteOpenApi;
-  describe?: Describe | undefined;
+  describe?: FieldDescriptionLookup | undefined;
   /** The token signing keys, whose public halves are published; absent if the server issues no tokens. */
   tokens?: TokenKeys | undefined;
 }
@@ -61,16 +67,16 @@ interface CachedDocument {
 
 export function createPaths(settings: PathSettings): PathHandler {
   // Documents depend only on the served kinds and their texts. The documents of a path are kept until its kinds change.
-  const documents = new Map<string, { kinds: readonly Kind[]; made: Promise<CachedDocument> }>();
-  let served: readonly Kind[] = [];
+  const documents = new Map<string, { kinds: readonly ApiKind[]; made: Promise<CachedDocument> }>();
+  let served: readonly ApiKind[] = [];
   const documentOf: DocumentOf = async (path) => {
     if (settings.kinds() !== served) {
       served = settings.kinds();
       // Groups disappear with their definitions, and their documents are then removed.
-      const paths = openApiDocuments(served);
+      const paths = openApiDocumentPaths(served);
       for (const known of documents.keys()) if (!paths.includes(known)) documents.delete(known);
     }
-    const kinds = served.filter((kind) => pathOf(kind.group, kind.version) === path);
+    const kinds = served.filter((kind) => groupVersionPath(kind.group, kind.version) === path);
     const known = documents.get(path);
     if (known?.kinds.length === kinds.length && known.kinds.every((kind, i) => kind === kinds[i]))
       return await known.made;
@@ -89,7 +95,7 @@ export function createPaths(settings: PathSettings): PathHandler {
   };
   const swagger = createSwaggerMaker(settings.clock, async () => {
     const found: CachedDocument[] = [];
-    for (const path of openApiDocuments(settings.kinds())) {
+    for (const path of openApiDocumentPaths(settings.kinds())) {
       const document = await documentOf(path);
       if (document !== undefined) found.push(document);
     }
@@ -164,7 +170,7 @@ function rootPaths(settings: PathSettings): string[] {
     ...names,
     '/openapi/v2',
     ...groups.map((path) => `/${path}`),
-    ...openApiDocuments(settings.kinds()).map((path) => `/openapi/v3/${path}`),
+    ...openApiDocumentPaths(settings.kinds()).map((path) => `/openapi/v3/${path}`),
     '/openapi/v3',
     '/openapi/v3/',
     '/version',
@@ -179,11 +185,11 @@ function sendMetrics(exchange: Exchange, metrics: Metrics): void {
 async function sendDiscovery(exchange: Exchange, settings: PathSettings, root: 'api' | 'apis'): Promise<void> {
   const presentation = presentationOf(exchange.request.headers['accept'], ['discovery']);
   if (presentation.form !== 'discovery') {
-    if (root === 'api') exchange.sendJson(200, apiVersions(settings.serverAddress));
+    if (root === 'api') exchange.sendJson(200, buildApiVersions(settings.serverAddress));
     else {
-      const list = apiGroupList(settings.kinds()) as { groups: object[] };
+      const list = buildApiGroupList(settings.kinds()) as { groups: object[] };
       const remote = (await settings.remoteGroups()).map(({ name, versions }) =>
-        groupEntry(
+        buildApiGroupEntry(
           name,
           versions.map(({ version }) => version),
         ),
@@ -201,14 +207,14 @@ async function sendDiscovery(exchange: Exchange, settings: PathSettings, root: '
   sendTagged(exchange, { bytes, hash: hashOf(bytes) }, contentType, { vary: 'Accept' });
 }
 
-function sendGroup(exchange: Exchange, path: string, kinds: readonly Kind[]): boolean {
+function sendGroup(exchange: Exchange, path: string, kinds: readonly ApiKind[]): boolean {
   const parts = path.split('/').slice(1);
   const found =
     parts[0] === 'api'
-      ? parts.length === 2 && apiResourceList('', parts[1] ?? '')
+      ? parts.length === 2 && buildApiResourceList('', parts[1] ?? '')
       : parts.length === 2
-        ? apiGroup(parts[1] ?? '', kinds)
-        : parts.length === 3 && apiResourceList(parts[1] ?? '', parts[2] ?? '', kinds);
+        ? buildApiGroup(parts[1] ?? '', kinds)
+        : parts.length === 3 && buildApiResourceList(parts[1] ?? '', parts[2] ?? '', kinds);
   if (found === undefined || found === false) return false;
   exchange.sendJson(200, found);
   return true;
@@ -216,7 +222,7 @@ function sendGroup(exchange: Exchange, path: string, kinds: readonly Kind[]): bo
 
 async function sendOpenApiIndex(exchange: Exchange, settings: PathSettings, documentOf: DocumentOf): Promise<void> {
   const paths: Record<string, { serverRelativeURL: string }> = {};
-  for (const path of openApiDocuments(settings.kinds())) {
+  for (const path of openApiDocumentPaths(settings.kinds())) {
     // Computing a hash requires generating the whole document once.
     paths[path] = { serverRelativeURL: `/openapi/v3/${path}?hash=${(await documentOf(path))?.hash ?? ''}` };
   }

@@ -5,7 +5,7 @@
  * (base/length-frames.ts).
  */
 import type { Pod } from '#src/api/objects/pod.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpWebSocket } from '#src/base/ports/http.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
@@ -80,7 +80,7 @@ export function execRequestOf(query: URLSearchParams, pod: Pod, attach: boolean)
   const container = chosenContainer(query, pod);
   const command = query.getAll('command');
   if (!attach && command.length === 0) throw badRequest('you must specify at least one command for the container');
-  if (hasEnded(pod)) {
+  if (isPodTerminal(pod)) {
     throw badRequest(
       `cannot ${attach ? 'attach' : 'exec into'} a container in a completed pod; current phase is ${pod.status?.phase}`,
     );

@@ -1,8 +1,8 @@
 /** GET pods/NAME/log: streams bytes from the Pod's kubelet to the client, with back-pressure. They do not pass through Raft. */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { invalid } from '#src/api/validation.ts';
-import { Causes } from '#src/api/validation/causes.ts';
+import { invalidObjectError } from '#src/api/validation.ts';
+import { ValidationCauses } from '#src/api/validation/causes.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Peers, ByteStream } from '#src/base/ports/peers.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
@@ -34,7 +34,7 @@ export interface LogRequest {
 
 export async function sendPodLogs(
   exchange: Exchange,
-  at: { verbs: Verbs; own: Verbs; kind: Kind; route: ResourceRoute; streams: Peers; clock: Clock },
+  at: { verbs: Verbs; own: Verbs; kind: ApiKind; route: ResourceRoute; streams: Peers; clock: Clock },
 ): Promise<void> {
   const { verbs, kind, route, streams } = at;
   const name = route.name ?? '';
@@ -133,7 +133,7 @@ export function logRequestOf(query: URLSearchParams, pod: Pod): LogRequest {
     integerOf(query, option),
   );
   const asked = query.get('stream');
-  const causes = new Causes();
+  const causes = new ValidationCauses();
   if (sinceTime !== null && sinceSeconds !== undefined)
     causes.forbidden('', 'at most one of `sinceTime` or `sinceSeconds` may be specified');
   if (sinceSeconds !== undefined && sinceSeconds < 1)
@@ -144,7 +144,7 @@ export function logRequestOf(query: URLSearchParams, pod: Pod): LogRequest {
   const stream = asked === 'Stdout' ? 'stdout' : asked === 'Stderr' ? 'stderr' : undefined;
   if (stream !== undefined && tailLines !== undefined)
     causes.forbidden('', '`tailLines` and specific `stream` are mutually exclusive for now');
-  if (causes.list.length > 0) throw invalid({ group: '', kind: 'PodLogOptions' }, name, causes.list);
+  if (causes.list.length > 0) throw invalidObjectError({ group: '', kind: 'PodLogOptions' }, name, causes.list);
   return {
     namespace: pod.metadata.namespace ?? '',
     pod: name,

@@ -1,8 +1,8 @@
 /** Converts objects to the requested form: complete, as table rows, or metadata only. */
 import { ApiError } from '#src/api/api-error.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { type Table, tableOf, type TableOptions } from '#src/api/table.ts';
+import { buildMetaTable, type MetaTable, type TableOptions } from '#src/api/table.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
@@ -12,7 +12,7 @@ export type IncludeObject = TableOptions['includeObject'];
 
 export interface Presenter {
   clock: Clock;
-  kind: Kind;
+  kind: ApiKind;
   presentation: Presentation;
   includeObject: IncludeObject;
 }
@@ -67,9 +67,9 @@ export function tableFor(
   presenter: Presenter,
   objects: KubeObject[],
   extra: Pick<TableOptions, 'listMeta' | 'withColumns'>,
-): Table {
+): MetaTable {
   const version = presenter.presentation.form === 'table' ? presenter.presentation.version : 'v1';
-  return tableOf(presenter.kind, objects, {
+  return buildMetaTable(presenter.kind, objects, {
     nowMs: presenter.clock.wallMs(),
     includeObject: presenter.includeObject,
     version,

@@ -1,6 +1,6 @@
 /** Finds the server that `pods|services|nodes/[SCHEME:]NAME[:PORT]/proxy` names, and connects to it. */
 import { ApiError } from '#src/api/api-error.ts';
-import { findKind, type Kind } from '#src/api/kinds.ts';
+import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
@@ -38,7 +38,7 @@ export function unavailable(message: string): ApiError {
 }
 
 interface Resolving {
-  kind: Kind;
+  kind: ApiKind;
   route: ResourceRoute;
   own: Verbs;
   streams: Peers;
@@ -90,8 +90,8 @@ async function serviceTarget(
     port === '' && ports.length === 1 ? ports[0] : ports.find((one) => one.name === port || String(one.port) === port);
   if (wanted === undefined)
     throw unavailable(`no service port ${JSON.stringify(port)} found for service ${JSON.stringify(name)}`);
-  const sliceKind = findKind({ group: 'discovery.k8s.io', version: 'v1', resource: 'endpointslices' });
-  const podKind = findKind({ group: '', version: 'v1', resource: 'pods' });
+  const sliceKind = findKindByResource({ group: 'discovery.k8s.io', version: 'v1', resource: 'endpointslices' });
+  const podKind = findKindByResource({ group: '', version: 'v1', resource: 'pods' });
   if (sliceKind === undefined || podKind === undefined) throw unavailable('no endpoints are served');
   const list = await own.list(sliceKind, { namespace, labelSelector: `kubernetes.io/service-name=${name}` });
   const slices = list.items.map((item) => item.object() as EndpointSlice);

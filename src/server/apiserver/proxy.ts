@@ -4,7 +4,7 @@
  * redirects and links to itself are rewritten to go through the proxy.
  */
 import { ApiError } from '#src/api/api-error.ts';
-import type { Kind, Verb } from '#src/api/kinds.ts';
+import type { ApiKind, ApiVerb } from '#src/api/kinds.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
 import { isOwnCookie, withoutOwnCookies } from '#src/base/own-cookies.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -30,7 +30,7 @@ const PROXY_BODY_TIMEOUT_MS = 60_000;
 const REFUSAL_BYTES_MAX = 64 * 1024;
 const RAW_PENDING_BYTES_MAX = 1024 * 1024;
 
-const VERBS: Record<string, Verb> = {
+const VERBS: Record<string, ApiVerb> = {
   GET: 'get',
   HEAD: 'get',
   OPTIONS: 'get',
@@ -53,7 +53,7 @@ const HOP_BY_HOP = [
 const CREDENTIALS = ['authorization', 'proxy-authorization', 'proxy-authenticate'];
 
 interface ProxyContext {
-  kind: Kind;
+  kind: ApiKind;
   route: ResourceRoute;
   verbs: Verbs;
   own: Verbs;

@@ -1,7 +1,7 @@
 /** Converts query parameters to the options of the verbs. Errors name the invalid parameter. */
 import type { StatusCause } from '#src/api/api-error.ts';
 import type { FieldValidation } from '#src/api/decode.ts';
-import { invalid } from '#src/api/validation.ts';
+import { invalidObjectError } from '#src/api/validation.ts';
 import type { DeleteOptions, ListOptions, WatchOptions, WriteOptions } from '#src/client/client.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
 
@@ -129,7 +129,7 @@ export function forceWithoutApply(): Error {
 }
 
 function refusedOption(kind: string, cause: StatusCause): Error {
-  return invalid({ group: 'meta.k8s.io', kind }, '', [cause]);
+  return invalidObjectError({ group: 'meta.k8s.io', kind }, '', [cause]);
 }
 
 interface DeleteBody {

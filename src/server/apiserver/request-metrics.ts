@@ -2,7 +2,7 @@
  * Request metrics, under the names that kube-apiserver uses (k8s.io/apiserver/pkg/endpoints/metrics, 1.36). Labels take
  * only known values: all methods and resources that clients invent are counted together.
  */
-import { findKind, type Kind, KINDS } from '#src/api/kinds.ts';
+import { type ApiKind, BUILT_IN_KINDS, findKindByResource } from '#src/api/kinds.ts';
 import type { Labels, Metrics, MetricSeries } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { RequestInfo } from './request-info.ts';
@@ -58,7 +58,7 @@ export function createRequestMetrics(setup: {
   metrics: Metrics;
   clock: Clock;
   /** Returns the number of stored objects of a resource, in this node's state. */
-  countOf: (kind: (typeof KINDS)[number]) => number;
+  countOf: (kind: (typeof BUILT_IN_KINDS)[number]) => number;
 }): RequestMetrics {
   const { metrics, clock } = setup;
   const total = metrics.counter('apiserver_request_total', 'Requests by what they asked and how they were answered', [
@@ -157,14 +157,14 @@ interface RequestSeries {
  */
 class KnownRequests {
   readonly #make: (labels: Labels) => RequestSeries;
-  readonly #known = new Map<Kind, Map<string, RequestSeries>>();
+  readonly #known = new Map<ApiKind, Map<string, RequestSeries>>();
 
   constructor(make: (labels: Labels) => RequestSeries) {
     this.#make = make;
   }
 
   of(info: RequestInfo, query: URLSearchParams): RequestSeries {
-    const kind = info.isResource && info.subresource === '' ? findKind(info) : undefined;
+    const kind = info.isResource && info.subresource === '' ? findKindByResource(info) : undefined;
     if (kind === undefined || VERBS[info.verb] === undefined || query.has('dryRun'))
       return this.#make(labelsOf(info, query));
     let ofKind = this.#known.get(kind);
@@ -183,7 +183,7 @@ function scopeOf({ name, verb, namespace }: RequestInfo): string {
 }
 
 function labelsOf(info: RequestInfo, query: URLSearchParams): Labels {
-  const kind = info.isResource ? findKind(info) : undefined;
+  const kind = info.isResource ? findKindByResource(info) : undefined;
   const base = { verb: VERBS[info.verb] ?? 'other', dry_run: query.get('dryRun') === 'All' ? 'All' : '' };
   const none = { group: '', version: '', resource: '', subresource: '', scope: '', component: 'apiserver' };
   if (kind === undefined) return { ...base, ...none, subresource: info.isResource ? '' : knownPath(info.path) };
@@ -201,19 +201,19 @@ function knownPath(path: string): string {
 
 function watchedKind(info: RequestInfo): Labels | undefined {
   if (info.verb !== 'watch') return undefined;
-  const kind = findKind(info);
+  const kind = findKindByResource(info);
   return kind === undefined ? undefined : { group: kind.group, version: kind.version, kind: kind.kind };
 }
 
 /** Exports the object counts. They are computed on each scrape, once per storage. */
-function objectCounts(metrics: Metrics, countOf: (kind: (typeof KINDS)[number]) => number): void {
+function objectCounts(metrics: Metrics, countOf: (kind: (typeof BUILT_IN_KINDS)[number]) => number): void {
   const stored = metrics.gauge('apiserver_storage_objects', 'Objects stored, by resource', ['resource']);
   const counted = metrics.gauge('apiserver_resource_objects', 'Objects stored, by group and resource', [
     'group',
     'resource',
   ]);
   metrics.onCollect(() => {
-    for (const kind of KINDS) {
+    for (const kind of BUILT_IN_KINDS) {
       // Resources without watches are computed and not stored.
       const isStored = kind.storedAs.apiVersion === kind.apiVersion && kind.storedAs.kind === kind.kind;
       if (!isStored || !kind.verbs.includes('watch')) continue;

@@ -1,10 +1,10 @@
 /** Serves resource requests: finds the verb for the method and path, decodes the body, and encodes the response. */
 import { ApiError } from '#src/api/api-error.ts';
-import type { Kind, Subresource, Verb } from '#src/api/kinds.ts';
+import type { ApiKind, ApiVerb, Subresource } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import type { TokenRequest } from '#src/api/token-request.ts';
-import { deprecationOf } from '#src/api/warnings.ts';
-import { scale as scaleTable } from '#src/api/tables/autoscaling.ts';
+import type { TokenRequestObject } from '#src/api/token-request.ts';
+import { kindDeprecationWarning } from '#src/api/warnings.ts';
+import { scalePrinter } from '#src/api/tables/autoscaling.ts';
 import { type ExpectedBody, readDeleteBody, readObjectBody, readPatchBody } from './body.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
@@ -60,7 +60,7 @@ const WATCH_TIMEOUT_SECONDS_DEFAULT = 1800;
 interface Call extends ResourceContext {
   exchange: Exchange;
   route: ResourceRoute;
-  kind: Kind;
+  kind: ApiKind;
 }
 
 /** Serves a resource request. @throws ApiError for every rejection. */
@@ -72,7 +72,7 @@ export async function handleResource(
   const kind = await context.kinds.lookup(route);
   if (kind === undefined || !fitsScope(kind, route)) throw notFoundPath();
   for (const warning of kind.custom?.warnings ?? []) exchange.warn(warning);
-  const deprecated = deprecationOf(kind);
+  const deprecated = kindDeprecationWarning(kind);
   if (deprecated !== undefined) exchange.warn(deprecated);
   // A path that starts with /watch is read-only.
   if (route.legacyWatch && route.subresource !== undefined) throw notFoundPath();
@@ -87,7 +87,7 @@ export async function handleResource(
  * Whether the path matches the kind's scope. A namespaced object needs a namespace in the path; only lists and watches
  * work across all namespaces.
  */
-function fitsScope(kind: Kind, route: ResourceRoute): boolean {
+function fitsScope(kind: ApiKind, route: ResourceRoute): boolean {
   if (!kind.namespaced) return route.namespace === undefined;
   return route.namespace !== undefined || route.name === undefined;
 }
@@ -206,7 +206,7 @@ function endingIn(error: unknown): RawWatch {
   return { next: async () => await Promise.reject(error), requestBookmark: nothing, cancel: nothing };
 }
 
-function expectedOf(kind: Kind, subresource?: Subresource): ExpectedBody {
+function expectedOf(kind: ApiKind, subresource?: Subresource): ExpectedBody {
   if (subresource?.kind === undefined || subresource.typeName === undefined) return kind;
   const group = subresource.group ?? kind.group;
   const version = subresource.version ?? kind.version;
@@ -336,7 +336,7 @@ function answerDelete(call: Call, presenter: Presenter, answer: WriteAnswer): vo
   );
 }
 
-const SUBRESOURCE_VERBS: Record<string, Verb> = { GET: 'get', PUT: 'update', PATCH: 'patch', POST: 'create' };
+const SUBRESOURCE_VERBS: Record<string, ApiVerb> = { GET: 'get', PUT: 'update', PATCH: 'patch', POST: 'create' };
 
 const STREAMS: ReadonlySet<string> = new Set(['exec', 'attach', 'portforward']);
 
@@ -377,12 +377,12 @@ async function handleSubresource(call: Call, name: string): Promise<void> {
 }
 
 /** Serves a subresource that is part of the object, or a view of it (Scale). */
-async function answerPart(call: Call, verb: Verb, place: Place): Promise<void> {
+async function answerPart(call: Call, verb: ApiVerb, place: Place): Promise<void> {
   const { exchange, kind, verbs } = call;
   if (verb === 'update') return await answerUpdate(call, place);
   if (verb === 'patch') return await answerPatch(call, place);
   if (place.subresource === 'scale') {
-    const presenter = presenterOf({ ...call, kind: { ...kind, ...scaleTable } }, ['table']);
+    const presenter = presenterOf({ ...call, kind: { ...kind, ...scalePrinter } }, ['table']);
     exchange.sendJson(200, presentOne(presenter, await verbs.getScale(kind, place)));
     return;
   }
@@ -415,6 +415,6 @@ async function answerToken(call: Call, subresource: Subresource, place: Place): 
   const options = writeOptions(exchange.query, 'CreateOptions');
   const expected = expectedOf(kind, subresource);
   const { object, warnings } = await readObjectBody(exchange.request, expected, options.fieldValidation);
-  const { warnings: more, ...answer } = await verbs.requestToken(kind, place, object as TokenRequest, options);
+  const { warnings: more, ...answer } = await verbs.requestToken(kind, place, object as TokenRequestObject, options);
   exchange.sendJson(201, answer, { warnings: [...warnings, ...more] });
 }

@@ -1,6 +1,6 @@
 /** Requests that leave HTTP for another protocol: exec, attach, port-forward, and upgrades that are for a proxied server. */
 import { ApiError } from '#src/api/api-error.ts';
-import { findKind, type Kind } from '#src/api/kinds.ts';
+import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpUpgrade } from '#src/base/ports/http.ts';
@@ -27,7 +27,7 @@ interface UpgradeContext {
  */
 export async function serveUpgradeOf(upgrade: HttpUpgrade, target: Target, context: UpgradeContext): Promise<void> {
   const { route, query } = target;
-  const kind = route.type === 'resource' ? findKind(route) : undefined;
+  const kind = route.type === 'resource' ? findKindByResource(route) : undefined;
   if (route.type !== 'resource' || kind === undefined || route.name === undefined) throw notFoundPath();
   const { streams, verbs, own, clock } = context;
   const subresource = route.subresource ?? '';
@@ -46,7 +46,7 @@ export async function serveUpgradeOf(upgrade: HttpUpgrade, target: Target, conte
   await servePodStream(asked, subresource);
 }
 
-function isServed(kind: Kind, subresource: string): boolean {
+function isServed(kind: ApiKind, subresource: string): boolean {
   if (subresource === 'proxy') return kind.subresources.some(({ name }) => name === 'proxy');
   return kind.group === '' && kind.resource === 'pods' && ['exec', 'attach', 'portforward'].includes(subresource);
 }

@@ -2,7 +2,7 @@
  * Serves a WATCH with one JSON frame per event, built from the stored bytes where the form allows it. All watches with
  * the same form share a frame. A client that reads too slowly is cut off, and can resume the watch.
  */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
@@ -34,7 +34,7 @@ type FrameType = keyof typeof FRAME_START;
  * their content.
  */
 interface Made {
-  kind: Kind;
+  kind: ApiKind;
   type: FrameType;
   form: string;
   frame: Uint8Array;
@@ -50,7 +50,10 @@ export class FrameCache {
   /** The number of frames encoded so far. */
   encodes = 0;
 
-  frameOf(shown: { kind: Kind; type: FrameType; form: string; object: RawObject }, make: () => Uint8Array): Uint8Array {
+  frameOf(
+    shown: { kind: ApiKind; type: FrameType; form: string; object: RawObject },
+    make: () => Uint8Array,
+  ): Uint8Array {
     const { kind, type, form, object } = shown;
     const known = this.#frames.get(object.value);
     if (known !== undefined) {
@@ -185,7 +188,11 @@ function frame(type: string, object: unknown): Uint8Array {
   return utf8(`${JSON.stringify({ type, object })}\n`);
 }
 
-function bookmarkOf(presenter: Presenter, kind: Kind, event: { revision: number; initialEventsEnd: boolean }): unknown {
+function bookmarkOf(
+  presenter: Presenter,
+  kind: ApiKind,
+  event: { revision: number; initialEventsEnd: boolean },
+): unknown {
   const metadata = {
     resourceVersion: String(event.revision),
     ...(event.initialEventsEnd ? { annotations: { 'k8s.io/initial-events-end': 'true' } } : {}),

@@ -4,7 +4,7 @@
  */
 import { ApiError } from '#src/api/api-error.ts';
 import type { HttpAnswer, HttpFetchOptions, HttpHeaders } from '#src/base/ports/http.ts';
-import { findKind } from '#src/api/kinds.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import { findCondition } from '#src/api/object.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
@@ -202,7 +202,7 @@ async function whole(answer: HttpAnswer): Promise<Uint8Array> {
 /** Returns the URL shown to users, which is that of the server's Service. */
 function shownUrl(core: RegistryCore, { spec }: ApiService): string {
   const { namespace = '', name = '', port = 443 } = spec?.service ?? {};
-  const kind = findKind({ group: '', version: 'v1', resource: 'services' });
+  const kind = findKindByResource({ group: '', version: 'v1', resource: 'services' });
   const value = kind === undefined ? undefined : core.reader.local().get(objectKey(kind, namespace, name));
   const { clusterIP } = (value === undefined ? {} : ((decodeValue(value) as { spec?: object }).spec ?? {})) as {
     clusterIP?: string;

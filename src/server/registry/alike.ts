@@ -3,8 +3,8 @@
  * that differ only in their names (and, for Pods, in the random name of the token volume) share the first one's result:
  * its spec is valid, and its creator manages the same fields.
  */
-import type { Kind } from '#src/api/kinds.ts';
-import type { Writer } from '#src/api/managed-fields/managed-fields.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
+import type { FieldManagerIdentity } from '#src/api/managed-fields/managed-fields.ts';
 import type { KubeObject, ManagedFieldsEntry } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 
@@ -40,28 +40,37 @@ export function likenessOf({ apiVersion: _version, kind, metadata, ...members }:
 }
 
 export class Alike {
-  readonly #last = new WeakMap<Kind, Last>();
+  readonly #last = new WeakMap<ApiKind, Last>();
   /** The shape of the last valid object, after admission. */
-  readonly #valid = new WeakMap<Kind, string>();
+  readonly #valid = new WeakMap<ApiKind, string>();
 
   /** Whether the last valid object of the kind had the same content, so that this one is valid too. */
-  isKnown(kind: Kind, { shape }: Likeness): boolean {
+  isKnown(kind: ApiKind, { shape }: Likeness): boolean {
     return this.#valid.get(kind) === shape;
   }
 
-  noteValid(kind: Kind, { shape }: Likeness): void {
+  noteValid(kind: ApiKind, { shape }: Likeness): void {
     if (shape.length <= ALIKE_CHARS_MAX) this.#valid.set(kind, shape);
   }
 
   /** Returns the cached managedFields for a new object; undefined if they must be computed. */
-  managedFields(kind: Kind, { content, metadata }: Likeness, writer: Writer): ManagedFieldsEntry[] | undefined {
+  managedFields(
+    kind: ApiKind,
+    { content, metadata }: Likeness,
+    writer: FieldManagerIdentity,
+  ): ManagedFieldsEntry[] | undefined {
     const last = this.#last.get(kind);
     if (last === undefined || last.content !== content || last.metadata !== metadata) return undefined;
     if (last.manager !== writer.manager) return undefined;
     return last.managedFields.map((entry) => ({ ...entry, time: writer.time }));
   }
 
-  note(kind: Kind, likeness: Likeness, { manager }: Writer, managedFields: ManagedFieldsEntry[]): void {
+  note(
+    kind: ApiKind,
+    likeness: Likeness,
+    { manager }: FieldManagerIdentity,
+    managedFields: ManagedFieldsEntry[],
+  ): void {
     if (likeness.content.length + likeness.metadata.length > ALIKE_CHARS_MAX) return;
     this.#last.set(kind, { ...likeness, manager, managedFields });
   }

@@ -3,9 +3,9 @@
  * remote ones.
  */
 import type { StatusCause } from '#src/api/api-error.ts';
-import { findKind, type Kind } from '#src/api/kinds.ts';
+import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import { type ConditionLike, formatTime, type KubeObject, type ObjectMeta, withCondition } from '#src/api/object.ts';
-import { Causes } from '#src/api/validation/causes.ts';
+import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Value } from '#src/base/store/command.ts';
@@ -37,9 +37,9 @@ export function isApiServiceKind(kind: { group: string; resource: string }): boo
 }
 
 /** Applies defaults to an APIService in place, and validates it. Does nothing for other kinds. */
-export function judgeApiService(kind: Kind, object: NamedObject): StatusCause[] {
+export function judgeApiService(kind: ApiKind, object: NamedObject): StatusCause[] {
   if (!isApiServiceKind(kind)) return [];
-  const causes = new Causes();
+  const causes = new ValidationCauses();
   const service = object as unknown as ApiService;
   const { spec } = service;
   if (spec === undefined) {
@@ -52,7 +52,7 @@ export function judgeApiService(kind: Kind, object: NamedObject): StatusCause[] 
 }
 
 /** Marks an APIService of this server as available, in place. It does nothing for other kinds. */
-export function markLocalApiService(clock: Clock, kind: Kind, object: NamedObject): void {
+export function markLocalApiService(clock: Clock, kind: ApiKind, object: NamedObject): void {
   const service = object as unknown as ApiService;
   if (!isApiServiceKind(kind) || service.spec?.service !== undefined) return;
   const local = {
@@ -65,7 +65,7 @@ export function markLocalApiService(clock: Clock, kind: Kind, object: NamedObjec
   service.status = { ...service.status, conditions };
 }
 
-function checkSpec(causes: Causes, name: string, spec: NonNullable<ApiService['spec']>): void {
+function checkSpec(causes: ValidationCauses, name: string, spec: NonNullable<ApiService['spec']>): void {
   const { group = '', version = '', service } = spec;
   const wanted = `${version}.${group}`;
   if (name !== wanted) causes.invalid('metadata.name', name, `must be \`spec.version+"."+spec.group\`: "${wanted}"`);
@@ -102,8 +102,8 @@ function checkSpec(causes: Causes, name: string, spec: NonNullable<ApiService['s
   }
 }
 
-const kindOf = (): Kind =>
-  findKind({ group: 'apiregistration.k8s.io', version: 'v1', resource: 'apiservices' }) as Kind;
+const kindOf = (): ApiKind =>
+  findKindByResource({ group: 'apiregistration.k8s.io', version: 'v1', resource: 'apiservices' }) as ApiKind;
 
 /** The APIService of another server for this group and version, in the local state. */
 export function remoteApiService(core: RegistryCore, group: string, version: string): ApiService | undefined {

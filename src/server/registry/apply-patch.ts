@@ -1,12 +1,12 @@
 /** PATCH: applies a patch to the current object and decodes the result as strictly as a body. */
 import { ApiError } from '#src/api/api-error.ts';
 import { decodeKind } from '#src/api/decode.ts';
-import type { CustomType, Kind } from '#src/api/kinds.ts';
-import { GO_TEXT_MAX, goText } from '#src/api/patch/go-text.ts';
+import type { ApiKind, CustomResourceType } from '#src/api/kinds.ts';
+import { formatAsGoValue, GO_TEXT_MAX } from '#src/api/patch/go-text.ts';
 import { applyJsonPatch } from '#src/api/patch/json-patch.ts';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import { applyStrategicMerge } from '#src/api/patch/strategic-merge.ts';
-import { REDACTED } from '#src/api/validation/causes.ts';
+import { REDACTED_SECRET_TEXT } from '#src/api/validation/causes.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { Patch } from '#src/client/client.ts';
 import type { NamedObject } from './raw.ts';
@@ -16,7 +16,7 @@ const SECRET_TYPE = 'io.k8s.api.core.v1.Secret';
 /** The type of the object that the patch changes. */
 export interface PatchedType {
   typeName: string;
-  custom?: CustomType;
+  custom?: CustomResourceType;
 }
 
 export function applyPatch(
@@ -45,8 +45,8 @@ export function applyPatch(
  * allowed to read it, and error messages end up in logs.
  */
 function shownOf({ typeName }: PatchedType, patch: Patch, patched: unknown): string {
-  if (typeName === SECRET_TYPE) return REDACTED;
-  return patch.type === 'strategic' ? goText(patch.body) : shortened(patched);
+  if (typeName === SECRET_TYPE) return REDACTED_SECRET_TEXT;
+  return patch.type === 'strategic' ? formatAsGoValue(patch.body) : shortened(patched);
 }
 
 /**
@@ -78,7 +78,7 @@ function applyBody(type: PatchedType, current: unknown, patch: Patch): unknown {
 }
 
 /** The type of the body of a subresource: that of the object, unless the subresource has its own. */
-export function bodyType(kind: Kind, subresource: string): PatchedType {
+export function bodyType(kind: ApiKind, subresource: string): PatchedType {
   const typeName = kind.subresources.find((known) => known.name === subresource)?.typeName;
   return typeName === undefined ? kind : { typeName };
 }

@@ -1,8 +1,8 @@
 /** POST pods/NAME/binding: assigns a Pod to a node. */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { formatTime, type KubeObject, withCondition } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { invalid } from '#src/api/validation.ts';
+import { invalidObjectError } from '#src/api/validation.ts';
 import type { Value } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Write } from '#src/client/client.ts';
@@ -87,7 +87,7 @@ function bindingObject(
  * annotations.
  */
 function admittedBinding(
-  kind: Kind,
+  kind: ApiKind,
   { uid, resourceVersion }: Binding,
   object: KubeObject,
   nowMs: number,
@@ -106,7 +106,7 @@ function admittedBinding(
 }
 
 interface BindingRequest {
-  kind: Kind;
+  kind: ApiKind;
   node: string;
   /** The required uid of the Pod; '' accepts any. */
   uid: string;
@@ -124,7 +124,7 @@ function bound(object: NamedObject, request: BindingRequest): NamedObject {
   const pod = object as NamedObject & Pod;
   const name = pod.metadata.name ?? '';
   if (request.node === '') {
-    throw invalid({ group: '', kind: 'Binding' }, name, [
+    throw invalidObjectError({ group: '', kind: 'Binding' }, name, [
       { reason: 'FieldValueRequired', field: 'target.name', message: 'Required value' },
     ]);
   }

@@ -1,10 +1,10 @@
 /** The ClusterIPs of a Service, one for each IP family: chosen by the user, or drawn from the ranges of the cluster. */
-import { addressText } from '#src/api/address-pool.ts';
+import { formatIpv4Number } from '#src/api/address-pool.ts';
 import type { ApiError, StatusCause } from '#src/api/api-error.ts';
 import { parseCidr } from '#src/api/cidr.ts';
-import { isIp } from '#src/api/names.ts';
+import { ipAddressErrors } from '#src/api/names.ts';
 import type { Service } from '#src/api/objects/service.ts';
-import { baseOf } from '#src/api/second-family.ts';
+import { cidrBaseAddress } from '#src/api/second-family.ts';
 import { formatIpv6 } from '#src/base/ip-numbers.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Key } from '#src/base/store/command.ts';
@@ -32,8 +32,8 @@ function rangeOf({ config }: Place, family: string): Range | undefined {
   const cidr = parseCidr(text);
   if (!cidr) return undefined;
   const size = 1n << BigInt((cidr.family === 6 ? 128 : 32) - cidr.prefix);
-  const write = cidr.family === 6 ? formatIpv6 : (address: bigint) => addressText(Number(address));
-  return { text, base: baseOf(cidr), size, write };
+  const write = cidr.family === 6 ? formatIpv6 : (address: bigint) => formatIpv4Number(Number(address));
+  return { text, base: cidrBaseAddress(cidr), size, write };
 }
 
 /** Returns the store key of an address, which is the same however the address is spelled. */
@@ -66,7 +66,7 @@ export function fillClusterIps(
     const ip = given[i] ?? '';
     if (ip === '') return pickIp(place, family, taken, refuse);
     // Changes to an immutable address, and strings that are not addresses, are left to validation, which rejects them.
-    if (before[i] === undefined && isIp(ip).length === 0) checkIp(place, ip, taken, refuse);
+    if (before[i] === undefined && ipAddressErrors(ip).length === 0) checkIp(place, ip, taken, refuse);
     return ip;
   });
   spec.clusterIPs = all;

@@ -3,7 +3,7 @@
  * longer hold when the log entry is applied, a new plan is made from the newer state.
  */
 import { ApiError } from '#src/api/api-error.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { isFault } from '#src/base/fault.ts';
 import { Slices } from '#src/base/slices.ts';
 import type { Condition, Key, Transaction, TransactionResult } from '#src/base/store/command.ts';
@@ -216,7 +216,7 @@ function planAtOnce(core: RegistryCore, planner: Planner, options: WriteOptions)
 
 /** Whether the plan writes something and needs no conversion to the stored version. */
 function isReady({ operations, resource }: Plan): boolean {
-  return operations.length > 0 && (resource as Partial<Kind>).custom?.conversion === undefined;
+  return operations.length > 0 && (resource as Partial<ApiKind>).custom?.conversion === undefined;
 }
 
 async function planOne(core: RegistryCore, planner: Planner, options: WriteOptions): Promise<Planned> {
@@ -290,7 +290,7 @@ function interpretResult(
 function bytesOf({ resource, outcome, operations }: Plan, resourceVersion: string): Uint8Array | undefined {
   const [put] = operations;
   if (put?.type !== 'put' || outcome === 'removed' || !('storedAs' in resource)) return undefined;
-  const kind = resource as Kind;
+  const kind = resource as ApiKind;
   if (!isStoredForm(kind) || kind.custom?.conversion !== undefined) return undefined;
   const { head, tail } = put;
   const bytes = new Uint8Array(head.length + resourceVersion.length + tail.length);

@@ -4,7 +4,7 @@
  * stands in for etcd.
  */
 import { isApiError } from '#src/api/api-error.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
 import type { ListOptions } from '#src/client/client.ts';
 import { type RegistryCore, viewOf } from './core.ts';
@@ -14,16 +14,16 @@ import { notFound } from './refusals.ts';
 
 const COMPONENTS = ['controller-manager', 'etcd-0', 'scheduler'];
 
-export function isComponentStatus({ group, resource }: Kind): boolean {
+export function isComponentStatus({ group, resource }: ApiKind): boolean {
   return group === '' && resource === 'componentstatuses';
 }
 
-export async function getComponentStatus(core: RegistryCore, kind: Kind, name: string): Promise<RawObject> {
+export async function getComponentStatus(core: RegistryCore, kind: ApiKind, name: string): Promise<RawObject> {
   if (!COMPONENTS.includes(name)) throw notFound(kind, name);
   return statusOf(kind, name, await problemOf(core));
 }
 
-export async function listComponentStatuses(core: RegistryCore, kind: Kind, options: ListOptions): Promise<RawList> {
+export async function listComponentStatuses(core: RegistryCore, kind: ApiKind, options: ListOptions): Promise<RawList> {
   const selection = selectionOf(kind, options);
   const problem = await problemOf(core);
   const items = COMPONENTS.map((name) => statusOf(kind, name, problem)).filter(
@@ -43,7 +43,7 @@ async function problemOf(core: RegistryCore): Promise<string | undefined> {
   }
 }
 
-function statusOf(kind: Kind, name: string, problem: string | undefined): RawObject {
+function statusOf(kind: ApiKind, name: string, problem: string | undefined): RawObject {
   const condition =
     problem === undefined
       ? { type: 'Healthy', status: 'True', message: 'ok' }

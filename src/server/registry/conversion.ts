@@ -3,8 +3,8 @@
  * another version waits for the conversion and is planned again. Objects are stored in the storage version.
  */
 import { ApiError } from '#src/api/api-error.ts';
-import { ConversionNeeded, conversionReview, readConversionReview } from '#src/api/custom/conversion.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import { buildConversionReview, ConversionNeeded, readConversionReview } from '#src/api/custom/conversion.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { reviewVersionOf } from '#src/api/review-versions.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -23,7 +23,7 @@ const CONVERSION_LOT_OBJECTS = 250;
 /** The maximum number of conversions that one write may need. */
 const CONVERSIONS_PER_WRITE_MAX = 8;
 
-type Convertible = NonNullable<NonNullable<Kind['custom']>['conversion']>;
+type Convertible = NonNullable<NonNullable<ApiKind['custom']>['conversion']>;
 
 /** Calls the conversion webhook. @throws ApiError 500 with the webhook's message. */
 async function convert(
@@ -44,7 +44,7 @@ async function convert(
     let answer: unknown;
     try {
       const { clientConfig = {} } = conversion.webhook;
-      answer = await callWebhook(core, clientConfig, conversionReview(asked), CONVERSION_TIMEOUT_MS);
+      answer = await callWebhook(core, clientConfig, buildConversionReview(asked), CONVERSION_TIMEOUT_MS);
     } catch (error) {
       throw refuse(messageOf(error), error);
     }
@@ -56,11 +56,11 @@ async function convert(
 }
 
 /** Returns a variant of the kind whose objects are read in their stored version. */
-function storedKind(kind: Kind): Kind {
+function storedKind(kind: ApiKind): ApiKind {
   return kind.custom === undefined ? kind : { ...kind, custom: { ...kind.custom, readsStored: true } };
 }
 
-async function convertRaws(core: WebhookContext, kind: Kind, raws: readonly RawObject[]): Promise<RawObject[]> {
+async function convertRaws(core: WebhookContext, kind: ApiKind, raws: readonly RawObject[]): Promise<RawObject[]> {
   const { custom } = kind;
   if (custom?.conversion === undefined) return [...raws];
   const stored = raws.map((raw) => raw.object());
@@ -76,7 +76,7 @@ async function convertRaws(core: WebhookContext, kind: Kind, raws: readonly RawO
 
 export async function readConverted(
   core: RegistryCore,
-  kind: Kind,
+  kind: ApiKind,
   place: Parameters<typeof readObject>[2],
 ): Promise<RawObject> {
   if (kind.custom?.conversion === undefined) return await readObject(core, kind, place);
@@ -85,13 +85,13 @@ export async function readConverted(
 }
 
 /** Lists objects and converts them. Field selectors match the stored version. */
-export async function listConverted(core: RegistryCore, kind: Kind, options: ListOptions): Promise<RawList> {
+export async function listConverted(core: RegistryCore, kind: ApiKind, options: ListOptions): Promise<RawList> {
   if (kind.custom?.conversion === undefined) return await readList(core, kind, options);
   const list = await readList(core, storedKind(kind), options);
   return { ...list, items: await convertRaws(core, kind, list.items) };
 }
 
-export async function watchConverted(core: RegistryCore, kind: Kind, options: WatchOptions): Promise<RawWatch> {
+export async function watchConverted(core: RegistryCore, kind: ApiKind, options: WatchOptions): Promise<RawWatch> {
   if (kind.custom?.conversion === undefined) return await openWatch(core, kind, options);
   const watch = await openWatch(core, storedKind(kind), options);
   return {
@@ -126,7 +126,7 @@ export async function withConversions<T>(core: WebhookContext, plan: () => Promi
 
 /** Converts the object of the plan into the storage version. */
 export async function inStoredVersion(core: WebhookContext, plan: Plan): Promise<Plan> {
-  const conversion = (plan.resource as Partial<Kind>).custom?.conversion;
+  const conversion = (plan.resource as Partial<ApiKind>).custom?.conversion;
   const [first, ...rest] = plan.operations;
   if (conversion === undefined || first?.type !== 'put' || plan.object.apiVersion === conversion.storedVersion) {
     return plan;

@@ -5,7 +5,7 @@
 import type { Node } from '#src/api/objects/node.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { ApiError } from '#src/api/api-error.ts';
-import type { MeasureNode } from '#src/api/usage.ts';
+import type { FetchNodeUsage } from '#src/api/usage.ts';
 import { isFault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -44,7 +44,7 @@ export interface RegistryPorts {
   /** Calls webhooks. Without it, a write that needs a webhook is rejected. */
   http?: Pick<Http, 'fetch' | 'open'>;
   /** Measures nodes for metrics.k8s.io; without it there are no measurements. */
-  measureNode?: MeasureNode;
+  measureNode?: FetchNodeUsage;
   /** Returns true while the cluster takes part in a federation. */
   isFederated?: (view: StoreView) => boolean;
   /** Returns the Pod range that the cluster has assigned to a node; undefined if it has no record of that node. */

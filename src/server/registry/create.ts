@@ -1,8 +1,8 @@
 /** POST: starts a draft from the sent object and sets the fields that belong to the system. */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { deepCopy, formatTime, type KubeObject } from '#src/api/object.ts';
-import { generatedName, GENERATED_SUFFIX_LENGTH } from '#src/api/names.ts';
-import { invalid } from '#src/api/validation.ts';
+import { generateObjectName, GENERATED_SUFFIX_LENGTH } from '#src/api/names.ts';
+import { invalidObjectError } from '#src/api/validation.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { optionsOf } from './admission/admission.ts';
 import type { RegistryCore } from './core.ts';
@@ -128,7 +128,7 @@ function prepare(
   return object;
 }
 
-function namespaceOfRequest(kind: Kind, asked: string | undefined, sent: string | undefined): string | undefined {
+function namespaceOfRequest(kind: ApiKind, asked: string | undefined, sent: string | undefined): string | undefined {
   if (!kind.namespaced) return undefined;
   const given = sent ?? '';
   if (asked !== undefined && given !== '' && given !== asked) {
@@ -142,14 +142,14 @@ function namespaceOfRequest(kind: Kind, asked: string | undefined, sent: string 
 function nameFor(
   core: RegistryCore,
   view: StoreView,
-  kind: Kind,
+  kind: ApiKind,
   from: { sent: { name?: string; generateName?: string }; namespace: string | undefined; given: Given },
 ): string {
   const { sent, namespace, given } = from;
   if ((sent.name ?? '') !== '') return sent.name ?? '';
   const base = sent.generateName ?? '';
   if (base === '') {
-    throw invalid(kind, '', [
+    throw invalidObjectError(kind, '', [
       {
         reason: 'FieldValueRequired',
         field: 'metadata.name',
@@ -159,12 +159,12 @@ function nameFor(
   }
   const isFree = (name: string): boolean => name !== '' && view.get(objectKey(kind, namespace, name)) === undefined;
   for (let i = 0; i < GENERATE_NAME_TRIES_MAX && !isFree(given.name); i += 1)
-    given.name = generatedName(base, core.random.bytes(GENERATED_SUFFIX_LENGTH));
+    given.name = generateObjectName(base, core.random.bytes(GENERATED_SUFFIX_LENGTH));
   return given.name;
 }
 
 /** Sets the status of a new object, as Kubernetes' strategies do. */
-function prepareStatus(kind: Kind, object: NamedObject & { status?: unknown }): void {
+function prepareStatus(kind: ApiKind, object: NamedObject & { status?: unknown }): void {
   if (isNamespaceKind(kind)) {
     prepareNamespace(object);
     return;

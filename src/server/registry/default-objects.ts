@@ -5,10 +5,10 @@
  * only once; a record in the cluster tracks that.
  */
 import { isApiError } from '#src/api/api-error.ts';
-import type { Definition } from '#src/api/custom/definition.ts';
+import type { CustomResourceDefinition } from '#src/api/custom/definition.ts';
 import type { JsonSchema } from '#src/api/custom/schema.ts';
-import { isDefaultClass } from '#src/api/default-class.ts';
-import { type Kind, kindOf } from '#src/api/kinds.ts';
+import { isDefaultStorageClass } from '#src/api/default-class.ts';
+import { type ApiKind, findKindByName } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ClusterRole, RoleBinding, Subject } from '#src/api/objects/access.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
@@ -76,11 +76,12 @@ const isGivenOnce = (object: KubeObject): boolean => GIVEN_ONCE.has(object.kind 
 /**
  * Whether an object is one of Kontiki's own CRDs. Kontiki cannot work without them, and each release adds its fields.
  */
-const isOwnDefinition = (object: KubeObject): object is Definition =>
-  object.kind === 'CustomResourceDefinition' && (object as Definition).spec.group === SETTINGS.group;
-const isCustom = ({ apiVersion = '', kind = '' }: KubeObject): boolean => kindOf(apiVersion, kind) === undefined;
-const kindServed = (client: Client, { apiVersion = '', kind = '' }: KubeObject): Kind | undefined =>
-  kindOf(apiVersion, kind) ?? client.kinds().find((one) => one.apiVersion === apiVersion && one.kind === kind);
+const isOwnDefinition = (object: KubeObject): object is CustomResourceDefinition =>
+  object.kind === 'CustomResourceDefinition' && (object as CustomResourceDefinition).spec.group === SETTINGS.group;
+const isCustom = ({ apiVersion = '', kind = '' }: KubeObject): boolean =>
+  findKindByName(apiVersion, kind) === undefined;
+const kindServed = (client: Client, { apiVersion = '', kind = '' }: KubeObject): ApiKind | undefined =>
+  findKindByName(apiVersion, kind) ?? client.kinds().find((one) => one.apiVersion === apiVersion && one.kind === kind);
 const keyOf = ({ kind, metadata }: KubeObject): string => `${kind}.${metadata?.name}`;
 
 /** Creates the missing default objects, and returns how many were created. Faults: those of `applyFirstObjects`. */
@@ -136,7 +137,7 @@ const omittedGroups = async (client: Client): Promise<string[]> =>
   (await readSettingsObject(client))?.spec?.omitDefinitions ?? [];
 
 const isDefinitionIn = (groups: readonly string[], object: KubeObject): boolean =>
-  object.kind === 'CustomResourceDefinition' && groups.includes((object as Definition).spec.group);
+  object.kind === 'CustomResourceDefinition' && groups.includes((object as CustomResourceDefinition).spec.group);
 
 /**
  * Removes the built-in CRDs of a group, and removes them and their classes from the record of created objects.
@@ -149,7 +150,7 @@ export async function omitDefinitions(
   { manifests, group }: { manifests: Manifests; group: string },
   options: WriteOptions = {},
 ): Promise<boolean> {
-  const { items } = await client.list<Definition>(DEFINITIONS);
+  const { items } = await client.list<CustomResourceDefinition>(DEFINITIONS);
   const ofGroup = items.filter(({ spec }) => spec.group === group);
   const builtIn = ofGroup.filter(
     ({ metadata: { annotations = {}, deletionTimestamp } }) =>
@@ -177,7 +178,7 @@ export async function omitDefinitions(
     await client.update<ConfigMap>(CONFIG_MAPS, { ...record, data }, options);
   }
   // The definition of the class goes last, so that users have one name to wait for (docs/settings.md).
-  const isOfClass = ({ spec }: Definition): number => Number(GIVEN_ONCE.has(spec.names.kind));
+  const isOfClass = ({ spec }: CustomResourceDefinition): number => Number(GIVEN_ONCE.has(spec.names.kind));
   for (const { metadata } of builtIn.toSorted((a, b) => isOfClass(a) - isOfClass(b)))
     await found(client.delete(DEFINITIONS, metadata.name ?? '', options));
   return builtIn.length === 0;
@@ -208,7 +209,7 @@ async function birthOf(
   client: Client,
   { apiVersion, kind, name }: { apiVersion: string; kind: string; name: string },
 ): Promise<number | undefined> {
-  const resource = kindOf(apiVersion, kind);
+  const resource = findKindByName(apiVersion, kind);
   if (resource === undefined) return undefined;
   try {
     return Date.parse((await client.get(resource, name)).metadata?.creationTimestamp ?? '');
@@ -225,20 +226,24 @@ async function birthOf(
  */
 async function isReplaced(client: Client, object: KubeObject): Promise<boolean> {
   if (object.kind === 'CustomResourceDefinition') {
-    const { group } = (object as Definition).spec;
-    const { items } = await client.list<Definition>(DEFINITIONS);
+    const { group } = (object as CustomResourceDefinition).spec;
+    const { items } = await client.list<CustomResourceDefinition>(DEFINITIONS);
     return items.some(
       ({ metadata, spec }) => spec.group === group && metadata.annotations?.[GIVEN_ANNOTATION] === undefined,
     );
   }
-  if (!isDefaultClass(object)) return false;
+  if (!isDefaultStorageClass(object)) return false;
   const { items } = await client.list<StorageClass>(STORAGE_CLASSES);
-  return items.some((one) => one.metadata.name !== object.metadata?.name && isDefaultClass(one));
+  return items.some((one) => one.metadata.name !== object.metadata?.name && isDefaultStorageClass(one));
 }
 
 /** Adds this release's fields to a CRD. No field is removed, because a leader of an earlier release may follow. */
-async function completeDefinition(client: Client, wanted: Definition, options: WriteOptions): Promise<void> {
-  const stored = await client.get<Definition>(DEFINITIONS, wanted.metadata.name ?? '');
+async function completeDefinition(
+  client: Client,
+  wanted: CustomResourceDefinition,
+  options: WriteOptions,
+): Promise<void> {
+  const stored = await client.get<CustomResourceDefinition>(DEFINITIONS, wanted.metadata.name ?? '');
   const versions = wanted.spec.versions.map((version) => {
     const held = stored.spec.versions.find(({ name }) => name === version.name)?.schema?.openAPIV3Schema;
     const schema = version.schema?.openAPIV3Schema;
@@ -287,7 +292,7 @@ function completed(stored: Access, wanted: Access): Access | undefined {
 async function completeRoles(client: Client, wanted: readonly KubeObject[], options: WriteOptions): Promise<void> {
   for (const one of wanted) {
     const { apiVersion = '', kind = '', metadata } = one;
-    const resource = kindOf(apiVersion, kind);
+    const resource = findKindByName(apiVersion, kind);
     if (resource?.group !== 'rbac.authorization.k8s.io') continue;
     const { name = '', namespace } = metadata ?? {};
     try {

@@ -1,17 +1,17 @@
 /** CustomResourceDefinitions: the fields that the server sets, and the rules beyond those of the type table. */
 import type { StatusCause } from '#src/api/api-error.ts';
-import { checkDefinition, checkDefinitionUpdate } from '#src/api/custom/check-definition.ts';
+import { validateCrd, validateCrdUpdate } from '#src/api/custom/check-definition.ts';
 import {
-  acceptDefinition,
-  defaultDefinition,
-  isDefinitionKind,
-  withTerminating,
-  type Definition,
-  type TakenNames,
+  acceptCrdNames,
+  applyCrdDefaults,
+  isCrdKind,
+  markCrdTerminating,
+  type CustomResourceDefinition,
+  type TakenCrdNames,
 } from '#src/api/custom/definition.ts';
-import { KINDS, type Kind } from '#src/api/kinds.ts';
+import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import { deepEqual, formatTime } from '#src/api/object.ts';
-import { Causes } from '#src/api/validation/causes.ts';
+import { ValidationCauses } from '#src/api/validation/causes.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { decodeValue } from './bytes.ts';
@@ -20,8 +20,8 @@ import type { NamedObject } from './raw.ts';
 import { forbidden } from './refusals.ts';
 
 /** Applies a CRD's defaults in place. Does nothing for other kinds. */
-export function fillDefinition(kind: Kind, object: NamedObject): void {
-  if (isDefinitionKind(kind) && 'spec' in object) defaultDefinition(object as unknown as Definition);
+export function fillDefinition(kind: ApiKind, object: NamedObject): void {
+  if (isCrdKind(kind) && 'spec' in object) applyCrdDefaults(object as unknown as CustomResourceDefinition);
 }
 
 /**
@@ -29,44 +29,49 @@ export function fillDefinition(kind: Kind, object: NamedObject): void {
  * create.
  */
 export function judgeDefinition(
-  { kind, isChecked }: { kind: Kind; isChecked: boolean },
+  { kind, isChecked }: { kind: ApiKind; isChecked: boolean },
   object: NamedObject,
   current: NamedObject | undefined,
 ): StatusCause[] {
-  if (!isDefinitionKind(kind)) return [];
-  const definition = object as unknown as Definition;
-  const causes = new Causes();
+  if (!isCrdKind(kind)) return [];
+  const definition = object as unknown as CustomResourceDefinition;
+  const causes = new ValidationCauses();
   if ((definition.spec as unknown) === undefined) {
     causes.required('spec');
     return causes.list;
   }
-  defaultDefinition(definition);
-  const isSame = current !== undefined && deepEqual((current as unknown as Definition).spec, definition.spec);
+  applyCrdDefaults(definition);
+  const isSame =
+    current !== undefined && deepEqual((current as unknown as CustomResourceDefinition).spec, definition.spec);
   if (current === undefined) delete definition.status;
-  if (!isChecked && (!isSame || !deepEqual((current as unknown as Definition).status, definition.status))) {
-    checkDefinition(causes, definition);
+  if (
+    !isChecked &&
+    (!isSame || !deepEqual((current as unknown as CustomResourceDefinition).status, definition.status))
+  ) {
+    validateCrd(causes, definition);
   }
-  if (current !== undefined && !isSame) checkDefinitionUpdate(causes, definition, current as unknown as Definition);
+  if (current !== undefined && !isSame)
+    validateCrdUpdate(causes, definition, current as unknown as CustomResourceDefinition);
   return causes.list;
 }
 
 /** Sets the accepted names of a CRD whose spec has changed, in place. Does nothing for other kinds. */
 export function acceptNames(
-  { clock, view, kind, isChecked }: { clock: Clock; view: StoreView; kind: Kind; isChecked: boolean },
+  { clock, view, kind, isChecked }: { clock: Clock; view: StoreView; kind: ApiKind; isChecked: boolean },
   object: NamedObject,
   current: NamedObject | undefined,
 ): void {
-  const definition = object as unknown as Definition;
-  if (!isDefinitionKind(kind) || deepEqual((current as Definition | undefined)?.spec, definition.spec)) return;
+  const definition = object as unknown as CustomResourceDefinition;
+  if (!isCrdKind(kind) || deepEqual((current as CustomResourceDefinition | undefined)?.spec, definition.spec)) return;
   // Built-in CRDs need no conflict check: a release adds them only to groups that have none, and their names differ
   // from each other.
   const others = isChecked ? [] : takenNames(view, kind, definition);
-  acceptDefinition(definition, others, formatTime(clock.wallMs()));
+  acceptCrdNames(definition, others, formatTime(clock.wallMs()));
 }
 
-function takenNames(view: StoreView, kind: Kind, definition: Definition): TakenNames[] {
+function takenNames(view: StoreView, kind: ApiKind, definition: CustomResourceDefinition): TakenCrdNames[] {
   const { group } = definition.spec;
-  const fixed = KINDS.filter((known) => known.group === group).map((known) => ({
+  const fixed = BUILT_IN_KINDS.filter((known) => known.group === group).map((known) => ({
     plural: known.resource,
     singular: known.singular,
     shortNames: known.shortNames,
@@ -76,7 +81,7 @@ function takenNames(view: StoreView, kind: Kind, definition: Definition): TakenN
   const stored = view.range({ ...objectRange(kind, undefined), ...WHOLE_RANGE }).items.flatMap(({ key, value }) => {
     // A CRD's name ends with its group, so those of other groups need not be decoded.
     if (!key.endsWith(`.${group}`)) return [];
-    const other = decodeValue(value) as unknown as Definition;
+    const other = decodeValue(value) as unknown as CustomResourceDefinition;
     const names = other.status?.acceptedNames;
     if (other.spec.group !== group || other.metadata.name === definition.metadata.name || names === undefined)
       return [];
@@ -87,12 +92,12 @@ function takenNames(view: StoreView, kind: Kind, definition: Definition): TakenN
 }
 
 /** Adds the cleanup finalizer and the condition Terminating to a definition that is being deleted. */
-export function markTerminating(kind: Kind, object: NamedObject, nowMs: number): void {
-  if (isDefinitionKind(kind)) withTerminating(object as unknown as Definition, formatTime(nowMs));
+export function markTerminating(kind: ApiKind, object: NamedObject, nowMs: number): void {
+  if (isCrdKind(kind)) markCrdTerminating(object as unknown as CustomResourceDefinition, formatTime(nowMs));
 }
 
 /** Rejects a create while the kind's CRD is being deleted. @throws ApiError 403. */
-export function requireOpenDefinition(kind: Kind, name: string): void {
+export function requireOpenDefinition(kind: ApiKind, name: string): void {
   if (kind.custom?.terminating === true)
     throw forbidden(kind, name, 'create not allowed while custom resource definition is terminating');
 }

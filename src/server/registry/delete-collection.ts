@@ -1,6 +1,6 @@
 /** DELETE of a collection: lists the selected objects and deletes them in batches. */
 import { ApiError } from '#src/api/api-error.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { ObjectMeta } from '#src/api/object.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import { SharedSlices } from '#src/base/shared-slices.ts';
@@ -25,7 +25,7 @@ export interface Deleted {
 
 export async function deleteCollection(
   core: RegistryCore,
-  what: { kind: Kind; selection: ListOptions; identity: Identity; options: DeleteOptions },
+  what: { kind: ApiKind; selection: ListOptions; identity: Identity; options: DeleteOptions },
 ): Promise<Deleted> {
   const { kind, identity, options } = what;
   const found = await listConverted(core, kind, what.selection);

@@ -2,12 +2,12 @@
  * DELETE: removes an object without finalizers at once, and marks any other with a deletionTimestamp. Only Pods have a
  * grace period: their kubelet terminates them and then deletes them again with a grace period of 0.
  */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { deepCopy, formatTime, withCondition } from '#src/api/object.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { Pod, PodCondition } from '#src/api/objects/pod.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
-import { invalid } from '#src/api/validation.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
+import { invalidObjectError } from '#src/api/validation.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { DeleteOptions } from '#src/client/client.ts';
 import { byteLengthOf, type Key, type Value } from '#src/base/store/command.ts';
@@ -111,7 +111,7 @@ function begin(core: RegistryCore, view: StoreView, request: AskedDeletion, star
 function checkOptions(options: DeleteOptions): void {
   const policy = options.propagationPolicy as string | undefined;
   if (policy !== undefined && !['Foreground', 'Background', 'Orphan'].includes(policy)) {
-    throw invalid({ group: 'meta.k8s.io', kind: 'DeleteOptions' }, '', [
+    throw invalidObjectError({ group: 'meta.k8s.io', kind: 'DeleteOptions' }, '', [
       {
         reason: 'FieldValueNotSupported',
         field: 'propagationPolicy',
@@ -175,12 +175,12 @@ function mark(core: RegistryCore, request: AskedDeletion, current: NamedObject):
 /** The longest grace period: the largest int32, which is 68 years. */
 const GRACE_SECONDS_MAX = 2 ** 31 - 1;
 
-function graceOf(kind: Kind, object: NamedObject, options: DeleteOptions): number {
+function graceOf(kind: ApiKind, object: NamedObject, options: DeleteOptions): number {
   if (kind.group !== '' || kind.resource !== 'pods') return 0;
   const pod = object as NamedObject & Pod & { status?: { phase?: string } };
   // A Pod without a node has no kubelet that could terminate it.
   if ((pod.spec?.nodeName ?? '') === '') return 0;
-  if (hasEnded(pod)) return 0;
+  if (isPodTerminal(pod)) return 0;
   const asked = options.gracePeriodSeconds;
   const seconds = asked ?? pod.spec?.terminationGracePeriodSeconds ?? POD_GRACE_PERIOD_SECONDS_DEFAULT;
   // A negative number means one second, as in Kubernetes. A larger int64 would lead past the last valid date.
@@ -192,11 +192,11 @@ function graceOf(kind: Kind, object: NamedObject, options: DeleteOptions): numbe
  */
 const ORPHANING: ReadonlySet<string> = new Set(['batch/v1 Job', 'v1 ReplicationController']);
 
-function orphansByDefault(kind: Kind): boolean {
+function orphansByDefault(kind: ApiKind): boolean {
   return ORPHANING.has(`${kind.apiVersion} ${kind.kind}`);
 }
 
-function finalizersAfter(kind: Kind, finalizers: string[], options: DeleteOptions): string[] {
+function finalizersAfter(kind: ApiKind, finalizers: string[], options: DeleteOptions): string[] {
   const decided = finalizers.includes(ORPHAN) || finalizers.includes(FOREGROUND);
   const policy = options.propagationPolicy ?? (orphansByDefault(kind) && !decided ? 'Orphan' : undefined);
   if (policy === undefined) return finalizers;

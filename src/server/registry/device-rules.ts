@@ -3,8 +3,8 @@
  * namespace.
  */
 import type { StatusCause } from '#src/api/api-error.ts';
-import { compileSelector, SELECTOR_LENGTH_MAX } from '#src/api/cel/device-selector.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import { compileDeviceSelector, DEVICE_SELECTOR_LENGTH_MAX } from '#src/api/cel/device-selector.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type {
   DeviceClass,
@@ -13,7 +13,7 @@ import type {
   ResourceClaimSpec,
   ResourceClaimTemplate,
 } from '#src/api/objects/devices.ts';
-import { Causes } from '#src/api/validation/causes.ts';
+import { ValidationCauses } from '#src/api/validation/causes.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { fixedKind } from './admission/attributes.ts';
 import { objectKey } from './keys.ts';
@@ -25,14 +25,14 @@ const ADMIN_ACCESS = 'resource.kubernetes.io/admin-access';
 
 /** Validates the changed fields of a resource.k8s.io object. Does nothing for other kinds. */
 export function judgeDevices(
-  { view, kind }: { view: StoreView; kind: Kind },
+  { view, kind }: { view: StoreView; kind: ApiKind },
   object: NamedObject,
   current: NamedObject | undefined,
 ): StatusCause[] {
   if (kind.group !== 'resource.k8s.io' || kind.custom !== undefined) return [];
   const specOf = (one: NamedObject | undefined): unknown => (one as { spec?: unknown } | undefined)?.spec;
   if (deepEqual(specOf(object), specOf(current))) return [];
-  const causes = new Causes();
+  const causes = new ValidationCauses();
   if (kind.kind === 'DeviceClass') validateSelectors(causes, 'spec.selectors', (object as DeviceClass).spec?.selectors);
   const claim =
     kind.kind === 'ResourceClaim'
@@ -50,7 +50,7 @@ export function judgeDevices(
   return causes.list;
 }
 
-function validateClaim(causes: Causes, field: string, spec: ResourceClaimSpec, isAdmin: () => boolean): void {
+function validateClaim(causes: ValidationCauses, field: string, spec: ResourceClaimSpec, isAdmin: () => boolean): void {
   for (const [index, { exactly, firstAvailable = [] }] of (spec.devices?.requests ?? []).entries()) {
     const at = `${field}.devices.requests[${index}]`;
     validateSelectors(causes, `${at}.exactly.selectors`, exactly?.selectors);
@@ -64,16 +64,16 @@ function validateClaim(causes: Causes, field: string, spec: ResourceClaimSpec, i
   }
 }
 
-function validateSelectors(causes: Causes, field: string, selectors: readonly DeviceSelector[] = []): void {
+function validateSelectors(causes: ValidationCauses, field: string, selectors: readonly DeviceSelector[] = []): void {
   for (const [index, { cel }] of selectors.entries()) {
     const at = `${field}[${index}].cel.expression`;
     const expression = cel?.expression ?? '';
     if (expression === '') continue;
-    if (expression.length > SELECTOR_LENGTH_MAX) {
-      causes.tooLong(at, SELECTOR_LENGTH_MAX);
+    if (expression.length > DEVICE_SELECTOR_LENGTH_MAX) {
+      causes.tooLong(at, DEVICE_SELECTOR_LENGTH_MAX);
       continue;
     }
-    const compiled = compileSelector(expression);
+    const compiled = compileDeviceSelector(expression);
     if (!compiled.ok)
       causes.invalid(at, expression, `compilation failed: ${compiled.errors.map(({ text }) => text).join('\n')}`);
   }

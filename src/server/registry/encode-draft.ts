@@ -1,10 +1,10 @@
 /** The last step of a write: a draft becomes the conditions and operations of a transaction. */
 import { convertToStored } from '#src/api/convert.ts';
-import { isDefinitionKind } from '#src/api/custom/definition.ts';
-import { type Kind, unattendedWarnings } from '#src/api/kinds.ts';
+import { isCrdKind } from '#src/api/custom/definition.ts';
+import { type ApiKind, missingControllerWarnings } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
-import { warningsOf } from '#src/api/warnings.ts';
+import { objectWarnings } from '#src/api/warnings.ts';
 import type { Operation } from '#src/base/store/command.ts';
 import { type Draft, isPodKind } from './admission/attributes.ts';
 import { releaseGroupKey } from './admission/definition-names.ts';
@@ -23,7 +23,7 @@ export function encode(draft: Draft<Uses<'clock' | 'config' | 'lookups' | 'rando
 }
 
 /** Returns the plan for a write that changes nothing. */
-export function planUnchanged(kind: Kind, object: NamedObject, warnings: string[]): Plan {
+export function planUnchanged(kind: ApiKind, object: NamedObject, warnings: string[]): Plan {
   const name = object.metadata.name ?? '';
   return { resource: kind, name, outcome: 'unchanged', object, conditions: [], operations: [], warnings };
 }
@@ -49,7 +49,12 @@ function planNew(draft: Draft<Uses<'config' | 'random'>>): Plan {
     object: asRead(kind, result),
     conditions: [{ type: 'absent', key }, ...draft.conditions, ...(allocation?.conditions ?? [])],
     operations: [put, ...marker, ...(allocation?.operations ?? []), ...draft.operations],
-    warnings: [...draft.sentWarnings, ...unattendedWarnings(kind), ...warningsOf(kind, result), ...draft.warnings],
+    warnings: [
+      ...draft.sentWarnings,
+      ...missingControllerWarnings(kind),
+      ...objectWarnings(kind, result),
+      ...draft.warnings,
+    ],
   };
 }
 
@@ -57,7 +62,7 @@ function planNew(draft: Draft<Uses<'config' | 'random'>>): Plan {
  * Returns the object as a reader will see it. A custom resource is stored without a status, where a reader finds the
  * defaults of its schema.
  */
-function asRead(kind: Kind, object: NamedObject): NamedObject {
+function asRead(kind: ApiKind, object: NamedObject): NamedObject {
   if (kind.custom === undefined) return object;
   const read = { ...object };
   kind.custom.applyDefaults(read);
@@ -77,7 +82,7 @@ function planChanged(draft: Draft<Uses<'clock' | 'lookups'>>, old: NamedObject):
   const conditions: Plan['conditions'] = [{ type: 'modRevision', key, revision: draft.revision }];
   if (isFinished(kind, result)) {
     const endpoints = isServiceKind(kind) ? deleteEndpointsOf(draft, old) : undefined;
-    const group = isDefinitionKind(kind) ? releaseGroupKey(draft.view, kind, old) : undefined;
+    const group = isCrdKind(kind) ? releaseGroupKey(draft.view, kind, old) : undefined;
     // An update returns the object as it made it. A delete returns the object as it was, or for a Pod with its deletion
     // marks.
     return {
@@ -105,7 +110,7 @@ function planChanged(draft: Draft<Uses<'clock' | 'lookups'>>, old: NamedObject):
 
 function warningsOfChange({ kind, operation, result, ...draft }: Draft<unknown>, old: NamedObject): string[] {
   const isWritersOwn = operation === 'UPDATE' && result.metadata.generation !== old.metadata.generation;
-  const own = isWritersOwn ? [...unattendedWarnings(kind), ...warningsOf(kind, result)] : [];
+  const own = isWritersOwn ? [...missingControllerWarnings(kind), ...objectWarnings(kind, result)] : [];
   return [...draft.sentWarnings, ...own, ...draft.warnings];
 }
 
@@ -124,7 +129,7 @@ function removalOf({ core, view, kind, key, name }: Draft<Uses<'clock' | 'lookup
  * Whether an object is marked for deletion and has no finalizers and no grace period left. The write that leaves it in
  * this state removes it.
  */
-export function isFinished(kind: Kind, object: NamedObject): boolean {
+export function isFinished(kind: ApiKind, object: NamedObject): boolean {
   const { metadata } = object;
   if (metadata.deletionTimestamp === undefined) return false;
   if ((metadata.finalizers ?? []).length > 0 || (metadata.deletionGracePeriodSeconds ?? 0) > 0) return false;

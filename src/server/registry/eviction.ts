@@ -4,12 +4,19 @@
  * Source: Kubernetes 1.36 pkg/registry/core/pod/storage/eviction.go, pkg/controller/disruption/disruption.go.
  */
 import { ApiError } from '#src/api/api-error.ts';
-import { kindOf, type Kind } from '#src/api/kinds.ts';
-import { countDisruptions, DISRUPTED_MS_MAX, isHealthy, SCALED, selectsPod, type Scale } from '#src/api/disruptions.ts';
+import { findKindByName, type ApiKind } from '#src/api/kinds.ts';
+import {
+  countDisruptions,
+  DISRUPTED_POD_TIMEOUT_MS,
+  isHealthyPod,
+  SCALABLE_OWNER_KINDS,
+  budgetSelectsPod,
+  type OwnerScale,
+} from '#src/api/disruptions.ts';
 import { controllerOf, formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
-import { hasEnded, isActive } from '#src/api/pod-state.ts';
+import { isPodActive, isPodTerminal } from '#src/api/pod-state.ts';
 import type { Value } from '#src/base/store/command.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { DeleteOptions } from '#src/client/client.ts';
@@ -75,23 +82,23 @@ function spared(core: RegistryCore, request: AskedDeletion, view: StoreView, pla
 
 /** Whether a Pod has finished, has not started or is being deleted, so that its eviction disrupts nothing. */
 function ignoresBudgets(pod: PodObject): boolean {
-  return !isActive(pod) || pod.status?.phase === 'Pending';
+  return !isPodActive(pod) || pod.status?.phase === 'Pending';
 }
 
 interface FoundBudget {
   key: string;
   value: Value;
-  kind: Kind;
+  kind: ApiKind;
   budget: BudgetObject;
 }
 
 function budgetOf(core: RegistryCore, view: StoreView, pod: PodObject): FoundBudget | undefined {
-  const kind = kindOf('policy/v1', 'PodDisruptionBudget');
+  const kind = findKindByName('policy/v1', 'PodDisruptionBudget');
   if (kind === undefined) return undefined;
   const { items } = view.range({ ...objectRange(kind, pod.metadata.namespace), ...WHOLE_RANGE });
   const found = items.flatMap(({ key, value }) => {
     const budget = core.decoded.peek(kind, value) as BudgetObject;
-    return selectsPod(budget, pod) ? [{ key, value, kind, budget }] : [];
+    return budgetSelectsPod(budget, pod) ? [{ key, value, kind, budget }] : [];
   });
   if (found.length > 1) {
     const text = 'This pod has more than one PodDisruptionBudget, which the eviction subresource does not support.';
@@ -109,7 +116,7 @@ interface Spending extends FoundBudget {
 function spend(core: RegistryCore, view: StoreView, at: Spending): Plan {
   const { plan, request, pod, budget, kind } = at;
   const policy = budget.spec?.unhealthyPodEvictionPolicy ?? 'IfHealthyBudget';
-  const healthy = isHealthy(pod);
+  const healthy = isHealthyPod(pod);
   if (!healthy && policy === 'AlwaysAllow') return plan;
   const counted = countDisruptions(budget, podsOf(core, view, request.kind, budget), (one) => scaleOf(core, view, one));
   const { currentHealthy, desiredHealthy, expectedPods, disruptionsAllowed } = counted;
@@ -118,7 +125,7 @@ function spend(core: RegistryCore, view: StoreView, at: Spending): Plan {
   if (disruptionsAllowed === 0) throw refused(budget, desiredHealthy, currentHealthy);
   const nowMs = core.clock.wallMs();
   const known = Object.entries(budget.status?.disruptedPods ?? {}).filter(
-    ([, time]) => nowMs - Date.parse(time) < DISRUPTED_MS_MAX,
+    ([, time]) => nowMs - Date.parse(time) < DISRUPTED_POD_TIMEOUT_MS,
   );
   const updated: BudgetObject = {
     ...budget,
@@ -153,14 +160,14 @@ function refused(budget: BudgetObject, desired: number, current: number): ApiErr
   return new ApiError(429, 'TooManyRequests', text, { details: { causes: [{ reason: 'DisruptionBudget', message }] } });
 }
 
-function podsOf(core: RegistryCore, view: StoreView, kind: Kind, budget: BudgetObject): PodObject[] {
+function podsOf(core: RegistryCore, view: StoreView, kind: ApiKind, budget: BudgetObject): PodObject[] {
   const { items } = view.range({ ...objectRange(kind, budget.metadata.namespace), ...WHOLE_RANGE });
   return items
     .map(({ value }) => core.decoded.peek(kind, value) as PodObject)
-    .filter((pod) => selectsPod(budget, pod) && !hasEnded(pod));
+    .filter((pod) => budgetSelectsPod(budget, pod) && !isPodTerminal(pod));
 }
 
-function scaleOf(core: RegistryCore, view: StoreView, pod: Pod): Scale | undefined {
+function scaleOf(core: RegistryCore, view: StoreView, pod: Pod): OwnerScale | undefined {
   const namespace = pod.metadata.namespace ?? '';
   const owner = scaledOwner(core, view, pod, namespace);
   if (owner === undefined) return customScaleOf(core, view, pod, namespace);
@@ -169,7 +176,7 @@ function scaleOf(core: RegistryCore, view: StoreView, pod: Pod): Scale | undefin
 }
 
 /** The scale of a custom resource that has the subresource `scale`. */
-function customScaleOf(core: RegistryCore, view: StoreView, pod: Pod, namespace: string): Scale | undefined {
+function customScaleOf(core: RegistryCore, view: StoreView, pod: Pod, namespace: string): OwnerScale | undefined {
   const reference = controllerOf(pod);
   const kind = reference && core.kinds.of(reference.apiVersion, reference.kind);
   if (kind?.custom?.scale === undefined || !kind.namespaced) return undefined;
@@ -187,8 +194,8 @@ function scaledOwner(
   namespace: string,
 ): NamedObject | undefined {
   const reference = controllerOf(object);
-  if (reference === undefined || !Object.hasOwn(SCALED, reference.kind)) return undefined;
-  const kind = kindOf(SCALED[reference.kind] ?? '', reference.kind);
+  if (reference === undefined || !Object.hasOwn(SCALABLE_OWNER_KINDS, reference.kind)) return undefined;
+  const kind = findKindByName(SCALABLE_OWNER_KINDS[reference.kind] ?? '', reference.kind);
   const value = kind === undefined ? undefined : view.get(objectKey(kind, namespace, reference.name));
   if (kind === undefined || value === undefined) return undefined;
   const owner = core.decoded.peek(kind, value);

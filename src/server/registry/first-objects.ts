@@ -1,6 +1,6 @@
 /** The objects with which every cluster starts, applied by its first leader. */
 import { isApiError } from '#src/api/api-error.ts';
-import { type Kind, kindOf } from '#src/api/kinds.ts';
+import { type ApiKind, findKindByName } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -36,9 +36,9 @@ export async function applyFirstObjects(
   return created;
 }
 
-function servedKind(client: Client, { apiVersion = '', kind: kindName = '', metadata }: KubeObject): Kind {
+function servedKind(client: Client, { apiVersion = '', kind: kindName = '', metadata }: KubeObject): ApiKind {
   const kind =
-    kindOf(apiVersion, kindName) ??
+    findKindByName(apiVersion, kindName) ??
     client.kinds().find((one) => one.apiVersion === apiVersion && one.kind === kindName);
   if (kind !== undefined) return kind;
   throw new Fault(

@@ -1,15 +1,15 @@
 /** The keys of objects in the store, and marker keys, whose presence is a condition of other writes. */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { Key } from '#src/base/store/command.ts';
 
-function prefixOf(kind: Kind, namespace: string | undefined): string {
+function prefixOf(kind: ApiKind, namespace: string | undefined): string {
   // The core group has an empty name: `pods/` becomes `core/pods/`.
   const isCore = kind.storagePrefix.indexOf('/') === kind.storagePrefix.length - 1;
   const base = `/registry/${isCore ? 'core/' : ''}${kind.storagePrefix}`;
   return namespace === undefined ? base : `${base}${namespace}/`;
 }
 
-export function objectKey(kind: Kind, namespace: string | undefined, name: string): Key {
+export function objectKey(kind: ApiKind, namespace: string | undefined, name: string): Key {
   return prefixOf(kind, kind.namespaced ? (namespace ?? '') : undefined) + name;
 }
 
@@ -17,7 +17,7 @@ export function objectKey(kind: Kind, namespace: string | undefined, name: strin
  * Returns the key range of a kind's objects. It covers all keys below the prefix's slash, because '0' is the code unit
  * after '/'.
  */
-export function objectRange(kind: Kind, namespace: string | undefined): { from: Key; to: Key } {
+export function objectRange(kind: ApiKind, namespace: string | undefined): { from: Key; to: Key } {
   const from = prefixOf(kind, kind.namespaced ? namespace : undefined);
   return { from, to: `${from.slice(0, -1)}0` };
 }

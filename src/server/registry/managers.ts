@@ -1,9 +1,9 @@
 /** managedFields: under which name a write is recorded there, and which fields it takes over. */
 import {
-  managedAsSent,
-  MANAGER_LENGTH_MAX,
-  startManaged,
-  type Writer,
+  beginManagedFieldsUpdate,
+  FIELD_MANAGER_LENGTH_MAX,
+  type FieldManagerIdentity,
+  managedFieldsAsSent,
 } from '#src/api/managed-fields/managed-fields.ts';
 import { deepEqual, equalBut, formatTime } from '#src/api/object.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -22,16 +22,16 @@ import type { NamedObject } from './raw.ts';
 export function managerOf(identity: Identity, fieldManager: string | undefined): string {
   if (fieldManager !== undefined && fieldManager !== '') return fieldManager;
   const program = identity.userAgent?.split('/')[0] ?? '';
-  if (program !== '') return program.slice(0, MANAGER_LENGTH_MAX);
+  if (program !== '') return program.slice(0, FIELD_MANAGER_LENGTH_MAX);
   if (identity.user.startsWith('system:node:')) return 'kubelet';
-  return identity.user.slice(identity.user.lastIndexOf(':') + 1).slice(0, MANAGER_LENGTH_MAX);
+  return identity.user.slice(identity.user.lastIndexOf(':') + 1).slice(0, FIELD_MANAGER_LENGTH_MAX);
 }
 
 export function writerOf(
   core: { clock: Clock },
   identity: Identity,
   { fieldManager, subresource = '' }: { fieldManager?: string | undefined; subresource?: string },
-): Writer {
+): FieldManagerIdentity {
   // A Scale is a view of the object, and a binding or resize writes into the object: the entry names the subresource.
   return { manager: managerOf(identity, fieldManager), subresource, time: formatTime(core.clock.wallMs()) };
 }
@@ -69,7 +69,7 @@ function managersOfNew(draft: Draft<Uses<'alike' | 'clock'>>): () => Entries {
   const likeness = likenessOfNew(draft);
   const known = likeness && core.alike.managedFields(kind, likeness, writer);
   if (known !== undefined) return () => known;
-  const entries = startManaged(kind, undefined, result, writer);
+  const entries = beginManagedFieldsUpdate(kind, undefined, result, writer);
   return () => {
     const managedFields = entries();
     if (likeness !== undefined) core.alike.note(kind, likeness, writer, managedFields);
@@ -83,10 +83,10 @@ function managersOfChanged(draft: Draft<Uses<'clock'>>, old: NamedObject): () =>
   const before = old.metadata.managedFields;
   // A client may edit the managedFields entries directly, or clear them.
   const isEdited = draft.subresource === '' && !deepEqual(sentManagers, before);
-  const managedFields = (isEdited ? managedAsSent(sentManagers) : undefined) ?? before;
+  const managedFields = (isEdited ? managedFieldsAsSent(sentManagers) : undefined) ?? before;
   if (saysTheSame(old, result)) return () => managedFields;
   const live = { ...old, metadata: withManagedFields(old.metadata, managedFields) };
-  return startManaged(kind, live, result, writerOf(core, draft.identity, draft));
+  return beginManagedFieldsUpdate(kind, live, result, writerOf(core, draft.identity, draft));
 }
 
 const METADATA: ReadonlySet<string> = new Set(['metadata']);

@@ -1,6 +1,6 @@
 /** Which metadata a write decides, and which the system keeps. Pure. */
-import { metadataPartsOf } from '#src/api/endpoints.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import { writableMetadataParts } from '#src/api/endpoints.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { NamedObject } from './raw.ts';
 
@@ -26,9 +26,9 @@ export const unsentOf = ({ metadata }: NamedObject): SystemField[] =>
   SET_AT_CREATION.filter((field) => !metadata?.[field]);
 
 /** Returns the metadata that results from writing a subresource. */
-export function partMetadata(kind: Kind, subresource: string, sent: Metadata, current: Metadata): Metadata {
+export function partMetadata(kind: ApiKind, subresource: string, sent: Metadata, current: Metadata): Metadata {
   // A status that is sent without finalizers must not remove them.
-  const parts = metadataPartsOf(kind, subresource).filter(
+  const parts = writableMetadataParts(kind, subresource).filter(
     (part) => part !== 'finalizers' || sent.finalizers !== undefined,
   );
   return { ...current, ...Object.fromEntries(parts.map((part) => [part, sent[part]])) };
@@ -60,7 +60,7 @@ export function withManagedFields(
 }
 
 /** Increments metadata.generation if the desired state has changed. */
-export function countGeneration(kind: Kind, updated: NamedObject, current: NamedObject): void {
+export function countGeneration(kind: ApiKind, updated: NamedObject, current: NamedObject): void {
   const before = current as unknown as Record<string, unknown>;
   const after = updated as unknown as Record<string, unknown>;
   if (generationFieldsOf(kind, before, after).some((field) => !deepEqual(before[field], after[field]))) {
@@ -72,7 +72,7 @@ export function countGeneration(kind: Kind, updated: NamedObject, current: Named
  * Returns the fields whose changes increment the generation. In a custom resource that is every field except the
  * metadata, and except the status if it is a subresource.
  */
-function generationFieldsOf(kind: Kind, before: object, after: object): readonly string[] {
+function generationFieldsOf(kind: ApiKind, before: object, after: object): readonly string[] {
   if (kind.custom === undefined) return kind.generationFields;
   const ignored = new Set(['apiVersion', 'kind', 'metadata', ...(kind.hasStatus ? ['status'] : [])]);
   return [...new Set([...Object.keys(before), ...Object.keys(after)])].filter((field) => !ignored.has(field));

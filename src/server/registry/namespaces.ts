@@ -1,5 +1,5 @@
 /** Namespaces in the writes of other objects: whether they accept new objects, and which cannot be deleted. */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import { NAMESPACES } from '#src/api/resources.ts';
 import { NAMESPACE_NAME_LABEL } from '#src/api/well-known.ts';
@@ -14,7 +14,7 @@ const NAMESPACE_KEY_PREFIX = '/registry/core/namespaces/';
 /** The namespaces that cannot be deleted, as in Kubernetes' NamespaceLifecycle admission. */
 const PROTECTED = ['default', 'kube-system', 'kube-public'];
 
-export function isNamespaceKind(kind: Kind): boolean {
+export function isNamespaceKind(kind: ApiKind): boolean {
   return kind.group === '' && kind.resource === 'namespaces';
 }
 
@@ -22,7 +22,7 @@ export function isNamespaceKind(kind: Kind): boolean {
  * Returns the condition for every create in a namespace. @throws ApiError 404 if the namespace does not exist, 403
  * while it is being deleted.
  */
-export function requireOpenNamespace(view: StoreView, kind: Kind, namespace: string, name: string): Condition {
+export function requireOpenNamespace(view: StoreView, kind: ApiKind, namespace: string, name: string): Condition {
   const key = openNamespaceKey(namespace);
   if (view.get(key) !== undefined) return { type: 'exists', key };
   const stored = view.get(NAMESPACE_KEY_PREFIX + namespace);
@@ -65,7 +65,7 @@ export function prepareNamespace(object: NamedObject): void {
 }
 
 /** Rejects the deletion of a namespace that every cluster needs. @throws ApiError 403. */
-export function refuseProtected(kind: Kind, name: string): void {
+export function refuseProtected(kind: ApiKind, name: string): void {
   if (isNamespaceKind(kind) && PROTECTED.includes(name)) {
     throw forbidden(kind, name, 'this namespace may not be deleted');
   }

@@ -4,7 +4,7 @@
  * 1.36 plugin/pkg/auth/authorizer/node/node_authorizer.go.
  */
 import type { ResourceRef } from '#src/api/resources.ts';
-import { LOADED_IMAGES } from '#src/api/well-known.ts';
+import { LOADED_IMAGES_CONFIG_MAP } from '#src/api/well-known.ts';
 import { EVENTS, fits, READ, rule, WRITE, type FixedRule } from './fixed-rules.ts';
 
 /**
@@ -42,7 +42,7 @@ const ownLease: Condition = (node, question, isRelated) =>
   question.namespace === 'kube-node-lease' && ownName(node, question, isRelated);
 
 const loadedImages: Condition = (_node, { namespace, name }) =>
-  namespace === LOADED_IMAGES.namespace && name === LOADED_IMAGES.name;
+  namespace === LOADED_IMAGES_CONFIG_MAP.namespace && name === LOADED_IMAGES_CONFIG_MAP.name;
 
 const CHANGE = ['update', 'patch'];
 

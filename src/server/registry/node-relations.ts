@@ -2,12 +2,12 @@
  * The relations between nodes and objects, by which the Node authorizer decides: a node runs a Pod, the Pod names Secrets,
  * ConfigMaps, an account and claims, a claim is bound to a volume, and the volume names Secrets. Read from the local state.
  */
-import { findKind, type Kind } from '#src/api/kinds.ts';
+import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { PERSISTENT_VOLUMES, PODS, VOLUME_ATTACHMENTS, VOLUME_CLAIMS, type ResourceRef } from '#src/api/resources.ts';
-import { NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
-import { MIRROR_ANNOTATION } from '#src/api/well-known.ts';
+import { LOCAL_PATH_NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
+import { MIRROR_POD_ANNOTATION } from '#src/api/well-known.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { assert } from '#src/base/fault.ts';
 import type { Key, Value } from '#src/base/store/command.ts';
@@ -36,8 +36,8 @@ const WITNESS_BYTES_MAX = 16 * MIB;
 const SEARCH_STEP = 512;
 const SEARCH_STEP_BYTES = 1024 * 1024;
 
-function kindOf(resource: ResourceRef): Kind {
-  const kind = findKind(resource);
+function kindOf(resource: ResourceRef): ApiKind {
+  const kind = findKindByResource(resource);
   assert(kind !== undefined, `${resource.resource} is a fixed kind`);
   return kind;
 }
@@ -71,7 +71,7 @@ export function createNodeRelations(reader: Reader, decoded: DecodedCache): IsRe
       const decode = (): NamedObject => objectOf(pods, value);
       if (!selection.selects(rawOf(pods, value), { decode })) return false;
       const pod = decode() as Pod;
-      return pod.metadata.annotations?.[MIRROR_ANNOTATION] === undefined && uses(pod);
+      return pod.metadata.annotations?.[MIRROR_POD_ANNOTATION] === undefined && uses(pod);
     };
     const id = `${node} ${relation}`;
     const known = witnesses.get(id);
@@ -99,7 +99,7 @@ export function createNodeRelations(reader: Reader, decoded: DecodedCache): IsRe
 
   function usesVolume(node: string, name: string): boolean {
     const { csi, claimRef } = find<PersistentVolume>(PERSISTENT_VOLUMES, undefined, name)?.spec ?? {};
-    if (csi?.volumeAttributes?.[NODE_ATTRIBUTE] === node) return true;
+    if (csi?.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE] === node) return true;
     return (
       claimRef?.namespace !== undefined &&
       isUsed(node, { resource: 'persistentvolumeclaims', namespace: claimRef.namespace, name: claimRef.name ?? '' })

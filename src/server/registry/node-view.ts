@@ -3,11 +3,11 @@
  * other Pods that packet rules and DNS need, and the volumes whose directories are on the node. Permission for these
  * reduced lists is a rule in node-authorizer.ts.
  */
-import type { Kind } from '#src/api/kinds.ts';
-import { networkPodOf } from '#src/api/network-pod.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
+import { toNetworkPod } from '#src/api/network-pod.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
-import { NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
+import { LOCAL_PATH_NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
 import type { Value } from '#src/base/store/command.ts';
 import { NotPermitted } from './access-questions.ts';
 import { isAllowed } from './authorize.ts';
@@ -27,7 +27,7 @@ const reduced = new WeakMap<Value, RawObject>();
 const shownTexts = new WeakMap<RawObject, string>();
 
 export function withNodeView(core: RegistryCore, verbs: Verbs, node: string): Verbs {
-  const mayReduced = (resource: Kind, verb: string): boolean =>
+  const mayReduced = (resource: ApiKind, verb: string): boolean =>
     isAllowed({ identity: verbs.identity, verb, resource, subresource: REDUCED, rbac: core.rbac });
 
   /**
@@ -84,17 +84,17 @@ async function unlessRefused<T>(act: () => Promise<T>, otherwise: (refusal: NotP
 }
 
 /** Returns a Pod or a volume as the node may see it; undefined if the node may not see it at all. */
-function shownTo(kind: Kind, node: string, raw: RawObject): RawObject | undefined {
+function shownTo(kind: ApiKind, node: string, raw: RawObject): RawObject | undefined {
   if (kind.resource === 'pods') return (raw.object(true) as Pod).spec?.nodeName === node ? raw : reducedPod(kind, raw);
-  return (raw.object(true) as PersistentVolume).spec?.csi?.volumeAttributes?.[NODE_ATTRIBUTE] === node
+  return (raw.object(true) as PersistentVolume).spec?.csi?.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE] === node
     ? raw
     : undefined;
 }
 
-function reducedPod(kind: Kind, raw: RawObject): RawObject {
+function reducedPod(kind: ApiKind, raw: RawObject): RawObject {
   const known = reduced.get(raw.value);
   if (known !== undefined) return known;
-  const pod = networkPodOf(raw.object(true) as Pod);
+  const pod = toNetworkPod(raw.object(true) as Pod);
   const made = foundRaw(kind, pod);
   reduced.set(raw.value, made);
   const { resourceVersion: _each, ...metadata } = pod.metadata;

@@ -1,11 +1,11 @@
 /** PUT and PATCH: builds the draft of an update from the stored object and the desired one. */
-import { writeAlways } from '#src/api/always-written.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import { addAlwaysSerializedFields } from '#src/api/always-written.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
-import { invalid } from '#src/api/validation.ts';
-import { Causes } from '#src/api/validation/causes.ts';
-import { resizedSpec } from '#src/api/validation/resize.ts';
+import { invalidObjectError } from '#src/api/validation.ts';
+import { ValidationCauses } from '#src/api/validation/causes.ts';
+import { applyResizeToPodSpec } from '#src/api/validation/resize.ts';
 import { byteLengthOf, type Key, type Value } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { after, optionsOf } from './admission/admission.ts';
@@ -71,7 +71,7 @@ export function planUpdate(core: RegistryCore, asked: Asked, change: Change): Pl
     const old = objectOf(kind, value);
     // An object stored by an earlier release may lack the fields that are always written, and adding them must not
     // count as a change.
-    if (kind.custom === undefined) writeAlways(kind.typeName, old);
+    if (kind.custom === undefined) addAlwaysSerializedFields(kind.typeName, old);
     requireOwnBoundPod(kind, identity, old);
     const bytes = Math.max(byteLengthOf(value), options.bodyBytes ?? 0);
     return after(betweenStages(core.clock, bytes), () => {
@@ -145,9 +145,9 @@ function checkPreconditions(asked: Asked, isPut: boolean, wanted: NamedObject, c
   if ((meta.uid ?? '') !== '' && meta.uid !== current.metadata.uid) {
     // Controllers that adopt an object with a patch rely on this 422 to detect a different object with the same name.
     if (!isPut && asked.subresource !== 'scale' && isFromOutside(asked)) {
-      const causes = new Causes();
+      const causes = new ValidationCauses();
       causes.immutable('metadata.uid', meta.uid);
-      throw invalid(kind, name, causes.list);
+      throw invalidObjectError(kind, name, causes.list);
     }
     const why = `Precondition failed: UID in precondition: ${meta.uid ?? ''}, UID in object meta: ${current.metadata.uid ?? ''}`;
     throw conflict(kind, name, why);
@@ -155,7 +155,7 @@ function checkPreconditions(asked: Asked, isPut: boolean, wanted: NamedObject, c
   const revision = meta.resourceVersion ?? '';
   if (revision === '' || revision === '0') {
     if (isPut && !kind.allowUnconditionalUpdate) {
-      throw invalid(kind, name, [
+      throw invalidObjectError(kind, name, [
         {
           reason: 'FieldValueInvalid',
           field: 'metadata.resourceVersion',
@@ -171,14 +171,14 @@ function checkPreconditions(asked: Asked, isPut: boolean, wanted: NamedObject, c
 /** Rejects an update that sets the deletion fields, because only a delete may start a deletion. */
 function refuseDeletionMarks({ kind, name }: Asked, { metadata }: NamedObject, current: NamedObject): void {
   if (current.metadata.deletionTimestamp !== undefined) return;
-  const causes = new Causes();
+  const causes = new ValidationCauses();
   for (const mark of ['deletionTimestamp', 'deletionGracePeriodSeconds'] as const)
     if (metadata[mark] !== undefined && metadata[mark] !== null) causes.immutable(`metadata.${mark}`, metadata[mark]);
-  if (causes.list.length > 0) throw invalid(kind, name, causes.list);
+  if (causes.list.length > 0) throw invalidObjectError(kind, name, causes.list);
 }
 
 /** The sent object with the stored values of all fields that the caller may not change. */
-function carryOver(kind: Kind, subresource: string, wanted: NamedObject, current: NamedObject): NamedObject {
+function carryOver(kind: ApiKind, subresource: string, wanted: NamedObject, current: NamedObject): NamedObject {
   const sent = wanted.metadata;
   const fields = SUBRESOURCE_FIELDS[subresource];
   const metadata = subresource === '' ? sent : partMetadata(kind, subresource, sent, current.metadata);
@@ -189,7 +189,7 @@ function carryOver(kind: Kind, subresource: string, wanted: NamedObject, current
   // Other changes of the spec are ignored, as in Kubernetes.
   if (subresource === 'ephemeralcontainers')
     into['spec'] = withEphemeralContainers((current as Pod).spec, (wanted as Pod).spec);
-  if (subresource === 'resize') into['spec'] = resizedSpec((current as Pod).spec, (wanted as Pod).spec);
+  if (subresource === 'resize') into['spec'] = applyResizeToPodSpec((current as Pod).spec, (wanted as Pod).spec);
   if (subresource === '' && kind.hasStatus) {
     const status = (current as { status?: unknown }).status;
     if (status === undefined) delete into['status'];

@@ -1,5 +1,5 @@
 /** The intermediate forms of a write, between the requested `Write` and the applied `Transaction`. */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
@@ -15,7 +15,7 @@ export interface Place {
 
 /** A write request without its content. It stays the same object when the write is replanned. */
 export interface Asked extends Place {
-  readonly kind: Kind;
+  readonly kind: ApiKind;
   readonly identity: Identity;
   readonly options: WriteOptions;
 }

@@ -1,5 +1,5 @@
 /** Selects the planner for a `Write` by its verb and subresource, after checking the permission. */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { PODS } from '#src/api/resources.ts';
 import type { Identity, Patch, Write, WriteOptions } from '#src/client/client.ts';
@@ -19,7 +19,7 @@ import { type Creating, planApply, planCreateInstead, requireSameName } from './
 
 /** Checks a permission. @throws ApiError 403 if the identity does not have it. */
 export type RequirePermission = (
-  kind: Kind,
+  kind: ApiKind,
   verb: string,
   place: {
     namespace?: string | undefined;

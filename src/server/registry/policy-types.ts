@@ -3,10 +3,10 @@
  * status, so that a misspelt field is found when the policy is written. Source: Kubernetes 1.36
  * policy/validating/typechecking.go.
  */
-import { compile, type CelType, type ObjectType } from '#src/api/cel/cel.ts';
-import { celName } from '#src/api/custom/cel-types.ts';
-import { findType, typeOf, type FieldFacts } from '#src/api/facts/facts.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import { compileCel, type CelType, type CelObjectType } from '#src/api/cel/cel.ts';
+import { celFieldName } from '#src/api/custom/cel-types.ts';
+import { findTypeSchema, requireTypeSchema, type FieldSchema } from '#src/api/facts/facts.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { ExpressionWarning, ValidatingAdmissionPolicy, Variable } from '#src/api/objects/admission.ts';
 import type { NamedObject } from './raw.ts';
 import type { ServedKinds } from './served-kinds.ts';
@@ -27,7 +27,7 @@ const SCALARS: Record<string, CelType> = {
 };
 
 /** Sets status.observedGeneration and status.typeChecking in place. It leaves objects of other kinds alone. */
-export function checkPolicyTypes(kinds: ServedKinds, kind: Kind, object: NamedObject): void {
+export function checkPolicyTypes(kinds: ServedKinds, kind: ApiKind, object: NamedObject): void {
   if (kind.resource !== 'validatingadmissionpolicies' || kind.group !== 'admissionregistration.k8s.io') return;
   const policy = object as NamedObject & ValidatingAdmissionPolicy;
   const expressionWarnings = warningsOf(kinds, policy);
@@ -61,7 +61,7 @@ function warningsOf(kinds: ServedKinds, { spec = {} }: ValidatingAdmissionPolicy
   return found.flatMap(([fieldRef, expression]) => {
     if (expression.trim() === '') return [];
     const warnings = scopes.flatMap(({ kind, variables }) => {
-      const compiled = compile(expression, { variables });
+      const compiled = compileCel(expression, { variables });
       if (compiled.ok) return [];
       const { apiVersion, group, kind: name } = kind;
       const shown = `${group === '' ? `/${apiVersion}` : apiVersion}, Kind=${name}`;
@@ -75,8 +75,8 @@ function warningsOf(kinds: ServedKinds, { spec = {} }: ValidatingAdmissionPolicy
 function checkedKinds(
   kinds: ServedKinds,
   rules: readonly { apiGroups?: string[]; apiVersions?: string[]; resources?: string[] }[],
-): Kind[] {
-  const found = new Set<Kind>();
+): ApiKind[] {
+  const found = new Set<ApiKind>();
   for (const { apiGroups = [], apiVersions = [], resources = [] } of rules) {
     if ([...apiGroups, ...apiVersions].some((name) => name.includes('*'))) continue;
     for (const kind of kinds.all()) {
@@ -88,11 +88,11 @@ function checkedKinds(
 }
 
 /** Returns the type of `variables`. Each variable may use those declared before it. */
-function typeOfVariables(variables: readonly Variable[], known: Readonly<Record<string, CelType>>): ObjectType {
+function typeOfVariables(variables: readonly Variable[], known: Readonly<Record<string, CelType>>): CelObjectType {
   const fields = new Map<string, { type: CelType; property: string }>();
   const type = { typeName: 'kubernetes.variables', fields };
   for (const { name, expression } of variables) {
-    const compiled = compile(expression, { variables: { ...known, variables: type } });
+    const compiled = compileCel(expression, { variables: { ...known, variables: type } });
     fields.set(name, { type: compiled.ok ? compiled.program.resultType : 'dyn', property: name });
   }
   return type;
@@ -104,18 +104,18 @@ function typeOfStruct(name: string, known: Map<string, CelType>): CelType {
   // A type that contains itself is expanded once.
   known.set(name, 'dyn');
   const fields = new Map<string, { type: CelType; property: string }>();
-  for (const field of typeOf(name).fields) {
+  for (const field of requireTypeSchema(name).fields) {
     const entry = { type: typeOfField(field, known), property: field.name };
     // At evaluation the object has no declared type, and a reserved word such as `namespace` needs no escaping.
-    for (const called of [celName(field.name), field.name]) if (called !== undefined) fields.set(called, entry);
+    for (const called of [celFieldName(field.name), field.name]) if (called !== undefined) fields.set(called, entry);
   }
   const type = { typeName: name, fields };
   known.set(name, type);
   return type;
 }
 
-function typeOfField({ type, shape }: FieldFacts, known: Map<string, CelType>): CelType {
-  const one = findType(type) === undefined ? (SCALARS[type] ?? 'dyn') : typeOfStruct(type, known);
+function typeOfField({ type, shape }: FieldSchema, known: Map<string, CelType>): CelType {
+  const one = findTypeSchema(type) === undefined ? (SCALARS[type] ?? 'dyn') : typeOfStruct(type, known);
   if (shape === 'list') return { list: one };
   if (shape === 'map') return { map: ['string', one] };
   return shape === 'mapOfLists' ? { map: ['string', { list: one }] } : one;

@@ -2,7 +2,7 @@
  * Caches the compiled CEL expressions of webhooks and policies, with the variables that they may use and the types that
  * they return.
  */
-import { compile, compiledBytes, type CelType, type Compiled } from '#src/api/cel/cel.ts';
+import { compileCel, estimateCompiledCelBytes, type CelType, type CelCompileResult } from '#src/api/cel/cel.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 
 /**
@@ -37,19 +37,19 @@ function isMutatingStruct(name: string): boolean {
 
 /** The cache of compiled expressions. The registry has one for all its writes. */
 export class Programs {
-  readonly #compiled = new BoundedCache<string, Compiled>({ bytesMax: PROGRAMS_BYTES_MAX, entriesMax: 8192 });
+  readonly #compiled = new BoundedCache<string, CelCompileResult>({ bytesMax: PROGRAMS_BYTES_MAX, entriesMax: 8192 });
 
-  compiled(expression: string, result: ResultType): Compiled {
+  compiled(expression: string, result: ResultType): CelCompileResult {
     const key = `${result} ${expression}`;
     const known = this.#compiled.get(key);
     if (known !== undefined) return known;
     const isMutating = result === 'Object' || result === 'patches' || result === 'part';
-    const made = compile(expression, {
+    const made = compileCel(expression, {
       variables: VARIABLES,
       result: RESULTS[result],
       ...(isMutating ? { isStruct: isMutatingStruct } : {}),
     });
-    this.#compiled.set(key, made, compiledBytes(expression));
+    this.#compiled.set(key, made, estimateCompiledCelBytes(expression));
     return made;
   }
 }

@@ -4,7 +4,7 @@
  * reproduces that plan byte for byte. A Pod with anything unusual takes the normal path.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Key, Value } from '#src/base/store/command.ts';
 import { utf8 } from './bytes.ts';
@@ -77,7 +77,7 @@ export class QuickBindings {
    * Plans a binding on the fast path. Returns undefined if it must be planned as a normal update, from which `learn`
    * then takes the texts.
    */
-  plan(kind: Kind, pod: Value, binding: QuickBinding): Plan | undefined {
+  plan(kind: ApiKind, pod: Value, binding: QuickBinding): Plan | undefined {
     const texts = this.#texts.get(writerKey(binding));
     const places = texts && placesIn(pod, binding);
     if (texts === undefined || places === undefined) return undefined;

@@ -6,7 +6,7 @@
  * concurrent writes are additions too, and commute with it, so no lock is needed and nothing is lost.
  */
 import { createLoop } from '#src/base/loop.ts';
-import { findKind, type Kind } from '#src/api/kinds.ts';
+import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { ResourceQuota } from '#src/api/objects/policy.ts';
 import { isFault, messageOf } from '#src/base/fault.ts';
@@ -50,7 +50,7 @@ export function createQuotaKeeper(core: RegistryCore): QuotaKeeper {
   let office: number | undefined;
 
   async function round(term?: number): Promise<void> {
-    const kind = findKind({ group: '', version: 'v1', resource: 'resourcequotas' });
+    const kind = findKindByResource({ group: '', version: 'v1', resource: 'resourcequotas' });
     if (kind === undefined) return;
     const range = objectRange(kind, undefined);
     const current = lap;
@@ -104,7 +104,7 @@ function newLap(): { from: string | undefined; present: Set<string> } {
 }
 
 interface Settling {
-  kind: Kind;
+  kind: ApiKind;
   key: string;
   counted: Map<string, { atMs: number; spec: string }>;
   term: number | undefined;
@@ -179,7 +179,7 @@ async function write(
   core: RegistryCore,
   what: {
     key: string;
-    kind: Kind;
+    kind: ApiKind;
     revision: number;
     quota: ResourceQuota;
     status: QuotaStatus;
@@ -229,7 +229,7 @@ async function countNamespace(
 /** The kinds whose quota usage is more than just their object count. */
 const MEASURED = ['pods', 'services', 'persistentvolumeclaims'];
 
-function isCounted(kind: Kind, quota: ResourceQuota): boolean {
+function isCounted(kind: ApiKind, quota: ResourceQuota): boolean {
   if (!kind.namespaced || !kind.verbs.includes('list') || kind.resource === 'events') return false;
   const hard = Object.keys(quota.spec?.hard ?? {});
   const isMeasured = kind.group === '' && MEASURED.includes(kind.resource);
@@ -238,7 +238,7 @@ function isCounted(kind: Kind, quota: ResourceQuota): boolean {
 
 async function countKind(
   core: RegistryCore,
-  at: { view: StoreView; quota: ResourceQuota; kind: Kind; atRevision: number; total: Map<string, number> },
+  at: { view: StoreView; quota: ResourceQuota; kind: ApiKind; atRevision: number; total: Map<string, number> },
 ): Promise<void> {
   const { view, quota, kind, atRevision, total } = at;
   const range = objectRange(kind, quota.metadata.namespace);

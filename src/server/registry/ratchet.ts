@@ -7,7 +7,7 @@
 import type { StatusCause } from '#src/api/api-error.ts';
 import { controllerOf, deepCopy, deepEqual, equalBut } from '#src/api/object.ts';
 import { validateCreate } from '#src/api/validation.ts';
-import { CAUSES_MAX } from '#src/api/validation/causes.ts';
+import { VALIDATION_CAUSES_MAX } from '#src/api/validation/causes.ts';
 import { valueAtPath } from '#src/api/validation/field-path.ts';
 import type { Attributes } from './admission/attributes.ts';
 import type { Uses } from './core.ts';
@@ -38,7 +38,10 @@ export function refusingCauses(
   if (old === undefined) return identity.user === CONTROLLERS ? notInherited(attributes, object, causes) : [...causes];
   // A list of causes that has reached its limit may hide new ones behind those of the stored object, so nothing is
   // excused.
-  if (causes.length >= CAUSES_MAX && (!equalBut(object, old, METADATA) || isOfMetadata(causes[CAUSES_MAX - 1])))
+  if (
+    causes.length >= VALIDATION_CAUSES_MAX &&
+    (!equalBut(object, old, METADATA) || isOfMetadata(causes[VALIDATION_CAUSES_MAX - 1]))
+  )
     return [...causes];
   // A custom resource's schema has its own ratcheting, as in Kubernetes (check-value.ts, rules.ts).
   const faults = faultsOf(attributes, old, rules).filter((cause) => kind.custom === undefined || isOfMetadata(cause));

@@ -1,6 +1,6 @@
 /** Stored values as the API shows them: the stored bytes themselves when the requested version is the stored one. */
-import { convertTo } from '#src/api/convert.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import { convertToVersion } from '#src/api/convert.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
@@ -23,7 +23,7 @@ export interface RawObject {
   metadata(): Uint8Array;
 }
 
-export function isStoredForm(kind: Kind): boolean {
+export function isStoredForm(kind: ApiKind): boolean {
   if (kind.custom !== undefined) return kind.custom.readsStored;
   return kind.storedAs.apiVersion === kind.apiVersion && kind.storedAs.kind === kind.kind;
 }
@@ -38,7 +38,7 @@ const { indexOf } = Buffer.prototype;
  * Returns true if readers can get the stored bytes themselves. They cannot when an earlier release has stored a null for a field
  * that an apply had removed: such a field is read as absent.
  */
-function isReady(kind: Kind, value: Value): boolean {
+function isReady(kind: ApiKind, value: Value): boolean {
   if (!isStoredForm(kind)) return false;
   const { bytes, revisionAt } = value;
   // In a custom resource any field may have such a null, and its schema says which nulls are allowed.
@@ -48,19 +48,19 @@ function isReady(kind: Kind, value: Value): boolean {
   return indexOf.call(end < 0 ? bytes : bytes.subarray(revisionAt, end), LEFT_NULL) < 0;
 }
 
-export function objectOf(kind: Kind, value: Value, isLean = false): NamedObject {
+export function objectOf(kind: ApiKind, value: Value, isLean = false): NamedObject {
   // A custom resource may have a field of its own with the name managedFields.
   const stored = decodeValue(value, isLean && kind.custom === undefined);
   const isAsStored = kind.custom === undefined ? isStoredForm(kind) : isReady(kind, value);
-  return isAsStored ? stored : (convertTo(kind, stored) as NamedObject);
+  return isAsStored ? stored : (convertToVersion(kind, stored) as NamedObject);
 }
 
-export function rawOf(kind: Kind, value: Value): RawObject {
+export function rawOf(kind: ApiKind, value: Value): RawObject {
   return new StoredRaw(kind, value);
 }
 
 /** Wraps an object that was computed for this request and is not stored. */
-export function foundRaw(kind: Kind, object: KubeObject): RawObject {
+export function foundRaw(kind: ApiKind, object: KubeObject): RawObject {
   const bytes = utf8(JSON.stringify(object));
   return rawOf(kind, { bytes, revisionAt: 0, revisionLength: 0, modRevision: 0, createRevision: 0 });
 }
@@ -68,10 +68,10 @@ export function foundRaw(kind: Kind, object: KubeObject): RawObject {
 /** A stored value as a `RawObject`. A list has one for each object, so it converts and encodes only on demand. */
 class StoredRaw implements RawObject {
   readonly value: Value;
-  readonly #kind: Kind;
+  readonly #kind: ApiKind;
   #bytes: Uint8Array | undefined;
 
-  constructor(kind: Kind, value: Value) {
+  constructor(kind: ApiKind, value: Value) {
     this.#kind = kind;
     this.value = value;
   }
@@ -142,7 +142,7 @@ const SKIMMED_MAX = 512;
 /** A cache of recently decoded values. The objects are shared and must not be modified. */
 export class DecodedCache {
   /** Decoded objects by value. Each is stored with its kind, since another version of a kind has other fields. */
-  readonly #objects = new BoundedCache<Value, { kind: Kind | 'stored'; object: NamedObject }[]>({
+  readonly #objects = new BoundedCache<Value, { kind: ApiKind | 'stored'; object: NamedObject }[]>({
     bytesMax: DECODED_BYTES_MAX,
   });
   /** Labels of the most recently selected values, for the next selector. */
@@ -156,7 +156,7 @@ export class DecodedCache {
     return labels;
   }
 
-  peek(kind: Kind, value: Value): NamedObject {
+  peek(kind: ApiKind, value: Value): NamedObject {
     const as = isStoredForm(kind) ? 'stored' : kind;
     const known = this.#objects.get(value);
     const found = known?.find((one) => one.kind === as);

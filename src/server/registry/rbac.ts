@@ -2,7 +2,7 @@
  * RBAC: the permissions that the stored roles and bindings give an identity. They are read from the local state each
  * time, so a binding takes effect as soon as it is applied here. RBAC can allow a request, but never deny it.
  */
-import { findKind, type Kind } from '#src/api/kinds.ts';
+import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { ClusterRole, ClusterRoleBinding, PolicyRule, RoleBinding, Subject } from '#src/api/objects/access.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import type { Reader, StoreView } from '#src/base/store/view.ts';
@@ -18,7 +18,8 @@ const GROUP = 'rbac.authorization.k8s.io';
 export function createRbac(reader: Reader, decoded: DecodedCache): Rbac {
   /** A cache, so that reads between two writes reuse the same decoded bindings. */
   const lookups = new Lookups(decoded);
-  const kindOf = (resource: string): Kind | undefined => findKind({ group: GROUP, version: 'v1', resource });
+  const kindOf = (resource: string): ApiKind | undefined =>
+    findKindByResource({ group: GROUP, version: 'v1', resource });
 
   function all<T>(view: StoreView, resource: string, namespace: string | undefined): readonly T[] {
     const kind = kindOf(resource);

@@ -3,7 +3,7 @@
  * stored bytes.
  */
 import type { ApiError } from '#src/api/api-error.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { parseFieldSelector, parseLabelSelector } from '#src/api/selectors.ts';
 import { isFault } from '#src/base/fault.ts';
 import { SharedSlices } from '#src/base/shared-slices.ts';
@@ -63,7 +63,7 @@ export interface Selection {
  * Parses the label and field selectors. @throws ApiError 400 for selectors that cannot be parsed, and for fields that
  * the kind does not support.
  */
-export function selectionOf(kind: Kind, options: { labelSelector?: string; fieldSelector?: string }): Selection {
+export function selectionOf(kind: ApiKind, options: { labelSelector?: string; fieldSelector?: string }): Selection {
   const labels = parseLabelSelector(options.labelSelector);
   const fields = parseFieldSelector(kind, options.fieldSelector);
   const isReady = kind.custom?.conversion === undefined;
@@ -96,7 +96,11 @@ export function selectionOf(kind: Kind, options: { labelSelector?: string; field
  * Returns the key range to read. It is a single key if only one name can match, so that `kubectl wait` and informers
  * for one object read only that object.
  */
-export function selectedRange(kind: Kind, namespace: string | undefined, selection: Selection): { from: Key; to: Key } {
+export function selectedRange(
+  kind: ApiKind,
+  namespace: string | undefined,
+  selection: Selection,
+): { from: Key; to: Key } {
   const isPlaced = !kind.namespaced || (namespace !== undefined && namespace !== '');
   if (selection.name === undefined || !isPlaced) return objectRange(kind, namespace);
   const from = objectKey(kind, namespace, selection.name);
@@ -105,7 +109,7 @@ export function selectedRange(kind: Kind, namespace: string | undefined, selecti
 
 export async function readObject(
   core: RegistryCore,
-  kind: Kind,
+  kind: ApiKind,
   place: { namespace?: string | undefined; name: string; resourceVersion?: string | undefined },
 ): Promise<RawObject> {
   const freshness = freshnessOf(place.resourceVersion);
@@ -155,7 +159,7 @@ function planContinuation(token: string, resourceVersion: string): ListPlan {
   return { freshness: { type: 'atLeast', revision }, atRevision: revision, after };
 }
 
-export async function readList(core: RegistryCore, kind: Kind, options: ListOptions): Promise<RawList> {
+export async function readList(core: RegistryCore, kind: ApiKind, options: ListOptions): Promise<RawList> {
   const selection = selectionOf(kind, options);
   const plan = planList(options);
   const limit = options.limit ?? 0;
@@ -170,7 +174,7 @@ export async function readList(core: RegistryCore, kind: Kind, options: ListOpti
 
 interface Page {
   view: StoreView;
-  kind: Kind;
+  kind: ApiKind;
   range: { from: Key; to: Key };
   limit: number;
   plan: ListPlan;

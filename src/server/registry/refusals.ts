@@ -1,6 +1,6 @@
 /** The API's errors, in Kubernetes' wording, since clients and users match on the text. */
 import { ApiError, type StatusCause } from '#src/api/api-error.ts';
-import { invalid } from '#src/api/validation.ts';
+import { invalidObjectError } from '#src/api/validation.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 
 export function qualified(resource: ResourceRef): string {
@@ -68,7 +68,7 @@ export function methodNotAllowed(message: string): ApiError {
 
 /** Returns the 422 for query options, which Kubernetes reports as invalid ListOptions. */
 export function invalidListOptions(causes: StatusCause[]): ApiError {
-  return invalid({ group: 'meta.k8s.io', kind: 'ListOptions' }, '', causes);
+  return invalidObjectError({ group: 'meta.k8s.io', kind: 'ListOptions' }, '', causes);
 }
 
 export function expired(message: string, listContinue?: string): ApiError {

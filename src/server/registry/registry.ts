@@ -6,7 +6,7 @@
  * Read next: verbs.ts (what the HTTP side calls), write.ts (the stages of a write), commit.ts (how its plan is
  * proposed), read.ts, watch.ts.
  */
-import { type Kind } from '#src/api/kinds.ts';
+import { type ApiKind } from '#src/api/kinds.ts';
 import { FIRST_KEY } from '#src/base/store/view.ts';
 import { assert } from '#src/base/fault.ts';
 import type { AccessWebhook, Attributes } from './access-questions.ts';
@@ -71,9 +71,9 @@ export interface Registry {
   /** The identity that a request is to be authorized as. @throws ApiError 403 when `identity` may not impersonate it. */
   impersonate(identity: Identity, as: Impersonated): Identity;
   /** The number of objects of a kind in the local state, in one namespace or in all. */
-  countOf(kind: Kind, namespace?: string): number;
+  countOf(kind: ApiKind, namespace?: string): number;
   /** The bytes that the objects of a kind, or the named object, occupy in the store. */
-  bytesOf(kind: Kind, place: { namespace?: string | undefined; name?: string | undefined }): number;
+  bytesOf(kind: ApiKind, place: { namespace?: string | undefined; name?: string | undefined }): number;
   /** Returns when the namespace with this name was created, according to the local state. */
   lifeOf(namespace: string): NamespaceLife;
   readonly config: Required<RegistryConfig>;

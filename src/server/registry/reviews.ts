@@ -4,7 +4,7 @@
  * never stored.
  */
 import { isApiError } from '#src/api/api-error.ts';
-import { KINDS, type Kind } from '#src/api/kinds.ts';
+import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type {
   LocalSubjectAccessReview,
@@ -18,8 +18,8 @@ import type {
   TokenReview,
 } from '#src/api/objects/access.ts';
 import { isFieldSelector, parseLabelSelector } from '#src/api/selectors.ts';
-import { invalid, validateFields } from '#src/api/validation.ts';
-import { Causes } from '#src/api/validation/causes.ts';
+import { invalidObjectError, validateFields } from '#src/api/validation.ts';
+import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { isSelectorOperator } from '#src/api/validation/vocabulary.ts';
 import type { AccessQuestion, Rbac } from './access-questions.ts';
 import { pathGrantOf } from './authorize-path.ts';
@@ -31,7 +31,7 @@ import { badRequest } from './refusals.ts';
 import type { TokenJudge } from './tokens/tokens.ts';
 
 interface Question {
-  kind: Kind;
+  kind: ApiKind;
   identity: Identity;
   namespace: string | undefined;
   object: KubeObject;
@@ -51,7 +51,7 @@ const ANSWERERS: Record<string, Answerer> = {
   'authorization.k8s.io/v1 SelfSubjectRulesReview': answerRules,
 };
 
-export function isReview(kind: Kind): boolean {
+export function isReview(kind: ApiKind): boolean {
   return Object.hasOwn(ANSWERERS, `${kind.apiVersion} ${kind.kind}`);
 }
 
@@ -59,7 +59,7 @@ export function isReview(kind: Kind): boolean {
 export async function answerReview(question: Question, nowMs: number): Promise<NamedObject> {
   const { kind, object } = question;
   const causes = validateFields(kind, object);
-  if (causes.length > 0) throw invalid(kind, '', causes);
+  if (causes.length > 0) throw invalidObjectError(kind, '', causes);
   const answer = ANSWERERS[`${kind.apiVersion} ${kind.kind}`]?.(question);
   const status = await (answer as Promise<unknown>);
   const { managedFields: _none, ...metadata } = object.metadata ?? {};
@@ -78,7 +78,7 @@ async function answerToken({ object, judgeToken }: Question): Promise<TokenRevie
 
 async function answerSelf(question: Question): Promise<SubjectAccessReviewStatus> {
   const { spec } = question.object as SelfSubjectAccessReview;
-  const causes = new Causes();
+  const causes = new ValidationCauses();
   checkAttributes(causes, spec);
   refuse(question, causes);
   return await verdict(question, question.identity, spec?.resourceAttributes, spec?.nonResourceAttributes);
@@ -86,7 +86,7 @@ async function answerSelf(question: Question): Promise<SubjectAccessReviewStatus
 
 async function answerSubject(question: Question): Promise<SubjectAccessReviewStatus> {
   const { spec } = question.object as SubjectAccessReview;
-  const causes = new Causes();
+  const causes = new ValidationCauses();
   checkAttributes(causes, spec);
   checkSubject(causes, spec);
   refuse(question, causes);
@@ -96,7 +96,7 @@ async function answerSubject(question: Question): Promise<SubjectAccessReviewSta
 async function answerLocal(question: Question): Promise<SubjectAccessReviewStatus> {
   const { spec } = question.object as LocalSubjectAccessReview;
   const { namespace = '' } = question;
-  const causes = new Causes();
+  const causes = new ValidationCauses();
   checkSubject(causes, spec);
   const attributes = spec?.resourceAttributes;
   if (spec?.nonResourceAttributes !== undefined) {
@@ -115,7 +115,7 @@ interface Asked {
   nonResourceAttributes?: NonResourceAttributes;
 }
 
-function checkAttributes(causes: Causes, spec: Asked | undefined): void {
+function checkAttributes(causes: ValidationCauses, spec: Asked | undefined): void {
   const { resourceAttributes: resource, nonResourceAttributes: path } = spec ?? {};
   if (resource !== undefined && path !== undefined) {
     causes.invalid('spec.nonResourceAttributes', path, 'cannot be specified in combination with resourceAttributes');
@@ -128,13 +128,13 @@ function checkAttributes(causes: Causes, spec: Asked | undefined): void {
   }
 }
 
-function checkSubject(causes: Causes, spec: SubjectAccessReview['spec'] | undefined): void {
+function checkSubject(causes: ValidationCauses, spec: SubjectAccessReview['spec'] | undefined): void {
   if (spec?.user || spec?.groups?.length) return;
   causes.invalid('spec.user', '', 'at least one of user or group must be specified');
 }
 
-function refuse({ kind }: Question, causes: Causes): void {
-  if (causes.list.length > 0) throw invalid(kind, '', causes.list);
+function refuse({ kind }: Question, causes: ValidationCauses): void {
+  if (causes.list.length > 0) throw invalidObjectError(kind, '', causes.list);
 }
 
 function identityIn(spec: SubjectAccessReview['spec'] | undefined): Identity {
@@ -247,7 +247,7 @@ function rulesIn(question: Question): NonNullable<SelfSubjectRulesReview['status
   if (question.rbac?.isSeeded() === true && !hasFixedRules(identity))
     return rulesHeld(question.rbac, identity, namespace);
   const rules = new Map<string, { verbs: string[]; apiGroups: string[]; resources: string[] }>();
-  for (const kind of KINDS) {
+  for (const kind of BUILT_IN_KINDS) {
     for (const subresource of [undefined, ...kind.subresources]) {
       const verbs = (subresource?.verbs ?? kind.verbs).filter((verb) =>
         // Rules of roles are added below in their own form, since they also name custom resources and single objects.

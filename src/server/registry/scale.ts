@@ -1,10 +1,14 @@
 /** The subresource `scale`: the replicas of an object as an autoscaling/v1 Scale, read and written. */
-import type { Kind } from '#src/api/kinds.ts';
-import { applyConfiguration, managedAfterUpdate, managersOfField } from '#src/api/managed-fields/managed-fields.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
+import {
+  applyConfiguration,
+  managedFieldsAfterUpdate,
+  managersOfField,
+} from '#src/api/managed-fields/managed-fields.ts';
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
 import { formatLabelSelector } from '#src/api/selectors.ts';
-import { invalid } from '#src/api/validation.ts';
+import { invalidObjectError } from '#src/api/validation.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { after, asksOthers } from './admission/admission.ts';
 import type { BodyKind } from './admission/attributes.ts';
@@ -32,7 +36,7 @@ interface Scalable {
 }
 
 /** autoscaling/v1 Scale of a Deployment, ReplicaSet, StatefulSet or ReplicationController, or of a custom resource. */
-export function scaleOf(object: NamedObject, kind?: Kind): Scale {
+export function scaleOf(object: NamedObject, kind?: ApiKind): Scale {
   if (kind?.custom?.scale !== undefined) return customScaleOf(object, kind.custom.scale);
   const scalable = object as NamedObject & Scalable;
   const { name, namespace, uid, resourceVersion, creationTimestamp } = object.metadata;
@@ -47,7 +51,7 @@ export function scaleOf(object: NamedObject, kind?: Kind): Scale {
   };
 }
 
-type CustomScale = NonNullable<NonNullable<Kind['custom']>['scale']>;
+type CustomScale = NonNullable<NonNullable<ApiKind['custom']>['scale']>;
 
 function customScaleOf(object: NamedObject, paths: CustomScale): Scale {
   const replicas = memberAt(object, paths.specReplicas);
@@ -89,7 +93,7 @@ function selectorText(selector: LabelSelector | Record<string, string> | undefin
 }
 
 /** Returns the object with the replicas that the Scale requests. @throws ApiError 422. */
-export function withScale(kind: Kind, object: NamedObject, wanted: KubeObject): NamedObject {
+export function withScale(kind: ApiKind, object: NamedObject, wanted: KubeObject): NamedObject {
   const scale = wanted as Partial<Scale>;
   const replicas = scale.spec?.replicas ?? 0;
   const name = object.metadata.name ?? '';
@@ -99,7 +103,7 @@ export function withScale(kind: Kind, object: NamedObject, wanted: KubeObject): 
     );
   }
   if (!Number.isInteger(replicas) || replicas < 0) {
-    throw invalid({ group: 'autoscaling', kind: 'Scale' }, name, [
+    throw invalidObjectError({ group: 'autoscaling', kind: 'Scale' }, name, [
       {
         reason: 'FieldValueInvalid',
         field: 'spec.replicas',
@@ -120,7 +124,7 @@ export function withScale(kind: Kind, object: NamedObject, wanted: KubeObject): 
 }
 
 /** Returns a Scale's replicas as a partial object of the scaled kind. */
-export function replicasOf({ apiVersion, kind, custom }: Kind, scale: KubeObject): KubeObject {
+export function replicasOf({ apiVersion, kind, custom }: ApiKind, scale: KubeObject): KubeObject {
   const { metadata, spec } = scale as Scale;
   const path = custom?.scale?.specReplicas ?? ['spec', 'replicas'];
   return withMember({ apiVersion, kind, metadata: { name: metadata.name } }, path, spec.replicas) as KubeObject;
@@ -179,12 +183,12 @@ function showManagers(
   const config = { spec: scale.spec } as KubeObject;
   const entries = isApply
     ? applyConfiguration(scaleKind(kind), old, config, { ...writer, force: true }).metadata?.managedFields
-    : managedAfterUpdate(scaleKind(kind), old, scale, writer);
+    : managedFieldsAfterUpdate(scaleKind(kind), old, scale, writer);
   scale.metadata = withManagedFields(scale.metadata, entries);
 }
 
 /** Returns the kind with its type replaced by Scale, since that is the type of the body. */
-export function scaleKind(kind: Kind): Kind {
+export function scaleKind(kind: ApiKind): ApiKind {
   const { custom: _other, ...rest } = kind;
   const group = 'autoscaling';
   const version = 'v1';

@@ -1,11 +1,11 @@
 /** PATCH application/apply-patch+yaml: server-side apply (KEP-555), which also creates. */
 import { ApiError } from '#src/api/api-error.ts';
 import { decodeKind } from '#src/api/decode.ts';
-import type { Kind } from '#src/api/kinds.ts';
-import { applyConfiguration, type Writer } from '#src/api/managed-fields/managed-fields.ts';
-import { typedProblems } from '#src/api/managed-fields/typed.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
+import { applyConfiguration, type FieldManagerIdentity } from '#src/api/managed-fields/managed-fields.ts';
+import { applyConfigurationProblems } from '#src/api/managed-fields/typed.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { invalid } from '#src/api/validation.ts';
+import { invalidObjectError } from '#src/api/validation.ts';
 import type { Patch } from '#src/client/client.ts';
 import type { RegistryCore } from './core.ts';
 import { planCreate } from './create.ts';
@@ -59,7 +59,7 @@ export function planApply(core: RegistryCore, asked: Asked, patch: Patch, creati
   const { kind, name, subresource = '', identity, options } = asked;
   const { fieldManager, force = false } = options;
   if ((fieldManager ?? '') === '')
-    throw invalid({ group: 'meta.k8s.io', kind: 'PatchOptions' }, '', [
+    throw invalidObjectError({ group: 'meta.k8s.io', kind: 'PatchOptions' }, '', [
       {
         reason: 'FieldValueRequired',
         field: 'fieldManager',
@@ -97,12 +97,17 @@ export function planApply(core: RegistryCore, asked: Asked, patch: Patch, creati
  * Plans an apply to …/scale. A Scale is a view of its object, so its applier manages the replicas in the object.
  * @throws ApiError.
  */
-function planApplyScale(core: RegistryCore, asked: Asked, patch: Patch, writer: Writer & { force: boolean }): Planner {
+function planApplyScale(
+  core: RegistryCore,
+  asked: Asked,
+  patch: Patch,
+  writer: FieldManagerIdentity & { force: boolean },
+): Planner {
   const { kind, name } = asked;
   const { config, warnings } = configurationOf({ ...asked, kind: scaleKind(kind) }, patch);
   requireSameName(config.metadata?.name ?? '', name);
   if ((config as Partial<Scale>).spec?.replicas === undefined)
-    throw invalid({ group: 'autoscaling', kind: 'Scale' }, name, [
+    throw invalidObjectError({ group: 'autoscaling', kind: 'Scale' }, name, [
       { reason: 'FieldValueRequired', field: 'spec.replicas', message: 'Required value' },
     ]);
   return planScale(core, asked, () => ({ object: config, warnings }), {
@@ -120,7 +125,7 @@ function planApplyScale(core: RegistryCore, asked: Asked, patch: Patch, writer: 
  * Normalizes the object to the form of a decoded body, since a configuration may include empty fields that JSON leaves
  * out.
  */
-function canonical(object: KubeObject, kind: Kind, stored?: KubeObject): NamedObject {
+function canonical(object: KubeObject, kind: ApiKind, stored?: KubeObject): NamedObject {
   return decodeKind(object, kind, { fieldValidation: 'Ignore', stored }).object as unknown as NamedObject;
 }
 
@@ -144,8 +149,8 @@ function configurationOf({ kind, name, namespace }: Asked, patch: Patch): { conf
 }
 
 /** Requires the body to match the kind's field types. @throws ApiError 500 without a `reason`, as in Kubernetes. */
-function requireTyped(kind: Kind, at: { name: string; namespace: string | undefined }, body: unknown): void {
-  const problems = typedProblems(body, kind);
+function requireTyped(kind: ApiKind, at: { name: string; namespace: string | undefined }, body: unknown): void {
+  const problems = applyConfigurationProblems(body, kind);
   if (problems.length === 0) return;
   const { group, version } = kind;
   const where = `${at.namespace === undefined ? '' : `${at.namespace}/`}${at.name}; ${group}/${version}, Kind=${kind.kind}`;

@@ -2,7 +2,7 @@
  * The removal of a Service deletes the Endpoints of its name in the same transaction. No controller could do that reliably: Endpoints
  * without a Service may be waiting for it, so a controller that missed the deletion cannot tell that they are left over.
  */
-import { findKind, type Kind } from '#src/api/kinds.ts';
+import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import { controllerOf, formatTime } from '#src/api/object.ts';
 import { ENDPOINTS } from '#src/api/resources.ts';
 import type { Transaction } from '#src/base/store/command.ts';
@@ -13,7 +13,7 @@ import { splitAroundRevision } from './bytes.ts';
 import { objectKey } from './keys.ts';
 import { type NamedObject, objectOf } from './raw.ts';
 
-const KIND = findKind(ENDPOINTS) as Kind;
+const KIND = findKindByResource(ENDPOINTS) as ApiKind;
 
 /**
  * Returns the transaction that deletes a Service's Endpoints. Endpoints with a finalizer are only marked for deletion,

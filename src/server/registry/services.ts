@@ -3,10 +3,10 @@
  * that no two Services share it, and is deleted when the Service is removed.
  */
 import type { ApiError, StatusCause } from '#src/api/api-error.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Service, ServicePort, ServiceSpec } from '#src/api/objects/service.ts';
-import { invalid } from '#src/api/validation.ts';
+import { invalidObjectError } from '#src/api/validation.ts';
 import type { Condition, Key, Operation } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { isHeldBy, markerBytes } from './bytes.ts';
@@ -23,7 +23,7 @@ export interface Allocation {
 
 type ServiceObject = NamedObject & Service;
 
-export function isServiceKind(kind: Kind): boolean {
+export function isServiceKind(kind: ApiKind): boolean {
   return kind.group === '' && kind.resource === 'services';
 }
 
@@ -66,14 +66,14 @@ export function serviceIpAt(serviceCidr: string, offset: number): string {
 
 /** Fills in addresses and ports, keeps those of `current`, and returns the keys to create and delete. @throws ApiError 422. */
 export function allocateAddresses(
-  place: { core: Pick<RegistryCore, 'config' | 'random'>; view: StoreView; kind: Kind },
+  place: { core: Pick<RegistryCore, 'config' | 'random'>; view: StoreView; kind: ApiKind },
   object: NamedObject,
   current: NamedObject | undefined,
 ): Allocation {
   const service = object as ServiceObject;
   const old = current as ServiceObject | undefined;
   const name = service.metadata.name ?? '';
-  const refuse = (cause: StatusCause): ApiError => invalid(place.kind, name, [cause]);
+  const refuse = (cause: StatusCause): ApiError => invalidObjectError(place.kind, name, [cause]);
   const owned = new Set(old === undefined ? [] : allocatedKeys(old));
   const taken = (key: Key): boolean => !owned.has(key) && place.view.get(key) !== undefined;
   keepAllocated(service, old, taken);

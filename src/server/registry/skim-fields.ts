@@ -1,6 +1,11 @@
 /** Reads single members of stored bytes, and matches them with a field selector, without decoding the object. */
 import type { KubeObject } from '#src/api/object.ts';
-import { absentFieldValue, type FieldMatcher, fieldPaths, type FieldTerm } from '#src/api/selectors.ts';
+import {
+  absentSelectorFieldValue,
+  type FieldMatcher,
+  type FieldSelectorTerm,
+  selectorFieldPaths,
+} from '#src/api/selectors.ts';
 import type { Value } from '#src/base/store/command.ts';
 import { stringEnd, valueEnd } from './skim-metadata.ts';
 
@@ -29,7 +34,7 @@ type Wanted = Map<string, Wanted | true>;
 export function fieldSkimmer(fields: FieldMatcher): FieldSkimmer {
   const searches = fields.terms.map((term) => ({ equal: term.equal, texts: textsOf(term) }));
   const wanted: Wanted = new Map();
-  const paths = fields.terms.flatMap(({ path }) => fieldPaths(path));
+  const paths = fields.terms.flatMap(({ path }) => selectorFieldPaths(path));
   // Names that JSON or UTF-8 would escape cannot be found in the bytes.
   if (!paths.flat().every((step) => /^[\w-]+$/.test(step))) return () => undefined;
   for (const steps of paths) want(wanted, steps);
@@ -65,10 +70,10 @@ export function skimOutline(bytes: Uint8Array): object | undefined {
  * Returns texts of which every object with this field value contains at least one; undefined if there are no such
  * texts.
  */
-function textsOf({ path, value }: FieldTerm): Buffer[] | undefined {
+function textsOf({ path, value }: FieldSelectorTerm): Buffer[] | undefined {
   // There is no text to search for if the value is joined from a list's members, or if an absent field also matches.
-  if (path === 'status.podIPs' || value === absentFieldValue(path) || value === '') return undefined;
-  return fieldPaths(path).flatMap((steps) => {
+  if (path === 'status.podIPs' || value === absentSelectorFieldValue(path) || value === '') return undefined;
+  return selectorFieldPaths(path).flatMap((steps) => {
     const key = `${JSON.stringify(steps.at(-1))}:`;
     const texts = [Buffer.from(key + JSON.stringify(value))];
     // Numbers, booleans and structures have the same text in JSON as in the comparison, so the unquoted form is

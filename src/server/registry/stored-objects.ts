@@ -3,7 +3,7 @@
  * Each version is decoded once, and a result is reused until the store changes, because every write of a batch makes
  * the same lookups. The returned objects are shared and must not be modified.
  */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { objectKey, objectRange } from './keys.ts';
 import type { DecodedCache, NamedObject } from './raw.ts';
@@ -13,7 +13,7 @@ export class Lookups {
   #view: StoreView | undefined;
   #revision = -1;
   /** Results by kind, then by namespace; '' means all namespaces. */
-  readonly #found = new Map<Kind, Map<string, readonly NamedObject[]>>();
+  readonly #found = new Map<ApiKind, Map<string, readonly NamedObject[]>>();
 
   constructor(decoded: DecodedCache) {
     this.#decoded = decoded;
@@ -25,7 +25,7 @@ export class Lookups {
    */
   all(
     view: StoreView,
-    kind: Kind,
+    kind: ApiKind,
     { namespace, most = 0 }: { namespace?: string | undefined; most?: number } = {},
   ): readonly NamedObject[] {
     if (view !== this.#view || view.revision !== this.#revision) {
@@ -49,7 +49,7 @@ export class Lookups {
     return objects;
   }
 
-  one(view: StoreView, kind: Kind, namespace: string | undefined, name: string): NamedObject | undefined {
+  one(view: StoreView, kind: ApiKind, namespace: string | undefined, name: string): NamedObject | undefined {
     const value = view.get(objectKey(kind, namespace, name));
     return value === undefined ? undefined : this.#decoded.peek(kind, value);
   }

@@ -3,9 +3,9 @@
  * mutating admission and before validation (write.ts). Pure.
  */
 import { decodeObject } from '#src/api/decode.ts';
-import { hasNoOwnLabels } from '#src/api/defaults/workloads.ts';
-import { fieldsOf, findType } from '#src/api/facts/facts.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import { jobHasNoOwnLabels } from '#src/api/defaults/workloads.ts';
+import { findTypeSchema, jsonFieldsOfType } from '#src/api/facts/facts.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { mergeMatchLabelKeys } from '#src/api/match-label-keys.ts';
 import { deepEqual, formatTime } from '#src/api/object.ts';
 import type { CertificateSigningRequest, CertificateSigningRequestCondition } from '#src/api/objects/access.ts';
@@ -70,12 +70,12 @@ const OWN_STATUS: ReadonlySet<string> = new Set([
   'apps/v1 ReplicaSet',
 ]);
 
-function keyOf(kind: Kind): string {
+function keyOf(kind: ApiKind): string {
   return `${kind.apiVersion} ${kind.kind}`;
 }
 
 /** Applies the create strategy of the kind. Modifies the object in place. */
-export function prepareForCreate(kind: Kind, object: NamedObject, request: StrategyRequest): void {
+export function prepareForCreate(kind: ApiKind, object: NamedObject, request: StrategyRequest): void {
   if (kind.hasStatus && !OWN_STATUS.has(keyOf(kind))) resetStatus(kind, object as NamedObject & { status?: unknown });
   const create = STRATEGIES[keyOf(kind)]?.create as
     | ((object: NamedObject, request: StrategyRequest) => void)
@@ -85,7 +85,7 @@ export function prepareForCreate(kind: Kind, object: NamedObject, request: Strat
 
 /** Applies the update strategy of the kind. Modifies `updated` in place, never `current`. */
 export function prepareForUpdate(
-  kind: Kind,
+  kind: ApiKind,
   updated: NamedObject,
   current: NamedObject,
   request: StrategyRequest,
@@ -100,8 +100,8 @@ export function prepareForUpdate(
  * Replaces the submitted status with an empty one, which has only the fields that Go always serializes and the initial
  * phase of a volume.
  */
-function resetStatus(kind: Kind, object: { status?: unknown }): void {
-  const type = findType(kind.typeName)?.byName.get('status')?.type;
+function resetStatus(kind: ApiKind, object: { status?: unknown }): void {
+  const type = findTypeSchema(kind.typeName)?.byName.get('status')?.type;
   // The type table has no custom resources: their status is removed.
   if (type === undefined) {
     delete object.status;
@@ -110,7 +110,7 @@ function resetStatus(kind: Kind, object: { status?: unknown }): void {
   const status = { ...decodeObject({}, type, { fieldValidation: 'Ignore' }).object };
   // These fields are optional but always serialized: for example, a PodDisruptionBudget reports that it allows 0
   // disruptions.
-  for (const { name, type: leaf, shape, omitEmpty, pointer } of fieldsOf(type)) {
+  for (const { name, type: leaf, shape, omitEmpty, pointer } of jsonFieldsOfType(type)) {
     if (omitEmpty || pointer || status[name] !== undefined) continue;
     if (shape === 'list') status[name] = [];
     else if (shape === 'single' && (leaf === 'int32' || leaf === 'int64')) status[name] = 0;
@@ -219,7 +219,7 @@ function generateSelector(job: Job): void {
     matchLabels: { [JOB_UID_LABEL]: uid, ...spec.selector?.matchLabels },
   };
   // Kubernetes sets these labels whenever it reads the Job, so that clients see them from the first moment.
-  if (hasNoOwnLabels(job)) job.metadata = { ...job.metadata, labels: { ...job.metadata.labels, ...labels } };
+  if (jobHasNoOwnLabels(job)) job.metadata = { ...job.metadata, labels: { ...job.metadata.labels, ...labels } };
 }
 
 const TEMPLATE_GENERATION = 'deprecated.daemonset.template.generation';

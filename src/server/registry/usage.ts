@@ -2,10 +2,10 @@
  * Serves metrics.k8s.io: the resource usage of nodes and Pods. The nodes are queried on each request, and nothing is
  * stored. The store determines which objects exist. Objects that their node has not measured are omitted.
  */
-import { findKind, type Kind } from '#src/api/kinds.ts';
+import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { nodeMetrics, podMetrics } from '#src/api/usage.ts';
+import { buildNodeMetrics, buildPodMetrics } from '#src/api/usage.ts';
 import type { ListOptions } from '#src/client/client.ts';
 import type { RegistryCore } from './core.ts';
 import { foundRaw, type NamedObject, type RawObject } from './raw.ts';
@@ -13,16 +13,16 @@ import { type RawList, readList, readObject, selectionOf } from './read.ts';
 import { notFound } from './refusals.ts';
 
 const GROUP = 'metrics.k8s.io';
-const NODES = findKind({ group: '', version: 'v1', resource: 'nodes' }) as Kind;
-const PODS = findKind({ group: '', version: 'v1', resource: 'pods' }) as Kind;
+const NODES = findKindByResource({ group: '', version: 'v1', resource: 'nodes' }) as ApiKind;
+const PODS = findKindByResource({ group: '', version: 'v1', resource: 'pods' }) as ApiKind;
 
-export function isMetrics({ group }: Kind): boolean {
+export function isMetrics({ group }: ApiKind): boolean {
   return group === GROUP;
 }
 
 export async function getMetrics(
   core: RegistryCore,
-  kind: Kind,
+  kind: ApiKind,
   { namespace, name }: { namespace?: string | undefined; name: string },
 ): Promise<RawObject> {
   const object = (await readObject(core, measuredKind(kind), { namespace, name })).object();
@@ -36,7 +36,7 @@ export async function getMetrics(
  * Lists metrics. Selectors match the labels and names of the measured objects. As with metrics-server, there is no
  * pagination.
  */
-export async function listMetrics(core: RegistryCore, kind: Kind, options: ListOptions): Promise<RawList> {
+export async function listMetrics(core: RegistryCore, kind: ApiKind, options: ListOptions): Promise<RawList> {
   // Metrics have no other fields that a selector could name.
   selectionOf(kind, options);
   const { namespace, labelSelector, fieldSelector } = options;
@@ -54,12 +54,12 @@ export async function listMetrics(core: RegistryCore, kind: Kind, options: ListO
   return { revision: found.revision, continue: undefined, remainingItemCount: undefined, items };
 }
 
-function measuredKind(kind: Kind): Kind {
+function measuredKind(kind: ApiKind): ApiKind {
   return kind.namespaced ? PODS : NODES;
 }
 
 /** Collects the usage of the objects, querying each node once and all nodes in parallel. */
-async function measure(core: RegistryCore, kind: Kind, objects: NamedObject[]): Promise<KubeObject[]> {
+async function measure(core: RegistryCore, kind: ApiKind, objects: NamedObject[]): Promise<KubeObject[]> {
   const nodeOf = (object: NamedObject): string =>
     (kind.namespaced ? (object as Pod).spec?.nodeName : object.metadata.name) ?? '';
   const nodes = [...new Set(objects.map(nodeOf))].filter((name) => name !== '');
@@ -67,6 +67,6 @@ async function measure(core: RegistryCore, kind: Kind, objects: NamedObject[]): 
   const reports = new Map(nodes.map((name, i) => [name, answers[i]]));
   return objects.flatMap((object) => {
     const report = reports.get(nodeOf(object));
-    return (kind.namespaced ? podMetrics(object as Pod, report) : nodeMetrics(object, report)) ?? [];
+    return (kind.namespaced ? buildPodMetrics(object as Pod, report) : buildNodeMetrics(object, report)) ?? [];
   });
 }

@@ -3,11 +3,11 @@
  * The HTTP layer calls them with bytes, and `Client` offers the same verbs with objects.
  */
 import { ApiError } from '#src/api/api-error.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { parseFieldSelector } from '#src/api/selectors.ts';
-import type { TokenRequest } from '#src/api/token-request.ts';
+import type { TokenRequestObject } from '#src/api/token-request.ts';
 import type { DeleteOptions, Identity, ListOptions, WatchOptions, Write, WriteOptions } from '#src/client/client.ts';
 import { requireAllowed } from './authorize.ts';
 import { admitConnect, type Connected } from './body-admission.ts';
@@ -37,35 +37,35 @@ export interface Verbs {
   stateAgeMs(): number | undefined;
   /** Checks a permission. @throws ApiError 403 if this identity does not have it. */
   require: RequirePermission;
-  get(kind: Kind, place: Place & { resourceVersion?: string | undefined }): Promise<RawObject>;
+  get(kind: ApiKind, place: Place & { resourceVersion?: string | undefined }): Promise<RawObject>;
   /** Returns the Scale subresource of the object. */
-  getScale(kind: Kind, place: Place): Promise<KubeObject>;
-  list(kind: Kind, options: ListOptions): Promise<RawList>;
-  watch(kind: Kind, options: WatchOptions): Promise<RawWatch>;
+  getScale(kind: ApiKind, place: Place): Promise<KubeObject>;
+  list(kind: ApiKind, options: ListOptions): Promise<RawList>;
+  watch(kind: ApiKind, options: WatchOptions): Promise<RawWatch>;
   write(write: Write, options?: WriteOptions): Promise<WriteAnswer>;
   /** Commits independent writes in one proposal, and returns one result for each, in order. */
   writeAll(writes: readonly Write[], options?: WriteOptions): Promise<Committed[]>;
   /** Runs admission for exec, attach, portforward or proxy with the given options. */
-  connect(kind: Kind, place: Place, options: KubeObject): Promise<Connected>;
+  connect(kind: ApiKind, place: Place, options: KubeObject): Promise<Connected>;
   /** Handles POST serviceaccounts/NAME/token. */
   requestToken(
-    kind: Kind,
+    kind: ApiKind,
     place: Place,
-    request: TokenRequest,
+    request: TokenRequestObject,
     options: WriteOptions,
-  ): Promise<TokenRequest & { warnings: string[] }>;
+  ): Promise<TokenRequestObject & { warnings: string[] }>;
   /**
    * Deletes the selected objects and returns their last state. Objects that another client deleted meanwhile are
    * omitted.
    */
-  deleteCollection(kind: Kind, selection: ListOptions, options: DeleteOptions): Promise<Deleted>;
+  deleteCollection(kind: ApiKind, selection: ListOptions, options: DeleteOptions): Promise<Deleted>;
 }
 
 /**
  * Returns the namespace in which a request is authorized. As in Kubernetes, a Namespace counts as being inside itself,
  * so a RoleBinding there may grant permissions on it. Listing Namespaces is cluster-scoped.
  */
-function homeOf(kind: Kind, verb: string, place: { namespace?: string | undefined; name?: string | undefined }) {
+function homeOf(kind: ApiKind, verb: string, place: { namespace?: string | undefined; name?: string | undefined }) {
   if (kind.namespaced) return place.namespace;
   return isNamespaceKind(kind) && verb !== 'list' && verb !== 'watch' ? place.name : undefined;
 }
@@ -154,7 +154,7 @@ export function verbsFor(core: RegistryCore, identity: Identity): Verbs {
  * or the permission of that node, is then enough. `kubectl wait`, `rollout status` and informers for a single Secret
  * depend on this.
  */
-function selectedBy(kind: Kind, { namespace, fieldSelector = '' }: ListOptions): Parameters<RequirePermission>[2] {
+function selectedBy(kind: ApiKind, { namespace, fieldSelector = '' }: ListOptions): Parameters<RequirePermission>[2] {
   if (!fieldSelector.includes('metadata.name') && !fieldSelector.includes('spec.nodeName')) return { namespace };
   try {
     const fields = parseFieldSelector(kind, fieldSelector);

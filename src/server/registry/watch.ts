@@ -3,7 +3,7 @@
  * bookmarks and a clean end at the timeout. The reader pulls events. A slow reader fills only the store's bounded
  * queue, and the store then ends the watch.
  */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import { isFault } from '#src/base/fault.ts';
 import { byteLengthOf, type StoreEvent } from '#src/base/store/command.ts';
@@ -56,7 +56,7 @@ interface WatchStart {
   endsWithBookmark: boolean;
 }
 
-export async function openWatch(core: RegistryCore, kind: Kind, options: WatchOptions): Promise<RawWatch> {
+export async function openWatch(core: RegistryCore, kind: ApiKind, options: WatchOptions): Promise<RawWatch> {
   checkWatchOptions(options);
   const selection = selectionOf(kind, options);
   const given = options.resourceVersion ?? '';
@@ -75,7 +75,7 @@ export async function openWatch(core: RegistryCore, kind: Kind, options: WatchOp
 async function initialOf(
   core: RegistryCore,
   view: StoreView,
-  { kind, range, options }: { kind: Kind; range: { from: string; to: string }; options: WatchOptions },
+  { kind, range, options }: { kind: ApiKind; range: { from: string; to: string }; options: WatchOptions },
 ): Promise<WatchStart> {
   if (options.sendInitialEvents === false) return { initial: [], revision: view.revision, endsWithBookmark: false };
   const found = await readRange(core, view, { ...range, limit: 0 });
@@ -101,7 +101,7 @@ function watchStore(view: StoreView, range: { from: string; to: string }, afterR
  */
 export function selectEvent(
   core: RegistryCore,
-  kind: Kind,
+  kind: ApiKind,
   selection: Selection,
   event: StoreEvent,
 ): RawWatchEvent | undefined {
@@ -133,7 +133,7 @@ export function selectEvent(
  * Whether the CustomResourceDefinition has changed since the watch began. The old schema would prune new fields from
  * the events, so the watch ends, as in Kubernetes, and the client resumes from the last event.
  */
-function isOutdated({ kinds }: RegistryCore, kind: Kind): boolean {
+function isOutdated({ kinds }: RegistryCore, kind: ApiKind): boolean {
   if (kind.custom === undefined) return false;
   const now = kinds.find(kind)?.custom;
   // When the definition is deleted with all its objects, their DELETED events are still delivered.
@@ -148,7 +148,7 @@ type Ending = { type: 'over' } | { type: 'failed'; error: unknown };
  */
 class PulledWatch implements RawWatch {
   readonly #core: RegistryCore;
-  readonly #kind: Kind;
+  readonly #kind: ApiKind;
   readonly #selection: Selection;
   readonly #start: WatchStart;
   readonly #watch: StoreWatch;
@@ -174,7 +174,7 @@ class PulledWatch implements RawWatch {
 
   constructor(from: {
     core: RegistryCore;
-    kind: Kind;
+    kind: ApiKind;
     selection: Selection;
     start: WatchStart;
     watch: StoreWatch;

@@ -1,5 +1,5 @@
 /** Calls webhooks by URL or through a Service, over verified TLS, with limits of time and size. */
-import { findKind, type Kind } from '#src/api/kinds.ts';
+import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
@@ -116,7 +116,8 @@ function addressOf(core: WebhookContext, target: WebhookTarget): { url: string; 
   };
 }
 
-const kindOf = (group: string, resource: string): Kind => findKind({ group, version: 'v1', resource }) as Kind;
+const kindOf = (group: string, resource: string): ApiKind =>
+  findKindByResource({ group, version: 'v1', resource }) as ApiKind;
 
 /**
  * Finds a ready endpoint of a Service in the local state, so that calls also work on nodes without a service proxy.

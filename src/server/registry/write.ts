@@ -6,7 +6,13 @@
  */
 import type { StatusCause } from '#src/api/api-error.ts';
 import { applyDefaults } from '#src/api/defaults.ts';
-import { invalid, validateCreate, validateFields, validateNewMetadata, validateUpdate } from '#src/api/validation.ts';
+import {
+  invalidObjectError,
+  validateCreate,
+  validateFields,
+  validateNewMetadata,
+  validateUpdate,
+} from '#src/api/validation.ts';
 import { after, mutate, validate } from './admission/admission.ts';
 import { isPodKind, type Draft, isFromOutside } from './admission/attributes.ts';
 import { judgeApiService, markLocalApiService } from './api-services.ts';
@@ -93,7 +99,7 @@ function validateKind(draft: Draft<Uses<'alike' | 'clock' | 'kinds'>>): void {
   const found = causesOf(draft, result, old, isKnown || isChecked);
   if (found.length > 0) {
     const causes = refusingCauses(draft, found, (object, current) => causesOf(draft, object, current, false));
-    if (causes.length > 0) throw invalid(kind, draft.name, causes, result);
+    if (causes.length > 0) throw invalidObjectError(kind, draft.name, causes, result);
   } else if (draft.likeness !== undefined) core.alike.noteValid(kind, draft.likeness);
   acceptNames({ clock: core.clock, view, kind, isChecked }, result, old);
   markLocalApiService(core.clock, kind, result);

@@ -10,7 +10,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import * as resources from '#src/api/resources.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { MIRROR_ANNOTATION } from '#src/api/well-known.ts';
+import { MIRROR_POD_ANNOTATION } from '#src/api/well-known.ts';
 import type { Cache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Subject } from '#src/client/event-recorder.ts';
@@ -152,7 +152,7 @@ export function createClusterReader(options: {
  */
 function targetsOfAgent(around: Surroundings): Found {
   const all = targetsOf(around);
-  const pods = around.pods.filter(({ metadata }) => metadata.annotations?.[MIRROR_ANNOTATION] === undefined);
+  const pods = around.pods.filter(({ metadata }) => metadata.annotations?.[MIRROR_POD_ANNOTATION] === undefined);
   if (pods.length === around.pods.length) return all;
   const hasCredentials = ({ wants }: Found['targets'][number]): boolean =>
     Object.keys(wants ?? {}).some((need) => need !== 'skipsVerification');

@@ -8,7 +8,7 @@ import type { Ingress } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { fieldValue, parseLabelSelector } from '#src/api/selectors.ts';
+import { parseLabelSelector, selectorFieldValue } from '#src/api/selectors.ts';
 import { bareHost, hostPort, type Ground, type Place } from './found-targets.ts';
 import {
   containerMeta,
@@ -69,7 +69,7 @@ export function rolePlaces(ground: Ground, asked: KubernetesDiscovery, ownNamesp
     selectors.every(
       ({ labels, fields }) =>
         labels.matches(object.metadata?.labels) &&
-        fields.every(({ path, isEqual, value }) => (fieldValue(object, path) === value) === isEqual),
+        fields.every(({ path, isEqual, value }) => (selectorFieldValue(object, path) === value) === isEqual),
     );
   return find(ground, { isChosen, attachesNode: asked.attachMetadata?.node === true });
 }

@@ -5,7 +5,7 @@
 import test from 'ava';
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { availability } from '#src/api/pod-state.ts';
+import { countAvailablePods } from '#src/api/pod-state.ts';
 import { EVENTS, JOBS, type ResourceRef } from '#src/api/resources.ts';
 import { found } from '#src/client/client.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';
@@ -73,5 +73,5 @@ test('Events expire again after the wall clock was ahead for longer than the Eve
 test('a Pod that became ready while the clock was ahead does not hold up a rollout', (t) => {
   const conditions = [{ type: 'Ready', status: 'True', lastTransitionTime: formatTime(AHEAD_MS) }];
   const pod: Pod = { metadata: {}, status: { phase: 'Running', conditions } };
-  t.is(availability([pod], 30, 0).available, 1);
+  t.is(countAvailablePods([pod], 30, 0).available, 1);
 });

@@ -3,8 +3,8 @@
  * virtual time.
  */
 import test from 'ava';
-import { CONTROLLER_ANNOTATION, volumeInUse } from '#src/api/csi-volumes.ts';
-import { REPLICATED, SELECTED_NODE } from '#src/api/volume-binding.ts';
+import { CSI_CONTROLLER_ANNOTATION, csiVolumeInUseName } from '#src/api/csi-volumes.ts';
+import { REPLICATED_VOLUME_DRIVER, SELECTED_NODE_ANNOTATION } from '#src/api/volume-binding.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { PersistentVolume, PersistentVolumeClaim, VolumeAttachment } from '#src/api/objects/storage.ts';
@@ -55,7 +55,9 @@ async function lab(before: readonly Created[] = [], driverName = 'disk.example.c
     await create(NODES, { apiVersion: 'v1', metadata: { name } });
     const status = { conditions: [{ type: 'Ready', status: 'True' }] };
     await run(admin.patch(NODES, name, { type: 'merge', body: { status } }, { subresource: 'status' }));
-    const annotations = { [CONTROLLER_ANNOTATION]: JSON.stringify({ [driver.name]: ['create', 'attach', 'expand'] }) };
+    const annotations = {
+      [CSI_CONTROLLER_ANNOTATION]: JSON.stringify({ [driver.name]: ['create', 'attach', 'expand'] }),
+    };
     const drivers = [{ name: driver.name, nodeID: `id-${name}` }];
     await create(CSI_NODES, { apiVersion: 'storage.k8s.io/v1', metadata: { name, annotations }, spec: { drivers } });
   }
@@ -72,7 +74,7 @@ async function lab(before: readonly Created[] = [], driverName = 'disk.example.c
   await pass(1_000);
   await create(VOLUME_CLAIMS, {
     apiVersion: 'v1',
-    metadata: { name: 'data', ...place, annotations: { [SELECTED_NODE]: 'n2' } },
+    metadata: { name: 'data', ...place, annotations: { [SELECTED_NODE_ANNOTATION]: 'n2' } },
     spec: { accessModes: ['ReadWriteOnce'], storageClassName: 'disks', resources: { requests: { storage: '1Gi' } } },
   });
   await pass(2_000);
@@ -117,7 +119,7 @@ test('a CSI volume is provisioned for its claim, attached while a Pod uses it, e
     run(
       admin.patch(NODES, 'n1', { type: 'merge', body: { status: { volumesInUse: list } } }, { subresource: 'status' }),
     );
-  await inUse([volumeInUse(driver.name, handle)]);
+  await inUse([csiVolumeInUseName(driver.name, handle)]);
   await run(admin.delete(PODS, 'user', { ...place, gracePeriodSeconds: 0 }));
   await run(admin.delete(VOLUME_CLAIMS, 'data', place));
   await pass(20_000);
@@ -147,7 +149,7 @@ test("CreateVolume gets the topology that the StorageClass allows or that of the
     if (name === 'n3') await l.create(NODES, { apiVersion: 'v1', metadata: { name } });
     else await run(admin.delete(CSI_NODES, name));
     await run(admin.patch(NODES, name, { type: 'merge', body: { metadata: { labels: { zone } } } }));
-    const annotations = { [CONTROLLER_ANNOTATION]: JSON.stringify({ [driver.name]: abilities }) };
+    const annotations = { [CSI_CONTROLLER_ANNOTATION]: JSON.stringify({ [driver.name]: abilities }) };
     const drivers = [{ name: driver.name, nodeID: `id-${name}`, topologyKeys: ['zone'] }];
     await l.create(CSI_NODES, { apiVersion: 'storage.k8s.io/v1', metadata: { name, annotations }, spec: { drivers } });
   }
@@ -166,7 +168,7 @@ test("CreateVolume gets the topology that the StorageClass allows or that of the
   t.is(l.asked.at(-1), 'n2 CreateVolume');
   t.like(l.requests.at(-1), { accessibilityRequirements: { requisite: [c, b], preferred: [b, c] } });
 
-  await claim('for-a-pod', 'disks', { [SELECTED_NODE]: 'n3' });
+  await claim('for-a-pod', 'disks', { [SELECTED_NODE_ANNOTATION]: 'n3' });
   await pass(2_000);
   t.is(l.asked.at(-1), 'n1 CreateVolume');
   t.like(l.requests.at(-1), { accessibilityRequirements: { requisite: [c], preferred: [c] } });
@@ -213,7 +215,11 @@ for (const [what, before, driver] of [
     'a Lease that its CSIDriver overrules',
     [listed('disk.example.com', 'none'), lease('kube-system', 'disk-example-com')],
   ],
-  ['a Lease with the name of the built-in driver', [lease('kube-system', 'replicated-kontiki')], REPLICATED],
+  [
+    'a Lease with the name of the built-in driver',
+    [lease('kube-system', 'replicated-kontiki')],
+    REPLICATED_VOLUME_DRIVER,
+  ],
 ] as const)
   test(`a claim is provisioned despite ${what}`, async (t) => {
     t.is((await (await lab(before, driver)).claim()).status?.phase, 'Bound');
@@ -250,7 +256,7 @@ test('the VolumeAttachment of an unresponsive node is deleted after six minutes'
   await l.create(PODS, { apiVersion: 'v1', metadata: { name: 'user', ...place }, spec });
   await pass(2_000);
   const [handle = ''] = driver.volumes.keys();
-  const status = { volumesInUse: [volumeInUse(driver.name, handle)] };
+  const status = { volumesInUse: [csiVolumeInUseName(driver.name, handle)] };
   await run(admin.patch(NODES, 'n1', { type: 'merge', body: { status } }, { subresource: 'status' }));
   await run(admin.delete(PODS, 'user', { ...place, gracePeriodSeconds: 0 }));
   const now = new Date(l.clock.wallMs()).toISOString().replace(/\.\d+/, '');
@@ -313,7 +319,7 @@ test('a deleted PersistentVolume remains until it is detached', async (t) => {
     metadata: { name: 'of-somebody' },
     spec: { attacher: 'another.example.com', nodeName: 'n1', source: { persistentVolumeName: 'own' } },
   });
-  await inUse([volumeInUse(driver.name, 'own')]);
+  await inUse([csiVolumeInUseName(driver.name, 'own')]);
   await run(admin.delete(PODS, 'user', { ...place, gracePeriodSeconds: 0 }));
   await run(admin.delete(VOLUME_CLAIMS, 'own', place));
   await pass(2_000);
@@ -346,7 +352,7 @@ test('a VolumeAttachment is removed when its PersistentVolume no longer exists',
     spec: { attacher: 'another.example.com', nodeName: 'n1', source },
   });
   // A change to the Node triggers a reconcile of its attachments, as a leader change would.
-  const status = { volumesInUse: [volumeInUse(l.driver.name, 'another')] };
+  const status = { volumesInUse: [csiVolumeInUseName(l.driver.name, 'another')] };
   await l.run(l.admin.patch(NODES, 'n1', { type: 'merge', body: { status } }, { subresource: 'status' }));
   await l.pass(20_000);
   t.deepEqual(
@@ -396,7 +402,7 @@ test('a VolumeAttachment is marked attached without a driver call only after the
   const l = await lab();
   const name = 'other.example.com';
   const register = async (abilities: string[]): Promise<void> => {
-    const annotations = { [CONTROLLER_ANNOTATION]: JSON.stringify({ [name]: abilities }) };
+    const annotations = { [CSI_CONTROLLER_ANNOTATION]: JSON.stringify({ [name]: abilities }) };
     const body = { metadata: { annotations }, spec: { drivers: [{ name, nodeID: 'id-n1' }] } };
     await l.run(l.admin.patch(CSI_NODES, 'n1', { type: 'merge', body }));
     await l.pass(2_000);

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
-import { CONTROLLER_ANNOTATION } from '#src/api/csi-volumes.ts';
+import { CSI_CONTROLLER_ANNOTATION } from '#src/api/csi-volumes.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
@@ -21,8 +21,8 @@ import {
   type ResourceRef,
 } from '#src/api/resources.ts';
 import {
-  CLAIM_IS_SOURCE,
-  DEFAULT_SNAPSHOT_CLASS,
+  CLAIM_SNAPSHOT_FINALIZER,
+  DEFAULT_SNAPSHOT_CLASS_ANNOTATION,
   SNAPSHOT_CLASSES,
   SNAPSHOT_CONTENTS,
   SNAPSHOT_GROUP,
@@ -66,7 +66,7 @@ async function lab({ abilities = ABILITIES, sidecars = '' }: { abilities?: strin
     await run(admin.patch(NODES, 'n1', { type: 'merge', body: { status } }, { subresource: 'status' }));
   };
   await setReady();
-  const annotations = { [CONTROLLER_ANNOTATION]: JSON.stringify({ [driver.name]: abilities }) };
+  const annotations = { [CSI_CONTROLLER_ANNOTATION]: JSON.stringify({ [driver.name]: abilities }) };
   const drivers = [{ name: driver.name, nodeID: 'id-n1' }];
   await create(CSI_NODES, {
     apiVersion: 'storage.k8s.io/v1',
@@ -79,7 +79,7 @@ async function lab({ abilities = ABILITIES, sidecars = '' }: { abilities?: strin
   await create(SNAPSHOT_CLASSES, {
     apiVersion: API,
     kind: 'VolumeSnapshotClass',
-    metadata: { name: 'snaps', annotations: { [DEFAULT_SNAPSHOT_CLASS]: 'true' } },
+    metadata: { name: 'snaps', annotations: { [DEFAULT_SNAPSHOT_CLASS_ANNOTATION]: 'true' } },
     driver: driver.name,
     deletionPolicy: 'Delete',
     parameters: { kind: 'fast', 'csi.storage.k8s.io/fstype': 'none' },
@@ -164,7 +164,7 @@ test('a VolumeSnapshot of a claim gets the default class and a VolumeSnapshotCon
   const [asked] = l.requests.filter(({ method }) => method === 'CreateSnapshot');
   t.like(asked?.request, { name: `snapshot-${snapshot?.metadata.uid}`, parameters: { kind: 'fast' } });
   t.deepEqual(new Set(await l.reasons('s')), new Set(['CreatingSnapshot', 'SnapshotCreated', 'SnapshotReady']));
-  t.false((await l.claimed('data'))?.metadata.finalizers?.includes(CLAIM_IS_SOURCE));
+  t.false((await l.claimed('data'))?.metadata.finalizers?.includes(CLAIM_SNAPSHOT_FINALIZER));
 
   await l.remove(SNAPSHOTS, 's', place);
   await l.pass(3_000);
@@ -202,7 +202,7 @@ test('the snapshot controller copes with a CSI driver that is slow, that fails, 
   await l.take('slow');
   await l.pass(600);
   t.like((await l.snapshot('slow'))?.status, { readyToUse: false, restoreSize: '1Gi' });
-  t.true((await l.claimed('data'))?.metadata.finalizers?.includes(CLAIM_IS_SOURCE), 'it is still being read');
+  t.true((await l.claimed('data'))?.metadata.finalizers?.includes(CLAIM_SNAPSHOT_FINALIZER), 'it is still being read');
   await l.pass(3_000);
   t.true((await l.snapshot('slow'))?.status?.readyToUse);
 
@@ -438,7 +438,7 @@ test('the snapshot of a node-local volume is deleted on that node, even after th
   await l.create(NODES, { metadata: { name: 'n2' } });
   const status = { conditions: [{ type: 'Ready', status: 'True' }] };
   await run(admin.patch(NODES, 'n2', { type: 'merge', body: { status } }, { subresource: 'status' }));
-  const annotations = { [CONTROLLER_ANNOTATION]: JSON.stringify({ [l.driver.name]: ABILITIES }) };
+  const annotations = { [CSI_CONTROLLER_ANNOTATION]: JSON.stringify({ [l.driver.name]: ABILITIES }) };
   await l.create(CSI_NODES, {
     metadata: { name: 'n2', annotations },
     spec: { drivers: [{ name: l.driver.name, nodeID: 'id-n2' }] },

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
-import { KINDS, UNATTENDED, unattendedWarnings, type Kind } from '#src/api/kinds.ts';
+import { BUILT_IN_KINDS, KINDS_WITHOUT_CONTROLLER, missingControllerWarnings, type ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 import { KIND_EXAMPLES } from '#test/support/kind-examples.ts';
@@ -52,23 +52,24 @@ const BUSY: Record<string, object> = {
   },
 };
 
-const nameOf = ({ group, resource }: Pick<Kind, 'group' | 'resource'>): string =>
+const nameOf = ({ group, resource }: Pick<ApiKind, 'group' | 'resource'>): string =>
   group === '' ? resource : `${resource}.${group}`;
-const named = ({ apiVersion, kind }: Kind): string => `${apiVersion} ${kind}`;
-const stored = KINDS.filter(
+const named = ({ apiVersion, kind }: ApiKind): string => `${apiVersion} ${kind}`;
+const stored = BUILT_IN_KINDS.filter(
   (kind) => kind.verbs.includes('create') && kind.verbs.includes('get') && kind.storedAs.apiVersion === kind.apiVersion,
 );
 
 test('the UNATTENDED table names only existing kinds, and creating such a kind returns a warning', (t) => {
-  for (const name of Object.keys(UNATTENDED))
+  for (const name of Object.keys(KINDS_WITHOUT_CONTROLLER))
     t.true(
       stored.some((kind) => nameOf(kind) === name),
       name,
     );
-  t.deepEqual(unattendedWarnings({ group: 'networking.k8s.io', resource: 'servicecidrs', kind: 'ServiceCIDR' }), [
-    'this cluster stores a ServiceCIDR, but does not act on it yet: Services get no addresses of it',
-  ]);
-  t.deepEqual(unattendedWarnings({ group: 'apps', resource: 'deployments', kind: 'Deployment' }), []);
+  t.deepEqual(
+    missingControllerWarnings({ group: 'networking.k8s.io', resource: 'servicecidrs', kind: 'ServiceCIDR' }),
+    ['this cluster stores a ServiceCIDR, but does not act on it yet: Services get no addresses of it'],
+  );
+  t.deepEqual(missingControllerWarnings({ group: 'apps', resource: 'deployments', kind: 'Deployment' }), []);
 });
 
 test('the controllers act on every kind with a status that is not in the UNATTENDED table, and on none that is', async (t) => {
@@ -77,7 +78,7 @@ test('the controllers act on every kind with a status that is not in the UNATTEN
   plane.replica.setTerm(1);
   plane.controllers.start(1);
   await plane.pass(1000);
-  const judged = stored.filter((kind) => nameOf(kind) in UNATTENDED || kind.hasStatus);
+  const judged = stored.filter((kind) => nameOf(kind) in KINDS_WITHOUT_CONTROLLER || kind.hasStatus);
   const made = new Map<string, KubeObject>();
   for (const kind of judged) {
     const { metadata = {}, ...rest } = (BUSY[named(kind)] ?? KIND_EXAMPLES[named(kind)]) as { metadata?: object };
@@ -105,7 +106,8 @@ test('the controllers act on every kind with a status that is not in the UNATTEN
     const place = kind.namespaced ? { namespace: 'default' } : {};
     const now = await plane.run(admin.get<KubeObject>(kind, before.name ?? '', place));
     const isActedOn = now.metadata?.resourceVersion !== before.resourceVersion || owners.has(before.uid ?? '');
-    if (isActedOn === name in UNATTENDED) wrong.push(`${name} ${isActedOn ? 'has a controller now' : 'has none'}`);
+    if (isActedOn === name in KINDS_WITHOUT_CONTROLLER)
+      wrong.push(`${name} ${isActedOn ? 'has a controller now' : 'has none'}`);
   }
   t.deepEqual(wrong, [], 'correct src/api/kinds.ts');
 });

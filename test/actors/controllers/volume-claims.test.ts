@@ -5,7 +5,7 @@ import type { Event } from '#src/api/objects/event.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
-import { DIRECTORY_FINALIZER, LOCAL_PATH, SELECTED_NODE } from '#src/api/volume-binding.ts';
+import { LOCAL_PATH_DRIVER, LOCAL_PATH_FINALIZER, SELECTED_NODE_ANNOTATION } from '#src/api/volume-binding.ts';
 import { EVENTS, NODES, PERSISTENT_VOLUMES, PODS, STORAGE_CLASSES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
@@ -44,7 +44,7 @@ async function lab() {
         apiVersion: 'storage.k8s.io/v1',
         kind: 'StorageClass',
         metadata: { name },
-        provisioner: LOCAL_PATH,
+        provisioner: LOCAL_PATH_DRIVER,
         volumeBindingMode: 'WaitForFirstConsumer',
         ...change,
       };
@@ -53,7 +53,7 @@ async function lab() {
     },
     addNode: (name: string) => run(admin.create<Node>(NODES, { apiVersion: 'v1', kind: 'Node', metadata: { name } })),
     async choose(name: string, node: string) {
-      const body = merge({ metadata: { annotations: { [SELECTED_NODE]: node } } });
+      const body = merge({ metadata: { annotations: { [SELECTED_NODE_ANNOTATION]: node } } });
       await run(admin.patch(VOLUME_CLAIMS, name, body, place));
       await pass(1_000);
     },
@@ -169,7 +169,7 @@ test("a WaitForFirstConsumer volume is provisioned on the first Pod's node, and 
   await l.pass(5_000);
   const [ending] = await l.volumes();
   t.truthy(ending?.metadata.deletionTimestamp);
-  t.deepEqual(ending?.metadata.finalizers, [DIRECTORY_FINALIZER], 'its node has the last word');
+  t.deepEqual(ending?.metadata.finalizers, [LOCAL_PATH_FINALIZER], 'its node has the last word');
   await l.run(l.admin.delete(NODES, 'n1'));
   await l.pass(1_000);
   t.deepEqual(await l.volumes(), [], 'which nobody waits for when the node is gone');
@@ -182,7 +182,7 @@ test('a PersistentVolume is kept while its claim is missing from a stale cache, 
   const { uid = '' } = (await l.claim('data')).metadata;
   await l.addVolume('v', '1Gi', {
     hostPath: undefined,
-    csi: { driver: LOCAL_PATH, volumeHandle: 'v' },
+    csi: { driver: LOCAL_PATH_DRIVER, volumeHandle: 'v' },
     storageClassName: 'local-path',
     persistentVolumeReclaimPolicy: 'Delete',
     claimRef: { apiVersion: 'v1', kind: 'PersistentVolumeClaim', ...place, name: 'data', uid },
@@ -194,7 +194,7 @@ test('a PersistentVolume is kept while its claim is missing from a stale cache, 
   t.deepEqual([(await l.volume('v')).status?.phase, (await l.claim('data')).status?.phase], ['Bound', 'Bound']);
 
   const { metadata: _, status: __, ...twin } = await l.volume('v');
-  const metadata = { name: 'twin', annotations: { 'pv.kubernetes.io/provisioned-by': LOCAL_PATH } };
+  const metadata = { name: 'twin', annotations: { 'pv.kubernetes.io/provisioned-by': LOCAL_PATH_DRIVER } };
   await l.run(l.admin.create<PersistentVolume>(PERSISTENT_VOLUMES, { ...twin, metadata }));
   await l.pass(10_000);
   t.deepEqual(

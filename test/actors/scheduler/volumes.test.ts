@@ -3,8 +3,13 @@
  * virtual time.
  */
 import test from 'ava';
-import { CONTROLLER_ANNOTATION } from '#src/api/csi-volumes.ts';
-import { LOCAL_PATH, NO_PROVISIONER, REPLICATED, SELECTED_NODE } from '#src/api/volume-binding.ts';
+import { CSI_CONTROLLER_ANNOTATION } from '#src/api/csi-volumes.ts';
+import {
+  LOCAL_PATH_DRIVER,
+  NO_PROVISIONER,
+  REPLICATED_VOLUME_DRIVER,
+  SELECTED_NODE_ANNOTATION,
+} from '#src/api/volume-binding.ts';
 import { findCondition, type KubeObject } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -43,7 +48,7 @@ async function lab(callDriver?: CallCsiDriver) {
     log,
     random: createSimRandom(createPrng(5)),
     metrics,
-    wholeCopies: ({ spec }) => (spec?.csi?.driver === REPLICATED ? [spec.csi.volumeHandle] : undefined),
+    wholeCopies: ({ spec }) => (spec?.csi?.driver === REPLICATED_VOLUME_DRIVER ? [spec.csi.volumeHandle] : undefined),
   });
   for (const name of ['n1', 'n2', 'n3']) {
     const status = { allocatable: { cpu: '4', memory: '8Gi', pods: '110' } };
@@ -52,7 +57,7 @@ async function lab(callDriver?: CallCsiDriver) {
     await run(admin.patch(NODES, name, { type: 'merge', body: { status } }, { subresource: 'status' }));
   }
   for (const [name, provisioner] of [
-    ['local-path', LOCAL_PATH],
+    ['local-path', LOCAL_PATH_DRIVER],
     ['disks', NO_PROVISIONER],
   ] as const) {
     const volumeBindingMode = 'WaitForFirstConsumer';
@@ -148,7 +153,7 @@ test("a volume is provisioned only within its StorageClass's allowedTopologies",
     { matchLabelExpressions: [{ key: 'unknown', values: ['a'] }] },
   ];
   const made = { apiVersion: 'storage.k8s.io/v1', kind: 'StorageClass', metadata: { name: 'zonal' } };
-  const more = { provisioner: LOCAL_PATH, volumeBindingMode: 'WaitForFirstConsumer', allowedTopologies };
+  const more = { provisioner: LOCAL_PATH_DRIVER, volumeBindingMode: 'WaitForFirstConsumer', allowedTopologies };
   await l.run(l.admin.create<StorageClass>(STORAGE_CLASSES, { ...made, ...more }));
   await l.addClaim('a', { storageClassName: 'zonal' });
   await l.addPod('p', ['a']);
@@ -179,7 +184,7 @@ test('the scheduler picks another node when the CSI driver has no capacity for t
   const status = { conditions: [{ type: 'Ready', status: 'True' }] };
   for (const name of ['n1', 'n2', 'n3']) {
     await run(admin.patch(NODES, name, { type: 'merge', body: { status } }, { subresource: 'status' }));
-    const annotations = { [CONTROLLER_ANNOTATION]: JSON.stringify({ [driver]: ['create', 'topology'] }) };
+    const annotations = { [CSI_CONTROLLER_ANNOTATION]: JSON.stringify({ [driver]: ['create', 'topology'] }) };
     const drivers = [{ name: driver, nodeID: name, topologyKeys: [hostname] }];
     await run(admin.create<CSINode>(CSI_NODES, { apiVersion, metadata: { name, annotations }, spec: { drivers } }));
   }
@@ -217,7 +222,7 @@ test('a gang whose volume is not yet provisioned is bound all at once when the v
   const nodes = async () => [(await l.pod('plain')).spec?.nodeName, (await l.pod('keeper')).spec?.nodeName];
   t.deepEqual(await nodes(), [undefined, undefined]);
   const { metadata } = await l.claim('data');
-  t.truthy(metadata.annotations?.[SELECTED_NODE]);
+  t.truthy(metadata.annotations?.[SELECTED_NODE_ANNOTATION]);
   const spec = {
     capacity: { storage: '1Gi' },
     accessModes: ['ReadWriteOnce'],
@@ -323,7 +328,7 @@ test('a Pod with a replicated volume waits for a node that has the driver, and p
       capacity: { storage: '1Gi' },
       accessModes: ['ReadWriteOnce'],
       storageClassName: 'replicated',
-      csi: { driver: REPLICATED, volumeHandle: copy },
+      csi: { driver: REPLICATED_VOLUME_DRIVER, volumeHandle: copy },
       claimRef: { ...place, name: copy },
     };
     const volume = { apiVersion: 'v1', kind: 'PersistentVolume', metadata: { name: copy }, spec };
@@ -333,7 +338,7 @@ test('a Pod with a replicated volume waits for a node that has the driver, and p
   await l.addPod('early', ['n3']);
   t.is(reason(await l.pod('early')), '3 node(s) did not have the CSI driver of a volume');
   for (const name of ['n1', 'n2', 'n3']) {
-    const spec = { drivers: [{ name: REPLICATED, nodeID: name, topologyKeys: [] }] };
+    const spec = { drivers: [{ name: REPLICATED_VOLUME_DRIVER, nodeID: name, topologyKeys: [] }] };
     const node = { apiVersion: 'storage.k8s.io/v1', kind: 'CSINode', metadata: { name }, spec };
     await l.run(l.admin.create<CSINode>(CSI_NODES, node));
   }

@@ -3,11 +3,11 @@ import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import {
   authorizerValue,
-  compile,
-  fromJson,
-  lazyMap,
-  toJson,
-  typeText,
+  compileCel,
+  celFromJson,
+  createLazyCelMap,
+  celToJson,
+  formatCelType,
   type CelType,
   type CelValue,
 } from '#src/api/cel/cel.ts';
@@ -25,16 +25,16 @@ const BINDINGS: Record<string, unknown> = {
 };
 
 /**
- * Evaluates an expression and returns its value as JSON, `error: …` for a runtime error, or `compile: …` for a compile
+ * Evaluates an expression and returns its value as JSON, `error: …` for a runtime error, or `compileCel: …` for a compile
  * error.
  */
 function run(expression: string, costLimit = COST): unknown {
   const variables = Object.fromEntries(Object.keys(BINDINGS).map((name) => [name, 'dyn' as const]));
-  const compiled = compile(expression, { variables });
+  const compiled = compileCel(expression, { variables });
   if (!compiled.ok) return `compile: ${compiled.errors[0]?.message}`;
-  const values = Object.fromEntries(Object.entries(BINDINGS).map(([name, value]) => [name, fromJson(value)]));
+  const values = Object.fromEntries(Object.entries(BINDINGS).map(([name, value]) => [name, celFromJson(value)]));
   const outcome = compiled.program.evaluate(values, { costLimit });
-  return outcome.ok ? toJson(outcome.value) : `error: ${outcome.error.message}`;
+  return outcome.ok ? celToJson(outcome.value) : `error: ${outcome.error.message}`;
 }
 
 const AREAS: Record<string, [string, unknown][]> = {
@@ -250,11 +250,11 @@ for (const [area, rows] of Object.entries(AREAS)) {
 }
 
 test('a compiled CEL program reports the variables it uses and its result type', (t) => {
-  const compiled = compile('a.size() > 1 && b', { variables: { a: { list: 'int' }, b: 'bool', c: 'dyn' } });
+  const compiled = compileCel('a.size() > 1 && b', { variables: { a: { list: 'int' }, b: 'bool', c: 'dyn' } });
   t.true(compiled.ok);
   if (!compiled.ok) return;
   t.deepEqual([...compiled.program.uses], ['a', 'b']);
-  t.is(typeText(compiled.program.resultType), 'bool');
+  t.is(formatCelType(compiled.program.resultType), 'bool');
 });
 
 test('CEL type errors are reported at compile time, with their position', (t) => {
@@ -263,7 +263,7 @@ test('CEL type errors are reported at compile time, with their position', (t) =>
     fields: new Map([['replicas', { type: 'int', property: 'replicas' }]]),
   };
   const problem = (expression: string): string | undefined => {
-    const compiled = compile(expression, { variables: { self }, result: 'bool' });
+    const compiled = compileCel(expression, { variables: { self }, result: 'bool' });
     return compiled.ok ? undefined : compiled.errors[0]?.text;
   };
   t.is(problem('self.replicas > 1'), undefined);
@@ -293,14 +293,14 @@ test('CEL rejects an expression that is too long or nested too deeply instead of
 
 test('a CEL lazyMap evaluates each accessed entry once, and propagates its error', (t) => {
   let asked = 0;
-  const variables = lazyMap(['good', 'bad'], (name) => {
+  const variables = createLazyCelMap(['good', 'bad'], (name) => {
     asked += 1;
-    const compiled = compile(name === 'good' ? '1 + 1' : '1 / 0', { variables: {} });
+    const compiled = compileCel(name === 'good' ? '1 + 1' : '1 / 0', { variables: {} });
     if (!compiled.ok) throw new Error('these compile');
     return compiled.program.evaluate({}, { costLimit: COST });
   });
   const evaluate = (expression: string) => {
-    const compiled = compile(expression, { variables: { variables: 'dyn' } });
+    const compiled = compileCel(expression, { variables: { variables: 'dyn' } });
     if (!compiled.ok) throw new Error(compiled.errors[0]?.text);
     return compiled.program.evaluate({ variables }, { costLimit: COST });
   };
@@ -317,7 +317,7 @@ test('the CEL authorizer receives the verb, resource and namespace of the expres
     }),
   });
   const evaluate = (expression: string): CelValue | string => {
-    const compiled = compile(expression, { variables: { authorizer: 'dyn' } });
+    const compiled = compileCel(expression, { variables: { authorizer: 'dyn' } });
     if (!compiled.ok) return compiled.errors[0]?.text ?? '';
     const outcome = compiled.program.evaluate({ authorizer }, { costLimit: COST });
     return outcome.ok ? outcome.value : outcome.error.message;
@@ -330,7 +330,7 @@ test('JSON values are unchanged by a round trip through CEL values', (t) => {
   fc.assert(
     fc.property(fc.jsonValue(), (value) => {
       const plain = JSON.parse(JSON.stringify(value).replaceAll('-0', '0')) as unknown;
-      t.deepEqual(JSON.parse(JSON.stringify(toJson(fromJson(plain)))), plain);
+      t.deepEqual(JSON.parse(JSON.stringify(celToJson(celFromJson(plain)))), plain);
     }),
   );
 });

@@ -1,6 +1,6 @@
 /** Tests the JSONPath expressions of custom resources' printer columns. */
 import test from 'ava';
-import { firstAtPath, parseJsonPath } from '#src/api/custom/json-path.ts';
+import { firstValueAtJsonPath, parseJsonPath } from '#src/api/custom/json-path.ts';
 
 const OBJECT = {
   metadata: { labels: { 'a.b/c': 'd' } },
@@ -33,5 +33,5 @@ for (const [text, want] of [
   test(`the JSONPath ${text} evaluates to ${want}`, (t) => {
     const path = parseJsonPath(text);
     t.truthy(path);
-    t.is(firstAtPath(OBJECT, path ?? []), want);
+    t.is(firstValueAtJsonPath(OBJECT, path ?? []), want);
   });

@@ -3,7 +3,7 @@
  * it there.
  */
 import test from 'ava';
-import { importedName, relaySliceName, SOURCE_LABEL } from '#src/api/clusterset.ts';
+import { importedServiceName, relaySliceName, SOURCE_CLUSTER_LABEL } from '#src/api/clusterset.ts';
 import type { EndpointSlice, Service, ServiceSpec } from '#src/api/objects/service.ts';
 import { explainClusterset } from '#src/cli/commands/net-clusterset.ts';
 import type { RelayTable } from '#src/federation/services/relay-table.ts';
@@ -19,7 +19,7 @@ const slice = (of: string, ip: string, more: Partial<EndpointSlice> = {}, source
     name: `${of}-x`,
     namespace,
     ...more.metadata,
-    labels: { 'kubernetes.io/service-name': of, ...(source && { [SOURCE_LABEL]: source }) },
+    labels: { 'kubernetes.io/service-name': of, ...(source && { [SOURCE_CLUSTER_LABEL]: source }) },
   },
   addressType: 'IPv4',
   endpoints: [{ addresses: [ip], ...more.endpoints?.[0] }],
@@ -41,15 +41,20 @@ const here: FlowFacts = {
   pods: [pod('client', '10.64.0.2', 'a1')],
   nodes: [node('a1', '192.0.2.1')],
   services: [
-    service(importedName('web'), { clusterIP: '10.65.0.9', ports: [{ port: 80, protocol: 'TCP' }] }),
-    service(importedName('db'), { clusterIP: 'None', ports: [{ port: 5432, protocol: 'TCP' }] }),
+    service(importedServiceName('web'), { clusterIP: '10.65.0.9', ports: [{ port: 80, protocol: 'TCP' }] }),
+    service(importedServiceName('db'), { clusterIP: 'None', ports: [{ port: 5432, protocol: 'TCP' }] }),
     service('db-berlin-db-0', { clusterIP: '10.65.0.10', ports: [{ port: 5432, protocol: 'TCP' }] }),
   ],
   slices: [
-    slice(importedName('web'), '192.0.2.1', { metadata: { name: relaySliceName(importedName('web')) } }, 'berlin'),
+    slice(
+      importedServiceName('web'),
+      '192.0.2.1',
+      { metadata: { name: relaySliceName(importedServiceName('web')) } },
+      'berlin',
+    ),
     slice('db-berlin-db-0', '192.0.2.1', { metadata: { name: relaySliceName('db-berlin-db-0') } }, 'berlin'),
     slice(
-      importedName('db'),
+      importedServiceName('db'),
       '10.65.0.10',
       { endpoints: [{ addresses: ['10.65.0.10'], hostname: 'db-0' }], ports: [{ port: 5432, protocol: 'TCP' }] },
       'berlin',

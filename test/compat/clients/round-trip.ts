@@ -3,11 +3,11 @@
  * API server over a memory replica: `npx node test/compat/clients/round-trip.ts`. Needs Go and its module proxy.
  */
 import { spawn } from 'node:child_process';
-import { KINDS } from '#src/api/kinds.ts';
+import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import { KIND_EXAMPLES } from '#test/support/kind-examples.ts';
 import { startKubectlServer } from '#test/support/kubectl-server.ts';
 
-const examples = KINDS.flatMap(({ apiVersion, kind, resource, namespaced, verbs }) => {
+const examples = BUILT_IN_KINDS.flatMap(({ apiVersion, kind, resource, namespaced, verbs }) => {
   const example = KIND_EXAMPLES[`${apiVersion} ${kind}`];
   if (example === undefined || !verbs.includes('create') || !verbs.includes('get')) return [];
   const metadata = { name: 'round-trip', ...(example['metadata'] as object) };

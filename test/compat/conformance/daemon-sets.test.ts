@@ -3,7 +3,7 @@
  * Pods that become ready.
  */
 import test, { type ExecutionContext } from 'ava';
-import { kindOf } from '#src/api/kinds.ts';
+import { findKindByName } from '#src/api/kinds.ts';
 import type { ControllerRevision, DaemonSetStatus } from '#src/api/objects/workloads.ts';
 import { CONTROLLER_REVISIONS, DAEMON_SETS, NODES, PODS } from '#src/api/resources.ts';
 import { daemonLab, type DaemonLab } from '#test/support/daemon-lab.ts';
@@ -110,7 +110,7 @@ conformance(
     await l.create();
     t.is((await l.pods()).length, 3);
     const verbs = l.plane.registry.verbsFor(l.plane.admin.identity);
-    await l.plane.run(verbs.deleteCollection(kindOf('apps/v1', 'DaemonSet')!, place, {}));
+    await l.plane.run(verbs.deleteCollection(findKindByName('apps/v1', 'DaemonSet')!, place, {}));
     await l.plane.pass(5_000);
     t.deepEqual([await l.pods(), await l.revisions()], [[], []]);
   },

@@ -1,6 +1,6 @@
 /** Runs each kind through the operations of Kubernetes' `API operations` conformance tests. */
 import test from 'ava';
-import { kindOf } from '#src/api/kinds.ts';
+import { findKindByName } from '#src/api/kinds.ts';
 import { KIND_EXAMPLES } from '#test/support/kind-examples.ts';
 import { partOf } from '#test/support/page-part.ts';
 import { asked, settled, type Json } from './asked.ts';
@@ -10,7 +10,7 @@ const SPACE = 'default';
 
 for (const { name: title, apiVersion, kind: kindName } of OPERATIONS_ROWS) {
   test(title, async (t) => {
-    const kind = kindOf(apiVersion, kindName);
+    const kind = findKindByName(apiVersion, kindName);
     if (kind === undefined) return t.fail(`${apiVersion} ${kindName} is not served`);
     const f = await asked(t);
     const root = kind.group === '' ? '/api/v1' : `/apis/${kind.group}/${kind.version}`;

@@ -3,7 +3,7 @@
  * the webhook.
  */
 import test, { type ExecutionContext } from 'ava';
-import { findKind } from '#src/api/kinds.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import { ADMIN } from '#test/support/api-fixture.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
 import { settleBeside } from '#test/support/virtual.ts';
@@ -24,7 +24,7 @@ async function hooked(t: ExecutionContext, answer: Answer): Promise<Hooked> {
     call,
     ...askedWith(t, call, () => ({ url: server.url, caBundle: server.caBundle })),
     attach: async () => {
-      const pods = findKind({ group: '', version: 'v1', resource: 'pods' });
+      const pods = findKindByResource({ group: '', version: 'v1', resource: 'pods' });
       if (pods === undefined) throw new Error('Pods are not served');
       const place = { namespace: 'default', name: 'p', subresource: 'attach' };
       const options = { kind: 'PodAttachOptions', apiVersion: 'v1' };

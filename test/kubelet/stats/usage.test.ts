@@ -1,6 +1,6 @@
 /** Tests of a node's resource usage, which is the average between two samples that are taken on request. */
 import test from 'ava';
-import { checkedReport } from '#src/api/usage.ts';
+import { validateUsageReport } from '#src/api/usage.ts';
 import { createUsageMeter, FRESH_MS, SPAN_MS, WINDOW_MS_MAX, type OwnUsage } from '#src/kubelet/stats/usage.ts';
 import type { SandboxSpec } from '#src/base/ports/runtime.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
@@ -23,7 +23,7 @@ async function bench(own?: () => OwnUsage) {
     await runtime.startContainer(id);
     return id;
   };
-  const ask = async () => checkedReport(await settle(world, meter.report()));
+  const ask = async () => validateUsageReport(await settle(world, meter.report()));
   return { world, clock, host, runtime, start, ask };
 }
 

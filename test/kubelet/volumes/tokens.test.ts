@@ -10,7 +10,7 @@ import { mountVolumes, type VolumeSources } from '#src/kubelet/volumes/volumes.t
 import type { Volumes } from '#src/base/ports/volumes.ts';
 import { createSimRuntimeHost } from '#src/lab/sim/runtime-host.ts';
 import { createSimVolumes } from '#src/lab/sim/volumes.ts';
-import type { TokenRequest } from '#src/server/registry/tokens/token-request.ts';
+import type { TokenRequestObject } from '#src/server/registry/tokens/token-request.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 
@@ -39,7 +39,7 @@ const POD: Pod = {
 function bench() {
   const world = createWorld();
   const clock = world.clock();
-  const asked: { account: object; spec: TokenRequest['spec'] }[] = [];
+  const asked: { account: object; spec: TokenRequestObject['spec'] }[] = [];
   const failures: string[] = [];
   const api = { fails: false, aheadMs: 0 };
   const tokens = createPodTokens({

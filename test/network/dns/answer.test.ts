@@ -2,7 +2,7 @@
 import type { Answer, RecordType } from 'dns-packet';
 import test from 'ava';
 
-import { SOURCE_LABEL } from '#src/api/clusterset.ts';
+import { SOURCE_CLUSTER_LABEL } from '#src/api/clusterset.ts';
 import { answer } from '#src/network/dns/answer.ts';
 import type { Endpoint, EndpointSlice } from '#src/api/objects/service.ts';
 import { pod, service, slice, viewFrom } from './objects.ts';
@@ -10,7 +10,10 @@ import { pod, service, slice, viewFrom } from './objects.ts';
 /** Builds one cluster's EndpointSlice for the headless Service `ring`, which several clusters export. */
 const ofCluster = (cluster: string, endpoints: Endpoint[]): EndpointSlice => {
   const made = slice('ring-clusterset', endpoints);
-  return { ...made, metadata: { ...made.metadata, labels: { ...made.metadata.labels, [SOURCE_LABEL]: cluster } } };
+  return {
+    ...made,
+    metadata: { ...made.metadata, labels: { ...made.metadata.labels, [SOURCE_CLUSTER_LABEL]: cluster } },
+  };
 };
 
 const view = viewFrom({

@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import { parseAddressRange } from '#src/api/address-pool.ts';
-import { problemsOf } from '#src/api/node-problems.ts';
+import { nodeProblemsOf } from '#src/api/node-problems.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { troublesIn, type Seen } from '#src/dashboard/object-problems.ts';
@@ -39,12 +39,12 @@ for (const [seed, name] of [
     const nodes = async (): Promise<Node[]> => (await get<{ items: Node[] }>('/api/v1/nodes')).items;
     const own = async (): Promise<Node> => await get<Node>(`/api/v1/nodes/${name}`);
     await stage.call('n1', 'POST', PODS, podOf('old', name));
-    t.deepEqual((await nodes()).flatMap(problemsOf), []);
+    t.deepEqual((await nodes()).flatMap(nodeProblemsOf), []);
 
     stage.cluster.node(name).dataplaneHost.failure = CAUSE;
     await stage.pass(60_000);
     const node = await own();
-    t.like(problemsOf(node), [{ part: 'pod-network', cause: CAUSE, blocks: 'new-pods' }, { part: 'dns' }]);
+    t.like(nodeProblemsOf(node), [{ part: 'pod-network', cause: CAUSE, blocks: 'new-pods' }, { part: 'dns' }]);
     for (const type of ['NetworkUnavailable', 'KontikiProblem'])
       t.regex(
         node.status?.conditions?.find((one) => one.type === type && one.status === 'True')?.message ?? '',
@@ -54,7 +54,7 @@ for (const [seed, name] of [
       const { problems = [], agents = [] } = stage.status(server) ?? {};
       return [...problems, ...agents.flatMap((agent) => agent.problems ?? [])];
     });
-    t.deepEqual(reported, problemsOf(node));
+    t.deepEqual(reported, nodeProblemsOf(node));
     for (const asked of [`type=node&name=${name}`, 'type=svc&name=kubernetes', 'type=pod&name=old'])
       t.regex(
         explanationText(await get<Explanation>(`/cluster/v1/why?${asked}`)),
@@ -79,7 +79,7 @@ for (const [seed, name] of [
     stage.cluster.node(name).dataplaneHost.failure = undefined;
     await stage.pass(10_000);
     const repaired = await own();
-    t.deepEqual([problemsOf(repaired), repaired.spec?.taints ?? []], [[], []]);
+    t.deepEqual([nodeProblemsOf(repaired), repaired.spec?.taints ?? []], [[], []]);
     t.false(repaired.status?.conditions?.some(({ type }) => type === 'KontikiProblem'));
   });
 

@@ -1,6 +1,6 @@
 /** Tests of authorization and token webhooks, as real loopback servers that the API server queries. */
 import test, { type ExecutionContext } from 'ava';
-import { findKind } from '#src/api/kinds.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import { PODS } from '#src/api/resources.ts';
 import { createDashboard } from '#src/dashboard/dashboard.ts';
 import { namespacesOf } from '#src/dashboard/find.ts';
@@ -124,7 +124,7 @@ test('the dashboard shows what the authorization webhook allows, starting with i
   t.deepEqual(await namespacesOf({ registry, view }, identity), ['default']);
   const lists = listsFor(registry, { ...identity, uid: '1' }, 'default');
   t.deepEqual([await lists.read(PODS), lists.hidden], [[], []]);
-  const pods = findKind(PODS);
+  const pods = findKindByResource(PODS);
   t.truthy(pods);
   const listing = pods && (await askedListingOf(registry, { ...identity, uid: '2' }, pods, 'default'));
   t.deepEqual([listing?.('default'), listing?.('kube-system'), listing?.()], [true, false, false]);

@@ -1,6 +1,6 @@
 /** Tests of API aggregation, with an extension API server behind ours over real TLS on loopback. */
 import test from 'ava';
-import { findKind, type Kind } from '#src/api/kinds.ts';
+import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { createRemoteDiscovery, DISCOVERED_MS } from '#src/server/apiserver/aggregated.ts';
 import { createApiServer } from '#src/server/apiserver/apiserver.ts';
@@ -147,7 +147,7 @@ async function fixture() {
   await ask({ method: 'POST', url: '/api/v1/namespaces/default/services', body: service });
   // Write this EndpointSlice directly to the store, because the API rejects loopback addresses in slices, as Kubernetes
   // does.
-  const kind = findKind({ group: 'discovery.k8s.io', version: 'v1', resource: 'endpointslices' }) as Kind;
+  const kind = findKindByResource({ group: 'discovery.k8s.io', version: 'v1', resource: 'endpointslices' }) as ApiKind;
   const slice = {
     apiVersion: 'discovery.k8s.io/v1',
     kind: 'EndpointSlice',

@@ -3,7 +3,7 @@
  * clients rely on is missing.
  */
 import test from 'ava';
-import { kindOf } from '#src/api/kinds.ts';
+import { findKindByName } from '#src/api/kinds.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 import { objectKey } from '#src/server/registry/keys.ts';
 import type { FakeAnswer } from '#test/support/fake-exchange.ts';
@@ -61,7 +61,7 @@ test.serial('a null stored by an earlier release is read as an absent field', as
   const tail = `","name":"old","namespace":"default","uid":"u","labels":null,"finalizers":null,"managedFields":[]},"data":{}}`;
   const put = {
     type: 'put' as const,
-    key: objectKey(kindOf('v1', 'ConfigMap')!, 'default', 'old'),
+    key: objectKey(findKindByName('v1', 'ConfigMap')!, 'default', 'old'),
     head: utf8(stored),
     tail: utf8(tail),
   };

@@ -10,7 +10,7 @@ import {
   type KubernetesObject,
 } from '@kubernetes/client-node';
 import test from 'ava';
-import { KINDS } from '#src/api/kinds.ts';
+import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import { KIND_EXAMPLES } from '#test/support/kind-examples.ts';
 import { startKubectlServer, type KubectlServer } from '#test/support/kubectl-server.ts';
 
@@ -33,7 +33,7 @@ test.before(async () => {
 });
 test.after.always(async () => await server.stop());
 
-for (const kind of KINDS.filter(({ verbs }) => verbs.includes('create') && verbs.includes('get'))) {
+for (const kind of BUILT_IN_KINDS.filter(({ verbs }) => verbs.includes('create') && verbs.includes('get'))) {
   const id = `${kind.apiVersion} ${kind.kind}`;
   test(`the generic JavaScript client creates, reads, lists and deletes ${id}`, async (t) => {
     const example = KIND_EXAMPLES[id] ?? {};

@@ -3,7 +3,7 @@
  * and for the Pod subresources.
  */
 import test from 'ava';
-import { KINDS, type Kind } from '#src/api/kinds.ts';
+import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import type { FakeAnswer } from '#test/support/fake-exchange.ts';
 import { KIND_EXAMPLES } from '#test/support/kind-examples.ts';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';
@@ -29,14 +29,14 @@ async function apply(url: string, manager: string, body: unknown, force = false)
 const ownedBy = (object: Shown, manager: string): Json =>
   object.metadata.managedFields.find((entry) => entry.manager === manager)?.fieldsV1 ?? {};
 
-const withStatus = KINDS.filter(
+const withStatus = BUILT_IN_KINDS.filter(
   (kind) =>
     kind.verbs.includes('create') &&
     kind.subresources.some(({ name }) => name === 'status') &&
     KIND_EXAMPLES[`${kind.apiVersion} ${kind.kind}`] !== undefined,
 );
 
-function collectionOf(kind: Kind): string {
+function collectionOf(kind: ApiKind): string {
   const root = kind.group === '' ? '/api/v1' : `/apis/${kind.apiVersion}`;
   return `${root}${kind.namespaced ? '/namespaces/default' : ''}/${kind.resource}`;
 }

@@ -5,7 +5,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { parseAllDocuments } from 'yaml';
-import { kindOf } from '#src/api/kinds.ts';
+import { findKindByName } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
 
@@ -17,7 +17,7 @@ for (const file of readdirSync(EXAMPLES).filter((name) => name.endsWith('.yaml')
     for (const document of parseAllDocuments(readFileSync(EXAMPLES + file, 'utf8'))) {
       const object = document.toJS() as KubeObject;
       const { apiVersion = '', kind = '' } = object;
-      const { resource = kind, namespaced = true } = kindOf(apiVersion, kind) ?? {};
+      const { resource = kind, namespaced = true } = findKindByName(apiVersion, kind) ?? {};
       const place = namespaced ? `/namespaces/${object.metadata?.namespace ?? 'default'}` : '';
       const group = apiVersion === 'v1' ? '/api/v1' : `/apis/${apiVersion}`;
       const url = `${group}${place}/${resource}?fieldValidation=Strict`;

@@ -1,8 +1,8 @@
 /** Runs one valid object of every stored kind through every API operation. */
 import test from 'ava';
 import { createApiServer } from '#src/server/apiserver/apiserver.ts';
-import { KINDS, unattendedWarnings, type Kind } from '#src/api/kinds.ts';
-import { deprecationOf } from '#src/api/warnings.ts';
+import { BUILT_IN_KINDS, missingControllerWarnings, type ApiKind } from '#src/api/kinds.ts';
+import { kindDeprecationWarning } from '#src/api/warnings.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 import { KIND_EXAMPLES } from '#test/support/kind-examples.ts';
@@ -27,7 +27,7 @@ async function fixture() {
   };
 }
 
-function collectionOf(kind: Kind): string {
+function collectionOf(kind: ApiKind): string {
   const root = kind.group === '' ? `/api/${kind.version}` : `/apis/${kind.group}/${kind.version}`;
   return `${root}${kind.namespaced ? '/namespaces/default' : ''}/${kind.resource}`;
 }
@@ -36,7 +36,7 @@ const MERGE = { 'content-type': 'application/merge-patch+json' };
 const STRATEGIC = { 'content-type': 'application/strategic-merge-patch+json' };
 const APPLY = { 'content-type': 'application/apply-patch+yaml' };
 
-for (const kind of KINDS.filter(({ verbs }) => verbs.includes('create') && verbs.includes('get'))) {
+for (const kind of BUILT_IN_KINDS.filter(({ verbs }) => verbs.includes('create') && verbs.includes('get'))) {
   const id = `${kind.apiVersion} ${kind.kind}`;
   test(`${id} can be created, read, updated, applied, listed and deleted`, async (t) => {
     const ask = await fixture();
@@ -51,7 +51,7 @@ for (const kind of KINDS.filter(({ verbs }) => verbs.includes('create') && verbs
     t.is((await ask({ url: one })).status, 404);
     const made = await ask({ method: 'POST', url: `${url}?fieldValidation=Strict`, body });
     t.is(made.status, 201, made.text);
-    const told = [deprecationOf(kind) ?? [], unattendedWarnings(kind)].flat();
+    const told = [kindDeprecationWarning(kind) ?? [], missingControllerWarnings(kind)].flat();
     const warnings = told.map((warning) => `299 - "${warning}"`);
     t.deepEqual(made.headers['warning'], warnings.length === 0 ? undefined : warnings);
     t.is(made.object.metadata['generation'], kind.generationFields.length === 0 ? undefined : 1);

@@ -5,7 +5,7 @@
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { createApiServer } from '#src/server/apiserver/apiserver.ts';
-import { KINDS, type Kind } from '#src/api/kinds.ts';
+import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import { hashOf } from '#src/server/apiserver/paths.ts';
 import { ProtobufReader } from '#src/base/protobuf.ts';
 import type { Http } from '#src/base/ports/http.ts';
@@ -45,7 +45,7 @@ async function fixture() {
   return { ...f, ask };
 }
 
-function collectionOf(kind: Kind): string {
+function collectionOf(kind: ApiKind): string {
   const root = kind.group === '' ? `/api/${kind.version}` : `/apis/${kind.group}/${kind.version}`;
   return `${root}${kind.namespaced ? '/namespaces/default' : ''}/${kind.resource}`;
 }
@@ -56,7 +56,7 @@ const BODIES_PER_KIND = isLong ? 12 : 4;
  * Generates request bodies: objects of the kind with a valid name, or arbitrary values, as JSON or protobuf, complete
  * or truncated.
  */
-function bodiesOf(kind: Kind): fc.Arbitrary<{ body: string | Uint8Array; headers: Record<string, string> }> {
+function bodiesOf(kind: ApiKind): fc.Arbitrary<{ body: string | Uint8Array; headers: Record<string, string> }> {
   const typed = arbitraryObject(kind.typeName).map((random) => ({
     ...random,
     apiVersion: kind.apiVersion,
@@ -80,7 +80,7 @@ function bodiesOf(kind: Kind): fc.Arbitrary<{ body: string | Uint8Array; headers
   );
 }
 
-for (const kind of KINDS.filter((one) => one.verbs.includes('create'))) {
+for (const kind of BUILT_IN_KINDS.filter((one) => one.verbs.includes('create'))) {
   test(`${kind.apiVersion} ${kind.kind}: no random request body causes status 500`, async (t) => {
     const f = await fixture();
     const url = collectionOf(kind);

@@ -6,7 +6,7 @@ import test from 'ava';
 import { STEPS_A_TURN } from '#src/server/apiserver/openapi-v2.ts';
 import { FrameCache } from '#src/server/apiserver/watch-answer.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
-import { findKind } from '#src/api/kinds.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import { objectKey } from '#src/server/registry/keys.ts';
 import type { FakeAnswer } from '#test/support/fake-exchange.ts';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';
@@ -40,7 +40,7 @@ function countYields(f: ServerFixture): () => number {
 }
 
 function fill(f: ServerFixture): void {
-  const kind = findKind({ group: '', version: 'v1', resource: 'configmaps' });
+  const kind = findKindByResource({ group: '', version: 'v1', resource: 'configmaps' });
   if (kind === undefined) throw new Error('no ConfigMaps');
   const transactions = Array.from({ length: OBJECTS }, (_, at) => {
     const name = `many-${at}`;

@@ -4,11 +4,11 @@
  */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
-import { convertTo, convertToStored } from '#src/api/convert.ts';
+import { convertToStored, convertToVersion } from '#src/api/convert.ts';
 import { decodeObject } from '#src/api/decode.ts';
-import { KINDS, type Kind } from '#src/api/kinds.ts';
+import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { tableOf } from '#src/api/table.ts';
+import { buildMetaTable } from '#src/api/table.ts';
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { isComponentStatus } from '#src/server/registry/component-statuses.ts';
@@ -33,25 +33,25 @@ const PARTIAL_LIST = 'application/json;as=PartialObjectMetadataList;v=v1;g=meta.
 const plain = (value: unknown): unknown => JSON.parse(JSON.stringify(value));
 const decoder = new TextDecoder();
 
-function collectionOf(kind: Kind): string {
+function collectionOf(kind: ApiKind): string {
   const root = kind.group === '' ? `/api/${kind.version}` : `/apis/${kind.group}/${kind.version}`;
   return `${root}${kind.namespaced ? '/namespaces/default' : ''}/${kind.resource}`;
 }
 
-const namespaceOf = (kind: Kind): string | undefined => (kind.namespaced ? 'default' : undefined);
+const namespaceOf = (kind: ApiKind): string | undefined => (kind.namespaced ? 'default' : undefined);
 
 /** Computes the expected object the slow way, by decoding and converting it. */
-function shown(kind: Kind, value: Value): KubeObject {
-  return plain(convertTo(kind, JSON.parse(decoder.decode(value.bytes)) as KubeObject)) as KubeObject;
+function shown(kind: ApiKind, value: Value): KubeObject {
+  return plain(convertToVersion(kind, JSON.parse(decoder.decode(value.bytes)) as KubeObject)) as KubeObject;
 }
 
-function allShown(f: ServerFixture, kind: Kind): KubeObject[] {
+function allShown(f: ServerFixture, kind: ApiKind): KubeObject[] {
   const { items } = f.replica.store.range({ ...objectRange(kind, namespaceOf(kind)), ...WHOLE_RANGE });
   return items.map(({ value }) => shown(kind, value));
 }
 
 /** Writes an object directly to the store, without validating its fields. */
-function put(f: ServerFixture, kind: Kind, name: string, random: Json): void {
+function put(f: ServerFixture, kind: ApiKind, name: string, random: Json): void {
   const meta = random['metadata'] as Json | undefined;
   const given = { ...random, apiVersion: kind.apiVersion, kind: kind.kind };
   const metadata = { ...meta, name, ...(kind.namespaced ? { namespace: 'default' } : {}) };
@@ -66,8 +66,8 @@ function put(f: ServerFixture, kind: Kind, name: string, random: Json): void {
   if (result?.ok !== true) throw new Error(`${name} was not stored`);
 }
 
-const tableRows = (f: ServerFixture, kind: Kind, objects: KubeObject[]): unknown =>
-  plain(tableOf(kind, objects, { nowMs: f.clock.wallMs(), includeObject: 'Metadata' }).rows);
+const tableRows = (f: ServerFixture, kind: ApiKind, objects: KubeObject[]): unknown =>
+  plain(buildMetaTable(kind, objects, { nowMs: f.clock.wallMs(), includeObject: 'Metadata' }).rows);
 
 const partial = ({ metadata }: KubeObject): unknown => ({
   kind: 'PartialObjectMetadata',
@@ -75,7 +75,7 @@ const partial = ({ metadata }: KubeObject): unknown => ({
   metadata,
 });
 
-async function pages(f: ServerFixture, kind: Kind, accept: string): Promise<Json[]> {
+async function pages(f: ServerFixture, kind: ApiKind, accept: string): Promise<Json[]> {
   const found: Json[] = [];
   let token = '';
   do {
@@ -89,14 +89,14 @@ async function pages(f: ServerFixture, kind: Kind, accept: string): Promise<Json
   return found;
 }
 
-async function events(f: ServerFixture, kind: Kind, revision: number, accept: string): Promise<Json[]> {
+async function events(f: ServerFixture, kind: ApiKind, revision: number, accept: string): Promise<Json[]> {
   const url = `${collectionOf(kind)}?watch=true&timeoutSeconds=1&resourceVersion=${revision}`;
   const answer = await f.ask({ url, headers: { accept } });
   return answer.lines().map((line) => JSON.parse(line) as Json);
 }
 
 // The stored kinds. ComponentStatus and metrics are computed on request and never stored.
-const stored = KINDS.filter(
+const stored = BUILT_IN_KINDS.filter(
   (kind) => kind.verbs.includes('list') && kind.verbs.includes('get') && !isComponentStatus(kind) && !isMetrics(kind),
 );
 for (const kind of stored) {
@@ -150,7 +150,7 @@ for (const kind of stored) {
 
 for (const [name, example] of Object.entries(KIND_EXAMPLES)) {
   const [apiVersion = '', kindName] = name.split(' ');
-  const kind = KINDS.find((known) => known.apiVersion === apiVersion && known.kind === kindName);
+  const kind = BUILT_IN_KINDS.find((known) => known.apiVersion === apiVersion && known.kind === kindName);
   if (kind === undefined || !['create', 'get', 'patch'].every((verb) => kind.verbs.includes(verb as 'get'))) continue;
 
   test(`${name}: the response to a create or patch equals a later GET`, async (t) => {

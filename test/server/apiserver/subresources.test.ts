@@ -3,8 +3,8 @@
  * kind that has them.
  */
 import test from 'ava';
-import { KINDS, type Kind } from '#src/api/kinds.ts';
-import { fieldsOf, findType } from '#src/api/facts/facts.ts';
+import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
+import { findTypeSchema, jsonFieldsOfType } from '#src/api/facts/facts.ts';
 import { KIND_EXAMPLES } from '#test/support/kind-examples.ts';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';
 
@@ -15,9 +15,11 @@ interface Shown {
   status?: Json;
 }
 
-const keyOf = (kind: Kind): string => `${kind.apiVersion} ${kind.kind}`;
-const has = (kind: Kind, name: string): boolean => kind.subresources.some((one) => one.name === name);
-const served = KINDS.filter((kind) => kind.verbs.includes('create') && KIND_EXAMPLES[keyOf(kind)] !== undefined);
+const keyOf = (kind: ApiKind): string => `${kind.apiVersion} ${kind.kind}`;
+const has = (kind: ApiKind, name: string): boolean => kind.subresources.some((one) => one.name === name);
+const served = BUILT_IN_KINDS.filter(
+  (kind) => kind.verbs.includes('create') && KIND_EXAMPLES[keyOf(kind)] !== undefined,
+);
 
 let f: ServerFixture;
 test.before(async () => {
@@ -25,7 +27,7 @@ test.before(async () => {
 });
 let count = 0;
 
-async function made(kind: Kind): Promise<{ url: string; object: Shown }> {
+async function made(kind: ApiKind): Promise<{ url: string; object: Shown }> {
   const root = kind.group === '' ? '/api/v1' : `/apis/${kind.apiVersion}`;
   const url = `${root}${kind.namespaced ? '/namespaces/default' : ''}/${kind.resource}`;
   const example = KIND_EXAMPLES[keyOf(kind)] ?? {};
@@ -38,9 +40,9 @@ async function made(kind: Kind): Promise<{ url: string; object: Shown }> {
 }
 
 /** Returns a status with one field that any client may write. */
-function someStatus(kind: Kind): Json {
-  const type = findType(kind.typeName)?.byName.get('status')?.type ?? '';
-  const conditions = fieldsOf(type).find(({ name }) => name === 'conditions');
+function someStatus(kind: ApiKind): Json {
+  const type = findTypeSchema(kind.typeName)?.byName.get('status')?.type ?? '';
+  const conditions = jsonFieldsOfType(type).find(({ name }) => name === 'conditions');
   if (conditions === undefined) return {};
   const item = {
     type: 'Patched',
@@ -49,7 +51,7 @@ function someStatus(kind: Kind): Json {
     message: 'm',
     lastTransitionTime: '2026-01-01T00:00:00Z',
   };
-  const known = new Set(fieldsOf(conditions.type).map(({ name }) => name));
+  const known = new Set(jsonFieldsOfType(conditions.type).map(({ name }) => name));
   return { conditions: [Object.fromEntries(Object.entries(item).filter(([name]) => known.has(name)))] };
 }
 

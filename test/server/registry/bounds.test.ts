@@ -1,8 +1,8 @@
 /** Tests that the registry's caches are bounded: the oldest entry is evicted, and is recomputed when needed. */
 import test from 'ava';
-import { compiledBytes } from '#src/api/cel/cel.ts';
-import { Conversion, ConversionNeeded, CONVERTED_MAX } from '#src/api/custom/conversion.ts';
-import { findKind, type Kind } from '#src/api/kinds.ts';
+import { estimateCompiledCelBytes } from '#src/api/cel/cel.ts';
+import { CONVERSION_CACHE_ENTRIES_MAX, ConversionNeeded, WebhookConversionCache } from '#src/api/custom/conversion.ts';
+import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import { DECODED_BYTES_MAX, DecodedCache } from '#src/server/registry/raw.ts';
 import type { Value } from '#src/base/store/command.ts';
 import { Programs, PROGRAMS_BYTES_MAX } from '#src/server/registry/programs.ts';
@@ -12,7 +12,7 @@ test('the cache of compiled CEL expressions is bounded in bytes, however long ea
   const first = programs.compiled('object.a == 1', 'bool');
   t.is(programs.compiled('object.a == 1', 'bool'), first);
   const literal = 'x'.repeat(90_000);
-  const count = Math.ceil(PROGRAMS_BYTES_MAX / compiledBytes(literal));
+  const count = Math.ceil(PROGRAMS_BYTES_MAX / estimateCompiledCelBytes(literal));
   const last = (): unknown => programs.compiled(`"${literal}${count - 1}" == object.a`, 'bool');
   for (let i = 0; i < count; i += 1) programs.compiled(`"${literal}${i}" == object.a`, 'bool');
   t.not(programs.compiled('object.a == 1', 'bool'), first, 'the oldest went');
@@ -20,7 +20,7 @@ test('the cache of compiled CEL expressions is bounded in bytes, however long ea
 });
 
 test('the cache of decoded objects is bounded in bytes', (t) => {
-  const kind = findKind({ group: '', version: 'v1', resource: 'configmaps' }) as Kind;
+  const kind = findKindByResource({ group: '', version: 'v1', resource: 'configmaps' }) as ApiKind;
   const value = (name: string, bytes: number): Value => {
     const object = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name }, data: { a: 'x'.repeat(bytes) } };
     return { bytes: new TextEncoder().encode(JSON.stringify(object)), modRevision: 1, createRevision: 1 } as Value;
@@ -36,8 +36,8 @@ test('the cache of decoded objects is bounded in bytes', (t) => {
 });
 
 test('the cache of converted objects is bounded in number', (t) => {
-  const conversion = new Conversion({
-    webhook: {} as ConstructorParameters<typeof Conversion>[0]['webhook'],
+  const conversion = new WebhookConversionCache({
+    webhook: {} as ConstructorParameters<typeof WebhookConversionCache>[0]['webhook'],
     apiVersion: 'example.com/v2',
     storedVersion: 'example.com/v1',
   });
@@ -46,8 +46,8 @@ test('the cache of converted objects is bounded in number', (t) => {
     kind: 'Widget',
     metadata: { uid: `u${i}`, resourceVersion: '1' },
   });
-  for (let i = 0; i <= CONVERTED_MAX; i += 1)
+  for (let i = 0; i <= CONVERSION_CACHE_ENTRIES_MAX; i += 1)
     conversion.note(stored(i), { ...stored(i), apiVersion: 'example.com/v2' });
-  t.is(conversion.of(stored(CONVERTED_MAX / 2)).apiVersion, 'example.com/v2');
+  t.is(conversion.of(stored(CONVERSION_CACHE_ENTRIES_MAX / 2)).apiVersion, 'example.com/v2');
   t.throws(() => conversion.of(stored(0)), { instanceOf: ConversionNeeded });
 });

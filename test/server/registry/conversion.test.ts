@@ -1,6 +1,6 @@
 /** Tests of conversion webhooks over real TLS on loopback, called by URL and through a Service. */
 import test from 'ava';
-import { findKind, type Kind } from '#src/api/kinds.ts';
+import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
@@ -212,7 +212,7 @@ test("a conversion webhook behind a Service is called at a ready endpoint and ve
   });
   // Write this EndpointSlice directly to the store, because the API rejects loopback addresses in slices, as Kubernetes
   // does.
-  const kind = findKind({ group: 'discovery.k8s.io', version: 'v1', resource: 'endpointslices' }) as Kind;
+  const kind = findKindByResource({ group: 'discovery.k8s.io', version: 'v1', resource: 'endpointslices' }) as ApiKind;
   const put = { type: 'put' as const, key: objectKey(kind, 'default', 'conversion'), ...splitAroundRevision(slice) };
   await f.replica.proposer.propose([{ conditions: [], operations: [put] }], { deadlineMs: 5_000 });
   t.like(await f.admin.get<Widget>(OLD, 'a', IN), { spec: { length: 3 } });

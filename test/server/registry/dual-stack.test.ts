@@ -1,7 +1,7 @@
 /** Tests of dual-stack Services: which IP families and addresses they get, and what is rejected. */
 import test from 'ava';
 import type { Service, ServiceSpec } from '#src/api/objects/service.ts';
-import { ipv6RangeFault, secondAddress, secondRange } from '#src/api/second-family.ts';
+import { ipv6AddressFor, ipv6PodRangeFor, ipv6RangeFault } from '#src/api/second-family.ts';
 import { formatIpv6, ipv6Number } from '#src/base/ip-numbers.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 
@@ -87,8 +87,8 @@ for (const [spec, why] of [
   });
 
 test('each IPv4 Pod address maps to one IPv6 address, formatted in canonical form', (t) => {
-  t.is(secondAddress('fd00:10:64::/64', '10.64.0.7'), 'fd00:10:64::a40:7');
-  t.is(secondRange('fd00:10:64::/64', '10.64.3.0/24'), 'fd00:10:64::a40:300/120');
+  t.is(ipv6AddressFor('fd00:10:64::/64', '10.64.0.7'), 'fd00:10:64::a40:7');
+  t.is(ipv6PodRangeFor('fd00:10:64::/64', '10.64.3.0/24'), 'fd00:10:64::a40:300/120');
   for (const text of ['::', '::1', 'fd00:0:0:1::1', '2001:db8:1:2:3:4:5:6', 'fd00:0:1::1:0:0', '1:0:2:3:4:5:6:7'])
     t.is(formatIpv6(ipv6Number(text)), text);
   t.is(ipv6RangeFault('pods', 'fd00::/64'), undefined);

@@ -3,7 +3,7 @@
  */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
-import type { Definition } from '#src/api/custom/definition.ts';
+import type { CustomResourceDefinition } from '#src/api/custom/definition.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import { readManifests } from '#src/host/manifests.ts';
 import { publishAuthentication } from '#src/server/registry/authentication-config.ts';
@@ -123,7 +123,7 @@ test("Kontiki's own CRD gains the fields of each release, loses none under an ol
     });
   };
   const fields = async (): Promise<string[]> => {
-    const { spec } = await f.run(f.admin.get<Definition>(DEFINITIONS, 'settings.kontiki.io'));
+    const { spec } = await f.run(f.admin.get<CustomResourceDefinition>(DEFINITIONS, 'settings.kontiki.io'));
     return Object.keys(spec.versions[0]?.schema?.openAPIV3Schema?.properties?.['spec']?.properties ?? {});
   };
   const own = manifest('kontiki.io/v1', 'Settings', 'cluster', { spec: { a: 'x' } });

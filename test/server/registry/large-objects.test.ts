@@ -3,7 +3,7 @@
  * applied at once.
  */
 import test from 'ava';
-import { findKind } from '#src/api/kinds.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { SECRETS } from '#src/api/resources.ts';
 import type { ListOptions } from '#src/client/client.ts';
@@ -94,7 +94,7 @@ test.serial('a batch and a deletecollection remove large objects in proposals of
   t.true(results.every((one) => one.ok && !('data' in one.object)));
 
   const verbs = registryOf(sealing).verbsFor(ADMIN);
-  const { items } = await run(verbs.deleteCollection(findKind(SECRETS)!, HERE, {}));
+  const { items } = await run(verbs.deleteCollection(findKindByResource(SECRETS)!, HERE, {}));
   t.is(items.filter(({ bytes }) => bytes.length > RELEASE_BYTES).length, RELEASES / 2);
   t.deepEqual((await run(admin.list(SECRETS, HERE))).items, []);
   t.is(Math.max(...sizes), Math.ceil(BATCH_BYTES_MAX / RELEASE_BYTES));

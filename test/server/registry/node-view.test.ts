@@ -1,6 +1,6 @@
 /** Tests of what a node may read through the API. */
 import test from 'ava';
-import { findKind, type Kind } from '#src/api/kinds.ts';
+import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
@@ -10,7 +10,7 @@ import { namedIn } from '#src/server/registry/node-relations.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 
 const core = (resource: string): ResourceRef => ({ group: '', version: 'v1', resource });
-const kindOf = (resource: string): Kind => findKind(core(resource)) as Kind;
+const kindOf = (resource: string): ApiKind => findKindByResource(core(resource)) as ApiKind;
 const PLACE = { namespace: 'default' };
 
 const podOn = (nodeName: string, secretName: string): Pod => ({

@@ -4,15 +4,15 @@
  */
 import test from 'ava';
 import { isApiError } from '#src/api/api-error.ts';
-import { kindOf } from '#src/api/kinds.ts';
-import { typedProblems } from '#src/api/managed-fields/typed.ts';
+import { findKindByName } from '#src/api/kinds.ts';
+import { applyConfigurationProblems } from '#src/api/managed-fields/typed.ts';
 import { GO_TEXT_MAX } from '#src/api/patch/go-text.ts';
 import { applyPatch } from '#src/server/registry/apply-patch.ts';
 import type { Patch } from '#src/client/client.ts';
 import { ADMIN, apiFixture } from '#test/support/api-fixture.ts';
 
-const DEPLOYMENT = kindOf('apps/v1', 'Deployment')!;
-const CONFIG_MAP = kindOf('v1', 'ConfigMap')!;
+const DEPLOYMENT = findKindByName('apps/v1', 'Deployment')!;
+const CONFIG_MAP = findKindByName('v1', 'ConfigMap')!;
 const current = { apiVersion: 'apps/v1', kind: 'Deployment', metadata: { name: 'web' }, spec: { replicas: 1 } };
 
 const refusals: [why: string, patch: Patch, text: string][] = [
@@ -60,7 +60,7 @@ for (const [why, patch, text] of refusals) {
 
 test('the error for an invalid Secret patch reveals no content, since a user who may patch may not be allowed to read', (t) => {
   const secret = { apiVersion: 'v1', kind: 'Secret', metadata: {}, data: { password: 'aHVudGVyMg==' } };
-  const type = kindOf('v1', 'Secret')!;
+  const type = findKindByName('v1', 'Secret')!;
   for (const patch of ['strategic', 'merge'] as const) {
     const error = t.throws(() => applyPatch(type, secret, { type: patch, body: { data: { other: ['hunter2'] } } }));
     t.regex(error?.message ?? '', /Invalid value: "<secret contents redacted>": /);
@@ -114,7 +114,7 @@ const untyped: [unknown, string[]][] = [
 ];
 for (const [value, problems] of untyped)
   test(`typedProblems checks an apply configuration against its schema: ${JSON.stringify(value)}`, (t) => {
-    t.deepEqual(typedProblems(value, DEPLOYMENT), problems);
+    t.deepEqual(applyConfigurationProblems(value, DEPLOYMENT), problems);
   });
 
 test('server-side apply rejects an undeclared field, whatever fieldValidation says', async (t) => {

@@ -6,11 +6,11 @@
 import test from 'ava';
 import { isApiError } from '#src/api/api-error.ts';
 import { decodeKind } from '#src/api/decode.ts';
-import { kindOf, type Kind } from '#src/api/kinds.ts';
+import { findKindByName, type ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { Causes } from '#src/api/validation/causes.ts';
-import { rulesOf } from '#src/api/validation/rules.ts';
+import type { ValidationCauses } from '#src/api/validation/causes.ts';
+import { validatorsOfKind } from '#src/api/validation/rules.ts';
 import { restoring } from '#src/backups/restore-executor.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { share, wrongValues } from '#test/kubernetes/requests/fields.ts';
@@ -25,7 +25,7 @@ const RESTORER = { user: 'system:apiserver', groups: ['system:masters'] };
 const restorer = ({ registry }: Pick<ApiFixture, 'registry'>) => restoring(registry.clientFor(RESTORER));
 const merge = (body: object) => ({ type: 'merge', body }) as const;
 
-async function restoreChangeAndDelete(f: ApiFixture, kind: Kind, old: KubeObject): Promise<void> {
+async function restoreChangeAndDelete(f: ApiFixture, kind: ApiKind, old: KubeObject): Promise<void> {
   const where = kind.namespaced ? place : {};
   const name = old.metadata?.name ?? '';
   await restorer(f).create(kind, old, where);
@@ -57,7 +57,7 @@ test.serial(
     for (const step of wrongValues(openapi, stored).flatMap(({ steps }) => steps)) {
       if (typeof step === 'string' || !isTried(step.name ?? '')) continue;
       const sent = JSON.parse(JSON.stringify(step.body).replaceAll('$ns', 'default')) as KubeObject;
-      const kind = kindOf(sent.apiVersion ?? '', sent.kind ?? '')!;
+      const kind = findKindByName(sent.apiVersion ?? '', sent.kind ?? '')!;
       let old: KubeObject;
       try {
         old = decodeKind(sent, kind, { fieldValidation: 'Ignore' }).object;
@@ -95,9 +95,9 @@ test.serial('a stored Deployment still gets its Pods after a new validation rule
     ['apps/v1', 'ReplicaSet', 'spec.template.spec'],
     ['apps/v1', 'Deployment', 'spec.template.spec'],
   ] as const) {
-    const rules = rulesOf(kindOf(apiVersion, name)!);
+    const rules = validatorsOfKind(findKindByName(apiVersion, name)!);
     const before = { create: undefined, update: undefined, ...rules };
-    const rule = (causes: Causes) => causes.invalid(`${path}.containers[0].image`, 'busybox', 'needs a tag');
+    const rule = (causes: ValidationCauses) => causes.invalid(`${path}.containers[0].image`, 'busybox', 'needs a tag');
     Object.assign(rules, { create: rule, update: rule });
     t.teardown(() => void Object.assign(rules, before));
   }
@@ -152,7 +152,7 @@ test('a stored value that cannot be decoded today survives a patch and an apply 
 
 test('a stored CRD keeps its rules and can be extended, even if the rules are too costly or loosely typed today', async (t) => {
   const f = await apiFixture();
-  const DEFINITIONS = kindOf('apiextensions.k8s.io/v1', 'CustomResourceDefinition')!;
+  const DEFINITIONS = findKindByName('apiextensions.k8s.io/v1', 'CustomResourceDefinition')!;
   const ruled = (rule: string) => ({ 'x-kubernetes-validations': [{ rule }] });
   const crew = { type: 'array', items: { type: 'string' }, ...ruled('self.all(a, self.exists_one(b, a == b))') };
   const masts = { type: 'integer', ...ruled('self != 0.0') };
@@ -185,5 +185,5 @@ test('an invalid stopSignal is rejected, unless it was already stored', async (t
   const f = await apiFixture();
   const odd = pod('odd', {}, { lifecycle: { stopSignal: 'STOP NOW' } });
   t.regex((await refusal(f, f.admin.create(PODS, odd))).message, /lifecycle.stopSignal: Unsupported value/);
-  await f.run(restoreChangeAndDelete(f, kindOf('v1', 'Pod')!, odd));
+  await f.run(restoreChangeAndDelete(f, findKindByName('v1', 'Pod')!, odd));
 });

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { isApiError } from '#src/api/api-error.ts';
-import { findKind } from '#src/api/kinds.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
@@ -457,7 +457,7 @@ test('a healthCheckNodePort stored without an allocation record gets one, withou
   const olds = { kept: { externalTrafficPolicy: 'Cluster' }, refused: { externalIPs: ['127.0.0.1'] } };
   for (const [name, old] of Object.entries(olds)) {
     const made = (await f.run(f.admin.create(SERVICES, service(name, local)))) as Service;
-    const put = { type: 'put' as const, key: objectKey(findKind(SERVICES)!, 'default', name) };
+    const put = { type: 'put' as const, key: objectKey(findKindByResource(SERVICES)!, 'default', name) };
     const stored = splitAroundRevision({ ...made, spec: { ...made.spec, ...old } } as Service);
     f.replica.apply([{ conditions: [], operations: [{ ...put, ...stored }] }]);
   }
@@ -481,7 +481,7 @@ test('a Service with stored values that are invalid today can still be changed i
   const made = (await f.run(f.admin.create(SERVICES, service('old', local)))) as Service;
   const old = { externalIPs: ['127.0.0.1'], healthCheckNodePort: 12_345, trafficDistribution: 'Near' };
   const stored = splitAroundRevision({ ...made, spec: { ...made.spec, ...old } } as Service);
-  const put = { type: 'put' as const, key: objectKey(findKind(SERVICES)!, 'default', 'old') };
+  const put = { type: 'put' as const, key: objectKey(findKindByResource(SERVICES)!, 'default', 'old') };
   f.replica.apply([{ conditions: [], operations: [{ ...put, ...stored }] }]);
   const patched = (body: object) =>
     f.admin.patch(SERVICES, 'old', { type: 'merge', body }, { namespace: 'default' }) as Promise<Service>;
@@ -495,7 +495,11 @@ test('a Service with stored values that are invalid today can still be changed i
   const externalIPs = Array.from({ length: 100 }, (_, at) => `127.0.0.${at}`);
   const withIps = (ips: string[]) => ({ ...made, spec: { ...made.spec, externalIPs: ips } });
   const more = withIps([...externalIPs, '127.0.1.1']);
-  t.not(validateUpdate(findKind(SERVICES)!, more, withIps(externalIPs)).length, 0, 'one more than are listed');
+  t.not(
+    validateUpdate(findKindByResource(SERVICES)!, more, withIps(externalIPs)).length,
+    0,
+    'one more than are listed',
+  );
 });
 
 test('a Service whose final update also changes its ports releases the node ports that it had', async (t) => {
@@ -815,8 +819,8 @@ test('deletecollection deletes only the objects that match the selector', async 
   const f = await apiFixture();
   for (const name of ['a', 'b', 'c'])
     await f.run(f.admin.create(CONFIGMAPS, configMap(name, {}, { keep: String(name === 'b') })));
-  const { findKind } = await import('#src/api/kinds.ts');
-  const kind = findKind(CONFIGMAPS);
+  const { findKindByResource } = await import('#src/api/kinds.ts');
+  const kind = findKindByResource(CONFIGMAPS);
   if (kind === undefined) throw new Error('configmaps are not served');
   const verbs = f.registry.verbsFor(f.admin.identity);
   const deleted = await f.run(verbs.deleteCollection(kind, { namespace: 'default', labelSelector: 'keep=false' }, {}));

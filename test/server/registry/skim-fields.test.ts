@@ -5,9 +5,14 @@
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { convertToStored } from '#src/api/convert.ts';
-import { KINDS, type Kind } from '#src/api/kinds.ts';
+import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { fieldValue, parseFieldSelector, type FieldMatcher, type FieldTerm } from '#src/api/selectors.ts';
+import {
+  selectorFieldValue,
+  parseFieldSelector,
+  type FieldMatcher,
+  type FieldSelectorTerm,
+} from '#src/api/selectors.ts';
 import { decodeValue, splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { isStoredForm, rawOf } from '#src/server/registry/raw.ts';
 import { selectionOf } from '#src/server/registry/read.ts';
@@ -23,22 +28,23 @@ function stored(object: KubeObject): Value {
   return { bytes, revisionAt: head.length, revisionLength: 1, modRevision: 7, createRevision: 7 };
 }
 
-function matcherOf(terms: FieldTerm[]): FieldMatcher {
+function matcherOf(terms: FieldSelectorTerm[]): FieldMatcher {
   return {
     everything: false,
     terms,
     exact: () => undefined,
-    matches: (object) => terms.every(({ path, value, equal }) => (fieldValue(object, path) === value) === equal),
+    matches: (object) =>
+      terms.every(({ path, value, equal }) => (selectorFieldValue(object, path) === value) === equal),
   };
 }
 
-const fieldsOf = (kind: Kind): string[] => [
+const fieldsOf = (kind: ApiKind): string[] => [
   ...kind.selectableFields,
   'metadata.name',
   ...(kind.namespaced ? ['metadata.namespace'] : []),
 ];
 
-for (const kind of KINDS.filter((one) => one.verbs.includes('list') && isStoredForm(one))) {
+for (const kind of BUILT_IN_KINDS.filter((one) => one.verbs.includes('list') && isStoredForm(one))) {
   test(`${kind.apiVersion} ${kind.kind}: a field selector on stored bytes matches the same objects as on decoded ones`, (t) => {
     const objects = fc.sample(arbitraryObject(kind.typeName), { numRuns: 12, seed: 11 });
     const meta = (object: Json): Json => ({ ...(object['metadata'] as Json | undefined), name: 'a', namespace: 'b' });
@@ -53,7 +59,7 @@ for (const kind of KINDS.filter((one) => one.verbs.includes('list') && isStoredF
       ),
     );
     for (const path of fieldsOf(kind)) {
-      const seen = values.map((value) => fieldValue(decodeValue(value), path));
+      const seen = values.map((value) => selectorFieldValue(decodeValue(value), path));
       for (const wanted of new Set([...seen, '', '0', 'false', 'true', 'Running', 'a'])) {
         for (const equal of [true, false]) {
           const fields = matcherOf([{ path, equal, value: wanted }]);
@@ -119,7 +125,7 @@ test('a field selector with several terms gives the same result on stored bytes 
   );
 });
 
-const PODS = KINDS.find(({ kind, apiVersion }) => kind === 'Pod' && apiVersion === 'v1') as Kind;
+const PODS = BUILT_IN_KINDS.find(({ kind, apiVersion }) => kind === 'Pod' && apiVersion === 'v1') as ApiKind;
 const pod = (nodeName: string, labels: Record<string, string> = {}): KubeObject =>
   ({
     apiVersion: 'v1',

@@ -1,6 +1,6 @@
 /** Tests of the fields that the API server itself writes into objects of certain kinds. */
 import test from 'ava';
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { NamedObject } from '#src/server/registry/raw.ts';
 import { prepareForCreate, prepareForUpdate } from '#src/server/registry/strategy.ts';
 import { kindNamed, makeObject, type Json } from '#test/support/api-object.ts';
@@ -10,7 +10,7 @@ const identity = { user: 'jane', groups: ['devs'] };
 const at = (subresource = '') => ({ identity, nowMs: NOW_MS, subresource });
 const plain = (value: unknown): Json => JSON.parse(JSON.stringify(value)) as Json;
 
-function created(kind: Kind, fields: Json): Json {
+function created(kind: ApiKind, fields: Json): Json {
   const object = makeObject(kind, {
     ...fields,
     metadata: { uid: 'u1', ...(fields['metadata'] as Json) },
@@ -19,7 +19,7 @@ function created(kind: Kind, fields: Json): Json {
   return plain(object);
 }
 
-function updated(kind: Kind, after: Json, before: Json, subresource = ''): Json {
+function updated(kind: ApiKind, after: Json, before: Json, subresource = ''): Json {
   const object = makeObject(kind, after) as NamedObject;
   prepareForUpdate(kind, object, makeObject(kind, before) as NamedObject, at(subresource));
   return plain(object);
@@ -73,7 +73,7 @@ test("a new object's status is initialized as in Kubernetes, whatever status was
   for (const [apiVersion, kind, sent, want] of cases) {
     t.deepEqual(created(kindNamed(apiVersion, kind), { status: sent })['status'], want, kind);
   }
-  const custom: Kind = {
+  const custom: ApiKind = {
     ...kindNamed('batch/v1', 'Job'),
     apiVersion: 'example.com/v1',
     typeName: 'com.example.v1.Job',

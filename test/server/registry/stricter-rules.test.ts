@@ -1,6 +1,6 @@
 /** Tests that validation rules that an earlier release did not have do not make stored objects unusable. */
 import test from 'ava';
-import { KINDS } from '#src/api/kinds.ts';
+import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice } from '#src/api/objects/service.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
@@ -130,7 +130,7 @@ for (const [kindName, refusal, fields] of [
 ] as const)
   test(`a ${kindName} that is invalid today (${refusal.source}) can be restored, changed and deleted`, async (t) => {
     const { admin, registry, run } = await apiFixture();
-    const kind = KINDS.find((one) => one.kind === kindName)!;
+    const kind = BUILT_IN_KINDS.find((one) => one.kind === kindName)!;
     const where = kind.namespaced ? place : {};
     const old = { apiVersion: kind.apiVersion, kind: kindName, metadata: { name: 'old', ...where }, ...fields };
     await t.throwsAsync(run(admin.create(kind, old)), { message: refusal });

@@ -6,7 +6,7 @@ import { createTrust, publicTrust, sealTrust, type Trust } from '#src/cluster/pk
 import { beginRotation, distrustFormer, signWithNext } from '#src/cluster/rotation.ts';
 import { decodeJwt } from '#src/server/registry/tokens/jwt.ts';
 import { ISSUER, jsonWebKeys } from '#src/server/registry/tokens/tokens.ts';
-import type { TokenRequest } from '#src/server/registry/tokens/token-request.ts';
+import type { TokenRequestObject } from '#src/server/registry/tokens/token-request.ts';
 import { VERIFIED_TOKENS_MAX } from '#src/server/registry/tokens/token-judge.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
@@ -27,10 +27,10 @@ async function bench(): Promise<ApiFixture> {
   return f;
 }
 
-const asked = (spec: TokenRequest['spec'] = {}): TokenRequest => ({ spec });
-const ask = async (f: ApiFixture, spec?: TokenRequest['spec']): Promise<TokenRequest> =>
+const asked = (spec: TokenRequestObject['spec'] = {}): TokenRequestObject => ({ spec });
+const ask = async (f: ApiFixture, spec?: TokenRequestObject['spec']): Promise<TokenRequestObject> =>
   await f.run(f.admin.requestToken(BUILDER, asked(spec)));
-const tokenOf = async (f: ApiFixture, spec?: TokenRequest['spec']): Promise<string> =>
+const tokenOf = async (f: ApiFixture, spec?: TokenRequestObject['spec']): Promise<string> =>
   (await ask(f, spec)).status?.token ?? '';
 const bound = (kind: string, { metadata }: Loose) => ({
   boundObjectRef: { apiVersion: 'v1', kind, name: metadata?.name ?? '', uid: metadata?.uid ?? '' },
@@ -85,7 +85,7 @@ test('a token authenticates as its ServiceAccount, with its groups and its bound
   });
 });
 
-const REFUSED: [string, TokenRequest, number, RegExp][] = [
+const REFUSED: [string, TokenRequestObject, number, RegExp][] = [
   ['a short life', asked({ expirationSeconds: 599 }), 422, /Invalid value: 599: may not .* less than 10 minutes$/],
   [
     'a long life',
@@ -173,7 +173,7 @@ test('a token expires one minute late, to allow for clock skew', async (t) => {
 test("a Pod's token for the API is extended to a year, with warnafter at the requested expiry", async (t) => {
   const f = await bench();
   const made = await podOf(f);
-  const claims = async (spec: TokenRequest['spec']) => decodeJwt(await tokenOf(f, spec))?.claims ?? {};
+  const claims = async (spec: TokenRequestObject['spec']) => decodeJwt(await tokenOf(f, spec))?.claims ?? {};
   const own = await claims({ ...bound('Pod', made), expirationSeconds: 3607 });
   const now = Math.floor(f.clock.wallMs() / 1000);
   t.is(own['exp'], now + 365 * 86_400);
@@ -250,12 +250,12 @@ test('a node can request tokens only for its own Pods, and only for the audience
   const volumes = [{ name: 'v', projected: { sources: [{ serviceAccountToken: { audience: 'vault', path: 'x' } }] } }];
   const made = await podOf(f, 'p', { volumes });
   await podOf(f, 'same-account', { nodeName: 'n3' });
-  const request = (who: string, spec: TokenRequest['spec']) => node(f, who).requestToken(BUILDER, asked(spec));
+  const request = (who: string, spec: TokenRequestObject['spec']) => node(f, who).requestToken(BUILDER, asked(spec));
   const own = bound('Pod', made);
   t.truthy((await f.run(request('n1', own))).status?.token);
   t.truthy((await f.run(request('n1', { ...own, audiences: ['vault'] }))).status?.token);
   const { uid: _none, ...nameless } = own.boundObjectRef;
-  const refused: [string, TokenRequest['spec'], RegExp][] = [
+  const refused: [string, TokenRequestObject['spec'], RegExp][] = [
     ['n1', {}, /node requested token not bound to a pod$/],
     ['n1', { boundObjectRef: nameless }, /with a pod binding without a uid$/],
     ['n2', own, /cannot create resource "serviceaccounts\/token"/],

@@ -2,11 +2,11 @@
  * The CEL authorizer library, as in `authorizer.group('apps').resource('deployments').check('create').allowed()`. It
  * builds the authorization request, and the caller decides it.
  */
-import type { Definitions } from '../library.ts';
-import { Opaque, type CelValue } from '../values.ts';
+import type { CelFunctionDefinitions } from '../library.ts';
+import { CelOpaqueValue, type CelValue } from '../values.ts';
 
 /** The attributes of an authorization check. `path` is set for non-resource URLs. */
-export interface AuthorizationQuestion {
+export interface CelAuthorizationRequest {
   readonly user?: { readonly serviceAccount: { readonly namespace: string; readonly name: string } };
   readonly verb: string;
   readonly path?: string;
@@ -20,8 +20,8 @@ export interface AuthorizationQuestion {
 }
 
 /** Decides authorization checks synchronously, from local state. */
-export interface Authorizer {
-  decide(question: AuthorizationQuestion): {
+export interface CelAuthorizer {
+  decide(question: CelAuthorizationRequest): {
     readonly allowed: boolean;
     readonly reason?: string;
     /** Set when the check could not be decided; `allowed` is false then. */
@@ -29,14 +29,14 @@ export interface Authorizer {
   };
 }
 
-type Check = Omit<AuthorizationQuestion, 'verb'>;
+type Check = Omit<CelAuthorizationRequest, 'verb'>;
 
-class Asking extends Opaque {
+class AuthorizerCheckBuilder extends CelOpaqueValue {
   readonly typeName: string;
-  readonly authorizer: Authorizer;
+  readonly authorizer: CelAuthorizer;
   readonly check: Check;
   readonly #requestResource: Check | undefined;
-  constructor(typeName: string, authorizer: Authorizer, check: Check, requestResource?: Check) {
+  constructor(typeName: string, authorizer: CelAuthorizer, check: Check, requestResource?: Check) {
     super();
     this.#requestResource = requestResource;
     this.typeName = typeName;
@@ -46,23 +46,23 @@ class Asking extends Opaque {
 
   override field(name: string): CelValue | undefined {
     if (name !== 'requestResource' || this.#requestResource === undefined) return undefined;
-    return new Asking(RESOURCE, this.authorizer, this.#requestResource);
+    return new AuthorizerCheckBuilder(RESOURCE, this.authorizer, this.#requestResource);
   }
 
-  equals(other: Opaque): boolean {
+  equals(other: CelOpaqueValue): boolean {
     return this === other;
   }
 }
 
-class Decision extends Opaque {
+class Decision extends CelOpaqueValue {
   readonly typeName = 'kubernetes.authorization.Decision';
-  readonly decision: ReturnType<Authorizer['decide']>;
-  constructor(decision: ReturnType<Authorizer['decide']>) {
+  readonly decision: ReturnType<CelAuthorizer['decide']>;
+  constructor(decision: ReturnType<CelAuthorizer['decide']>) {
     super();
     this.decision = decision;
   }
 
-  equals(other: Opaque): boolean {
+  equals(other: CelOpaqueValue): boolean {
     return this === other;
   }
 }
@@ -79,30 +79,33 @@ const CHECK_COST = 350_000;
  * The value of the variable `authorizer`, whose type is `{ named: AUTHORIZER_TYPE }` or dyn, and of
  * `authorizer.requestResource`.
  */
-export function authorizerValue(authorizer: Authorizer, requestResource?: Check): CelValue {
-  return new Asking(ROOT, authorizer, {}, requestResource);
+export function authorizerValue(authorizer: CelAuthorizer, requestResource?: Check): CelValue {
+  return new AuthorizerCheckBuilder(ROOT, authorizer, {}, requestResource);
 }
 
 const next = (typeName: string, change: (argument: string) => Check) => (args: readonly CelValue[]) => {
-  const [asking, argument] = args as [Asking, string];
-  return new Asking(typeName, asking.authorizer, { ...asking.check, ...change(argument) });
+  const [asking, argument] = args as [AuthorizerCheckBuilder, string];
+  return new AuthorizerCheckBuilder(typeName, asking.authorizer, { ...asking.check, ...change(argument) });
 };
 
-const decide: Definitions[string] = (args, context) => {
-  const [asking, verb] = args as [Asking, string];
+const decide: CelFunctionDefinitions[string] = (args, context) => {
+  const [asking, verb] = args as [AuthorizerCheckBuilder, string];
   context.charge(CHECK_COST);
   return new Decision(asking.authorizer.decide({ ...asking.check, verb }));
 };
 
-const decision = (value: CelValue | undefined): ReturnType<Authorizer['decide']> => (value as Decision).decision;
+const decision = (value: CelValue | undefined): ReturnType<CelAuthorizer['decide']> => (value as Decision).decision;
 
-export const authorizers: Definitions = {
+export const authorizerFunctions: CelFunctionDefinitions = {
   [`${ROOT}.path(string): ${PATH}`]: next(PATH, (path) => ({ path })),
   [`${PATH}.check(string): ${DECISION}`]: decide,
   [`${ROOT}.group(string): ${GROUP}`]: next(GROUP, (group) => ({ group })),
   [`${ROOT}.serviceAccount(string, string): ${ROOT}`]: (args) => {
-    const [asking, namespace, name] = args as [Asking, string, string];
-    return new Asking(ROOT, asking.authorizer, { ...asking.check, user: { serviceAccount: { namespace, name } } });
+    const [asking, namespace, name] = args as [AuthorizerCheckBuilder, string, string];
+    return new AuthorizerCheckBuilder(ROOT, asking.authorizer, {
+      ...asking.check,
+      user: { serviceAccount: { namespace, name } },
+    });
   },
   [`${GROUP}.resource(string): ${RESOURCE}`]: next(RESOURCE, (resource) => ({ resource })),
   [`${RESOURCE}.subresource(string): ${RESOURCE}`]: next(RESOURCE, (subresource) => ({ subresource })),

@@ -1,13 +1,22 @@
 /** Implements `'%s is %d'.format([…])` from the CEL strings extension. */
 import { CelFailure } from '../failure.ts';
-import { textOfDuration, textOfTimestamp } from '../time.ts';
-import { CelMap, type CelValue, compareStrings, Duration, kindOf, Timestamp, TypeValue, Uint } from '../values.ts';
-import { textOfDouble } from './standard.ts';
+import { formatCelDuration, formatCelTimestamp } from '../time.ts';
+import {
+  CelDuration,
+  celKindOf,
+  CelMap,
+  CelTimestamp,
+  CelTypeValue,
+  CelUint,
+  type CelValue,
+  compareByCodePoints,
+} from '../values.ts';
+import { formatGoDouble } from './standard.ts';
 
 const VERB = /%(?:\.(\d{1,3}))?([a-zA-Z%])|%/g;
 const DEFAULT_PRECISION = 6;
 
-export function formatText(pattern: string, args: readonly CelValue[]): string {
+export function formatCelString(pattern: string, args: readonly CelValue[]): string {
   let next = 0;
   return pattern.replaceAll(VERB, (whole: string, precision: string | undefined, verb: string | undefined) => {
     if (verb === '%') return '%';
@@ -23,7 +32,7 @@ function clause(verb: string, value: CelValue, digits: number | undefined): stri
     case 's':
       return textOf(value);
     case 'd':
-      if (value instanceof Uint) return String(value.value);
+      if (value instanceof CelUint) return String(value.value);
       if (typeof value === 'bigint') return String(value);
       if (typeof value === 'number' && !Number.isFinite(value)) return special(value);
       break;
@@ -34,11 +43,11 @@ function clause(verb: string, value: CelValue, digits: number | undefined): stri
     case 'b':
       if (typeof value === 'boolean') return value ? '1' : '0';
       if (typeof value === 'bigint') return value.toString(2);
-      if (value instanceof Uint) return value.value.toString(2);
+      if (value instanceof CelUint) return value.value.toString(2);
       break;
     case 'o':
       if (typeof value === 'bigint') return value.toString(8);
-      if (value instanceof Uint) return value.value.toString(8);
+      if (value instanceof CelUint) return value.value.toString(8);
       break;
     case 'x':
     case 'X': {
@@ -49,12 +58,12 @@ function clause(verb: string, value: CelValue, digits: number | undefined): stri
     default:
       throw new CelFailure(`could not parse formatting clause: unrecognized formatting clause "${verb}"`);
   }
-  throw new CelFailure(`error during formatting: ${verb} clause cannot be given a ${kindOf(value)}`);
+  throw new CelFailure(`error during formatting: ${verb} clause cannot be given a ${celKindOf(value)}`);
 }
 
 function hexadecimal(value: CelValue): string | undefined {
   if (typeof value === 'bigint') return value.toString(16);
-  if (value instanceof Uint) return value.value.toString(16);
+  if (value instanceof CelUint) return value.value.toString(16);
   const bytes = typeof value === 'string' ? new TextEncoder().encode(value) : value;
   if (!(bytes instanceof Uint8Array)) return undefined;
   return Array.from(bytes, (byte) => byte.toString(16).padStart(2, '0')).join('');
@@ -67,8 +76,8 @@ function special(value: number): string {
 function numberOf(value: CelValue): number {
   if (typeof value === 'number') return value;
   if (typeof value === 'bigint') return Number(value);
-  if (value instanceof Uint) return Number(value.value);
-  throw new CelFailure(`error during formatting: a number is wanted, not a ${kindOf(value)}`);
+  if (value instanceof CelUint) return Number(value.value);
+  throw new CelFailure(`error during formatting: a number is wanted, not a ${celKindOf(value)}`);
 }
 
 function fixed(value: CelValue, digits: number): string {
@@ -88,17 +97,17 @@ function textOf(value: CelValue): string {
   if (value === null) return 'null';
   if (typeof value === 'string') return value;
   if (typeof value === 'boolean' || typeof value === 'bigint') return String(value);
-  if (typeof value === 'number') return Number.isFinite(value) ? textOfDouble(value) : special(value);
-  if (value instanceof Uint) return String(value.value);
+  if (typeof value === 'number') return Number.isFinite(value) ? formatGoDouble(value) : special(value);
+  if (value instanceof CelUint) return String(value.value);
   if (value instanceof Uint8Array) return new TextDecoder().decode(value);
-  if (value instanceof Duration) return textOfDuration(value);
-  if (value instanceof Timestamp) return textOfTimestamp(value);
-  if (value instanceof TypeValue) return value.typeName;
+  if (value instanceof CelDuration) return formatCelDuration(value);
+  if (value instanceof CelTimestamp) return formatCelTimestamp(value);
+  if (value instanceof CelTypeValue) return value.typeName;
   if (Array.isArray(value)) return `[${value.map((item: CelValue) => textOf(item)).join(', ')}]`;
   if (value instanceof CelMap) {
     const entries = value.keys().map((key) => [textOf(key), textOf(value.get(key) as CelValue)] as const);
-    const sorted = entries.toSorted((a, b) => compareStrings(a[0], b[0]));
+    const sorted = entries.toSorted((a, b) => compareByCodePoints(a[0], b[0]));
     return `{${sorted.map(([key, item]) => `${key}: ${item}`).join(', ')}}`;
   }
-  throw new CelFailure(`error during formatting: no text for a ${kindOf(value)}`);
+  throw new CelFailure(`error during formatting: no text for a ${celKindOf(value)}`);
 }

@@ -1,6 +1,12 @@
 /** The named formats of Kubernetes' CEL `format` library. Each function returns the validation errors of a string. */
-import { isDns1035Label, isDns1123Label, isDns1123Subdomain, isLabelValue, isQualifiedName } from '../../names.ts';
-import { readTimestamp } from '../time.ts';
+import {
+  dns1035LabelErrors,
+  dns1123LabelErrors,
+  dns1123SubdomainErrors,
+  labelValueErrors,
+  qualifiedNameErrors,
+} from '../../names.ts';
+import { tryParseTimestampNanos } from '../time.ts';
 
 type Check = (text: string) => string[];
 
@@ -23,21 +29,21 @@ function isUri(text: string): boolean {
 }
 
 function isDate(text: string): boolean {
-  return readTimestamp(`${text}T00:00:00Z`) !== undefined;
+  return tryParseTimestampNanos(`${text}T00:00:00Z`) !== undefined;
 }
 
-export const FORMATS: ReadonlyMap<string, Check> = new Map<string, Check>([
-  ['dns1123Label', isDns1123Label],
-  ['dns1123LabelPrefix', prefix(isDns1123Label)],
-  ['dns1123Subdomain', isDns1123Subdomain],
-  ['dns1123SubdomainPrefix', prefix(isDns1123Subdomain)],
-  ['dns1035Label', isDns1035Label],
-  ['dns1035LabelPrefix', prefix(isDns1035Label)],
-  ['qualifiedName', isQualifiedName],
-  ['labelValue', isLabelValue],
+export const CEL_NAMED_FORMATS: ReadonlyMap<string, Check> = new Map<string, Check>([
+  ['dns1123Label', dns1123LabelErrors],
+  ['dns1123LabelPrefix', prefix(dns1123LabelErrors)],
+  ['dns1123Subdomain', dns1123SubdomainErrors],
+  ['dns1123SubdomainPrefix', prefix(dns1123SubdomainErrors)],
+  ['dns1035Label', dns1035LabelErrors],
+  ['dns1035LabelPrefix', prefix(dns1035LabelErrors)],
+  ['qualifiedName', qualifiedNameErrors],
+  ['labelValue', labelValueErrors],
   ['uri', simple(isUri, 'not a valid URI')],
   ['uuid', simple((text) => UUID.test(text), 'does not match the UUID format')],
   ['byte', simple((text) => BASE64.test(text), 'invalid base64')],
   ['date', simple(isDate, 'invalid date')],
-  ['datetime', simple((text) => readTimestamp(text) !== undefined, 'invalid datetime')],
+  ['datetime', simple((text) => tryParseTimestampNanos(text) !== undefined, 'invalid datetime')],
 ]);

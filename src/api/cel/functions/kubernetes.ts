@@ -9,15 +9,23 @@ import {
 } from '#src/api/quantity.ts';
 import { isFault } from '#src/base/fault.ts';
 import { CelFailure } from '../failure.ts';
-import { findAll } from '../json.ts';
-import { count, type Definitions } from '../library.ts';
-import { type CelValue, EntryMap, INT_MAX, INT_MIN, NONE, Opaque, Optional } from '../values.ts';
-import { FORMATS } from './formats.ts';
+import { findAllRegexMatches } from '../json.ts';
+import { type CelFunctionDefinitions, countArgument } from '../library.ts';
+import {
+  CEL_INT_MAX,
+  CEL_INT_MIN,
+  CEL_OPTIONAL_NONE,
+  CelEntryMap,
+  CelOpaqueValue,
+  CelOptional,
+  type CelValue,
+} from '../values.ts';
+import { CEL_NAMED_FORMATS } from './formats.ts';
 import { compareSemver, isSemver, parseSemver, type Semver } from './semver.ts';
 
 type Args = readonly CelValue[];
 
-class QuantityValue extends Opaque {
+class QuantityValue extends CelOpaqueValue {
   readonly typeName = 'kubernetes.Quantity';
   readonly quantity: Quantity;
   constructor(quantity: Quantity) {
@@ -25,12 +33,12 @@ class QuantityValue extends Opaque {
     this.quantity = quantity;
   }
 
-  equals(other: Opaque): boolean {
+  equals(other: CelOpaqueValue): boolean {
     return other instanceof QuantityValue && compareQuantity(this.quantity, other.quantity) === 0;
   }
 }
 
-class SemverValue extends Opaque {
+class SemverValue extends CelOpaqueValue {
   readonly typeName = 'kubernetes.Semver';
   readonly semver: Semver;
   constructor(semver: Semver) {
@@ -38,20 +46,20 @@ class SemverValue extends Opaque {
     this.semver = semver;
   }
 
-  equals(other: Opaque): boolean {
+  equals(other: CelOpaqueValue): boolean {
     return other instanceof SemverValue && compareSemver(this.semver, other.semver) === 0;
   }
 }
 
-export const quantityValue = (quantity: Quantity): CelValue => new QuantityValue(quantity);
+export const toCelQuantity = (quantity: Quantity): CelValue => new QuantityValue(quantity);
 
 /** Wraps a version string as a CEL value. A string that is not a valid version is returned unchanged. */
-export function semverValue(text: string): CelValue {
+export function toCelSemver(text: string): CelValue {
   const parsed = parseSemver(text, false);
   return parsed === undefined ? text : new SemverValue(parsed);
 }
 
-class FormatValue extends Opaque {
+class FormatValue extends CelOpaqueValue {
   readonly typeName = 'kubernetes.NamedFormat';
   readonly format: string;
   constructor(format: string) {
@@ -59,12 +67,12 @@ class FormatValue extends Opaque {
     this.format = format;
   }
 
-  equals(other: Opaque): boolean {
+  equals(other: CelOpaqueValue): boolean {
     return other instanceof FormatValue && other.format === this.format;
   }
 }
 
-class UrlValue extends Opaque {
+class UrlValue extends CelOpaqueValue {
   readonly typeName = 'kubernetes.URL';
   readonly url: ParsedUrl;
   constructor(url: ParsedUrl) {
@@ -72,7 +80,7 @@ class UrlValue extends Opaque {
     this.url = url;
   }
 
-  equals(other: Opaque): boolean {
+  equals(other: CelOpaqueValue): boolean {
     return other instanceof UrlValue && other.url.text === this.url.text;
   }
 }
@@ -123,12 +131,12 @@ function queryOf(query: string): CelValue {
     const [name = '', value = ''] = part.split(/=(.*)/s);
     values.set(unescape(name), [...(values.get(unescape(name)) ?? []), unescape(value)]);
   }
-  return new EntryMap(values);
+  return new CelEntryMap(values);
 }
 
 const url = (value: CelValue | undefined): ParsedUrl => (value as UrlValue).url;
 
-const URLS: Definitions = {
+const URLS: CelFunctionDefinitions = {
   'url(string): kubernetes.URL': ([text]) => {
     const parsed = parseUrl(text as string);
     if (parsed === undefined) throw new CelFailure(`URL parse error during conversion from string: ${text as string}`);
@@ -143,13 +151,13 @@ const URLS: Definitions = {
   'kubernetes.URL.getQuery(): map<string, list<string>>': ([value]) => queryOf(url(value).query),
 };
 
-const REGEX: Definitions = {
+const REGEX: CelFunctionDefinitions = {
   'string.find(string): string': ([text, pattern], context) =>
-    findAll(text as string, pattern as string, 1, context)[0] ?? '',
+    findAllRegexMatches(text as string, pattern as string, 1, context)[0] ?? '',
   'string.findAll(string): list<string>': ([text, pattern], context) =>
-    findAll(text as string, pattern as string, -1, context),
+    findAllRegexMatches(text as string, pattern as string, -1, context),
   'string.findAll(string, int): list<string>': ([text, pattern, limit], context) =>
-    findAll(text as string, pattern as string, count(limit), context),
+    findAllRegexMatches(text as string, pattern as string, countArgument(limit), context),
 };
 
 const quantity = (value: CelValue | undefined): Quantity => (value as QuantityValue).quantity;
@@ -161,9 +169,9 @@ function ofInt(value: CelValue | undefined): Quantity {
 }
 
 const isWhole = (value: Quantity): boolean =>
-  value.nano % NANO === 0n && value.nano / NANO <= INT_MAX && value.nano / NANO >= INT_MIN;
+  value.nano % NANO === 0n && value.nano / NANO <= CEL_INT_MAX && value.nano / NANO >= CEL_INT_MIN;
 
-const QUANTITIES: Definitions = {
+const QUANTITIES: CelFunctionDefinitions = {
   'quantity(string): kubernetes.Quantity': ([text]) => {
     try {
       return new QuantityValue(parseQuantity(text as string));
@@ -205,7 +213,7 @@ const makeSemver = ([text, normalize]: Args): CelValue => {
   return new SemverValue(parsed);
 };
 
-const SEMVERS: Definitions = {
+const SEMVERS: CelFunctionDefinitions = {
   'semver(string): kubernetes.Semver': makeSemver,
   'semver(string, bool): kubernetes.Semver': makeSemver,
   'isSemver(string): bool': ([text]) => isSemver(text as string, false),
@@ -218,27 +226,34 @@ const SEMVERS: Definitions = {
   'kubernetes.Semver.isLessThan(kubernetes.Semver): bool': ([a, b]) => compareSemver(semver(a), semver(b)) < 0,
 };
 
-function named(): Definitions {
-  const definitions: Definitions = {};
-  for (const name of FORMATS.keys()) {
+function named(): CelFunctionDefinitions {
+  const definitions: CelFunctionDefinitions = {};
+  for (const name of CEL_NAMED_FORMATS.keys()) {
     definitions[`format::${name}(): kubernetes.NamedFormat`] = () => new FormatValue(name);
   }
   return definitions;
 }
 
-const NAMED: Definitions = {
+const NAMED: CelFunctionDefinitions = {
   ...named(),
   'format::named(string): optional<kubernetes.NamedFormat>': ([name]) =>
-    FORMATS.has(name as string) ? new Optional(new FormatValue(name as string)) : NONE,
+    CEL_NAMED_FORMATS.has(name as string) ? new CelOptional(new FormatValue(name as string)) : CEL_OPTIONAL_NONE,
   'kubernetes.NamedFormat.validate(string): optional<list<string>>': ([format, text], context) => {
     context.charge(Math.ceil(0.1 * (text as string).length));
-    const problems = FORMATS.get((format as FormatValue).format)?.(text as string) ?? [];
-    return problems.length === 0 ? NONE : new Optional(problems);
+    const problems = CEL_NAMED_FORMATS.get((format as FormatValue).format)?.(text as string) ?? [];
+    return problems.length === 0 ? CEL_OPTIONAL_NONE : new CelOptional(problems);
   },
 };
 
-const JSON_PATCH: Definitions = {
+const JSON_PATCH: CelFunctionDefinitions = {
   'jsonpatch::escapeKey(string): string': ([key]) => (key as string).replaceAll('~', '~0').replaceAll('/', '~1'),
 };
 
-export const kubernetes: Definitions = { ...URLS, ...REGEX, ...QUANTITIES, ...SEMVERS, ...NAMED, ...JSON_PATCH };
+export const kubernetesCelFunctions: CelFunctionDefinitions = {
+  ...URLS,
+  ...REGEX,
+  ...QUANTITIES,
+  ...SEMVERS,
+  ...NAMED,
+  ...JSON_PATCH,
+};

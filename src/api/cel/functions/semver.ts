@@ -1,5 +1,5 @@
 /** Parses and compares versions according to Semantic Versioning 2.0.0 (semver.org). */
-import { compareStrings, INT_MAX } from '../values.ts';
+import { CEL_INT_MAX, compareByCodePoints } from '../values.ts';
 
 export interface Semver {
   readonly major: bigint;
@@ -23,7 +23,7 @@ export function parseSemver(text: string, normalize: boolean): Semver | undefine
   const rest = REST.exec(given.slice(core[0].length));
   if (rest === null) return undefined;
   const [major = 0n, minor = 0n, patch = 0n] = core.slice(1).map(BigInt);
-  if (major > INT_MAX || minor > INT_MAX || patch > INT_MAX) return undefined;
+  if (major > CEL_INT_MAX || minor > CEL_INT_MAX || patch > CEL_INT_MAX) return undefined;
   return { major, minor, patch, prerelease: rest[1]?.split('.') ?? [] };
 }
 
@@ -58,5 +58,5 @@ function compareIdentifiers(a: string, b: string): number {
   const isNumberB = /^\d+$/.test(b);
   if (isNumberA && isNumberB) return BigInt(a) < BigInt(b) ? -1 : BigInt(a) > BigInt(b) ? 1 : 0;
   if (isNumberA !== isNumberB) return isNumberA ? -1 : 1;
-  return Math.sign(compareStrings(a, b));
+  return Math.sign(compareByCodePoints(a, b));
 }

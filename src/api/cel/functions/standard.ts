@@ -1,48 +1,48 @@
 /** The built-in operators and type conversions of CEL. */
 import { CelFailure, noSuchOverload } from '../failure.ts';
-import type { Definitions } from '../library.ts';
+import type { CelFunctionDefinitions } from '../library.ts';
 import {
-  duration,
-  parseDuration,
-  parseTimestamp,
-  SECOND,
-  textOfDuration,
-  textOfTimestamp,
-  timestamp,
+  checkedCelDuration,
+  checkedCelTimestamp,
+  formatCelDuration,
+  formatCelTimestamp,
+  NANOS_PER_SECOND,
+  parseCelDuration,
+  parseCelTimestamp,
 } from '../time.ts';
 import {
+  CEL_INT_MAX,
+  CEL_INT_MIN,
+  CEL_UINT_MAX,
+  type CelDuration,
+  celKindOf,
+  celSizeOf,
+  type CelTimestamp,
+  CelTypeValue,
+  CelUint,
   type CelValue,
-  compare,
-  type Duration,
-  INT_MAX,
-  INT_MIN,
-  kindOf,
-  sizeOf,
-  type Timestamp,
-  TypeValue,
-  Uint,
-  UINT_MAX,
+  compareCelValues,
 } from '../values.ts';
 
 type Args = readonly CelValue[];
 const OVERFLOW = 'return error for overflow';
 
-export function checkInt(value: bigint): bigint {
-  if (value > INT_MAX || value < INT_MIN) throw new CelFailure(OVERFLOW);
+export function checkInt64Range(value: bigint): bigint {
+  if (value > CEL_INT_MAX || value < CEL_INT_MIN) throw new CelFailure(OVERFLOW);
   return value;
 }
 
-function checkUint(value: bigint): Uint {
-  if (value > UINT_MAX || value < 0n) throw new CelFailure(OVERFLOW);
-  return new Uint(value);
+function checkUint(value: bigint): CelUint {
+  if (value > CEL_UINT_MAX || value < 0n) throw new CelFailure(OVERFLOW);
+  return new CelUint(value);
 }
 
 const ints = (op: (a: bigint, b: bigint) => bigint) => (args: Args) =>
-  checkInt(op(args[0] as bigint, args[1] as bigint));
+  checkInt64Range(op(args[0] as bigint, args[1] as bigint));
 const uints = (op: (a: bigint, b: bigint) => bigint) => (args: Args) =>
-  checkUint(op((args[0] as Uint).value, (args[1] as Uint).value));
+  checkUint(op((args[0] as CelUint).value, (args[1] as CelUint).value));
 const doubles = (op: (a: number, b: number) => number) => (args: Args) => op(args[0] as number, args[1] as number);
-const nanos = (value: CelValue | undefined): bigint => (value as Duration | Timestamp).nanos;
+const nanos = (value: CelValue | undefined): bigint => (value as CelDuration | CelTimestamp).nanos;
 
 function divide(a: bigint, b: bigint): bigint {
   if (b === 0n) throw new CelFailure('division by zero');
@@ -54,31 +54,31 @@ function remainder(a: bigint, b: bigint): bigint {
   return a % b;
 }
 
-const ARITHMETIC: Definitions = {
+const ARITHMETIC: CelFunctionDefinitions = {
   '_+_(int, int): int': ints((a, b) => a + b),
   '_+_(uint, uint): uint': uints((a, b) => a + b),
   '_+_(double, double): double': doubles((a, b) => a + b),
   '_+_(string, string): string': ([a, b], context) => {
-    context.charge(Math.ceil(0.1 * (sizeOf(a as string) + sizeOf(b as string))));
+    context.charge(Math.ceil(0.1 * (celSizeOf(a as string) + celSizeOf(b as string))));
     return (a as string) + (b as string);
   },
   '_+_(bytes, bytes): bytes': ([a, b], context) => {
-    context.charge(Math.ceil(0.1 * (sizeOf(a as Uint8Array) + sizeOf(b as Uint8Array))));
+    context.charge(Math.ceil(0.1 * (celSizeOf(a as Uint8Array) + celSizeOf(b as Uint8Array))));
     return Uint8Array.from([...(a as Uint8Array), ...(b as Uint8Array)]);
   },
   '_+_(list<A>, list<A>): list<A>': ([a, b], context) => {
     context.charge(Math.ceil(0.1 * ((a as Args).length + (b as Args).length)));
     return [...(a as Args), ...(b as Args)];
   },
-  '_+_(duration, duration): duration': (args) => duration(nanos(args[0]) + nanos(args[1])),
-  '_+_(timestamp, duration): timestamp': (args) => timestamp(nanos(args[0]) + nanos(args[1])),
-  '_+_(duration, timestamp): timestamp': (args) => timestamp(nanos(args[0]) + nanos(args[1])),
+  '_+_(duration, duration): duration': (args) => checkedCelDuration(nanos(args[0]) + nanos(args[1])),
+  '_+_(timestamp, duration): timestamp': (args) => checkedCelTimestamp(nanos(args[0]) + nanos(args[1])),
+  '_+_(duration, timestamp): timestamp': (args) => checkedCelTimestamp(nanos(args[0]) + nanos(args[1])),
   '_-_(int, int): int': ints((a, b) => a - b),
   '_-_(uint, uint): uint': uints((a, b) => a - b),
   '_-_(double, double): double': doubles((a, b) => a - b),
-  '_-_(duration, duration): duration': (args) => duration(nanos(args[0]) - nanos(args[1])),
-  '_-_(timestamp, timestamp): duration': (args) => duration(nanos(args[0]) - nanos(args[1])),
-  '_-_(timestamp, duration): timestamp': (args) => timestamp(nanos(args[0]) - nanos(args[1])),
+  '_-_(duration, duration): duration': (args) => checkedCelDuration(nanos(args[0]) - nanos(args[1])),
+  '_-_(timestamp, timestamp): duration': (args) => checkedCelDuration(nanos(args[0]) - nanos(args[1])),
+  '_-_(timestamp, duration): timestamp': (args) => checkedCelTimestamp(nanos(args[0]) - nanos(args[1])),
   '_*_(int, int): int': ints((a, b) => a * b),
   '_*_(uint, uint): uint': uints((a, b) => a * b),
   '_*_(double, double): double': doubles((a, b) => a * b),
@@ -87,7 +87,7 @@ const ARITHMETIC: Definitions = {
   '_/_(double, double): double': doubles((a, b) => a / b),
   '_%_(int, int): int': ints(remainder),
   '_%_(uint, uint): uint': uints(remainder),
-  '-_(int): int': ([a]) => checkInt(-(a as bigint)),
+  '-_(int): int': ([a]) => checkInt64Range(-(a as bigint)),
   '-_(double): double': ([a]) => -(a as number),
   '!_(bool): bool': ([a]) => a !== true,
 };
@@ -95,8 +95,8 @@ const ARITHMETIC: Definitions = {
 const ORDERED = ['bool', 'int', 'uint', 'double', 'string', 'bytes', 'timestamp', 'duration'];
 const NUMBERS = ['int', 'uint', 'double'];
 
-function ordering(): Definitions {
-  const definitions: Definitions = {};
+function ordering(): CelFunctionDefinitions {
+  const definitions: CelFunctionDefinitions = {};
   const tests: Record<string, (order: number) => boolean> = {
     '_<_': (order) => order < 0,
     '_<=_': (order) => order <= 0,
@@ -110,9 +110,9 @@ function ordering(): Definitions {
   for (const [name, test] of Object.entries(tests)) {
     for (const [a, b] of pairs) {
       definitions[`${name}(${a}, ${b}): bool`] = ([x, y], context) => {
-        const order = compare(x as CelValue, y as CelValue);
+        const order = compareCelValues(x as CelValue, y as CelValue);
         if (order === undefined) throw noSuchOverload(name);
-        context.charge(Math.ceil(0.1 * Math.min(sizeOf(x as CelValue), sizeOf(y as CelValue))) - 1);
+        context.charge(Math.ceil(0.1 * Math.min(celSizeOf(x as CelValue), celSizeOf(y as CelValue))) - 1);
         return test(order);
       };
     }
@@ -127,9 +127,9 @@ function intOfDouble(value: number): bigint {
   return BigInt(Math.trunc(value));
 }
 
-function uintOfDouble(value: number): Uint {
+function uintOfDouble(value: number): CelUint {
   if (!Number.isFinite(value) || value >= 2 ** 64 || value < 0) throw new CelFailure('unsigned integer overflow');
-  return new Uint(BigInt(Math.trunc(value)));
+  return new CelUint(BigInt(Math.trunc(value)));
 }
 
 const DIGITS_MAX = 24;
@@ -153,7 +153,7 @@ function parseDouble(text: string): number {
 }
 
 /** Formats like Go's strconv.FormatFloat(value, 'g', -1, 64). */
-export function textOfDouble(value: number): string {
+export function formatGoDouble(value: number): string {
   if (Number.isNaN(value)) return 'NaN';
   if (!Number.isFinite(value)) return value > 0 ? '+Inf' : '-Inf';
   if (value === 0) return Object.is(value, -0) ? '-0' : '0';
@@ -171,50 +171,51 @@ function utf8(bytes: Uint8Array): string {
   }
 }
 
-const CONVERSIONS: Definitions = {
+const CONVERSIONS: CelFunctionDefinitions = {
   'int(int): int': ([a]) => a as bigint,
   'int(uint): int': ([a]) => {
-    const { value } = a as Uint;
-    if (value > INT_MAX) throw new CelFailure('integer overflow');
+    const { value } = a as CelUint;
+    if (value > CEL_INT_MAX) throw new CelFailure('integer overflow');
     return value;
   },
   'int(double): int': ([a]) => intOfDouble(a as number),
   'int(string): int': ([a]) => {
     const value = parseInteger(a as string, /^[+-]?\d+$/, 'int');
-    if (value > INT_MAX || value < INT_MIN) throw new CelFailure(`type conversion error from 'string' to 'int'`);
+    if (value > CEL_INT_MAX || value < CEL_INT_MIN)
+      throw new CelFailure(`type conversion error from 'string' to 'int'`);
     return value;
   },
   'int(timestamp): int': ([a]) => {
     const value = nanos(a);
-    return (value - (((value % SECOND) + SECOND) % SECOND)) / SECOND;
+    return (value - (((value % NANOS_PER_SECOND) + NANOS_PER_SECOND) % NANOS_PER_SECOND)) / NANOS_PER_SECOND;
   },
   'int(duration): int': ([a]) => nanos(a),
-  'uint(uint): uint': ([a]) => a as Uint,
+  'uint(uint): uint': ([a]) => a as CelUint,
   'uint(int): uint': ([a]) => {
     if ((a as bigint) < 0n) throw new CelFailure('unsigned integer overflow');
-    return new Uint(a as bigint);
+    return new CelUint(a as bigint);
   },
   'uint(double): uint': ([a]) => uintOfDouble(a as number),
   'uint(string): uint': ([a]) => {
     const value = parseInteger(a as string, /^\d+$/, 'uint');
-    if (value > UINT_MAX) throw new CelFailure(`type conversion error from 'string' to 'uint'`);
-    return new Uint(value);
+    if (value > CEL_UINT_MAX) throw new CelFailure(`type conversion error from 'string' to 'uint'`);
+    return new CelUint(value);
   },
   'double(double): double': ([a]) => a as number,
   'double(int): double': ([a]) => Number(a as bigint),
-  'double(uint): double': ([a]) => Number((a as Uint).value),
+  'double(uint): double': ([a]) => Number((a as CelUint).value),
   'double(string): double': ([a]) => parseDouble(a as string),
   'string(string): string': ([a]) => a as string,
   'string(int): string': ([a]) => String(a as bigint),
-  'string(uint): string': ([a]) => String((a as Uint).value),
-  'string(double): string': ([a]) => textOfDouble(a as number),
+  'string(uint): string': ([a]) => String((a as CelUint).value),
+  'string(double): string': ([a]) => formatGoDouble(a as number),
   'string(bool): string': ([a]) => String(a as boolean),
   'string(bytes): string': ([a], context) => {
     context.charge(Math.ceil(0.1 * (a as Uint8Array).length));
     return utf8(a as Uint8Array);
   },
-  'string(timestamp): string': ([a]) => textOfTimestamp(a as Timestamp),
-  'string(duration): string': ([a]) => textOfDuration(a as Duration),
+  'string(timestamp): string': ([a]) => formatCelTimestamp(a as CelTimestamp),
+  'string(duration): string': ([a]) => formatCelDuration(a as CelDuration),
   'bytes(bytes): bytes': ([a]) => a as Uint8Array,
   'bytes(string): bytes': ([a], context) => {
     context.charge(Math.ceil(0.1 * (a as string).length));
@@ -226,14 +227,14 @@ const CONVERSIONS: Definitions = {
     if (['0', 'f', 'F', 'false', 'FALSE', 'False'].includes(a as string)) return false;
     throw new CelFailure(`type conversion error from 'string' to 'bool'`);
   },
-  'timestamp(timestamp): timestamp': ([a]) => a as Timestamp,
-  'timestamp(string): timestamp': ([a]) => parseTimestamp(a as string),
-  'timestamp(int): timestamp': ([a]) => timestamp((a as bigint) * SECOND),
-  'duration(duration): duration': ([a]) => a as Duration,
-  'duration(string): duration': ([a]) => parseDuration(a as string),
-  'duration(int): duration': ([a]) => duration(a as bigint),
+  'timestamp(timestamp): timestamp': ([a]) => a as CelTimestamp,
+  'timestamp(string): timestamp': ([a]) => parseCelTimestamp(a as string),
+  'timestamp(int): timestamp': ([a]) => checkedCelTimestamp((a as bigint) * NANOS_PER_SECOND),
+  'duration(duration): duration': ([a]) => a as CelDuration,
+  'duration(string): duration': ([a]) => parseCelDuration(a as string),
+  'duration(int): duration': ([a]) => checkedCelDuration(a as bigint),
   'dyn(A): dyn': ([a]) => a as CelValue,
-  'type(A): type': ([a]) => new TypeValue(kindOf(a as CelValue)),
+  'type(A): type': ([a]) => new CelTypeValue(celKindOf(a as CelValue)),
 };
 
-export const standard: Definitions = { ...ARITHMETIC, ...ordering(), ...CONVERSIONS };
+export const standardCelFunctions: CelFunctionDefinitions = { ...ARITHMETIC, ...ordering(), ...CONVERSIONS };

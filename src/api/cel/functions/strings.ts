@@ -1,9 +1,9 @@
 /** The CEL string functions, built-in and from the strings extension. Positions count code points. */
 import { CelFailure } from '../failure.ts';
-import { matchesPattern } from '../json.ts';
-import { type CallContext, count, type Definitions } from '../library.ts';
+import { matchesCelRegex } from '../json.ts';
+import { type CelCallContext, type CelFunctionDefinitions, countArgument } from '../library.ts';
 import type { CelMap, CelValue } from '../values.ts';
-import { formatText } from './format.ts';
+import { formatCelString } from './format.ts';
 
 /**
  * The maximum number of characters that one call may produce, since a join or a replacement could multiply the text.
@@ -25,13 +25,13 @@ function joined(part: string | readonly string[]): string {
 }
 
 /** Charges the cost of scanning the given strings. */
-function traverse(context: CallContext, ...texts: readonly CelValue[]): void {
+function traverse(context: CelCallContext, ...texts: readonly CelValue[]): void {
   let length = 0;
   for (const text of texts) if (typeof text === 'string') length += text.length;
   context.charge(Math.ceil(0.1 * length));
 }
 
-function bounded(text: string, context: CallContext): string {
+function bounded(text: string, context: CelCallContext): string {
   context.charge(Math.ceil(0.1 * text.length));
   return text;
 }
@@ -41,7 +41,7 @@ function checkLength(length: number): void {
 }
 
 function at(text: readonly string[] | string, index: CelValue | undefined, what: string): number {
-  const position = count(index);
+  const position = countArgument(index);
   if (position < 0 || position > text.length) throw new CelFailure(`${what} out of range: ${position}`);
   return position;
 }
@@ -119,7 +119,7 @@ const quote = (text: string): string =>
 
 const text = (value: CelValue | undefined): string => value as string;
 
-export const strings: Definitions = {
+export const stringCelFunctions: CelFunctionDefinitions = {
   'size(string): int': ([a]) => BigInt(points(text(a)).length),
   'string.size(): int': ([a]) => BigInt(points(text(a)).length),
   'size(bytes): int': ([a]) => BigInt((a as Uint8Array).length),
@@ -140,8 +140,8 @@ export const strings: Definitions = {
     traverse(context, text(b));
     return text(a).endsWith(text(b));
   },
-  'string.matches(string): bool': ([a, b], context) => matchesPattern(text(a), text(b), context),
-  'matches(string, string): bool': ([a, b], context) => matchesPattern(text(a), text(b), context),
+  'string.matches(string): bool': ([a, b], context) => matchesCelRegex(text(a), text(b), context),
+  'matches(string, string): bool': ([a, b], context) => matchesCelRegex(text(a), text(b), context),
   'string.charAt(int): string': ([a, b]) => {
     const characters = points(text(a));
     return characters[at(characters, b, 'index')] ?? '';
@@ -171,18 +171,18 @@ export const strings: Definitions = {
   'string.replace(string, string): string': ([a, b, c], context) =>
     bounded(replace(text(a), [text(b), text(c)], -1), context),
   'string.replace(string, string, int): string': ([a, b, c, n], context) =>
-    bounded(replace(text(a), [text(b), text(c)], count(n)), context),
+    bounded(replace(text(a), [text(b), text(c)], countArgument(n)), context),
   'string.split(string): list<string>': ([a, b], context) => {
     traverse(context, text(a));
     return split(text(a), text(b), -1);
   },
   'string.split(string, int): list<string>': ([a, b, n], context) => {
     traverse(context, text(a));
-    return split(text(a), text(b), count(n));
+    return split(text(a), text(b), countArgument(n));
   },
   'list<string>.join(): string': ([a], context) => bounded(join(a as readonly CelValue[], ''), context),
   'list<string>.join(string): string': ([a, b], context) => bounded(join(a as readonly CelValue[], text(b)), context),
   'strings::quote(string): string': ([a], context) => bounded(quote(text(a)), context),
   'string.format(list<dyn>): string': ([a, b], context) =>
-    bounded(formatText(text(a), b as readonly CelValue[]), context),
+    bounded(formatCelString(text(a), b as readonly CelValue[]), context),
 };

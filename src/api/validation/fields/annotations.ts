@@ -2,14 +2,14 @@
 import { isCidr } from '../../cidr.ts';
 import type { Pod, PodTemplateSpec } from '../../objects/pod.ts';
 import type { Service } from '../../objects/service.ts';
-import { isInteger } from '../../scalars.ts';
-import { MIRROR_ANNOTATION } from '../../well-known.ts';
-import type { Causes } from '../causes.ts';
-import { isLocalPath } from '../vocabulary.ts';
-import type { RuleTable } from './checks.ts';
-import { containersIn } from './pods.ts';
+import { isIntegerOfWidth } from '../../scalars.ts';
+import { MIRROR_POD_ANNOTATION } from '../../well-known.ts';
+import type { ValidationCauses } from '../causes.ts';
+import { isContainedRelativePath } from '../vocabulary.ts';
+import type { FieldRuleTable } from './checks.ts';
+import { containersWithFieldPaths } from './pods.ts';
 
-export const ANNOTATION_RULES: RuleTable = {
+export const ANNOTATION_FIELD_RULES: FieldRuleTable = {
   'core.v1.Pod': { whole: [ofPod, sameProfiles] },
   'core.v1.PodTemplateSpec': { whole: [ofPod] },
   'core.v1.Service': { whole: [sourceRanges, oneTopologyMode] },
@@ -19,7 +19,7 @@ const APP_ARMOR = 'container.apparmor.security.beta.kubernetes.io/';
 const SECCOMP =
   /^(?:seccomp\.security\.alpha\.kubernetes\.io\/pod$|container\.seccomp\.security\.alpha\.kubernetes\.io\/)/;
 
-function ofPod(causes: Causes, field: string, pod: Pod | PodTemplateSpec): void {
+function ofPod(causes: ValidationCauses, field: string, pod: Pod | PodTemplateSpec): void {
   for (const [key, value] of Object.entries(pod.metadata?.annotations ?? {})) {
     const problem = key.includes('kubernetes.io/') ? problemOf(pod, key, value) : undefined;
     if (problem !== undefined) causes.invalid(`${field}${field && '.'}metadata.annotations[${key}]`, value, problem);
@@ -28,20 +28,24 @@ function ofPod(causes: Causes, field: string, pod: Pod | PodTemplateSpec): void 
 
 function problemOf({ spec }: Pod | PodTemplateSpec, key: string, value: string): string | undefined {
   const unless = (holds: unknown, problem: string): string | undefined => (holds ? undefined : problem);
-  if (key === MIRROR_ANNOTATION) return unless(spec?.nodeName, 'a mirror Pod must have spec.nodeName');
+  if (key === MIRROR_POD_ANNOTATION) return unless(spec?.nodeName, 'a mirror Pod must have spec.nodeName');
   if (key === 'controller.kubernetes.io/pod-deletion-cost')
-    return unless(/^(?:0|[1-9]\d*|-\d+)$/.test(value) && isInteger(Number(value), 32), 'must be a 32-bit integer');
+    return unless(
+      /^(?:0|[1-9]\d*|-\d+)$/.test(value) && isIntegerOfWidth(Number(value), 32),
+      'must be a 32-bit integer',
+    );
   if (key === 'scheduler.alpha.kubernetes.io/tolerations')
     return unless(value === '' || isJsonList(value), 'must be a JSON list of tolerations');
   if (SECCOMP.test(key)) {
-    const isLocal = value.startsWith('localhost/') && isLocalPath(value.slice('localhost/'.length));
+    const isLocal = value.startsWith('localhost/') && isContainedRelativePath(value.slice('localhost/'.length));
     return unless(
       isLocal || /^(?:(?:runtime|docker)\/default|unconfined)$/.test(value),
       'must be a valid seccomp profile',
     );
   }
   if (!key.startsWith(APP_ARMOR)) return undefined;
-  const isKnown = spec !== undefined && containersIn('', spec).some(([, { name }]) => key === APP_ARMOR + name);
+  const isKnown =
+    spec !== undefined && containersWithFieldPaths('', spec).some(([, { name }]) => key === APP_ARMOR + name);
   return (
     unless(isKnown, 'container not found') ??
     unless(/^(?:|runtime\/default|unconfined|localhost\/.*)$/.test(value), 'must be a valid AppArmor profile')
@@ -65,9 +69,9 @@ const TYPES: ReadonlyMap<string, string> = new Map(
  * Checks that AppArmor and seccomp annotations agree with the fields. The field takes precedence, so a differing
  * annotation would mislead.
  */
-function sameProfiles(causes: Causes, _root: string, { metadata, spec }: Pod): void {
+function sameProfiles(causes: ValidationCauses, _root: string, { metadata, spec }: Pod): void {
   if (metadata?.annotations === undefined || spec === undefined) return;
-  for (const [path, { name, securityContext }] of containersIn('spec', spec))
+  for (const [path, { name, securityContext }] of containersWithFieldPaths('spec', spec))
     for (const [member, prefix] of PROFILES) {
       const profile = securityContext?.[member];
       const value = metadata.annotations[prefix + name];
@@ -86,7 +90,7 @@ function isJsonList(text: string): boolean {
 
 const SOURCE_RANGES = 'service.beta.kubernetes.io/load-balancer-source-ranges';
 
-function sourceRanges(causes: Causes, _root: string, { metadata, spec }: Service): void {
+function sourceRanges(causes: ValidationCauses, _root: string, { metadata, spec }: Service): void {
   const field = `metadata.annotations[${SOURCE_RANGES}]`;
   const value = metadata?.annotations?.[SOURCE_RANGES];
   // The field spec.loadBalancerSourceRanges takes precedence over the annotation.
@@ -96,7 +100,7 @@ function sourceRanges(causes: Causes, _root: string, { metadata, spec }: Service
     causes.invalid(field, value, 'must be CIDR values with commas between them');
 }
 
-function oneTopologyMode(causes: Causes, _root: string, { metadata }: Service): void {
+function oneTopologyMode(causes: ValidationCauses, _root: string, { metadata }: Service): void {
   const name = 'service.kubernetes.io/topology-mode';
   const older = 'service.kubernetes.io/topology-aware-hints';
   const { [name]: mode, [older]: hints } = metadata?.annotations ?? {};

@@ -1,6 +1,6 @@
 /** Fields that cannot change, in addition to those that the rules of their kinds name. */
 import { deepEqual } from '../../object.ts';
-import type { Causes } from '../causes.ts';
+import type { ValidationCauses } from '../causes.ts';
 import { valueAtPath } from '../field-path.ts';
 import type { CSINode } from '../../objects/storage.ts';
 
@@ -11,7 +11,7 @@ const IMMUTABLE: Readonly<Record<string, readonly string[]>> = {
     'action eventTime note reason regarding related reportingController reportingInstance type'.split(' '),
 };
 
-export function checkChanges(causes: Causes, kind: string, updated: object, current: object): void {
+export function checkImmutableFields(causes: ValidationCauses, kind: string, updated: object, current: object): void {
   if (kind === 'storage.k8s.io/v1 CSINode') checkDrivers(causes, updated as CSINode, current as CSINode);
   for (const marked of IMMUTABLE[kind] ?? []) {
     const path = marked.replace('?', '');
@@ -26,7 +26,7 @@ export function checkChanges(causes: Causes, kind: string, updated: object, curr
  * Checks that a CSINode driver's nodeID and topologyKeys are unchanged, because volumes are attached under them. To
  * change them, the driver must first be removed from the list.
  */
-function checkDrivers(causes: Causes, updated: CSINode, current: CSINode): void {
+function checkDrivers(causes: ValidationCauses, updated: CSINode, current: CSINode): void {
   for (const driver of updated.spec?.drivers ?? []) {
     const before = current.spec?.drivers?.find(({ name }) => name === driver.name) ?? driver;
     if (driver.nodeID !== before.nodeID || !deepEqual(driver.topologyKeys ?? [], before.topologyKeys ?? []))

@@ -4,26 +4,26 @@
  */
 import { isRecord } from '#src/base/is-record.ts';
 import { isApiError } from '../../api-error.ts';
-import { compile } from '../../cel/cel.ts';
-import type { Definition, DefinitionVersion } from '../../custom/definition.ts';
-import { fillDefaults } from '../../custom/prune.ts';
-import { checkRules, compileRules } from '../../custom/rules.ts';
-import { type JsonSchema, memberOf, type ValidationRule } from '../../custom/schema.ts';
+import { compileCel } from '../../cel/cel.ts';
+import type { CrdVersion, CustomResourceDefinition } from '../../custom/definition.ts';
+import { fillSchemaDefaults } from '../../custom/prune.ts';
+import { compileValidationRules, evaluateValidationRules } from '../../custom/rules.ts';
+import { type JsonSchema, propertySchemaOf, type ValidationRule } from '../../custom/schema.ts';
 import { decodeObject } from '../../decode.ts';
-import { Causes } from '../causes.ts';
-import { must, oneOf, type RuleTable } from './checks.ts';
+import { ValidationCauses } from '../causes.ts';
+import { type FieldRuleTable, mustBeOneOf, mustSatisfy } from './checks.ts';
 
 const SCHEMA = 'io.k8s.apiextensions-apiserver.pkg.apis.apiextensions.v1.JSONSchemaProps';
 const REASONS = ['FieldValueDuplicate', 'FieldValueForbidden', 'FieldValueInvalid', 'FieldValueRequired'];
 
-export const DEFINITION_RULES: RuleTable = {
+export const CRD_FIELD_RULES: FieldRuleTable = {
   'apiextensions.v1.CustomResourceDefinition': { whole: [approval] },
   'apiextensions.v1.CustomResourceDefinitionVersion': { whole: [schemaRoot] },
   'apiextensions.v1.JSONSchemaProps': { fields: { additionalProperties: [schemaOrBoolean] } },
   'apiextensions.v1.ValidationRule': {
     fields: {
-      message: [must((text: string) => /^[^\r\n]+$/.test(text.trim()), 'must be one line that is not blank')],
-      reason: [oneOf(...REASONS)],
+      message: [mustSatisfy((text: string) => /^[^\r\n]+$/.test(text.trim()), 'must be one line that is not blank')],
+      reason: [mustBeOneOf(...REASONS)],
     },
     whole: [messageOfLongRule],
   },
@@ -38,7 +38,7 @@ const BESIDE_STATUS =
     ' ',
   );
 
-function schemaRoot(causes: Causes, field: string, { schema, subresources }: DefinitionVersion): void {
+function schemaRoot(causes: ValidationCauses, field: string, { schema, subresources }: CrdVersion): void {
   const root: Record<string, unknown> = { ...schema?.openAPIV3Schema };
   const path = `${field}.schema.openAPIV3Schema`;
   if (root['nullable'] === true) causes.forbidden(`${path}.nullable`, 'nullable cannot be true at the root');
@@ -52,7 +52,11 @@ function schemaRoot(causes: Causes, field: string, { schema, subresources }: Def
 }
 
 /** Requires a message for a multi-line rule, because without one the rule itself is shown. */
-function messageOfLongRule(causes: Causes, field: string, { rule = '', message }: Partial<ValidationRule>): void {
+function messageOfLongRule(
+  causes: ValidationCauses,
+  field: string,
+  { rule = '', message }: Partial<ValidationRule>,
+): void {
   if (!message && /[\r\n]/.test(rule.trim()))
     causes.required(`${field}.message`, 'must be specified if the rule has line breaks');
 }
@@ -60,7 +64,11 @@ function messageOfLongRule(causes: Causes, field: string, { rule = '', message }
 const APPROVAL = 'api-approved.kubernetes.io';
 
 /** The groups of the Kubernetes project are reserved for APIs that it has reviewed (KEP-2337). */
-function approval(causes: Causes, _root: string, { metadata, spec }: Partial<Definition>): void {
+function approval(
+  causes: ValidationCauses,
+  _root: string,
+  { metadata, spec }: Partial<CustomResourceDefinition>,
+): void {
   if (!/(?:^|\.)(?:k8s|kubernetes)\.io$/.test(spec?.group ?? '')) return;
   const [field, value = ''] = [`metadata.annotations[${APPROVAL}]`, metadata?.annotations?.[APPROVAL]];
   const why =
@@ -74,7 +82,7 @@ function approval(causes: Causes, _root: string, { metadata, spec }: Partial<Def
  * which is impossible in a list without keys.
  */
 function checkParts(
-  causes: Causes,
+  causes: ValidationCauses,
   { path, isCorrelated }: { path: string; isCorrelated: boolean },
   schema: JsonSchema,
 ): void {
@@ -113,7 +121,9 @@ function checkParts(
 }
 
 function usesOldSelf(rule = ''): boolean {
-  const compiled = rule.includes('oldSelf') ? compile(rule, { variables: { self: 'dyn', oldSelf: 'dyn' } }) : undefined;
+  const compiled = rule.includes('oldSelf')
+    ? compileCel(rule, { variables: { self: 'dyn', oldSelf: 'dyn' } })
+    : undefined;
   return compiled?.ok === true && compiled.program.uses.has('oldSelf');
 }
 
@@ -121,18 +131,19 @@ function usesOldSelf(rule = ''): boolean {
 function hasField(schema: JsonSchema, fieldPath: string): boolean {
   const steps = [...fieldPath.matchAll(/\.([^.[\]]+)|\['((?:[^'\\]|\\.)*)'\]/g)];
   let part: JsonSchema | undefined = schema;
-  for (const [, plain, quoted = ''] of steps) part = part && memberOf(part, plain ?? quoted.replaceAll(/\\(.)/g, '$1'));
+  for (const [, plain, quoted = ''] of steps)
+    part = part && propertySchemaOf(part, plain ?? quoted.replaceAll(/\\(.)/g, '$1'));
   return part !== undefined && steps.map(([step]) => step).join('') === fieldPath;
 }
 
-function checkDefault(causes: Causes, field: string, schema: JsonSchema): void {
+function checkDefault(causes: ValidationCauses, field: string, schema: JsonSchema): void {
   // Wrap the schema in a new root, since the rules of a root also see apiVersion, kind and metadata.
   const root: JsonSchema = { type: 'object', properties: { value: schema } };
   const object = {};
-  const found = new Causes();
-  fillDefaults(object, root);
-  const { node } = compileRules(root);
-  if (node !== undefined) checkRules(found, node, object, undefined);
+  const found = new ValidationCauses();
+  fillSchemaDefaults(object, root);
+  const { node } = compileValidationRules(root);
+  if (node !== undefined) evaluateValidationRules(found, node, object, undefined);
   for (const { message } of found.list)
     causes.invalid(field, schema.default, message.replace(/^Invalid value: .*?: /, ''));
 }
@@ -141,7 +152,7 @@ function checkDefault(causes: Causes, field: string, schema: JsonSchema): void {
  * Checks that a value is a schema or a boolean, since the type table treats it as raw JSON. One undecodable definition
  * would fail a Go client's list of all definitions.
  */
-function schemaOrBoolean(causes: Causes, field: string, value: unknown): void {
+function schemaOrBoolean(causes: ValidationCauses, field: string, value: unknown): void {
   if (typeof value === 'boolean') return;
   try {
     decodeObject(value, SCHEMA, { fieldValidation: 'Ignore', isBody: true });

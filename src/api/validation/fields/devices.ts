@@ -1,73 +1,86 @@
 /** Validation rules for the fields of resource.k8s.io. */
-import { isQualifiedName } from '../../names.ts';
+import { qualifiedNameErrors } from '../../names.ts';
 import type { ObjectMeta } from '../../object.ts';
-import type { Causes } from '../causes.ts';
+import type { ValidationCauses } from '../causes.ts';
 import { validateAnnotations, validateLabels } from '../metadata.ts';
 import { isExtendedResource } from '../vocabulary.ts';
 import {
-  atMostBytes,
-  each,
-  filled,
-  EVEN_EMPTY,
-  jsonObject,
-  known,
-  label,
-  labelValue,
-  must,
-  qualified,
-  REQUIRED,
-  subdomain,
-  text,
-  unique,
-  uniqueBy,
-  type RuleTable,
+  mustHaveAtMostBytes,
+  checkEachItem,
+  checkNotEmpty,
+  CHECK_EVEN_IF_EMPTY,
+  checkJsonObject,
+  checkEnumValue,
+  checkDnsLabel,
+  checkLabelValue,
+  mustSatisfy,
+  checkQualifiedName,
+  FIELD_REQUIRED,
+  checkDnsSubdomain,
+  stringCheck,
+  mustHaveUniqueItems,
+  mustBeUniqueBy,
+  type FieldRuleTable,
 } from './checks.ts';
 
 type Fields = Record<string, unknown>;
 
-const extendedResource = text((name) =>
-  isExtendedResource(name) ? isQualifiedName(name) : ['must be a valid extended resource name'],
+const extendedResource = stringCheck((name) =>
+  isExtendedResource(name) ? qualifiedNameErrors(name) : ['must be a valid extended resource name'],
 );
-const trueOrUnset = must((value: boolean) => value, 'must be either unset or set to true');
+const trueOrUnset = mustSatisfy((value: boolean) => value, 'must be either unset or set to true');
 
-export const DEVICE_RULES: RuleTable = {
+export const DEVICE_FIELD_RULES: FieldRuleTable = {
   'resource.v1.DeviceClassSpec': { fields: { extendedResourceName: [extendedResource] } },
-  'resource.v1.OpaqueDeviceConfiguration': { fields: { parameters: [jsonObject] } },
-  'resource.v1.DeviceClaimConfiguration': { fields: { requests: [unique()] } },
-  'resource.v1.DeviceConstraint': { fields: { requests: [unique()], matchAttribute: [attributeName] } },
-  'resource.v1.ResourcePool': { fields: { name: [atMostBytes(253)] } },
-  'resource.v1.DeviceToleration': { fields: { key: [qualified], effect: [known] } },
+  'resource.v1.OpaqueDeviceConfiguration': { fields: { parameters: [checkJsonObject] } },
+  'resource.v1.DeviceClaimConfiguration': { fields: { requests: [mustHaveUniqueItems()] } },
+  'resource.v1.DeviceConstraint': { fields: { requests: [mustHaveUniqueItems()], matchAttribute: [attributeName] } },
+  'resource.v1.ResourcePool': { fields: { name: [mustHaveAtMostBytes(253)] } },
+  'resource.v1.DeviceToleration': { fields: { key: [checkQualifiedName], effect: [checkEnumValue] } },
   'resource.v1.DeviceTaint': {
-    fields: { key: [EVEN_EMPTY, qualified], value: [labelValue], effect: [REQUIRED, known] },
+    fields: {
+      key: [CHECK_EVEN_IF_EMPTY, checkQualifiedName],
+      value: [checkLabelValue],
+      effect: [FIELD_REQUIRED, checkEnumValue],
+    },
   },
   'resource.v1.ResourceClaimTemplateSpec': { fields: { metadata: [templateMetadata] } },
   'core.v1.PersistentVolumeClaimTemplate': { fields: { metadata: [templateMetadata] } },
   'resource.v1.ResourceSliceSpec': {
     fields: {
-      nodeName: [must((name: string) => name !== '', 'must be either unset or set to a non-empty string'), subdomain],
+      nodeName: [
+        mustSatisfy((name: string) => name !== '', 'must be either unset or set to a non-empty string'),
+        checkDnsSubdomain,
+      ],
       nodeSelector: [oneTerm],
       'allNodes perDeviceNodeSelection': [trueOrUnset],
-      sharedCounters: [uniqueBy('name')],
+      sharedCounters: [mustBeUniqueBy('name')],
     },
     whole: [nodesOfDevices],
   },
   'resource.v1.Device': {
-    fields: { 'bindingConditions bindingFailureConditions': [each(qualified)] },
+    fields: { 'bindingConditions bindingFailureConditions': [checkEachItem(checkQualifiedName)] },
     whole: [bothConditions],
   },
-  'resource.v1.CounterSet': { fields: { name: [REQUIRED, label], counters: [REQUIRED] } },
-  'resource.v1.DeviceCounterConsumption': { fields: { counterSet: [EVEN_EMPTY, filled, label], counters: [REQUIRED] } },
+  'resource.v1.CounterSet': { fields: { name: [FIELD_REQUIRED, checkDnsLabel], counters: [FIELD_REQUIRED] } },
+  'resource.v1.DeviceCounterConsumption': {
+    fields: { counterSet: [CHECK_EVEN_IF_EMPTY, checkNotEmpty, checkDnsLabel], counters: [FIELD_REQUIRED] },
+  },
 };
 
 /** Validates the name part of an attribute `domain/name`. The kind's rules report a missing domain. */
-function attributeName(causes: Causes, field: string, attribute: string): void {
+function attributeName(causes: ValidationCauses, field: string, attribute: string): void {
   const name = attribute.slice(attribute.indexOf('/') + 1);
   causes.atMostBytes(field, name, 32);
   if (attribute !== '' && !/^[A-Za-z_]\w*$/.test(name))
     causes.invalid(field, attribute, 'the name must be a C identifier');
 }
 
-function oneTerm(causes: Causes, field: string, { nodeSelectorTerms = [] }: { nodeSelectorTerms?: unknown[] }): void {
+function oneTerm(
+  causes: ValidationCauses,
+  field: string,
+  { nodeSelectorTerms = [] }: { nodeSelectorTerms?: unknown[] },
+): void {
   if (nodeSelectorTerms.length !== 1)
     causes.invalid(`${field}.nodeSelectorTerms`, nodeSelectorTerms, 'must have exactly one node selector term');
 }
@@ -76,7 +89,11 @@ function oneTerm(causes: Causes, field: string, { nodeSelectorTerms = [] }: { no
  * Validates a template's metadata, which may have only labels and annotations, since the generated object gets nothing
  * else.
  */
-function templateMetadata(causes: Causes, field: string, { labels, annotations, ...others }: ObjectMeta): void {
+function templateMetadata(
+  causes: ValidationCauses,
+  field: string,
+  { labels, annotations, ...others }: ObjectMeta,
+): void {
   validateLabels(causes, `${field}.labels`, labels);
   validateAnnotations(causes, `${field}.annotations`, annotations);
   for (const [name, value] of Object.entries<unknown>(others))
@@ -84,7 +101,7 @@ function templateMetadata(causes: Causes, field: string, { labels, annotations, 
 }
 
 function nodesOfDevices(
-  causes: Causes,
+  causes: ValidationCauses,
   field: string,
   spec: { perDeviceNodeSelection?: boolean; devices?: Fields[] },
 ): void {
@@ -99,7 +116,7 @@ function nodesOfDevices(
   }
 }
 
-function bothConditions(causes: Causes, field: string, device: Fields): void {
+function bothConditions(causes: ValidationCauses, field: string, device: Fields): void {
   const pair = ['bindingConditions', 'bindingFailureConditions'];
   const missing = pair.filter((name) => device[name] === undefined);
   if (missing.length === 1)

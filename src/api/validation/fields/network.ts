@@ -3,33 +3,33 @@ import { formatIpv6, ipv6Number } from '#src/base/ip-numbers.ts';
 import { isCidr, parseCidr } from '../../cidr.ts';
 import { isIpv6 } from '../../names.ts';
 import type { EndpointSlice, ServiceSpec } from '../../objects/service.ts';
-import type { Causes } from '../causes.ts';
+import type { ValidationCauses } from '../causes.ts';
 import {
-  each,
-  EVEN_EMPTY,
-  ip,
-  known,
-  label,
-  labelValue,
-  must,
-  oneOf,
-  qualified,
-  subdomain,
-  text,
-  unique,
-  uniqueBy,
-  urlPath,
-  type Check,
-  type RuleTable,
+  checkEachItem,
+  CHECK_EVEN_IF_EMPTY,
+  checkIpAddress,
+  checkEnumValue,
+  checkDnsLabel,
+  checkLabelValue,
+  mustSatisfy,
+  mustBeOneOf,
+  checkQualifiedName,
+  checkDnsSubdomain,
+  stringCheck,
+  mustHaveUniqueItems,
+  mustBeUniqueBy,
+  checkUrlPath,
+  type FieldCheck,
+  type FieldRuleTable,
 } from './checks.ts';
 
-const cidr = must(isCidr, 'must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)');
+const cidr = mustSatisfy(isCidr, 'must be a valid CIDR value, (e.g. 10.9.8.0/24 or 2001:db8::/64)');
 
 /**
  * Rejects ambiguous CIDRs such as `192.0.2.1/24` and `::ffff:192.0.2.0/120`, on whose meaning programs disagree
  * (KEP-4858).
  */
-const network = text((value) => {
+const network = stringCheck((value) => {
   const range = parseCidr(value.trim());
   if (range === undefined) return [];
   if (range.address >> 32n === 0xffffn) return ['must not have an IPv4-mapped IPv6 address'];
@@ -41,45 +41,47 @@ const network = text((value) => {
  * Checks that a list has at most one entry per IP family. Entries are addresses or ranges, as strings or in an `ip`
  * field.
  */
-export const onePerFamily = must((items: (string | { ip?: string })[]) => {
+export const checkOnePerIpFamily = mustSatisfy((items: (string | { ip?: string })[]) => {
   const families = items.map((item) => (typeof item === 'string' ? item : (item.ip ?? '')).includes(':'));
   return new Set(families).size === families.length;
 }, 'may specify no more than one for each IP family');
 
-const clusterIp: Check = (causes, field, value: string, facts) => {
-  if (value !== 'None' || !field.endsWith('[0]')) ip(causes, field, value as never, facts);
+const clusterIp: FieldCheck = (causes, field, value: string, facts) => {
+  if (value !== 'None' || !field.endsWith('[0]')) checkIpAddress(causes, field, value as never, facts);
 };
 
-export const NETWORK_RULES: RuleTable = {
+export const NETWORK_FIELD_RULES: FieldRuleTable = {
   'core.v1.ServiceSpec': {
     fields: {
-      loadBalancerClass: [qualified],
-      clusterIPs: [each(clusterIp)],
-      ipFamilies: [unique()],
-      externalIPs: [each(ip)],
-      loadBalancerSourceRanges: [each(network)],
+      loadBalancerClass: [checkQualifiedName],
+      clusterIPs: [checkEachItem(clusterIp)],
+      ipFamilies: [mustHaveUniqueItems()],
+      externalIPs: [checkEachItem(checkIpAddress)],
+      loadBalancerSourceRanges: [checkEachItem(network)],
     },
     whole: [noAddresses, firstAddress],
   },
-  'core.v1.EndpointAddress': { fields: { ip: [ip] } },
+  'core.v1.EndpointAddress': { fields: { ip: [checkIpAddress] } },
   'discovery.v1.EndpointSlice': { whole: [canonicalAddresses] },
-  'networking.v1.IPBlock': { fields: { cidr: [network], except: [each(network)] } },
-  'core.v1.ServicePort': { fields: { appProtocol: [qualified] } },
-  'core.v1.EndpointPort': { fields: { name: [label], protocol: [known], appProtocol: [qualified] } },
-  'core.v1.NodeSpec': { fields: { podCIDRs: [each(cidr), each(network), onePerFamily] } },
-  'discovery.v1.EndpointPort': { fields: { appProtocol: [qualified] } },
-  'discovery.v1.EndpointHints': { fields: { 'forZones forNodes': [uniqueBy('name')] } },
-  'discovery.v1.ForZone': { fields: { name: [labelValue] } },
-  'discovery.v1.ForNode': { fields: { name: [EVEN_EMPTY, subdomain] } },
-  'networking.v1.IngressClassSpec': { fields: { controller: [urlPath] } },
-  'networking.v1.IngressTLS': { fields: { secretName: [subdomain] } },
-  'networking.v1.IngressClassParametersReference': {
-    fields: { apiGroup: [subdomain], scope: [oneOf('Cluster', 'Namespace')] },
+  'networking.v1.IPBlock': { fields: { cidr: [network], except: [checkEachItem(network)] } },
+  'core.v1.ServicePort': { fields: { appProtocol: [checkQualifiedName] } },
+  'core.v1.EndpointPort': {
+    fields: { name: [checkDnsLabel], protocol: [checkEnumValue], appProtocol: [checkQualifiedName] },
   },
-  'networking.v1.ParentReference': { fields: { group: [subdomain] } },
+  'core.v1.NodeSpec': { fields: { podCIDRs: [checkEachItem(cidr), checkEachItem(network), checkOnePerIpFamily] } },
+  'discovery.v1.EndpointPort': { fields: { appProtocol: [checkQualifiedName] } },
+  'discovery.v1.EndpointHints': { fields: { 'forZones forNodes': [mustBeUniqueBy('name')] } },
+  'discovery.v1.ForZone': { fields: { name: [checkLabelValue] } },
+  'discovery.v1.ForNode': { fields: { name: [CHECK_EVEN_IF_EMPTY, checkDnsSubdomain] } },
+  'networking.v1.IngressClassSpec': { fields: { controller: [checkUrlPath] } },
+  'networking.v1.IngressTLS': { fields: { secretName: [checkDnsSubdomain] } },
+  'networking.v1.IngressClassParametersReference': {
+    fields: { apiGroup: [checkDnsSubdomain], scope: [mustBeOneOf('Cluster', 'Namespace')] },
+  },
+  'networking.v1.ParentReference': { fields: { group: [checkDnsSubdomain] } },
 };
 
-function noAddresses(causes: Causes, field: string, spec: ServiceSpec): void {
+function noAddresses(causes: ValidationCauses, field: string, spec: ServiceSpec): void {
   if (spec.type === 'ExternalName' && spec.externalTrafficPolicy !== undefined)
     causes.invalid(
       `${field}.externalTrafficPolicy`,
@@ -90,14 +92,18 @@ function noAddresses(causes: Causes, field: string, spec: ServiceSpec): void {
     if (spec[name] !== undefined) causes.forbidden(`${field}.${name}`, 'may not be set for ExternalName services');
 }
 
-function firstAddress(causes: Causes, field: string, { clusterIP, clusterIPs = [] }: ServiceSpec): void {
+function firstAddress(causes: ValidationCauses, field: string, { clusterIP, clusterIPs = [] }: ServiceSpec): void {
   if (!clusterIP && clusterIPs[0] === '')
     causes.invalid(`${field}.clusterIPs`, clusterIPs, 'must be empty when `clusterIP` is not specified');
   else if (clusterIPs.length > 1 && clusterIPs.includes('None'))
     causes.invalid(`${field}.clusterIPs`, clusterIPs, "'None' must be the first and only value");
 }
 
-function canonicalAddresses(causes: Causes, _root: string, { addressType, endpoints = [] }: EndpointSlice): void {
+function canonicalAddresses(
+  causes: ValidationCauses,
+  _root: string,
+  { addressType, endpoints = [] }: EndpointSlice,
+): void {
   if (addressType !== 'IPv6') return;
   for (const [index, { addresses = [] }] of endpoints.entries())
     for (const [at, address] of addresses.entries()) {

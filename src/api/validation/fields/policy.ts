@@ -1,42 +1,42 @@
 /**
  * Validation rules for the fields of limits, flow control, admission policies, access reviews, namespaces and Events.
  */
-import { isDns1035Label, isDns1123Label, isQualifiedName } from '../../names.ts';
+import { dns1035LabelErrors, dns1123LabelErrors, qualifiedNameErrors } from '../../names.ts';
 import type { LimitRangeItem } from '../../objects/policy.ts';
 import type { LabelSelector } from '../../objects/reference.ts';
-import type { Causes } from '../causes.ts';
-import { validateRequirements } from '../metadata.ts';
+import type { ValidationCauses } from '../causes.ts';
+import { validateSelectorRequirements } from '../metadata.ts';
 import { isQuotaResource } from '../policy.ts';
-import { CONTAINER_RESOURCE, isSelectorOperator } from '../vocabulary.ts';
+import { CONTAINER_RESOURCE_PATTERN, isSelectorOperator } from '../vocabulary.ts';
 import {
-  atLeast,
-  containerResource,
-  EVEN_EMPTY,
-  each,
-  filled,
-  keys,
-  must,
-  oneOf,
-  qualified,
-  REQUIRED,
-  subdomain,
-  text,
-  unique,
-  type Check,
-  type RuleTable,
+  mustBeAtLeast,
+  checkContainerResourceName,
+  CHECK_EVEN_IF_EMPTY,
+  checkEachItem,
+  checkNotEmpty,
+  checkMapKeys,
+  mustSatisfy,
+  mustBeOneOf,
+  checkQualifiedName,
+  FIELD_REQUIRED,
+  checkDnsSubdomain,
+  stringCheck,
+  mustHaveUniqueItems,
+  type FieldCheck,
+  type FieldRuleTable,
 } from './checks.ts';
 
 const VERBS = ['*', 'create', 'delete', 'deletecollection', 'get', 'list', 'patch', 'proxy', 'update', 'watch'];
-const starAlone = must(
+const starAlone = mustSatisfy(
   (items: string[]) => items.length === 1 || !items.includes('*'),
   "if '*' is present, must not specify others",
 );
-const finalizer = text((name) =>
+const finalizer = stringCheck((name) =>
   name === 'kubernetes' || name.includes('/')
-    ? isQualifiedName(name)
+    ? qualifiedNameErrors(name)
     : ['name is neither a standard finalizer name nor is it fully qualified'],
 );
-const limitType = text((type) =>
+const limitType = stringCheck((type) =>
   ['Pod', 'Container', 'PersistentVolumeClaim'].includes(type) || type.includes('/')
     ? []
     : ['must be a standard limit type or fully qualified'],
@@ -45,45 +45,47 @@ const limitType = text((type) =>
  * Validates the selector requirements of an access review. An unknown operator is accepted, since a later release may
  * support it.
  */
-const requirements: Check = (causes, field, all: NonNullable<LabelSelector['matchExpressions']>) => {
+const requirements: FieldCheck = (causes, field, all: NonNullable<LabelSelector['matchExpressions']>) => {
   const matchExpressions = all.map((one) =>
     isSelectorOperator(one.operator) ? one : { key: one.key, operator: 'Exists' },
   );
-  validateRequirements(causes, field, matchExpressions);
+  validateSelectorRequirements(causes, field, matchExpressions);
 };
 
-export const POLICY_RULES: RuleTable = {
-  'core.v1.NamespaceSpec': { fields: { finalizers: [each(finalizer)] } },
+export const POLICY_FIELD_RULES: FieldRuleTable = {
+  'core.v1.NamespaceSpec': { fields: { finalizers: [checkEachItem(finalizer)] } },
   'core.v1.LimitRangeItem': { fields: { type: [limitType] }, whole: [limitedResources] },
-  'node.v1.Overhead': { fields: { podFixed: [keys(containerResource)] } },
-  'node.v1.Scheduling': { fields: { tolerations: [unique('key', 'operator', 'value', 'effect')] } },
-  'flowcontrol.v1.PriorityLevelConfigurationReference': { fields: { name: [subdomain] } },
+  'node.v1.Overhead': { fields: { podFixed: [checkMapKeys(checkContainerResourceName)] } },
+  'node.v1.Scheduling': { fields: { tolerations: [mustHaveUniqueItems('key', 'operator', 'value', 'effect')] } },
+  'flowcontrol.v1.PriorityLevelConfigurationReference': { fields: { name: [checkDnsSubdomain] } },
   'flowcontrol.v1.ResourcePolicyRule': {
     fields: {
-      verbs: [each(oneOf(...VERBS))],
-      namespaces: [starAlone, each(text((name) => (name === '*' ? [] : isDns1123Label(name))))],
+      verbs: [checkEachItem(mustBeOneOf(...VERBS))],
+      namespaces: [starAlone, checkEachItem(stringCheck((name) => (name === '*' ? [] : dns1123LabelErrors(name))))],
     },
   },
   'flowcontrol.v1.NonResourcePolicyRule': {
     fields: {
-      verbs: [each(oneOf(...VERBS))],
-      nonResourceURLs: [each(must((url: string) => url === '*' || url.startsWith('/'), 'must start with slash'))],
+      verbs: [checkEachItem(mustBeOneOf(...VERBS))],
+      nonResourceURLs: [
+        checkEachItem(mustSatisfy((url: string) => url === '*' || url.startsWith('/'), 'must start with slash')),
+      ],
     },
   },
   'apiregistration.v1.APIServiceSpec': {
-    fields: { group: [subdomain], version: [text(isDns1035Label)] },
+    fields: { group: [checkDnsSubdomain], version: [stringCheck(dns1035LabelErrors)] },
     whole: [groupOfApi],
   },
   'admissionregistration.v1.ParamKind': {
     fields: {
-      apiVersion: [text((both) => isDns1035Label(both.split('/').at(-1) ?? ''))],
-      kind: [text((kind) => isDns1035Label(kind.toLowerCase()))],
+      apiVersion: [stringCheck((both) => dns1035LabelErrors(both.split('/').at(-1) ?? ''))],
+      kind: [stringCheck((kind) => dns1035LabelErrors(kind.toLowerCase()))],
     },
   },
   'admissionregistration.v1.Validation': {
     fields: {
-      message: [must((message: string) => !/[\r\n]/.test(message.trim()), 'must not contain line breaks')],
-      reason: [oneOf('Forbidden', 'Invalid', 'RequestEntityTooLarge', 'Unauthorized')],
+      message: [mustSatisfy((message: string) => !/[\r\n]/.test(message.trim()), 'must not contain line breaks')],
+      reason: [mustBeOneOf('Forbidden', 'Invalid', 'RequestEntityTooLarge', 'Unauthorized')],
     },
   },
   'authorization.v1.LabelSelectorAttributes': {
@@ -91,30 +93,37 @@ export const POLICY_RULES: RuleTable = {
     whole: [oneSelector],
   },
   'authorization.v1.FieldSelectorAttributes': { whole: [oneSelector] },
-  'meta.v1.FieldSelectorRequirement': { fields: { key: [REQUIRED] } },
+  'meta.v1.FieldSelectorRequirement': { fields: { key: [FIELD_REQUIRED] } },
   'events.v1.Event': {
     fields: {
-      eventTime: [REQUIRED],
-      type: [EVEN_EMPTY, must((type: string) => type === 'Normal' || type === 'Warning', 'must be Normal or Warning')],
-      reportingController: [EVEN_EMPTY, filled, qualified],
-      'reportingInstance action reason': [
-        REQUIRED,
-        must((value: string) => value.length <= 128, 'can have at most 128 characters'),
+      eventTime: [FIELD_REQUIRED],
+      type: [
+        CHECK_EVEN_IF_EMPTY,
+        mustSatisfy((type: string) => type === 'Normal' || type === 'Warning', 'must be Normal or Warning'),
       ],
-      note: [must((note: string) => note.length <= 1024, 'can have at most 1024 characters')],
+      reportingController: [CHECK_EVEN_IF_EMPTY, checkNotEmpty, checkQualifiedName],
+      'reportingInstance action reason': [
+        FIELD_REQUIRED,
+        mustSatisfy((value: string) => value.length <= 128, 'can have at most 128 characters'),
+      ],
+      note: [mustSatisfy((note: string) => note.length <= 1024, 'can have at most 1024 characters')],
       'deprecatedCount deprecatedFirstTimestamp deprecatedLastTimestamp': [unset],
     },
     whole: [regardsItsNamespace],
   },
-  'events.v1.EventSeries': { fields: { count: [atLeast(2)], lastObservedTime: [REQUIRED] } },
+  'events.v1.EventSeries': { fields: { count: [mustBeAtLeast(2)], lastObservedTime: [FIELD_REQUIRED] } },
 };
 
-function groupOfApi(causes: Causes, field: string, { group, version }: { group?: string; version?: string }): void {
+function groupOfApi(
+  causes: ValidationCauses,
+  field: string,
+  { group, version }: { group?: string; version?: string },
+): void {
   if (!group && version !== 'v1') causes.required(`${field}.group`, 'only v1 may have an empty group');
 }
 
 function oneSelector(
-  causes: Causes,
+  causes: ValidationCauses,
   field: string,
   { rawSelector, requirements: given }: Record<string, unknown>,
 ): void {
@@ -124,13 +133,13 @@ function oneSelector(
     causes.invalid(`${field}.rawSelector`, rawSelector, 'may not be specified together with requirements');
 }
 
-function unset(causes: Causes, field: string, value: unknown): void {
+function unset(causes: ValidationCauses, field: string, value: unknown): void {
   causes.invalid(field, value, 'needs to be unset');
 }
 
 /** Events about objects without a namespace are in `default` or `kube-system`. */
 function regardsItsNamespace(
-  causes: Causes,
+  causes: ValidationCauses,
   _root: string,
   event: Record<string, { namespace?: string } | undefined>,
 ): void {
@@ -139,17 +148,17 @@ function regardsItsNamespace(
     causes.invalid('regarding.namespace', '', 'does not match event.namespace');
 }
 
-function limitedResources(causes: Causes, field: string, item: LimitRangeItem): void {
+function limitedResources(causes: ValidationCauses, field: string, item: LimitRangeItem): void {
   const isOfPods = item.type === 'Pod' || item.type === 'Container';
   const isStandard = (name: string): boolean =>
-    isOfPods ? CONTAINER_RESOURCE.test(name) : name === 'storage' || isQuotaResource(name);
+    isOfPods ? CONTAINER_RESOURCE_PATTERN.test(name) : name === 'storage' || isQuotaResource(name);
   for (const sort of ['max', 'min', 'default', 'defaultRequest', 'maxLimitRequestRatio'] as const)
     for (const name of Object.keys(item[sort] ?? {})) {
       const isKnown = name.includes('/') || isStandard(name);
       causes.invalidEach(
         `${field}.${sort}[${name}]`,
         name,
-        isKnown ? isQualifiedName(name) : ['must be a standard resource type or fully qualified'],
+        isKnown ? qualifiedNameErrors(name) : ['must be a standard resource type or fully qualified'],
       );
     }
 }

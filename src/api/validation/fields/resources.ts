@@ -2,24 +2,26 @@
 import type { ResourceRequirements } from '../../objects/container.ts';
 import type { PodSpec } from '../../objects/pod.ts';
 import type { LimitRangeItem, ResourceQuota } from '../../objects/policy.ts';
-import { amountsOf, podRequests } from '../../pod-requests.ts';
+import { parseResourceAmounts, podRequests } from '../../pod-requests.ts';
 import { isQuantity, parseQuantity } from '../../quantity.ts';
-import type { Causes } from '../causes.ts';
+import type { ValidationCauses } from '../causes.ts';
 import { validateResources } from '../container.ts';
 import { isQuotaResource } from '../policy.ts';
 import { isExtendedResource } from '../vocabulary.ts';
-import { containerResource, keys, must, type RuleTable } from './checks.ts';
+import { checkContainerResourceName, checkMapKeys, type FieldRuleTable, mustSatisfy } from './checks.ts';
 
 const HUGE_PAGES = 'hugepages-';
-const notOfQuotas = must(
+const notOfQuotas = mustSatisfy(
   (name: string) => !isExtendedResource(name) || !name.startsWith('requests.'),
   "an extended resource must not start with 'requests.'",
 );
 
-export const RESOURCE_RULES: RuleTable = {
+export const RESOURCE_FIELD_RULES: FieldRuleTable = {
   'core.v1.PodSpec': { whole: [ownResources, containersFit] },
   'core.v1.Container': { fields: { resources: [notOvercommitted, hugePages] } },
-  'core.v1.ResourceRequirements': { fields: { 'limits requests': [keys(containerResource), keys(notOfQuotas)] } },
+  'core.v1.ResourceRequirements': {
+    fields: { 'limits requests': [checkMapKeys(checkContainerResourceName), checkMapKeys(notOfQuotas)] },
+  },
   'core.v1.LimitRangeItem': { whole: [reachableRatio, defaultsNotOvercommitted] },
   'core.v1.ResourceQuota': { whole: [scopes] },
 };
@@ -33,7 +35,11 @@ const nanoOf = (text: string | undefined): bigint | undefined =>
  */
 const isExclusive = (name: string): boolean => isExtendedResource(name) || name.startsWith(HUGE_PAGES);
 
-function notOvercommitted(causes: Causes, field: string, { requests = {}, limits = {} }: ResourceRequirements): void {
+function notOvercommitted(
+  causes: ValidationCauses,
+  field: string,
+  { requests = {}, limits = {} }: ResourceRequirements,
+): void {
   for (const [name, request] of Object.entries(requests)) {
     if (!isExclusive(name)) continue;
     const limit = limits[name];
@@ -44,7 +50,7 @@ function notOvercommitted(causes: Causes, field: string, { requests = {}, limits
   }
 }
 
-function hugePages(causes: Causes, field: string, resources: ResourceRequirements): void {
+function hugePages(causes: ValidationCauses, field: string, resources: ResourceRequirements): void {
   let hasPages = false;
   let hasOthers = false;
   for (const sort of ['limits', 'requests'] as const)
@@ -59,7 +65,7 @@ function hugePages(causes: Causes, field: string, resources: ResourceRequirement
   if (hasPages && !hasOthers) causes.forbidden(field, 'huge pages require cpu or memory');
 }
 
-function ownResources(causes: Causes, field: string, { resources, os }: PodSpec): void {
+function ownResources(causes: ValidationCauses, field: string, { resources, os }: PodSpec): void {
   if (resources === undefined) return;
   if (os?.name === 'windows') {
     causes.forbidden(`${field}.resources`, 'may not be set for a windows pod');
@@ -80,13 +86,13 @@ function ownResources(causes: Causes, field: string, { resources, os }: PodSpec)
  * (KEP-2837).
  */
 function containersFit(
-  causes: Causes,
+  causes: ValidationCauses,
   field: string,
   { resources, containers = [], initContainers }: Partial<PodSpec>,
 ): void {
   if (resources === undefined) return;
   const needed = podRequests({ metadata: {}, spec: { containers, initContainers } });
-  for (const [name, amount] of Object.entries(amountsOf(resources.requests)))
+  for (const [name, amount] of Object.entries(parseResourceAmounts(resources.requests)))
     if (amount < (needed[name] ?? -Infinity))
       causes.invalid(
         `${field}.resources.requests[${name}]`,
@@ -103,7 +109,11 @@ function containersFit(
         );
 }
 
-function reachableRatio(causes: Causes, field: string, { min, max, maxLimitRequestRatio = {} }: LimitRangeItem): void {
+function reachableRatio(
+  causes: ValidationCauses,
+  field: string,
+  { min, max, maxLimitRequestRatio = {} }: LimitRangeItem,
+): void {
   for (const [name, ratio] of Object.entries(maxLimitRequestRatio)) {
     const least = nanoOf(min?.[name]);
     const most = nanoOf(max?.[name]);
@@ -112,7 +122,7 @@ function reachableRatio(causes: Causes, field: string, { min, max, maxLimitReque
   }
 }
 
-function defaultsNotOvercommitted(causes: Causes, field: string, item: LimitRangeItem): void {
+function defaultsNotOvercommitted(causes: ValidationCauses, field: string, item: LimitRangeItem): void {
   for (const [name, request] of Object.entries(item.defaultRequest ?? {})) {
     const limit = item.default?.[name];
     if (isExclusive(name) && limit !== undefined && nanoOf(limit) !== nanoOf(request))
@@ -128,7 +138,7 @@ const OF_SCOPE: ReadonlyMap<string, RegExp> = new Map([
 ]);
 const WITHOUT_VALUES = /^(?:(?:Not)?(?:Terminating|BestEffort)|CrossNamespacePodAffinity)$/;
 
-function scopes(causes: Causes, _root: string, { spec = {} }: ResourceQuota): void {
+function scopes(causes: ValidationCauses, _root: string, { spec = {} }: ResourceQuota): void {
   const standard = Object.keys(spec.hard ?? {}).filter(isQuotaResource);
   const check = (field: string, scope: string): void => {
     const foreign = standard.find((name) => !(OF_SCOPE.get(scope) ?? OF_PODS).test(name));

@@ -1,54 +1,69 @@
 /** Validation rules for security contexts, and for the namespaces that a Pod shares with its host. */
 import type { Container, SeccompProfile, SecurityContext } from '../../objects/container.ts';
 import type { PodSpec } from '../../objects/pod.ts';
-import type { Causes } from '../causes.ts';
-import { isLocalPath } from '../vocabulary.ts';
-import { between, each, known, must, oneOf, REQUIRED, subdomain, type RuleTable, type TypeRules } from './checks.ts';
-import { containersIn } from './pods.ts';
+import type { ValidationCauses } from '../causes.ts';
+import { isContainedRelativePath } from '../vocabulary.ts';
+import {
+  mustBeBetween,
+  checkEachItem,
+  checkEnumValue,
+  mustSatisfy,
+  mustBeOneOf,
+  FIELD_REQUIRED,
+  checkDnsSubdomain,
+  type FieldRuleTable,
+  type TypeFieldRules,
+} from './checks.ts';
+import { containersWithFieldPaths } from './pods.ts';
 
-const id = between(0, 2 ** 31 - 1);
-const PROFILE: TypeRules = { fields: { type: [REQUIRED, known] }, whole: [localProfile] };
+const id = mustBeBetween(0, 2 ** 31 - 1);
+const PROFILE: TypeFieldRules = { fields: { type: [FIELD_REQUIRED, checkEnumValue] }, whole: [localProfile] };
 const OF_LINUX =
   'appArmorProfile seLinuxOptions seccompProfile fsGroup fsGroupChangePolicy sysctls runAsUser runAsGroup supplementalGroups supplementalGroupsPolicy seLinuxChangePolicy capabilities readOnlyRootFilesystem privileged allowPrivilegeEscalation procMount'.split(
     ' ',
   );
 
-export const SECURITY_RULES: RuleTable = {
+export const SECURITY_FIELD_RULES: FieldRuleTable = {
   'core.v1.PodSpec': { whole: [operatingSystem, userNamespace, sharedSysctls, hostProcesses] },
   'core.v1.Container': { whole: [propagation] },
   'core.v1.PodSecurityContext': {
     fields: {
       'runAsUser runAsGroup fsGroup': [id],
-      supplementalGroups: [each(id)],
-      'fsGroupChangePolicy supplementalGroupsPolicy': [known],
-      seLinuxChangePolicy: [oneOf('MountOption', 'Recursive')],
+      supplementalGroups: [checkEachItem(id)],
+      'fsGroupChangePolicy supplementalGroupsPolicy': [checkEnumValue],
+      seLinuxChangePolicy: [mustBeOneOf('MountOption', 'Recursive')],
     },
   },
-  'core.v1.SecurityContext': { fields: { 'runAsUser runAsGroup': [id], procMount: [known] }, whole: [escalation] },
+  'core.v1.SecurityContext': {
+    fields: { 'runAsUser runAsGroup': [id], procMount: [checkEnumValue] },
+    whole: [escalation],
+  },
   'core.v1.WindowsSecurityContextOptions': {
     fields: {
-      gmsaCredentialSpecName: [subdomain],
-      runAsUserName: [must((name: string) => /^(?:[^\\]*\\)?[^\\]+$/.test(name), 'must be USER or DOMAIN\\USER')],
+      gmsaCredentialSpecName: [checkDnsSubdomain],
+      runAsUserName: [
+        mustSatisfy((name: string) => /^(?:[^\\]*\\)?[^\\]+$/.test(name), 'must be USER or DOMAIN\\USER'),
+      ],
     },
   },
   'core.v1.SeccompProfile': PROFILE,
   'core.v1.AppArmorProfile': PROFILE,
 };
 
-function localProfile(causes: Causes, field: string, { type, localhostProfile: name }: SeccompProfile): void {
+function localProfile(causes: ValidationCauses, field: string, { type, localhostProfile: name }: SeccompProfile): void {
   const path = `${field}.localhostProfile`;
   if (type !== 'Localhost') {
     const isJudged = type === 'RuntimeDefault' || type === 'Unconfined' || field.endsWith('seccompProfile');
     if (name !== undefined && isJudged) causes.invalid(path, name, 'can only be set when type is Localhost');
   } else if (name === undefined || (name === '' && field.endsWith('appArmorProfile')))
     causes.required(path, 'must be set when type is Localhost');
-  else if (field.endsWith('seccompProfile') && !isLocalPath(name))
+  else if (field.endsWith('seccompProfile') && !isContainedRelativePath(name))
     causes.invalid(path, name, "must be a relative path without '..'");
   else if (field.endsWith('appArmorProfile') && name.trim() !== name)
     causes.invalid(path, name, 'must not be padded with whitespace');
 }
 
-function escalation(causes: Causes, field: string, context: SecurityContext): void {
+function escalation(causes: ValidationCauses, field: string, context: SecurityContext): void {
   if (context.allowPrivilegeEscalation !== false) return;
   const start = 'cannot set `allowPrivilegeEscalation` to false and';
   if (context.privileged === true) causes.invalidTogether(field, `${start} \`privileged\` to true`);
@@ -56,7 +71,7 @@ function escalation(causes: Causes, field: string, context: SecurityContext): vo
     causes.invalidTogether(field, `${start} \`capabilities.Add\` CAP_SYS_ADMIN`);
 }
 
-function propagation(causes: Causes, field: string, { volumeMounts = [], securityContext }: Container): void {
+function propagation(causes: ValidationCauses, field: string, { volumeMounts = [], securityContext }: Container): void {
   for (const [index, { mountPropagation }] of volumeMounts.entries())
     if (mountPropagation === 'Bidirectional' && securityContext?.privileged !== true)
       causes.forbidden(
@@ -65,23 +80,23 @@ function propagation(causes: Causes, field: string, { volumeMounts = [], securit
       );
 }
 
-function operatingSystem(causes: Causes, field: string, spec: PodSpec): void {
+function operatingSystem(causes: ValidationCauses, field: string, spec: PodSpec): void {
   const system = spec.os?.name;
   if (system !== 'linux' && system !== 'windows') return;
   for (const name of ['hostUsers', 'shareProcessNamespace', 'hostPID', 'hostIPC'] as const)
     if (system === 'windows' && spec[name] !== undefined)
       causes.forbidden(`${field}.${name}`, 'cannot be set for a windows pod');
   const foreign = system === 'linux' ? ['windowsOptions'] : OF_LINUX;
-  for (const [path, { securityContext = {} }] of [[field, spec] as const, ...containersIn(field, spec)])
+  for (const [path, { securityContext = {} }] of [[field, spec] as const, ...containersWithFieldPaths(field, spec)])
     for (const name of foreign)
       if ((securityContext as Record<string, unknown>)[name] !== undefined)
         causes.forbidden(`${path}.securityContext.${name}`, `cannot be set for a ${system} pod`);
 }
 
 /** Checks that either all or none of a Windows Pod's containers are host processes. */
-function hostProcesses(causes: Causes, field: string, spec: PodSpec): void {
+function hostProcesses(causes: ValidationCauses, field: string, spec: PodSpec): void {
   const ofPod = spec.securityContext?.windowsOptions?.hostProcess;
-  const all = containersIn(field, spec).map(([path, { securityContext }]) => {
+  const all = containersWithFieldPaths(field, spec).map(([path, { securityContext }]) => {
     const own = securityContext?.windowsOptions?.hostProcess;
     if (own !== undefined && ofPod !== undefined && own !== ofPod)
       causes.invalid(`${path}.securityContext.windowsOptions.hostProcess`, own, "must be the same as the Pod's");
@@ -92,11 +107,11 @@ function hostProcesses(causes: Causes, field: string, spec: PodSpec): void {
   if (spec.hostNetwork !== true) causes.invalid(`${field}.hostNetwork`, false, 'must be true for host processes');
 }
 
-function userNamespace(causes: Causes, field: string, spec: PodSpec): void {
+function userNamespace(causes: ValidationCauses, field: string, spec: PodSpec): void {
   const why = 'when `hostUsers` is false';
   for (const shared of ['hostNetwork', 'hostPID', 'hostIPC'] as const)
     if (spec.hostUsers === false && spec[shared] === true) causes.forbidden(`${field}.${shared}`, why);
-  for (const [path, { volumeDevices = [], securityContext }] of containersIn(field, spec)) {
+  for (const [path, { volumeDevices = [], securityContext }] of containersWithFieldPaths(field, spec)) {
     if (spec.hostUsers === false && volumeDevices.length > 0) causes.forbidden(`${path}.volumeDevices`, why);
     if (spec.hostUsers !== false && securityContext?.procMount === 'Unmasked')
       causes.invalid(`${path}.securityContext.procMount`, 'Unmasked', '`hostUsers` must be false to use `Unmasked`');
@@ -104,7 +119,7 @@ function userNamespace(causes: Causes, field: string, spec: PodSpec): void {
 }
 
 /** Rejects sysctls for a namespace that the Pod shares with the host, since they would change the host's settings. */
-function sharedSysctls(causes: Causes, field: string, spec: PodSpec): void {
+function sharedSysctls(causes: ValidationCauses, field: string, spec: PodSpec): void {
   for (const [index, { name = '' }] of (spec.securityContext?.sysctls ?? []).entries()) {
     const shared = /^net[./]/.test(name)
       ? 'hostNetwork'

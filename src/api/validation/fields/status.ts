@@ -2,38 +2,38 @@
  * Validation rules for status fields. They matter because controllers and proxies act on what other clients write
  * there.
  */
-import { isDns1123Subdomain, isIp, isQualifiedName, isDns1035Label } from '../../names.ts';
+import { dns1123SubdomainErrors, ipAddressErrors, qualifiedNameErrors, dns1035LabelErrors } from '../../names.ts';
 import type { ResourceClaim } from '../../objects/devices.ts';
 import type { Job } from '../../objects/jobs.ts';
 import type { Namespace } from '../../objects/namespace.ts';
 import type { Pod } from '../../objects/pod.ts';
-import type { Causes } from '../causes.ts';
+import type { ValidationCauses } from '../causes.ts';
 import { validateDriverName } from '../storage.ts';
-import { hasFraction, isExtendedResource } from '../vocabulary.ts';
+import { isExtendedResource, isFractionalQuantity } from '../vocabulary.ts';
 import {
-  atLeast,
-  ip,
-  keys,
-  nonNegativeQuantity,
-  oneOf,
-  qualified,
-  REQUIRED,
-  subdomain,
-  text,
-  unique,
-  values,
-  type RuleTable,
+  mustBeAtLeast,
+  checkIpAddress,
+  checkMapKeys,
+  checkNonNegativeQuantity,
+  mustBeOneOf,
+  checkQualifiedName,
+  FIELD_REQUIRED,
+  checkDnsSubdomain,
+  stringCheck,
+  mustHaveUniqueItems,
+  checkMapValues,
+  type FieldRuleTable,
   type StructCheck,
-  EVEN_EMPTY,
-  known,
-  label,
-  must,
+  CHECK_EVEN_IF_EMPTY,
+  checkEnumValue,
+  checkDnsLabel,
+  mustSatisfy,
 } from './checks.ts';
-import { onePerFamily } from './network.ts';
+import { checkOnePerIpFamily } from './network.ts';
 
-const count = [atLeast(0)];
-const hostname = text((name) =>
-  isIp(name).length === 0 ? ['must be a DNS name, not an IP address'] : isDns1123Subdomain(name),
+const count = [mustBeAtLeast(0)];
+const hostname = stringCheck((name) =>
+  ipAddressErrors(name).length === 0 ? ['must be a DNS name, not an IP address'] : dns1123SubdomainErrors(name),
 );
 const RESIZE_STATES = [
   'ControllerResizeInProgress',
@@ -53,7 +53,7 @@ const within =
   };
 
 const AUTOSCALER = { fields: { 'currentReplicas desiredReplicas': count } };
-const indexes = must(
+const indexes = mustSatisfy(
   (list: string) => /^(?:\d+(?:-\d+)?(?:,\d+(?:-\d+)?)*)?$/.test(list),
   'must be a list of indexes, such as 1,3-5',
 );
@@ -65,41 +65,45 @@ const REPLICA_SET = {
   whole: [within('replicas', 'readyReplicas', 'availableReplicas', 'fullyLabeledReplicas'), AVAILABLE],
 };
 
-export const STATUS_RULES: RuleTable = {
+export const STATUS_FIELD_RULES: FieldRuleTable = {
   'core.v1.Pod': { whole: [podStatus] },
   'core.v1.PodStatus': {
     fields: {
-      'podIP hostIP': [ip],
-      'podIPs hostIPs': [onePerFamily],
-      nominatedNodeName: [subdomain],
+      'podIP hostIP': [checkIpAddress],
+      'podIPs hostIPs': [checkOnePerIpFamily],
+      nominatedNodeName: [checkDnsSubdomain],
       observedGeneration: count,
     },
     whole: [firstHostIp],
   },
-  'core.v1.PodIP': { fields: { ip: [EVEN_EMPTY, ip] } },
-  'core.v1.HostIP': { fields: { ip: [EVEN_EMPTY, ip] } },
-  'core.v1.PodCondition': { fields: { type: [EVEN_EMPTY, qualified], observedGeneration: count } },
+  'core.v1.PodIP': { fields: { ip: [CHECK_EVEN_IF_EMPTY, checkIpAddress] } },
+  'core.v1.HostIP': { fields: { ip: [CHECK_EVEN_IF_EMPTY, checkIpAddress] } },
+  'core.v1.PodCondition': { fields: { type: [CHECK_EVEN_IF_EMPTY, checkQualifiedName], observedGeneration: count } },
   'core.v1.PodExtendedResourceClaimStatus': {
-    fields: { requestMappings: [REQUIRED], resourceClaimName: [REQUIRED, subdomain] },
+    fields: { requestMappings: [FIELD_REQUIRED], resourceClaimName: [FIELD_REQUIRED, checkDnsSubdomain] },
   },
-  'core.v1.ContainerExtendedResourceRequest': { fields: { 'containerName requestName': [EVEN_EMPTY, label] } },
+  'core.v1.ContainerExtendedResourceRequest': {
+    fields: { 'containerName requestName': [CHECK_EVEN_IF_EMPTY, checkDnsLabel] },
+  },
   'core.v1.Namespace': { whole: [namespacePhase] },
   'core.v1.NodeStatus': {
     fields: {
-      'capacity allocatable': [values(nonNegativeQuantity), wholeDevices],
-      addresses: [unique('type', 'address')],
+      'capacity allocatable': [checkMapValues(checkNonNegativeQuantity), wholeDevices],
+      addresses: [mustHaveUniqueItems('type', 'address')],
     },
   },
   'core.v1.LoadBalancerIngress': { fields: { hostname: [hostname] }, whole: [modeNeedsAddress] },
-  'networking.v1.IngressLoadBalancerIngress': { fields: { ip: [ip], hostname: [hostname] } },
+  'networking.v1.IngressLoadBalancerIngress': { fields: { ip: [checkIpAddress], hostname: [hostname] } },
   'core.v1.PersistentVolumeClaimStatus': {
     fields: {
-      'capacity allocatedResources': [values(nonNegativeQuantity)],
-      allocatedResources: [keys(qualified)],
-      allocatedResourceStatuses: [keys(qualified), values(oneOf(...RESIZE_STATES))],
+      'capacity allocatedResources': [checkMapValues(checkNonNegativeQuantity)],
+      allocatedResources: [checkMapKeys(checkQualifiedName)],
+      allocatedResourceStatuses: [checkMapKeys(checkQualifiedName), checkMapValues(mustBeOneOf(...RESIZE_STATES))],
     },
   },
-  'core.v1.ResourceQuotaStatus': { fields: { 'hard used': [keys(qualified), values(nonNegativeQuantity)] } },
+  'core.v1.ResourceQuotaStatus': {
+    fields: { 'hard used': [checkMapKeys(checkQualifiedName), checkMapValues(checkNonNegativeQuantity)] },
+  },
   'core.v1.ReplicationControllerStatus': REPLICA_SET,
   'apps.v1.ReplicaSetStatus': { ...REPLICA_SET, fields: { ...REPLICA_SET.fields, terminatingReplicas: count } },
   'apps.v1.DeploymentStatus': {
@@ -127,27 +131,30 @@ export const STATUS_RULES: RuleTable = {
   'autoscaling.v1.HorizontalPodAutoscalerStatus': AUTOSCALER,
   'autoscaling.v2.HorizontalPodAutoscalerStatus': AUTOSCALER,
   'storage.v1.VolumeError': { fields: { errorCode: count } },
-  'flowcontrol.v1.FlowSchemaCondition': { fields: { type: [REQUIRED] } },
-  'flowcontrol.v1.PriorityLevelConfigurationCondition': { fields: { type: [REQUIRED] } },
-  'apiregistration.v1.APIServiceCondition': { fields: { status: [EVEN_EMPTY, known] } },
+  'flowcontrol.v1.FlowSchemaCondition': { fields: { type: [FIELD_REQUIRED] } },
+  'flowcontrol.v1.PriorityLevelConfigurationCondition': { fields: { type: [FIELD_REQUIRED] } },
+  'apiregistration.v1.APIServiceCondition': { fields: { status: [CHECK_EVEN_IF_EMPTY, checkEnumValue] } },
   'admissionregistration.v1.ValidatingAdmissionPolicyStatus': { fields: { conditions: [conditions] } },
-  'admissionregistration.v1.ExpressionWarning': { fields: { 'fieldRef warning': [REQUIRED] } },
+  'admissionregistration.v1.ExpressionWarning': { fields: { 'fieldRef warning': [FIELD_REQUIRED] } },
   'apiextensions.v1.CustomResourceDefinitionStatus': { fields: { acceptedNames: [acceptedNames] } },
   'resource.v1.ResourceClaimStatus': { whole: [allocatedDevices] },
   'resource.v1.AllocatedDeviceStatus': {
     fields: {
-      driver: [EVEN_EMPTY, validateDriverName],
-      pool: [REQUIRED, text((name) => name.split('/').flatMap(isDns1123Subdomain))],
-      device: [EVEN_EMPTY, label],
+      driver: [CHECK_EVEN_IF_EMPTY, validateDriverName],
+      pool: [FIELD_REQUIRED, stringCheck((name) => name.split('/').flatMap(dns1123SubdomainErrors))],
+      device: [CHECK_EVEN_IF_EMPTY, checkDnsLabel],
       shareID: [
-        must((id: string) => /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/.test(id), 'must be a UUID in lower case'),
+        mustSatisfy(
+          (id: string) => /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/.test(id),
+          'must be a UUID in lower case',
+        ),
       ],
       conditions: [conditions],
     },
   },
 };
 
-function podStatus(causes: Causes, _root: string, { spec, status }: Pod): void {
+function podStatus(causes: ValidationCauses, _root: string, { spec, status }: Pod): void {
   for (const [index, { allocatedResourcesStatus }] of (status?.ephemeralContainerStatuses ?? []).entries())
     if (allocatedResourcesStatus !== undefined)
       causes.forbidden(
@@ -163,34 +170,42 @@ function podStatus(causes: Causes, _root: string, { spec, status }: Pod): void {
       );
 }
 
-function readyAreActive(causes: Causes, field: string, { ready = 0, active = 0 }: NonNullable<Job['status']>): void {
+function readyAreActive(
+  causes: ValidationCauses,
+  field: string,
+  { ready = 0, active = 0 }: NonNullable<Job['status']>,
+): void {
   if (ready > Math.max(active, 0)) causes.invalid(`${field}.ready`, ready, 'cannot be greater than status.active');
 }
 
-function firstHostIp(causes: Causes, field: string, { hostIP = '', hostIPs }: NonNullable<Pod['status']>): void {
+function firstHostIp(
+  causes: ValidationCauses,
+  field: string,
+  { hostIP = '', hostIPs }: NonNullable<Pod['status']>,
+): void {
   const first = hostIPs?.[0]?.ip ?? hostIP;
   if (first !== hostIP) causes.invalid(`${field}.hostIPs[0].ip`, first, 'must be equal to `hostIP`');
 }
 
-function namespacePhase(causes: Causes, _root: string, { metadata, status }: Namespace): void {
+function namespacePhase(causes: ValidationCauses, _root: string, { metadata, status }: Namespace): void {
   const phase = metadata.deletionTimestamp === undefined ? 'Active' : 'Terminating';
   if (status?.phase !== undefined && status.phase !== phase)
     causes.invalid('status.phase', status.phase, `must be ${phase}: it follows from deletionTimestamp`);
 }
 
 /** Validates a definition's acceptedNames, which discovery serves. */
-function acceptedNames(causes: Causes, field: string, names: Record<string, string | string[]>): void {
+function acceptedNames(causes: ValidationCauses, field: string, names: Record<string, string | string[]>): void {
   for (const [sort, given] of Object.entries(names))
     for (const [index, name] of (given === '' ? [] : [given].flat()).entries())
       causes.invalidEach(
         `${field}.${sort}${Array.isArray(given) ? `[${index}]` : ''}`,
         name,
-        isDns1035Label(/kind$/i.test(sort) ? name.toLowerCase() : name),
+        dns1035LabelErrors(/kind$/i.test(sort) ? name.toLowerCase() : name),
       );
 }
 
 function allocatedDevices(
-  causes: Causes,
+  causes: ValidationCauses,
   field: string,
   { allocation, devices = [] }: NonNullable<ResourceClaim['status']>,
 ): void {
@@ -204,24 +219,24 @@ function allocatedDevices(
       );
 }
 
-function wholeDevices(causes: Causes, field: string, amounts: Record<string, string>): void {
+function wholeDevices(causes: ValidationCauses, field: string, amounts: Record<string, string>): void {
   for (const [name, amount] of Object.entries(amounts))
-    if (isExtendedResource(name) && hasFraction(amount))
+    if (isExtendedResource(name) && isFractionalQuantity(amount))
       causes.invalid(`${field}[${name}]`, amount, 'must be an integer');
 }
 
-function modeNeedsAddress(causes: Causes, field: string, ingress: { ip?: string; ipMode?: string }): void {
+function modeNeedsAddress(causes: ValidationCauses, field: string, ingress: { ip?: string; ipMode?: string }): void {
   if (ingress.ipMode !== undefined && !ingress.ip)
     causes.forbidden(`${field}.ipMode`, 'may not be specified when `ip` is not set');
 }
 
-function conditions(causes: Causes, field: string, all: Record<string, string | undefined>[]): void {
+function conditions(causes: ValidationCauses, field: string, all: Record<string, string | undefined>[]): void {
   for (const [
     index,
     { type = '', status = '', reason = '', lastTransitionTime, observedGeneration },
   ] of all.entries()) {
     const path = `${field}[${index}]`;
-    causes.invalidEach(`${path}.type`, type, isQualifiedName(type));
+    causes.invalidEach(`${path}.type`, type, qualifiedNameErrors(type));
     causes.oneOf(`${path}.status`, status, ['False', 'True', 'Unknown']);
     if (!lastTransitionTime) causes.required(`${path}.lastTransitionTime`);
     causes.nonNegative(`${path}.observedGeneration`, Number(observedGeneration ?? 0));
@@ -235,7 +250,7 @@ function conditions(causes: Causes, field: string, all: Record<string, string | 
  * Validates a Job's status. Another controller may write it (`spec.managedBy`), and CronJobs and queues rely on these
  * rules (KEP-4368).
  */
-function jobStatus(causes: Causes, _root: string, { spec, status = {} }: Job): void {
+function jobStatus(causes: ValidationCauses, _root: string, { spec, status = {} }: Job): void {
   const has = (type: string): boolean =>
     status.conditions?.some((one) => one.type === type && one.status === 'True') === true;
   for (const [end, before] of [

@@ -1,26 +1,35 @@
 /**
  * Validation rules for vendor-specific volume sources. Kontiki mounts none of them, but stores them as Kubernetes does.
  */
-import type { Causes } from '../causes.ts';
-import { isLocalPath } from '../vocabulary.ts';
-import { between, keys, known, label, must, REQUIRED, type RuleTable, type TypeRules } from './checks.ts';
+import type { ValidationCauses } from '../causes.ts';
+import { isContainedRelativePath } from '../vocabulary.ts';
+import {
+  checkDnsLabel,
+  checkEnumValue,
+  checkMapKeys,
+  FIELD_REQUIRED,
+  type FieldRuleTable,
+  mustBeBetween,
+  mustSatisfy,
+  type TypeFieldRules,
+} from './checks.ts';
 
 type Source = Record<string, unknown>;
 
-const needs = (names: string, fields: TypeRules['fields'] = {}): TypeRules => ({
-  fields: { [names]: [REQUIRED], ...fields },
+const needs = (names: string, fields: TypeFieldRules['fields'] = {}): TypeFieldRules => ({
+  fields: { [names]: [FIELD_REQUIRED], ...fields },
 });
-const partition = [between(0, 255)];
+const partition = [mustBeBetween(0, 255)];
 
 /** The rules for volume sources that have a second type for PersistentVolumes. */
-const TWICE: Record<string, TypeRules> = {
+const TWICE: Record<string, TypeFieldRules> = {
   AzureFile: needs('secretName shareName'),
   CephFS: needs('monitors'),
   Cinder: needs('volumeID'),
   Flex: needs('driver', {
     options: [
-      keys(
-        must(
+      checkMapKeys(
+        mustSatisfy(
           (key: string) => !/^(?:[^/]*\.)?(?:kubernetes|k8s)\.io(?:\/|$)/i.test(key),
           'kubernetes.io and k8s.io are reserved',
         ),
@@ -30,10 +39,10 @@ const TWICE: Record<string, TypeRules> = {
   Glusterfs: needs('endpoints path'),
   RBD: needs('monitors image'),
   ScaleIO: needs('gateway system volumeName'),
-  StorageOS: needs('volumeName', { 'volumeName volumeNamespace': [label] }),
+  StorageOS: needs('volumeName', { 'volumeName volumeNamespace': [checkDnsLabel] }),
 };
 
-export const VENDOR_VOLUME_RULES: RuleTable = {
+export const VENDOR_VOLUME_RULES: FieldRuleTable = {
   ...Object.fromEntries(
     Object.entries(TWICE).flatMap(([name, rules]) => [
       [`core.v1.${name}VolumeSource`, rules],
@@ -41,12 +50,15 @@ export const VENDOR_VOLUME_RULES: RuleTable = {
     ]),
   ),
   'core.v1.AWSElasticBlockStoreVolumeSource': needs('volumeID', { partition }),
-  'core.v1.AzureDiskVolumeSource': { ...needs('diskName diskURI', { 'cachingMode kind': [known] }), whole: [diskUri] },
+  'core.v1.AzureDiskVolumeSource': {
+    ...needs('diskName diskURI', { 'cachingMode kind': [checkEnumValue] }),
+    whole: [diskUri],
+  },
   'core.v1.FCVolumeSource': { fields: { lun: partition }, whole: [fibreChannel] },
   'core.v1.FlockerVolumeSource': { whole: [dataset] },
   'core.v1.GCEPersistentDiskVolumeSource': needs('pdName', { partition }),
   'core.v1.GitRepoVolumeSource': needs('repository', {
-    directory: [must(isLocalPath, "must be a relative path without '..'")],
+    directory: [mustSatisfy(isContainedRelativePath, "must be a relative path without '..'")],
   }),
   'core.v1.PhotonPersistentDiskVolumeSource': needs('pdID'),
   'core.v1.PortworxVolumeSource': needs('volumeID'),
@@ -54,19 +66,23 @@ export const VENDOR_VOLUME_RULES: RuleTable = {
   'core.v1.VsphereVirtualDiskVolumeSource': needs('volumePath'),
 };
 
-function diskUri(causes: Causes, field: string, { kind, diskURI = '' }: { kind?: string; diskURI?: string }): void {
+function diskUri(
+  causes: ValidationCauses,
+  field: string,
+  { kind, diskURI = '' }: { kind?: string; diskURI?: string },
+): void {
   const start = kind === 'Managed' ? '/subscriptions/' : 'https://';
   if (!diskURI.startsWith(start)) causes.notSupported(`${field}.diskURI`, diskURI, [`${start}…`]);
 }
 
-function fibreChannel(causes: Causes, field: string, { targetWWNs, wwids, lun }: Source): void {
+function fibreChannel(causes: ValidationCauses, field: string, { targetWWNs, wwids, lun }: Source): void {
   const why = 'must specify either targetWWNs or wwids, but not both';
   if (targetWWNs === undefined && wwids === undefined) causes.required(`${field}.targetWWNs`, why);
   if (targetWWNs !== undefined && wwids !== undefined) causes.invalid(`${field}.targetWWNs`, targetWWNs, why);
   if (targetWWNs !== undefined && lun === undefined) causes.required(`${field}.lun`, 'is needed with targetWWNs');
 }
 
-function dataset(causes: Causes, field: string, { datasetName, datasetUUID }: Source): void {
+function dataset(causes: ValidationCauses, field: string, { datasetName, datasetUUID }: Source): void {
   const why = 'must specify either datasetName or datasetUUID, but not both';
   if (!datasetName && !datasetUUID) causes.required(field, why);
   if (datasetName && datasetUUID) causes.invalidTogether(field, why);

@@ -5,32 +5,52 @@
  * Owns: the walk through an object.
  * Read next: checks.ts (the check combinators), then the table of each area.
  */
-import { findType, typeOf, type FieldFacts } from '../../facts/facts.ts';
-import type { Causes } from '../causes.ts';
-import { ANNOTATION_RULES } from './annotations.ts';
-import { EVEN_EMPTY, REQUIRED, type Check, type RuleTable, type StructCheck } from './checks.ts';
-import { DEFINITION_RULES } from './definitions.ts';
-import { DEVICE_RULES } from './devices.ts';
-import { NETWORK_RULES } from './network.ts';
-import { POD_RULES } from './pods.ts';
-import { POLICY_RULES } from './policy.ts';
-import { RESOURCE_RULES } from './resources.ts';
-import { SECURITY_RULES } from './security.ts';
-import { STATUS_RULES } from './status.ts';
-import { STORAGE_RULES } from './storage.ts';
+import { findTypeSchema, requireTypeSchema, type FieldSchema } from '../../facts/facts.ts';
+import type { ValidationCauses } from '../causes.ts';
+import { ANNOTATION_FIELD_RULES } from './annotations.ts';
+import {
+  CHECK_EVEN_IF_EMPTY,
+  FIELD_REQUIRED,
+  type FieldCheck,
+  type FieldRuleTable,
+  type StructCheck,
+} from './checks.ts';
+import { CRD_FIELD_RULES } from './definitions.ts';
+import { DEVICE_FIELD_RULES } from './devices.ts';
+import { NETWORK_FIELD_RULES } from './network.ts';
+import { POD_FIELD_RULES } from './pods.ts';
+import { POLICY_FIELD_RULES } from './policy.ts';
+import { RESOURCE_FIELD_RULES } from './resources.ts';
+import { SECURITY_FIELD_RULES } from './security.ts';
+import { STATUS_FIELD_RULES } from './status.ts';
+import { STORAGE_FIELD_RULES } from './storage.ts';
 import { VENDOR_VOLUME_RULES } from './vendor-volumes.ts';
-import { WORKLOAD_RULES } from './workloads.ts';
+import { WORKLOAD_FIELD_RULES } from './workloads.ts';
 
-export const RULE_TABLES: readonly RuleTable[] = [
-  ...[POD_RULES, SECURITY_RULES, WORKLOAD_RULES, STORAGE_RULES, VENDOR_VOLUME_RULES, NETWORK_RULES],
-  ...[RESOURCE_RULES, ANNOTATION_RULES, POLICY_RULES, DEVICE_RULES, DEFINITION_RULES, STATUS_RULES],
+export const FIELD_RULE_TABLES: readonly FieldRuleTable[] = [
+  ...[
+    POD_FIELD_RULES,
+    SECURITY_FIELD_RULES,
+    WORKLOAD_FIELD_RULES,
+    STORAGE_FIELD_RULES,
+    VENDOR_VOLUME_RULES,
+    NETWORK_FIELD_RULES,
+  ],
+  ...[
+    RESOURCE_FIELD_RULES,
+    ANNOTATION_FIELD_RULES,
+    POLICY_FIELD_RULES,
+    DEVICE_FIELD_RULES,
+    CRD_FIELD_RULES,
+    STATUS_FIELD_RULES,
+  ],
 ];
 
 interface Member {
-  facts: FieldFacts;
+  facts: FieldSchema;
   isRequired: boolean;
   judgesEmpty: boolean;
-  checks: Check[];
+  checks: FieldCheck[];
   below: Plan | undefined;
 }
 
@@ -51,14 +71,14 @@ const PLANS = new Map<string, Plan>();
  * Validates an object against the rule tables. `only` restricts this to the one top-level member that the write can
  * have changed.
  */
-export function checkFields(causes: Causes, typeName: string, object: object, only?: string): void {
-  if (findType(typeName) === undefined) return;
+export function checkFieldRules(causes: ValidationCauses, typeName: string, object: object, only?: string): void {
+  if (findTypeSchema(typeName) === undefined) return;
   const plan = planOf(typeName);
   const members = only === undefined ? plan.members : plan.members.filter(({ facts }) => facts.name === only);
   walk(causes, { ...plan, members }, '', object);
 }
 
-function walk(causes: Causes, { members, whole }: Plan, path: string, struct: object): void {
+function walk(causes: ValidationCauses, { members, whole }: Plan, path: string, struct: object): void {
   for (const { facts, isRequired, judgesEmpty, checks, below } of members) {
     const value = (struct as Record<string, unknown>)[facts.name] ?? (judgesEmpty ? '' : undefined);
     const isEmpty = value === undefined || value === '';
@@ -81,20 +101,20 @@ function walk(causes: Causes, { members, whole }: Plan, path: string, struct: ob
 function planOf(typeName: string): Plan {
   const ready = PLANS.get(typeName);
   if (ready !== undefined) return ready;
-  const own = RULE_TABLES.flatMap((table) => table[typeName.split('.').slice(-3).join('.')] ?? []);
+  const own = FIELD_RULE_TABLES.flatMap((table) => table[typeName.split('.').slice(-3).join('.')] ?? []);
   const plan: Plan = { members: [], whole: own.flatMap(({ whole = [] }) => whole), isEmpty: false };
   PLANS.set(typeName, plan);
   const rows = own.flatMap(({ fields = {} }) => Object.entries(fields));
-  for (const facts of typeOf(typeName).fields) {
+  for (const facts of requireTypeSchema(typeName).fields) {
     const rules = rows.flatMap(([names, some]) => (names.split(' ').includes(facts.name) ? some : []));
-    const inner = findType(facts.type) === undefined ? undefined : planOf(facts.type);
+    const inner = findTypeSchema(facts.type) === undefined ? undefined : planOf(facts.type);
     const below = inner?.isEmpty === false ? inner : undefined;
     const checks = rules.filter((rule) => typeof rule === 'function');
     if (rules.length > 0 || below !== undefined)
       plan.members.push({
         facts,
-        isRequired: rules.includes(REQUIRED),
-        judgesEmpty: rules.includes(EVEN_EMPTY),
+        isRequired: rules.includes(FIELD_REQUIRED),
+        judgesEmpty: rules.includes(CHECK_EVEN_IF_EMPTY),
         checks,
         below,
       });

@@ -1,54 +1,56 @@
 /** Validation rules for the fields of workloads and their autoscalers, apart from those of their Pods. */
 import { isTimeZone } from '../../cron-times.ts';
-import { isDns1123Label } from '../../names.ts';
+import { dns1123LabelErrors } from '../../names.ts';
 import type { CrossVersionObjectReference } from '../../objects/autoscaling-v2.ts';
 import type { Job } from '../../objects/jobs.ts';
 import type { ReplicationController, StatefulSet } from '../../objects/workloads.ts';
 import { JOB_NAME_LABEL, JOB_UID_LABEL } from '../../well-known.ts';
-import { validateOwnLabels } from '../batch.ts';
-import type { Causes } from '../causes.ts';
+import { validateGeneratedJobLabels } from '../batch.ts';
+import type { ValidationCauses } from '../causes.ts';
 import {
-  atMostBytes,
-  containerResource,
-  label,
-  nonNegativeQuantity,
-  urlPath,
-  type RuleTable,
-  type TypeRules,
-  must,
+  mustHaveAtMostBytes,
+  checkContainerResourceName,
+  checkDnsLabel,
+  checkNonNegativeQuantity,
+  checkUrlPath,
+  type FieldRuleTable,
+  type TypeFieldRules,
+  mustSatisfy,
 } from './checks.ts';
 
-const AUTOSCALER: TypeRules = { fields: { scaleTargetRef: [targetGroup] } };
+const AUTOSCALER: TypeFieldRules = { fields: { scaleTargetRef: [targetGroup] } };
 
-export const WORKLOAD_RULES: RuleTable = {
+export const WORKLOAD_FIELD_RULES: FieldRuleTable = {
   'apps.v1.StatefulSet': { whole: [memberNames] },
   'apps.v1.ControllerRevision': { fields: { data: [revisionData] } },
   'batch.v1.Job': { whole: [generatedSelector] },
-  'batch.v1.JobSpec': { fields: { managedBy: [atMostBytes(63), urlPath] } },
+  'batch.v1.JobSpec': { fields: { managedBy: [mustHaveAtMostBytes(63), checkUrlPath] } },
   'batch.v1.CronJobSpec': {
-    fields: { timeZone: [must(hasExactCase, 'unknown time zone: capital letters matter, as in Europe/Berlin')] },
+    fields: { timeZone: [mustSatisfy(hasExactCase, 'unknown time zone: capital letters matter, as in Europe/Berlin')] },
   },
   'core.v1.ReplicationController': { whole: [noDeadline] },
   'autoscaling.v1.HorizontalPodAutoscalerSpec': AUTOSCALER,
   'autoscaling.v2.HorizontalPodAutoscalerSpec': AUTOSCALER,
-  'autoscaling.v2.HPAScalingRules': { fields: { tolerance: [nonNegativeQuantity] } },
-  'autoscaling.v2.ContainerResourceMetricSource': { fields: { container: [label], name: [containerResource] } },
+  'autoscaling.v2.HPAScalingRules': { fields: { tolerance: [checkNonNegativeQuantity] } },
+  'autoscaling.v2.ContainerResourceMetricSource': {
+    fields: { container: [checkDnsLabel], name: [checkContainerResourceName] },
+  },
 };
 
 /** Validates the names of a StatefulSet and its claim templates, which become Pod host names and volume names. */
-function memberNames(causes: Causes, _root: string, { metadata, spec }: StatefulSet): void {
+function memberNames(causes: ValidationCauses, _root: string, { metadata, spec }: StatefulSet): void {
   if (metadata.name?.includes('.') === true) causes.invalid('metadata.name', metadata.name, 'must not contain dots');
   for (const [index, template] of (spec?.volumeClaimTemplates ?? []).entries()) {
     const name = template.metadata?.name ?? '';
-    causes.invalidEach(`spec.volumeClaimTemplates[${index}].metadata.name`, name, isDns1123Label(name));
+    causes.invalidEach(`spec.volumeClaimTemplates[${index}].metadata.name`, name, dns1123LabelErrors(name));
   }
 }
 
 /** Checks that a Job's selector is the generated one, since any other label could select the Pods of another Job. */
-function generatedSelector(causes: Causes, _root: string, job: Job): void {
+function generatedSelector(causes: ValidationCauses, _root: string, job: Job): void {
   const { metadata, spec } = job;
   if (spec?.manualSelector !== true && spec?.selector !== undefined && metadata.uid)
-    validateOwnLabels(causes, job, { uidKey: 'controller-uid', nameKey: 'job-name' });
+    validateGeneratedJobLabels(causes, job, { uidKey: 'controller-uid', nameKey: 'job-name' });
   const generated = [JOB_UID_LABEL, JOB_NAME_LABEL, 'controller-uid', 'job-name'];
   if (
     spec?.manualSelector !== true &&
@@ -70,11 +72,11 @@ function hasExactCase(zone: string): boolean {
   return known.toLowerCase() === zone.toLowerCase() ? known === zone : !/(?:^|\/)[a-z]/.test(zone);
 }
 
-function revisionData(causes: Causes, field: string, data: unknown): void {
+function revisionData(causes: ValidationCauses, field: string, data: unknown): void {
   if (typeof data !== 'object' || Array.isArray(data)) causes.required(field, 'must be a valid JSON object');
 }
 
-function noDeadline(causes: Causes, _root: string, { spec }: ReplicationController): void {
+function noDeadline(causes: ValidationCauses, _root: string, { spec }: ReplicationController): void {
   if (spec?.template?.spec?.activeDeadlineSeconds !== undefined)
     causes.forbidden(
       'spec.template.spec.activeDeadlineSeconds',
@@ -82,7 +84,11 @@ function noDeadline(causes: Causes, _root: string, { spec }: ReplicationControll
     );
 }
 
-function targetGroup(causes: Causes, field: string, { apiVersion = '', kind }: CrossVersionObjectReference): void {
+function targetGroup(
+  causes: ValidationCauses,
+  field: string,
+  { apiVersion = '', kind }: CrossVersionObjectReference,
+): void {
   if (!apiVersion.includes('/') && kind !== 'ReplicationController')
     causes.invalid(`${field}.apiVersion`, apiVersion, 'apiVersion must specify API group');
 }

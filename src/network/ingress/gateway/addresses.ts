@@ -4,7 +4,7 @@
  * Pure.
  * Read next: keeper.ts, which writes what is planned here.
  */
-import { isInPool, parseAddressRange } from '#src/api/address-pool.ts';
+import { isInAddressPool, parseAddressRange } from '#src/api/address-pool.ts';
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';
@@ -178,7 +178,7 @@ export function pooledAddressing(gateway: Gateway, service: Service | undefined,
   const wanted = wantedAddresses(gateway);
   const ranges = pool.flatMap((text) => parseAddressRange(text) ?? []);
   const given = (service?.status?.loadBalancer?.ingress ?? []).flatMap(({ ip }) => ip ?? []);
-  const bad = wanted.filter((one, i) => i > 0 || !isInPool(ranges, one));
+  const bad = wanted.filter((one, i) => i > 0 || !isInAddressPool(ranges, one));
   const unusable = (message: string): Addressing => ({
     addresses: typed(wanted.length === 0 ? given : given.filter((one) => wanted.includes(one))),
     problem: { reason: 'AddressNotUsable', message },

@@ -1,7 +1,7 @@
 /** Explains an object that runs in several clusters of a federation: which cluster is blocking it. */
 import { isApiError } from '#src/api/api-error.ts';
 import { findCondition, type ConditionLike, type KubeObject } from '#src/api/object.ts';
-import { BINDING_CURRENT, HERE_ANNOTATION } from '#src/api/well-known.ts';
+import { BINDING_CURRENT_CONDITION, LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
 import type { Sources } from './finding.ts';
 import type { Explanation, Link, Look, Named } from './read-objects.ts';
 
@@ -27,12 +27,12 @@ interface Spread {
 export async function explainSpread(named: Named, look: Look, sources: Sources): Promise<Spread | undefined> {
   const { kind, object } = named;
   const { name = '', namespace = '', annotations } = object.metadata ?? {};
-  if (annotations?.[HERE_ANNOTATION] === undefined) return undefined;
+  if (annotations?.[LOCAL_SHARE_ANNOTATION] === undefined) return undefined;
   const binding = await bindingOf(named, look);
   if (binding === 'none') return { elsewhere: unplaced(named), chain: [] };
   if (binding === undefined) return undefined;
   const clusters = (binding.spec.clusters ?? []).map((one) => one.name).join(', ');
-  const current = findCondition(binding.status?.conditions, BINDING_CURRENT);
+  const current = findCondition(binding.status?.conditions, BINDING_CURRENT_CONDITION);
   const old = current?.status === 'False' ? current.message : undefined;
   const link: Link = {
     kind: kind.kind,

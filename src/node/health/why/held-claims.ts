@@ -5,8 +5,8 @@
 import { isApiError } from '#src/api/api-error.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
-import { claimsOf } from '#src/api/volume-binding.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
+import { volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import type { Finding } from './finding.ts';
 import type { Look } from './read-objects.ts';
 
@@ -14,7 +14,7 @@ import type { Look } from './read-objects.ts';
 export async function explainHeldClaim(pod: Pod, look: Look): Promise<Omit<Finding, 'state'> | undefined> {
   if (hasStarted(pod)) return undefined;
   try {
-    for (const name of claimsOf(pod)) {
+    for (const name of volumeClaimNamesOf(pod)) {
       const holder = await holderOf(name, pod, look);
       if (holder === undefined) continue;
       const waitsFor = `claim ${name}, which is ReadWriteOnce and used by Pod ${holder.metadata.name} on node ${holder.spec?.nodeName}`;
@@ -46,8 +46,8 @@ async function holderOf(name: string, pod: Pod, look: Look): Promise<Pod | undef
     (other) =>
       other.spec?.nodeName !== pod.spec?.nodeName &&
       hasStarted(other) &&
-      !hasEnded(other) &&
-      claimsOf(other).includes(name),
+      !isPodTerminal(other) &&
+      volumeClaimNamesOf(other).includes(name),
   );
 }
 

@@ -1,5 +1,5 @@
 /** Finds the node problems that affect a Service, an Ingress or a Pod. Pure. */
-import { problemsOf } from '#src/api/node-problems.ts';
+import { nodeProblemsOf } from '#src/api/node-problems.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Problem } from '#src/base/ports/problems.ts';
 import { problemText } from '#src/base/problems.ts';
@@ -33,7 +33,7 @@ export const isConcerned = (kind: string): boolean => kind === 'Node' || Object.
 /** Returns the node problems that affect objects of a kind, with those that block new Pods first. */
 export const problemsConcerning = (kind: string, nodes: readonly Node[]): NodeProblem[] =>
   nodes
-    .flatMap((node) => problemsOf(node).map((problem) => ({ node: node.metadata.name ?? '', ...problem })))
+    .flatMap((node) => nodeProblemsOf(node).map((problem) => ({ node: node.metadata.name ?? '', ...problem })))
     .filter(({ part }) => kind === 'Node' || PARTS[kind]?.includes(part))
     .toSorted((a, b) => Number(b.blocks === 'new-pods') - Number(a.blocks === 'new-pods'));
 

@@ -1,13 +1,19 @@
 /** Explains claims, volumes, Nodes and Namespaces, and any other kind from its conditions and finalizers. */
 import { deviceClaimsOf } from '#src/api/device-claims.ts';
-import { shortagesOf } from '#src/api/evictions.ts';
+import { nodePressuresOf } from '#src/api/evictions.ts';
 import { findCondition, type ConditionLike, type KubeObject } from '#src/api/object.ts';
 import type { ResourceClaim } from '#src/api/objects/devices.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
-import { claimsOf, classOf, isBound, REPLICATED, waitsForPod } from '#src/api/volume-binding.ts';
+import {
+  isClaimBound,
+  REPLICATED_VOLUME_DRIVER,
+  storageClassNameOf,
+  volumeClaimNamesOf,
+  waitsForFirstConsumer,
+} from '#src/api/volume-binding.ts';
 import type { ActorSaid, Explainer, Finding, Sources } from './finding.ts';
 import { explainIngress } from './ingresses.ts';
 import type { Look } from './read-objects.ts';
@@ -53,21 +59,21 @@ async function explainClaim(
   const { metadata, status } = claim;
   const namespace = metadata.namespace ?? '';
   const users = async (): Promise<Pod[]> =>
-    (await look.list<Pod>('pods', namespace)).filter((pod) => claimsOf(pod).includes(metadata.name ?? ''));
+    (await look.list<Pod>('pods', namespace)).filter((pod) => volumeClaimNamesOf(pod).includes(metadata.name ?? ''));
   if (metadata.deletionTimestamp !== undefined) {
     const [user] = await users();
     if (user === undefined) return await explainOther(claim, look, said);
     const waitsFor = `Pod ${user.metadata.name ?? ''}, which uses it, to be deleted`;
     return { state: 'terminating', waitsFor };
   }
-  if (isBound(claim)) {
+  if (isClaimBound(claim)) {
     const bound = await look.find('persistentvolumes', claim.spec?.volumeName ?? '', '').catch(() => undefined);
     const found =
       bound === undefined ? { state: 'Bound' } : explainCopies(bound.object as PersistentVolume, 'Bound', sources);
     return found.waitsFor === undefined ? { ...found, ...explainGrowth(claim, await users(), look) } : found;
   }
   const state = status?.phase ?? 'Pending';
-  const name = classOf(claim);
+  const name = storageClassNameOf(claim);
   if (name === '')
     return {
       state,
@@ -79,7 +85,7 @@ async function explainClaim(
     const remedy = '`kubectl get storageclass` lists the existing ones';
     return { state, waitsFor: `StorageClass ${name}, which does not exist`, remedy };
   }
-  if (waitsForPod(storageClass.object as StorageClass) && (await users()).length === 0)
+  if (waitsForFirstConsumer(storageClass.object as StorageClass) && (await users()).length === 0)
     return {
       state,
       waitsFor: 'the first Pod that uses it',
@@ -88,7 +94,7 @@ async function explainClaim(
   const source = await explainSource(claim, look);
   if (source !== undefined) return source;
   const { provisioner } = storageClass.object as StorageClass;
-  if (provisioner === REPLICATED) {
+  if (provisioner === REPLICATED_VOLUME_DRIVER) {
     const remedy = '`kontiki volume` shows why a node cannot hold replicas';
     return { state, waitsFor: 'a node with space for a replicated volume', remedy };
   }
@@ -160,7 +166,7 @@ async function explainNode(node: Node, look: Look, said: ActorSaid | undefined):
       waitsFor: `a heartbeat, missing for ${Math.round(said.silentMs / 1000)} s`,
       remedy: start,
     };
-  const [short] = shortagesOf(node);
+  const [short] = nodePressuresOf(node);
   if (ready?.status === 'True' && short !== undefined)
     return {
       state: `short of ${short.resource}: it evicts Pods and refuses new ones`,

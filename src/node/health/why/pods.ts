@@ -1,12 +1,12 @@
 /** Explains what a Pod waits for: a node, its volumes, or one of its containers. */
 import { deviceClaimsOf } from '#src/api/device-claims.ts';
-import { evictionOf, isEvicted } from '#src/api/evictions.ts';
+import { evictionCauseOf, isEvicted } from '#src/api/evictions.ts';
 import { isConditionTrue, findCondition } from '#src/api/object.ts';
 import type { ResourceClaim } from '#src/api/objects/devices.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { ContainerStatus, Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import { claimsOf, isBound, SELECTED_NODE } from '#src/api/volume-binding.ts';
+import { isClaimBound, SELECTED_NODE_ANNOTATION, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import { explainHeldClaim } from './held-claims.ts';
 import type { ActorSaid, Finding, Sources } from './finding.ts';
 import type { Look, Placement } from './read-objects.ts';
@@ -68,7 +68,7 @@ async function explainEnd({ metadata, spec }: Pod, look: Look, said: ActorSaid |
 
 /** Explains an evicted Pod. Its containers and their logs have been removed, and their exit codes are meaningless. */
 function explainEviction(pod: Pod): Finding {
-  const { remedy } = evictionOf(pod);
+  const { remedy } = evictionCauseOf(pod);
   const from = `Evicted from node ${pod.spec?.nodeName ?? '?'}`;
   return {
     state: `${from}: ${pod.status?.message?.trim() ?? 'no reason was given'}`,
@@ -117,13 +117,13 @@ async function explainPlace(pod: Pod, look: Look, sources: Sources): Promise<Fin
   const placement = await sources.placement({ namespace, name });
   const said = findCondition(status?.conditions, 'PodScheduled')?.message;
   const hasPlace = (placement?.fits.length ?? 0) > 0;
-  for (const claimName of claimsOf(pod)) {
+  for (const claimName of volumeClaimNamesOf(pod)) {
     const claim = await look.find('persistentvolumeclaims', claimName, namespace);
     const what = `claim ${claimName}`;
     // The claim's volume is provisioned on the Pod's node, so only after a node has been selected.
-    if (hasPlace && claim?.object.metadata?.annotations?.[SELECTED_NODE] === undefined) continue;
+    if (hasPlace && claim?.object.metadata?.annotations?.[SELECTED_NODE_ANNOTATION] === undefined) continue;
     if (claim === undefined) return { state, waitsFor: `${what}, which does not exist`, remedy: `create ${what}` };
-    if (!isBound(claim.object as PersistentVolumeClaim)) return { state, waitsFor: what, next: claim };
+    if (!isClaimBound(claim.object as PersistentVolumeClaim)) return { state, waitsFor: what, next: claim };
   }
   const device = hasPlace ? undefined : await missingClaim(pod, look);
   if (device !== undefined) return { state, ...device };

@@ -1,6 +1,6 @@
 /** Reads the objects for an explanation, with the permissions of the requesting user. */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import { EVENTS, type ResourceRef } from '#src/api/resources.ts';
@@ -29,7 +29,7 @@ export interface Step {
 }
 
 export interface Named {
-  kind: Kind;
+  kind: ApiKind;
   object: KubeObject;
 }
 
@@ -39,9 +39,9 @@ const REVIEWS: ResourceRef = { group: 'authorization.k8s.io', version: 'v1', res
 
 export interface Look {
   /** Resolves a kind from any name that kubectl accepts: pods, pod, po, deployments.apps. @throws ApiError 400. */
-  kind(type: string): Kind;
+  kind(type: string): ApiKind;
   /** Reads an object. @throws ApiError 404, 403. */
-  get(kind: Kind, name: string, namespace: string): Promise<KubeObject>;
+  get(kind: ApiKind, name: string, namespace: string): Promise<KubeObject>;
   /** Finds an object; undefined when there is none. @throws ApiError 403. */
   find(type: string, name: string, namespace: string): Promise<Named | undefined>;
   /** All objects of a type in a namespace. @throws ApiError 403. */
@@ -59,7 +59,7 @@ export interface Look {
 }
 
 export function createLook(client: Client): Look {
-  const scope = (kind: Kind, namespace: string) => (kind.namespaced ? { namespace } : {});
+  const scope = (kind: ApiKind, namespace: string) => (kind.namespaced ? { namespace } : {});
   /** Caches the access review for each object, since many transitions name the same one. */
   const answers = new Map<string, Promise<boolean>>();
   const look: Look = {

@@ -2,15 +2,15 @@
 import { isApiError } from '#src/api/api-error.ts';
 import type { CSINode, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import {
-  BEING_DELETED,
-  belongTogether,
-  claimSourceOf,
-  contentNameOf,
+  claimDataSourceOf,
+  isContentOfSnapshot,
+  SNAPSHOT_DELETING_ANNOTATION,
+  snapshotContentNameOf,
   type VolumeSnapshot,
   type VolumeSnapshotContent,
 } from '#src/api/snapshots.ts';
 import { compareQuantity, parseQuantity } from '#src/api/quantity.ts';
-import { isBound } from '#src/api/volume-binding.ts';
+import { isClaimBound } from '#src/api/volume-binding.ts';
 import type { Explainer, Finding } from './finding.ts';
 import type { Look } from './read-objects.ts';
 
@@ -28,13 +28,13 @@ async function explainSnapshot(snapshot: VolumeSnapshot, look: Look): Promise<Fi
   const isEnding = metadata.deletionTimestamp !== undefined;
   if (!isEnding && status?.readyToUse === true) return { state: 'ready' };
   const state = isEnding ? 'terminating' : 'not ready';
-  const found = await look.find(CONTENTS, contentNameOf(snapshot), '');
+  const found = await look.find(CONTENTS, snapshotContentNameOf(snapshot), '');
   const content = found?.object as VolumeSnapshotContent | undefined;
   if (isEnding) {
     const claims = await look.list<PersistentVolumeClaim>('persistentvolumeclaims', namespace);
     const user = claims.find((claim) => {
-      const source = claimSourceOf(claim);
-      return source?.kind === 'snapshot' && source.name === name && !isBound(claim);
+      const source = claimDataSourceOf(claim);
+      return source?.kind === 'snapshot' && source.name === name && !isClaimBound(claim);
     });
     if (user !== undefined) {
       const waitsFor = `claim ${user.metadata.name}, which is being restored from it, to be bound`;
@@ -46,12 +46,12 @@ async function explainSnapshot(snapshot: VolumeSnapshot, look: Look): Promise<Fi
   if (content === undefined && claimName !== undefined) {
     const claim = await look.find('persistentvolumeclaims', claimName, namespace);
     if (claim === undefined) return { state, waitsFor: `claim ${claimName}, which does not exist` };
-    if (!isBound(claim.object as PersistentVolumeClaim))
+    if (!isClaimBound(claim.object as PersistentVolumeClaim))
       return { state, waitsFor: `claim ${claimName} to be bound`, next: claim };
   }
   // If the VolumeSnapshotContent belongs to this snapshot, the chain continues there, and any error is explained for
   // the content.
-  if (content !== undefined && belongTogether(snapshot, content))
+  if (content !== undefined && isContentOfSnapshot(snapshot, content))
     return { state, waitsFor: `its content ${content.metadata.name} to be ready`, next: found };
   return { state, waitsFor: status?.error?.message ?? 'the snapshot controller' };
 }
@@ -61,7 +61,7 @@ async function explainContent({ metadata, spec, status }: VolumeSnapshotContent,
   if (!isEnding && status?.readyToUse === true) return { state: 'ready' };
   const state = isEnding ? 'terminating' : 'not ready';
   const { driver, volumeSnapshotRef: of } = spec;
-  if (isEnding && metadata.annotations?.[BEING_DELETED] === undefined && (of.uid ?? '') !== '')
+  if (isEnding && metadata.annotations?.[SNAPSHOT_DELETING_ANNOTATION] === undefined && (of.uid ?? '') !== '')
     return {
       state,
       waitsFor: `snapshot ${of.namespace}/${of.name}, which it belongs to, to be deleted`,
@@ -76,7 +76,7 @@ async function explainContent({ metadata, spec, status }: VolumeSnapshotContent,
 
 /** Explains a claim whose data source is not ready. Returns undefined if the claim is waiting for something else. */
 export async function explainSource(claim: PersistentVolumeClaim, look: Look): Promise<Finding | undefined> {
-  const source = claimSourceOf(claim);
+  const source = claimDataSourceOf(claim);
   const state = claim.status?.phase ?? 'Pending';
   if (source === undefined) return undefined;
   if (source.kind === 'other')
@@ -91,7 +91,7 @@ export async function explainSource(claim: PersistentVolumeClaim, look: Look): P
   const what = `${source.kind} ${source.name}`;
   if (found === undefined) return { state, waitsFor: `${what}, which does not exist` };
   const isReady = isOfClaim
-    ? isBound(found.object as PersistentVolumeClaim)
+    ? isClaimBound(found.object as PersistentVolumeClaim)
     : (found.object as VolumeSnapshot).status?.readyToUse === true;
   if (!isReady) return { state, waitsFor: `${what}, its data source`, next: found };
   const size = isOfClaim

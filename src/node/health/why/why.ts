@@ -6,7 +6,7 @@
  * Read next: pods.ts, workloads.ts and other-kinds.ts (why each kind waits), finding.ts (the text for users).
  */
 import { isApiError } from '#src/api/api-error.ts';
-import { asHere } from '#src/api/local-share.ts';
+import { localClusterView } from '#src/api/local-share.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { SNAPSHOT_GROUP } from '#src/api/snapshots.ts';
@@ -46,7 +46,7 @@ export async function explain(
   const object = await look.get(kind, asked.name, asked.namespace);
   const spread = await explainSpread({ kind, object }, look, sources);
   if (spread?.elsewhere !== undefined) return spread.elsewhere;
-  let named: Named | undefined = { kind, object: asHere(object) };
+  let named: Named | undefined = { kind, object: localClusterView(object) };
   const chain: Link[] = spread?.chain ?? [];
   let remedy: string | undefined;
   const seen = new Set<string>();

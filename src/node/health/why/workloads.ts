@@ -1,12 +1,12 @@
 /** Explains workloads: which of their Pods is lagging, or why there are fewer Pods than desired. */
 import { isApiError } from '#src/api/api-error.ts';
-import { evictedText, evictionsOf } from '#src/api/evictions.ts';
+import { formatEvictedCount, groupEvictedPodsByCause } from '#src/api/evictions.ts';
 import { findCondition, isConditionTrue, type ConditionLike, type KubeObject } from '#src/api/object.ts';
 import type { CronJob, Job } from '#src/api/objects/jobs.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service, ServicePort } from '#src/api/objects/service.ts';
 import type { Deployment, ReplicaSet } from '#src/api/objects/workloads.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
 import { REVISION_ANNOTATION } from '#src/api/well-known.ts';
 import type { ActorSaid, Explainer, Finding } from './finding.ts';
 import type { Look, Named } from './read-objects.ts';
@@ -59,7 +59,7 @@ async function explainSet(set: Workload, look: Look, said: ActorSaid | undefined
   if (failure?.status === 'True') return refused(said, failure.message);
   const all = await look.owned<Pod>('pods', set);
   // Finished Pods are ignored, since they are replaced and never become ready.
-  const pods = all.filter((pod) => !hasEnded(pod));
+  const pods = all.filter((pod) => !isPodTerminal(pod));
   return withEvictions(await explainCount(set, pods, { look, said }), all);
 }
 
@@ -91,9 +91,9 @@ async function explainCount(
  * precedence.
  */
 function withEvictions(finding: Finding, pods: readonly Pod[]): Finding {
-  const [first] = evictionsOf(pods);
+  const [first] = groupEvictedPodsByCause(pods);
   if (first === undefined) return finding;
-  const state = `${finding.state}; ${evictedText(first.pods.length)}: ${first.cause}`;
+  const state = `${finding.state}; ${formatEvictedCount(first.pods.length)}: ${first.cause}`;
   return { ...finding, state, remedy: finding.remedy ?? first.remedy };
 }
 
@@ -185,7 +185,7 @@ async function explainEndpoints(
     selector.every(([key, value]) => labels?.[key] === value),
   );
   // Finished Pods count only if there are no others, in which case they are the cause.
-  const pods = selected.every(hasEnded) ? selected : selected.filter((pod) => !hasEnded(pod));
+  const pods = selected.every(isPodTerminal) ? selected : selected.filter((pod) => !isPodTerminal(pod));
   const text = selector.map(([key, value]) => `${key}=${value}`).join(',');
   if (pods.length === 0) {
     const remedy = 'compare its `spec.selector` with the labels of the Pods: `kubectl get pods --show-labels`';

@@ -2,7 +2,7 @@
  * Applies stored FlowSchemas and PriorityLevelConfigurations. They are read from the local state, together with the built-in
  * ones that no object replaces. If their kinds are not served, only the built-in ones apply.
  */
-import { findKind } from '#src/api/kinds.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { createLoop } from '#src/base/loop.ts';
@@ -81,7 +81,7 @@ export function followFlowObjects(from: {
       needsLeader: true,
     },
   });
-  if (findKind(SCHEMAS) !== undefined && findKind(LEVELS) !== undefined) loop.start();
+  if (findKindByResource(SCHEMAS) !== undefined && findKindByResource(LEVELS) !== undefined) loop.start();
   return loop;
 }
 

@@ -4,7 +4,7 @@
  * same streams as the API's own subresources. Source: Kubernetes 1.36 pkg/kubelet/server/server.go.
  */
 import { ApiError } from '#src/api/api-error.ts';
-import { findKind } from '#src/api/kinds.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { messageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -46,7 +46,7 @@ interface PodPath {
 async function podPathOf({ node, path, own }: AskedKubelet): Promise<PodPath | undefined> {
   const [what = '', namespace = '', name = '', ...rest] = path.slice(1).split('/').map(decoded);
   if (!Object.hasOwn(STREAMS, what) && !['containerLogs', 'run'].includes(what)) return undefined;
-  const kind = findKind({ group: '', version: 'v1', resource: 'pods' });
+  const kind = findKindByResource({ group: '', version: 'v1', resource: 'pods' });
   const isWhole = what === 'portForward' ? rest.length <= 1 : rest.length === 1 || rest.length === 2;
   if (kind === undefined || namespace === '' || name === '' || !isWhole)
     throw badRequest(`the path is /${what}/NAMESPACE/POD${what === 'portForward' ? '' : '/CONTAINER'}, not ${path}`);

@@ -5,7 +5,7 @@
  * Owns: the order. Read next: attributes.ts (the interface of a plugin), then a file per plugin.
  */
 import { isApiError, type StatusCause } from '#src/api/api-error.ts';
-import { invalid } from '#src/api/validation.ts';
+import { invalidObjectError } from '#src/api/validation.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { WriteOptions } from '#src/client/client.ts';
 import type { RegistryCore } from '../core.ts';
@@ -144,7 +144,7 @@ function ratcheted(plugin: AdmissionPlugin, attributes: Attributes): AdmissionEf
       }
     });
     if (causes.length === 0) return undefined;
-    throw causes.length === found.length ? error : invalid(attributes.kind, attributes.name, causes);
+    throw causes.length === found.length ? error : invalidObjectError(attributes.kind, attributes.name, causes);
   }
 }
 

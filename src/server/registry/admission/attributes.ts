@@ -1,5 +1,5 @@
 /** The description of a write that admission gets, and the interface of a plugin. */
-import { findKind, type Kind } from '#src/api/kinds.ts';
+import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { ManagedFieldsEntry } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { assert } from '#src/base/fault.ts';
@@ -29,7 +29,7 @@ export interface Attributes<Core = AdmissionContext> {
   /** The state that this write is planned from. When it is replanned, the whole chain runs again with a newer state. */
   view: StoreView;
   operation: AdmissionOperation;
-  kind: Kind;
+  kind: ApiKind;
   /** The subresource; '' for the object itself. */
   subresource: string;
   /** The type of `object` and `old`, if it differs from `kind`. */
@@ -110,13 +110,13 @@ export interface AdmissionPlugin {
   validate?(attributes: Attributes): AdmissionEffect | undefined;
 }
 
-export function isPodKind(kind: Kind): boolean {
+export function isPodKind(kind: ApiKind): boolean {
   return kind.group === '' && kind.resource === 'pods';
 }
 
 /** Looks up a built-in kind, for use as a module constant. */
-export function fixedKind(group: string, version: string, resource: string): Kind {
-  const kind = findKind({ group, version, resource } satisfies ResourceRef);
+export function fixedKind(group: string, version: string, resource: string): ApiKind {
+  const kind = findKindByResource({ group, version, resource } satisfies ResourceRef);
   assert(kind !== undefined, `${resource} of ${group}/${version} is no kind`);
   return kind;
 }
@@ -135,7 +135,7 @@ const JUDGES = new Map(
 /**
  * Returns a kind of admissionregistration.k8s.io. These are cached, because every write looks them up several times.
  */
-export function judgeKind(resource: string): Kind {
+export function judgeKind(resource: string): ApiKind {
   const kind = JUDGES.get(resource);
   assert(kind !== undefined, `${resource} judge no writes`);
   return kind;

@@ -1,8 +1,8 @@
 /** PersistentVolumeClaimResize: a claim may grow only if its volume can. */
-import { findKind } from '#src/api/kinds.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import type { PersistentVolumeClaim, StorageClass } from '#src/api/objects/storage.ts';
 import { compareQuantity, parseQuantity } from '#src/api/quantity.ts';
-import { classOf, LOCAL_PATH } from '#src/api/volume-binding.ts';
+import { LOCAL_PATH_DRIVER, storageClassNameOf } from '#src/api/volume-binding.ts';
 import { decodeValue } from '../bytes.ts';
 import { objectKey } from '../keys.ts';
 import { forbidden } from '../refusals.ts';
@@ -23,18 +23,20 @@ export const claimResize: AdmissionPlugin = {
       throw forbidden(kind, attributes.name, why);
     };
     if (before.status?.phase !== 'Bound') return refuse('only bound persistent volume claims can be expanded');
-    const storageClass = classNamed(attributes, classOf(before));
+    const storageClass = classNamed(attributes, storageClassNameOf(before));
     if (storageClass?.allowVolumeExpansion !== true)
       return refuse(
         'only dynamically provisioned pvc can be resized and the storageclass that provisions the pvc must support resize',
       );
-    if (storageClass.provisioner !== LOCAL_PATH) return undefined;
-    return refuse(`a volume of ${LOCAL_PATH} has the room of its node's disk, whatever the claim says: leave its size`);
+    if (storageClass.provisioner !== LOCAL_PATH_DRIVER) return undefined;
+    return refuse(
+      `a volume of ${LOCAL_PATH_DRIVER} has the room of its node's disk, whatever the claim says: leave its size`,
+    );
   },
 };
 
 function classNamed({ view }: Attributes, name: string): StorageClass | undefined {
-  const kind = findKind({ group: 'storage.k8s.io', version: 'v1', resource: 'storageclasses' });
+  const kind = findKindByResource({ group: 'storage.k8s.io', version: 'v1', resource: 'storageclasses' });
   const stored = kind === undefined || name === '' ? undefined : view.get(objectKey(kind, undefined, name));
   return stored === undefined ? undefined : (decodeValue(stored) as unknown as StorageClass);
 }

@@ -3,14 +3,14 @@
  * not at first use.
  */
 import type { StatusCause } from '#src/api/api-error.ts';
-import { compile, type CelType, type Compiled } from '#src/api/cel/cel.ts';
-import { literalProblem } from '#src/api/cel/literals.ts';
+import { compileCel, type CelType, type CelCompileResult } from '#src/api/cel/cel.ts';
+import { findCelLiteralError } from '#src/api/cel/literals.ts';
 import type {
   MatchCondition,
   MutatingAdmissionPolicySpec,
   ValidatingAdmissionPolicySpec,
 } from '#src/api/objects/admission.ts';
-import { invalid } from '#src/api/validation.ts';
+import { invalidObjectError } from '#src/api/validation.ts';
 import type { ResultType } from '../programs.ts';
 import { type AdmissionPlugin, isFromOutside } from './attributes.ts';
 
@@ -38,7 +38,7 @@ export const compiles: AdmissionPlugin = {
       );
       causes.push(...problemsOf(object, strictJudge(object)).filter(({ message }) => !before.has(message)));
     }
-    if (causes.length > 0) throw invalid(kind, name, causes);
+    if (causes.length > 0) throw invalidObjectError(kind, name, causes);
     return undefined;
   },
 };
@@ -88,7 +88,7 @@ function conditions(at: string, list: readonly MatchCondition[] | undefined): Fo
   return (list ?? []).map((one, i): Found => [`${at}.matchConditions[${i}].expression`, one.expression, 'bool']);
 }
 
-function errorsOf(compiled: Compiled): string | undefined {
+function errorsOf(compiled: CelCompileResult): string | undefined {
   return compiled.ok ? undefined : compiled.errors.map(({ text }) => text).join('; ');
 }
 
@@ -125,7 +125,8 @@ function strictJudge(object: object): (found: Found) => string | undefined {
       ),
     };
     return (
-      errorsOf(compile(expression, { variables, isStruct: () => true, isStrict: true })) ?? literalProblem(expression)
+      errorsOf(compileCel(expression, { variables, isStruct: () => true, isStrict: true })) ??
+      findCelLiteralError(expression)
     );
   };
 }

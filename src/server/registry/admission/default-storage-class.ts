@@ -1,6 +1,6 @@
 /** DefaultStorageClass: a claim that names no class gets the default one; if there are several defaults, the newest. */
-import { defaultClassOf, namesNoClass } from '#src/api/default-class.ts';
-import { findKind } from '#src/api/kinds.ts';
+import { defaultStorageClassName, hasUnsetStorageClass } from '#src/api/default-class.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { decodeValue } from '../bytes.ts';
@@ -12,11 +12,11 @@ export const defaultStorageClass: AdmissionPlugin = {
   mutate({ operation, kind, object, view }) {
     if (operation !== 'CREATE' || kind.group !== '' || kind.resource !== 'persistentvolumeclaims') return;
     const claim = object as PersistentVolumeClaim;
-    if (claim.spec === undefined || !namesNoClass(claim)) return;
-    const classes = findKind({ group: 'storage.k8s.io', version: 'v1', resource: 'storageclasses' });
+    if (claim.spec === undefined || !hasUnsetStorageClass(claim)) return;
+    const classes = findKindByResource({ group: 'storage.k8s.io', version: 'v1', resource: 'storageclasses' });
     if (classes === undefined) return;
     const { items } = view.range({ ...objectRange(classes, undefined), ...WHOLE_RANGE, uncounted: true });
-    const name = defaultClassOf(items.map(({ value }) => decodeValue(value)));
+    const name = defaultStorageClassName(items.map(({ value }) => decodeValue(value)));
     if (name !== undefined) claim.spec.storageClassName = name;
   },
 };

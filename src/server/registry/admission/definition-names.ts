@@ -1,6 +1,6 @@
 /** DefinitionNames: makes concurrent writes of CustomResourceDefinitions in the same group conflict. */
-import { isDefinitionKind, type Definition } from '#src/api/custom/definition.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import { isCrdKind, type CustomResourceDefinition } from '#src/api/custom/definition.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Condition, Operation } from '#src/base/store/command.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
@@ -17,16 +17,16 @@ import type { AdmissionPlugin } from './attributes.ts';
 export const definitionNames: AdmissionPlugin = {
   name: 'DefinitionNames',
   validate({ kind, object, old, view }) {
-    if (!isDefinitionKind(kind) || object === undefined) return undefined;
-    const { spec } = object as unknown as Definition;
-    if (old !== undefined && deepEqual((old as unknown as Definition).spec, spec)) return undefined;
+    if (!isCrdKind(kind) || object === undefined) return undefined;
+    const { spec } = object as unknown as CustomResourceDefinition;
+    if (old !== undefined && deepEqual((old as unknown as CustomResourceDefinition).spec, spec)) return undefined;
     return writeGroupKey(view, spec.group, 'put');
   },
 };
 
 /** Returns the group key write for the removal of a CRD. The key is deleted with the group's last CRD. */
-export function releaseGroupKey(view: StoreView, kind: Kind, removed: NamedObject): GroupKeyWrite {
-  const { group } = (removed as unknown as Definition).spec;
+export function releaseGroupKey(view: StoreView, kind: ApiKind, removed: NamedObject): GroupKeyWrite {
+  const { group } = (removed as unknown as CustomResourceDefinition).spec;
   const { items } = view.range({ ...objectRange(kind, undefined), ...WHOLE_RANGE });
   // A definition is named PLURAL.GROUP.
   const ofGroup = items.filter(({ key }) => key.slice(key.indexOf('.', key.lastIndexOf('/')) + 1) === group);

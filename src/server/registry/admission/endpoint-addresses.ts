@@ -1,8 +1,8 @@
 /** EndpointAddresses: refuses loopback and link-local addresses in the endpoints that users write. */
 import { isIpv4, isIpv6 } from '#src/api/names.ts';
 import type { Endpoints, EndpointSlice } from '#src/api/objects/service.ts';
-import { invalid } from '#src/api/validation.ts';
-import { Causes } from '#src/api/validation/causes.ts';
+import { invalidObjectError } from '#src/api/validation.ts';
+import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { localRangeOf } from '#src/base/local-addresses.ts';
 import { UNLIMITED_USERS } from '../authorize.ts';
 import type { AdmissionPlugin } from './attributes.ts';
@@ -34,12 +34,12 @@ export const endpointAddresses: AdmissionPlugin = {
     if (addressesOf === undefined || object === undefined) return undefined;
     if (UNLIMITED_USERS.includes(identity.user)) return undefined;
     const before = new Set(old === undefined ? [] : addressesOf(old).map(([, ip]) => ip));
-    const causes = new Causes();
+    const causes = new ValidationCauses();
     for (const [field, ip] of addressesOf(object)) {
       const special = before.has(ip) || !(isIpv4(ip) || isIpv6(ip)) ? undefined : localRangeOf(ip);
       if (special !== undefined) causes.invalid(field, ip, `may not be ${special}`);
     }
-    if (causes.list.length > 0) throw invalid(kind, name, causes.list);
+    if (causes.list.length > 0) throw invalidObjectError(kind, name, causes.list);
     return undefined;
   },
 };

@@ -1,14 +1,14 @@
 /** CEL expressions in admission: the variables that webhooks and policies may use, and the cost limit. */
 import {
   authorizerValue,
-  fromJson,
+  celFromJson,
   PER_CALL_COST_LIMIT,
   RUNTIME_COST_BUDGET,
-  type Compiled,
+  type CelCompileResult,
   type CelValue,
-  type Outcome,
+  type CelEvaluationResult,
 } from '#src/api/cel/cel.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { MatchCondition } from '#src/api/objects/admission.ts';
 import { isPathAllowed } from '../authorize-path.ts';
@@ -21,17 +21,17 @@ import { describeRequest } from './webhook-call.ts';
 
 export type Bindings = Record<string, CelValue>;
 
-export function bindingsOf(attributes: Attributes, shown: Kind): Bindings {
+export function bindingsOf(attributes: Attributes, shown: ApiKind): Bindings {
   const { core, object, old, identity } = attributes;
-  const as = (one: typeof object): CelValue => fromJson(one === undefined ? null : shownAs(attributes, shown, one));
+  const as = (one: typeof object): CelValue => celFromJson(one === undefined ? null : shownAs(attributes, shown, one));
   return {
     object: as(object),
     oldObject: as(old),
-    request: fromJson({
+    request: celFromJson({
       uid: (object as KubeObject | undefined)?.metadata?.uid ?? '',
       ...describeRequest({ attributes, shown }),
     }),
-    namespaceObject: fromJson(namespaceOf(attributes) ?? null),
+    namespaceObject: celFromJson(namespaceOf(attributes) ?? null),
     authorizer: authorizerValue(
       {
         decide: ({ verb, path, group = '', resource, subresource, namespace, name, user }) => {
@@ -81,7 +81,7 @@ export class Budget {
     return { ok: true, value: outcome.value };
   }
 
-  outcome(compiled: Extract<Compiled, { ok: true }>, bindings: Bindings): Outcome {
+  outcome(compiled: Extract<CelCompileResult, { ok: true }>, bindings: Bindings): CelEvaluationResult {
     const outcome = compiled.program.evaluate(bindings, { costLimit: Math.min(this.#left, PER_CALL_COST_LIMIT) });
     this.#left = Math.max(0, this.#left - outcome.cost);
     return outcome;

@@ -1,6 +1,6 @@
 /** Decides if a webhook or policy applies to a write: rules, scope, equivalent versions of a kind, selectors. */
-import { convertTo, convertToStored } from '#src/api/convert.ts';
-import { KINDS, type Kind } from '#src/api/kinds.ts';
+import { convertToStored, convertToVersion } from '#src/api/convert.ts';
+import { BUILT_IN_KINDS, type ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
 import type { RuleWithOperations } from '#src/api/objects/admission.ts';
@@ -41,8 +41,8 @@ export function isExempt({ kind, subresource, body }: Attributes): boolean {
 }
 
 /** Returns the kind and version in which the webhook or policy sees the write; undefined if it does not apply. */
-export function matchedKind(matching: Matching, attributes: Attributes): Kind | undefined {
-  const isUnder = (kind: Kind): boolean =>
+export function matchedKind(matching: Matching, attributes: Attributes): ApiKind | undefined {
+  const isUnder = (kind: ApiKind): boolean =>
     (matching.rules ?? []).some((rule) => matchesRule(rule, kind, attributes)) &&
     !(matching.excluded ?? []).some((rule) => matchesRule(rule, kind, attributes));
   const { kind } = attributes;
@@ -56,15 +56,15 @@ export function matchedKind(matching: Matching, attributes: Attributes): Kind | 
 }
 
 /** Other versions that serve the same objects. */
-function equivalents({ core, kind }: Attributes): Kind[] {
-  const kinds = kind.custom === undefined ? KINDS : core.kinds.all();
+function equivalents({ core, kind }: Attributes): ApiKind[] {
+  const kinds = kind.custom === undefined ? BUILT_IN_KINDS : core.kinds.all();
   return kinds.filter((other) => other.apiVersion !== kind.apiVersion && other.storagePrefix === kind.storagePrefix);
 }
 
 /**
  * Converts the object to the version that the webhook or policy sees. The body of a subresource has only one version.
  */
-export function shownAs(attributes: Attributes, shown: Kind, object: NamedObject): NamedObject {
+export function shownAs(attributes: Attributes, shown: ApiKind, object: NamedObject): NamedObject {
   const { kind, body, asSent } = attributes;
   if (body !== undefined) return object;
   return converted(kind, shown, object === attributes.object && asSent !== undefined ? asSent() : object);
@@ -74,17 +74,17 @@ export function shownAs(attributes: Attributes, shown: Kind, object: NamedObject
  * Converts an object between versions. @throws ConversionNeeded for a custom resource whose versions a webhook
  * converts.
  */
-export function converted(from: Kind, to: Kind, object: NamedObject): NamedObject {
+export function converted(from: ApiKind, to: ApiKind, object: NamedObject): NamedObject {
   if (from === to) return object;
   if (to.custom !== undefined) return to.custom.fromWritten(object) as NamedObject;
-  return convertTo(to, convertToStored(from, object)) as NamedObject;
+  return convertToVersion(to, convertToStored(from, object)) as NamedObject;
 }
 
 function has(list: readonly string[] | undefined, value: string): boolean {
   return list?.includes('*') === true || list?.includes(value) === true;
 }
 
-export function matchesRule(rule: RuleWithOperations, kind: Kind, { operation, subresource }: Attributes): boolean {
+export function matchesRule(rule: RuleWithOperations, kind: ApiKind, { operation, subresource }: Attributes): boolean {
   const scope = rule.scope ?? '*';
   if (scope === 'Namespaced' && !kind.namespaced) return false;
   if (scope === 'Cluster' && kind.namespaced) return false;

@@ -4,7 +4,7 @@
  */
 import { ApiError } from '#src/api/api-error.ts';
 import { applyDefaults } from '#src/api/defaults.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { mergeConfiguration } from '#src/api/managed-fields/merge-configuration.ts';
 import type {
   MutatingAdmissionPolicy,
@@ -13,7 +13,7 @@ import type {
   Mutation,
 } from '#src/api/objects/admission.ts';
 import { JsonPatchTestFailed } from '#src/api/patch/json-patch.ts';
-import { CelMap, fromJson, toJson, type CelValue } from '#src/api/cel/cel.ts';
+import { CelMap, celFromJson, celToJson, type CelValue } from '#src/api/cel/cel.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { applyPatch, bodyType } from '../apply-patch.ts';
 import type { NamedObject } from '../raw.ts';
@@ -90,7 +90,7 @@ function invoke(attributes: Attributes, { bound, param }: Invocation): void {
   const matches = matchesConditions(spec.matchConditions, {
     programs,
     budget: new Budget(),
-    bindings: () => ({ ...bindingsOf(attributes, shown), params: fromJson(param ?? null) }),
+    bindings: () => ({ ...bindingsOf(attributes, shown), params: celFromJson(param ?? null) }),
   });
   if (matches === false) return;
   if (matches !== true) {
@@ -109,7 +109,7 @@ function invoke(attributes: Attributes, { bound, param }: Invocation): void {
 
 interface At {
   spec: MutatingAdmissionPolicySpec;
-  shown: Kind;
+  shown: ApiKind;
   param: NamedObject | undefined;
 }
 
@@ -136,7 +136,7 @@ function evaluated(attributes: Attributes, { spec, shown, param }: At, wanted: [
   const { programs } = attributes.core;
   const [expression, result] = wanted;
   const budget = new Budget();
-  const bindings: Bindings = { ...bindingsOf(attributes, shown), params: fromJson(param ?? null) };
+  const bindings: Bindings = { ...bindingsOf(attributes, shown), params: celFromJson(param ?? null) };
   bindings['variables'] = variablesOf(attributes, spec.variables, { bindings, budget, result: 'part' });
   const outcome = budget.run(programs, expression, result, bindings);
   if (!outcome.ok) throw new MutationFailed(`expression '${expression}' resulted in error: ${outcome.error}`);
@@ -169,7 +169,7 @@ function patchesOf(attributes: Attributes, expression: string, at: At): unknown[
 
 function jsonOf(value: CelValue): unknown {
   try {
-    return toJson(value);
+    return celToJson(value);
   } catch (error) {
     throw new MutationFailed(messageOf(error));
   }

@@ -3,16 +3,21 @@
  * them. A node may not change any unlisted field, such as one from a later release. Source: Kubernetes 1.36
  * plugin/pkg/admission/noderestriction.
  */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { deepCopy, deepEqual } from '#src/api/object.ts';
 import type { CertificateSigningRequest } from '#src/api/objects/access.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import type { TokenRequest } from '#src/api/token-request.ts';
-import { DIRECTORY_FINALIZER, DIRECTORY_USED, NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
-import { API_ADDRESS_ANNOTATION, isNodesOwnLabel, MIRROR_ANNOTATION, SERVER_LABEL } from '#src/api/well-known.ts';
+import type { TokenRequestObject } from '#src/api/token-request.ts';
+import { LOCAL_PATH_FINALIZER, LOCAL_PATH_NODE_ATTRIBUTE, LOCAL_PATH_USED_MARKER } from '#src/api/volume-binding.ts';
+import {
+  API_ADDRESS_ANNOTATION,
+  isKubeletSettableLabel,
+  MIRROR_POD_ANNOTATION,
+  SERVER_NODE_LABEL,
+} from '#src/api/well-known.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { readSigningRequest } from '#src/base/signing-request.ts';
 import type { StoreView } from '#src/base/store/view.ts';
@@ -92,7 +97,7 @@ const POD_FIELDS = fields(
   ...inStatus('initContainerStatuses', 'containerStatuses', 'ephemeralContainerStatuses'),
 );
 const CLAIM_FIELDS = fields(...inStatus('capacity', 'conditions', 'allocatedResources', 'allocatedResourceStatuses'));
-const VOLUME_FIELDS = fields(`metadata.annotations.${DIRECTORY_USED}`, 'metadata.finalizers');
+const VOLUME_FIELDS = fields(`metadata.annotations.${LOCAL_PATH_USED_MARKER}`, 'metadata.finalizers');
 
 function otherName(node: string, { kind, object, name }: Attributes): string | undefined {
   const written = object?.metadata.name ?? name;
@@ -106,9 +111,9 @@ function checkNode(node: string, write: Attributes): string | undefined {
   if (object === undefined) return undefined;
   const [before = {}, after = {}] = [old?.metadata.labels, object.metadata.labels];
   const labels = Object.keys({ ...before, ...after })
-    .filter((label) => before[label] !== after[label] && !isNodesOwnLabel(label))
+    .filter((label) => before[label] !== after[label] && !isKubeletSettableLabel(label))
     // A server that has become an agent may remove its server label.
-    .filter((label) => label !== SERVER_LABEL || after[label] !== undefined)
+    .filter((label) => label !== SERVER_NODE_LABEL || after[label] !== undefined)
     .toSorted();
   if (labels.length > 0)
     return `is not allowed to ${old === undefined ? 'set' : 'modify'} labels: ${labels.join(', ')}`;
@@ -133,8 +138,8 @@ function checkNode(node: string, write: Attributes): string | undefined {
 function checkPod(node: string, write: Attributes): string | undefined {
   if (write.operation !== 'CREATE') return otherFields(write, POD_FIELDS);
   const pod = write.object as Pod;
-  if (pod.metadata.annotations?.[MIRROR_ANNOTATION] === undefined)
-    return `can only create mirror pods, which have the annotation "${MIRROR_ANNOTATION}"`;
+  if (pod.metadata.annotations?.[MIRROR_POD_ANNOTATION] === undefined)
+    return `can only create mirror pods, which have the annotation "${MIRROR_POD_ANNOTATION}"`;
   if (pod.spec?.nodeName !== node) return 'can only create pods with spec.nodeName set to itself';
   const isOwn = ({ apiVersion, kind, name }: { apiVersion: string; kind: string; name: string }): boolean =>
     apiVersion === 'v1' && kind === 'Node' && name === node;
@@ -162,16 +167,16 @@ function keepMetadata({ subresource, options, object, old }: Attributes): void {
 function checkVolume(node: string, write: Attributes): string | undefined {
   const { object, old } = write;
   if (object === undefined || old === undefined) return undefined;
-  const isHeld = (old as PersistentVolume).spec?.csi?.volumeAttributes?.[NODE_ATTRIBUTE] === node;
+  const isHeld = (old as PersistentVolume).spec?.csi?.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE] === node;
   const [before = [], after = []] = [old.metadata.finalizers, object.metadata.finalizers];
   const isKept =
     deepEqual(after, before) ||
     deepEqual(
       after,
-      before.filter((one) => one !== DIRECTORY_FINALIZER),
+      before.filter((one) => one !== LOCAL_PATH_FINALIZER),
     );
   if (isHeld && isKept && otherFields(write, VOLUME_FIELDS) === undefined) return undefined;
-  return `can only set the annotation ${DIRECTORY_USED} of volumes that it holds, and remove their finalizer ${DIRECTORY_FINALIZER}`;
+  return `can only set the annotation ${LOCAL_PATH_USED_MARKER} of volumes that it holds, and remove their finalizer ${LOCAL_PATH_FINALIZER}`;
 }
 
 const KUBELET_SIGNERS = ['kubernetes.io/kube-apiserver-client-kubelet', 'kubernetes.io/kubelet-serving'];
@@ -215,7 +220,7 @@ function firstChange(before: unknown, after: unknown, allowed: ReadonlySet<strin
 }
 
 /** A node may change or delete only Pods that are bound to it. @throws ApiError 403. */
-export function requireOwnBoundPod(kind: Kind, identity: Identity, object: NamedObject): void {
+export function requireOwnBoundPod(kind: ApiKind, identity: Identity, object: NamedObject): void {
   const node = nodeNameOf(identity);
   if (node === undefined || !isPodKind(kind)) return;
   const bound = (object as Pod).spec?.nodeName;
@@ -234,7 +239,7 @@ export function requireOwnBoundPod(kind: Kind, identity: Identity, object: Named
 export function requireOwnToken(
   core: Uses<'decoded'>,
   view: StoreView,
-  asked: { kind: ResourceRef; namespace: string; name: string; identity: Identity; request: TokenRequest },
+  asked: { kind: ResourceRef; namespace: string; name: string; identity: Identity; request: TokenRequestObject },
 ): void {
   const node = nodeNameOf(asked.identity);
   if (node === undefined) return;

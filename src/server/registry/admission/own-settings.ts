@@ -4,8 +4,8 @@
  */
 import { deepEqual } from '#src/api/object.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
-import { invalid } from '#src/api/validation.ts';
-import { Causes } from '#src/api/validation/causes.ts';
+import { invalidObjectError } from '#src/api/validation.ts';
+import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { messageOf } from '#src/base/fault.ts';
 import {
   dataOf,
@@ -27,16 +27,16 @@ export const ownSettings: AdmissionPlugin = {
   name: 'OwnSettings',
   validate(attributes) {
     const { kind, namespace, name } = attributes;
-    const causes = new Causes();
+    const causes = new ValidationCauses();
     if (kind.group === SETTINGS.group && kind.resource === SETTINGS.resource) validateObject(attributes, causes);
     else if (kind.group === '' && kind.resource === 'configmaps' && namespace === SETTINGS_NAMESPACE)
       validateMap(attributes, causes);
-    if (causes.list.length > 0) throw invalid(kind, name, causes.list);
+    if (causes.list.length > 0) throw invalidObjectError(kind, name, causes.list);
     return undefined;
   },
 };
 
-function validateObject({ core, view, name, object, old, warnings }: Attributes, causes: Causes): void {
+function validateObject({ core, view, name, object, old, warnings }: Attributes, causes: ValidationCauses): void {
   if (object === undefined) return;
   const own = object as ClusterSettings;
   const before = (old as ClusterSettings | undefined)?.spec;
@@ -57,7 +57,7 @@ function validateObject({ core, view, name, object, old, warnings }: Attributes,
   }
 }
 
-function validateMap({ core, view, name, object, old, warnings }: Attributes, causes: Causes): void {
+function validateMap({ core, view, name, object, old, warnings }: Attributes, causes: ValidationCauses): void {
   const checks = core.settingsChecks?.[name];
   if (checks === undefined || object === undefined) return;
   const map = object as ConfigMap;

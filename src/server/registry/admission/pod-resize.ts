@@ -1,11 +1,11 @@
 /**
  * PodResizeValidator: a Pod may not grow beyond the capacity of its node. The causes tell a VerticalPodAutoscaler the reason.
  */
-import { findKind } from '#src/api/kinds.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
-import { compareQuantity, parseQuantity, quantityMilliValue, quantityValue } from '#src/api/quantity.ts';
+import { compareQuantity, parseQuantity, quantityMilliValue, quantityWholeValue } from '#src/api/quantity.ts';
 import { decodeValue } from '../bytes.ts';
 import { objectKey } from '../keys.ts';
 import { forbidden } from '../refusals.ts';
@@ -37,13 +37,13 @@ function lackingOn({ status }: Node, spec: PodSpec): string[] {
     const requested = requests.get(name) ?? NONE;
     const allocatable = parseQuantity((status?.allocatable ?? status?.capacity)?.[name] ?? '0');
     if (compareQuantity(requested, allocatable) <= 0) return [];
-    const unitsOf = name === 'cpu' ? quantityMilliValue : quantityValue;
+    const unitsOf = name === 'cpu' ? quantityMilliValue : quantityWholeValue;
     return [`${name}, requested: ${unitsOf(requested)}, allocatable: ${unitsOf(allocatable)}`];
   });
 }
 
 function nodeNamed({ view }: Attributes, name: string): Node | undefined {
-  const kind = findKind({ group: '', version: 'v1', resource: 'nodes' });
+  const kind = findKindByResource({ group: '', version: 'v1', resource: 'nodes' });
   const stored = kind === undefined ? undefined : view.get(objectKey(kind, undefined, name));
   return stored === undefined ? undefined : (decodeValue(stored) as unknown as Node);
 }

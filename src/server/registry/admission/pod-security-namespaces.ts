@@ -3,9 +3,9 @@
  * already violate it.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { Policy } from '#src/api/pod-security.ts';
-import { invalid } from '#src/api/validation.ts';
-import { Causes } from '#src/api/validation/causes.ts';
+import type { PodSecurityPolicyLevel } from '#src/api/pod-security.ts';
+import { invalidObjectError } from '#src/api/validation.ts';
+import { ValidationCauses } from '#src/api/validation/causes.ts';
 import type { NamedObject } from '../raw.ts';
 import { type Attributes, fixedKind } from './attributes.ts';
 import { checkLabels, isStricter, policiesOf, textOf } from './pod-security-policy.ts';
@@ -21,14 +21,14 @@ const PODS_MAX = 3000;
  */
 export function judgeNamespace(attributes: Attributes, namespace: NamedObject): void {
   const { core, kind, old, name, warnings } = attributes;
-  const causesOf = (labels: Record<string, string> = {}): Causes => {
-    const causes = new Causes();
+  const causesOf = (labels: Record<string, string> = {}): ValidationCauses => {
+    const causes = new ValidationCauses();
     checkLabels(causes, labels);
     return causes;
   };
   const { list } = causesOf(namespace.metadata.labels);
   const before = old === undefined ? [] : causesOf(old.metadata.labels).list;
-  if (list.length > 0 && JSON.stringify(list) !== JSON.stringify(before)) throw invalid(kind, name, list);
+  if (list.length > 0 && JSON.stringify(list) !== JSON.stringify(before)) throw invalidObjectError(kind, name, list);
   if (old === undefined) return;
   const settings = core.config.podSecurity;
   const { enforce } = policiesOf(namespace.metadata.labels ?? {}, settings);
@@ -38,7 +38,7 @@ export function judgeNamespace(attributes: Attributes, namespace: NamedObject): 
   warnings.push(...warningsFor(attributes, enforce));
 }
 
-function warningsFor({ core, view, name }: Attributes, enforce: Policy): string[] {
+function warningsFor({ core, view, name }: Attributes, enforce: PodSecurityPolicyLevel): string[] {
   const found = core.lookups.all(view, PODS, { namespace: name, most: PODS_MAX + 1 }) as readonly Pod[];
   const pods = found.slice(0, PODS_MAX);
   const { runtimeClasses } = core.config.podSecurity.exemptions;

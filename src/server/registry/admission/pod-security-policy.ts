@@ -2,23 +2,29 @@
  * The PodSecurity policy that a namespace's labels select, with the defaults and exemptions from the settings. Source:
  * Kubernetes 1.36 pod-security-admission/api.
  */
-import { type Mode, MODES, type PodSecuritySettings, type Policy, type SecurityLevel } from '#src/api/pod-security.ts';
-import type { Causes } from '#src/api/validation/causes.ts';
+import {
+  POD_SECURITY_MODES,
+  type PodSecurityLevel,
+  type PodSecurityMode,
+  type PodSecurityPolicyLevel,
+  type PodSecuritySettings,
+} from '#src/api/pod-security.ts';
+import type { ValidationCauses } from '#src/api/validation/causes.ts';
 
 const LABEL_PREFIX = 'pod-security.kubernetes.io/';
-export const LEVELS: readonly SecurityLevel[] = ['privileged', 'baseline', 'restricted'];
+export const LEVELS: readonly PodSecurityLevel[] = ['privileged', 'baseline', 'restricted'];
 const VERSION = /^(latest|v1\.(0|[1-9]\d{0,3}))$/;
 
-const PRIVILEGED: Policy = { level: 'privileged', version: 'latest' };
+const PRIVILEGED: PodSecurityPolicyLevel = { level: 'privileged', version: 'latest' };
 export const POD_SECURITY_DEFAULTS: PodSecuritySettings = {
   defaults: { enforce: PRIVILEGED, audit: PRIVILEGED, warn: PRIVILEGED },
   exemptions: { usernames: [], runtimeClasses: [], namespaces: [] },
 };
 
-export const isLevel = (text: unknown): text is SecurityLevel => LEVELS.includes(text as SecurityLevel);
+export const isLevel = (text: unknown): text is PodSecurityLevel => LEVELS.includes(text as PodSecurityLevel);
 export const isVersion = (text: unknown): text is string => typeof text === 'string' && VERSION.test(text);
-export const textOf = ({ level, version }: Policy): string => `${level}:${version}`;
-export const isStricter = (one: Policy, other: Policy): boolean =>
+export const textOf = ({ level, version }: PodSecurityPolicyLevel): string => `${level}:${version}`;
+export const isStricter = (one: PodSecurityPolicyLevel, other: PodSecurityPolicyLevel): boolean =>
   LEVELS.indexOf(one.level) > LEVELS.indexOf(other.level);
 
 type Labels = Readonly<Record<string, string>>;
@@ -27,8 +33,11 @@ type Labels = Readonly<Record<string, string>>;
  * Returns the policy for each mode. An invalid label counts as the strictest level for `enforce`, and as no restriction
  * for the modes that only report.
  */
-export function policiesOf(labels: Labels, { defaults }: PodSecuritySettings): Record<Mode, Policy> {
-  const read = (mode: Mode): Policy => {
+export function policiesOf(
+  labels: Labels,
+  { defaults }: PodSecuritySettings,
+): Record<PodSecurityMode, PodSecurityPolicyLevel> {
+  const read = (mode: PodSecurityMode): PodSecurityPolicyLevel => {
     const level = labels[LABEL_PREFIX + mode];
     const version = labels[`${LABEL_PREFIX}${mode}-version`];
     const unreadable = mode === 'enforce' ? 'restricted' : 'privileged';
@@ -47,8 +56,8 @@ export function policiesOf(labels: Labels, { defaults }: PodSecuritySettings): R
   return { enforce, audit, warn: { level: enforce.level, version } };
 }
 
-export function checkLabels(causes: Causes, labels: Labels): void {
-  for (const mode of MODES) {
+export function checkLabels(causes: ValidationCauses, labels: Labels): void {
+  for (const mode of POD_SECURITY_MODES) {
     const names = [LABEL_PREFIX + mode, `${LABEL_PREFIX}${mode}-version`] as const;
     const [level, version] = names.map((name) => labels[name]);
     if (level !== undefined && !isLevel(level))

@@ -1,16 +1,20 @@
 /** Finds a Pod's violations of one PodSecurity policy, and formats them. */
 import type { Pod } from '#src/api/objects/pod.ts';
-import { type Policy, type Violation, violationsOf } from '#src/api/pod-security.ts';
+import {
+  type PodSecurityPolicyLevel,
+  type PodSecurityViolation,
+  podSecurityViolations,
+} from '#src/api/pod-security.ts';
 import { textOf } from './pod-security-policy.ts';
 
-export function violationsIn({ level, version }: Policy, pod: Pod): Violation[] {
+export function violationsIn({ level, version }: PodSecurityPolicyLevel, pod: Pod): PodSecurityViolation[] {
   if (level === 'privileged') return [];
   const minor = version === 'latest' ? Number.POSITIVE_INFINITY : Number(version.slice('v1.'.length));
-  return violationsOf(level, minor, pod);
+  return podSecurityViolations(level, minor, pod);
 }
 
 /** Describes the violations; undefined if the Pod complies. */
-export function violationText(policy: Policy, pod: Pod): string | undefined {
+export function violationText(policy: PodSecurityPolicyLevel, pod: Pod): string | undefined {
   const found = violationsIn(policy, pod);
   if (found.length === 0) return undefined;
   const reasons = found.map(({ reason, detail }) => (detail === '' ? reason : `${reason} (${detail})`)).join(', ');

@@ -2,12 +2,17 @@
  * PodSecurity: applies the Pod Security Standards that the labels of a namespace name. `enforce` refuses; `warn` and `audit`
  * report.
  */
-import { isolatedLevelOf, ISOLATION_ANNOTATION, runsProcesses, whyNotIsolated } from '#src/api/isolation.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import {
+  enforcedPodSecurityLevel,
+  ISOLATION_ANNOTATION,
+  processRuntimeRejection,
+  usesProcessRuntime,
+} from '#src/api/isolation.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
-import type { Mode, Policy, SecurityLevel } from '#src/api/pod-security.ts';
+import type { PodSecurityLevel, PodSecurityMode, PodSecurityPolicyLevel } from '#src/api/pod-security.ts';
 import { nodeNameOf } from '../authorize.ts';
 import { objectKey, objectRange } from '../keys.ts';
 import type { NamedObject } from '../raw.ts';
@@ -47,8 +52,9 @@ export const podSecurity: AdmissionPlugin = {
   mutate(attributes) {
     const { operation, kind, object, old } = attributes;
     if (!isPodKind(kind) || object === undefined) return;
-    const level = operation === 'CREATE' ? enforcedLevel(attributes, object as Pod) : isolatedLevelOf(old as Pod);
-    if (level === undefined || isolatedLevelOf(object as Pod) === level) return;
+    const level =
+      operation === 'CREATE' ? enforcedLevel(attributes, object as Pod) : enforcedPodSecurityLevel(old as Pod);
+    if (level === undefined || enforcedPodSecurityLevel(object as Pod) === level) return;
     object.metadata.annotations = { ...object.metadata.annotations, [ISOLATION_ANNOTATION]: level };
   },
   validate(attributes) {
@@ -85,7 +91,7 @@ function validatePod(attributes: Attributes, object: NamedObject): void {
  * Returns the level enforced for a new Pod; undefined if none is. A mirror Pod is exempt, since it only reflects what
  * its node already runs.
  */
-function enforcedLevel(attributes: Attributes, pod: Pod): SecurityLevel | undefined {
+function enforcedLevel(attributes: Attributes, pod: Pod): PodSecurityLevel | undefined {
   const { level } = policiesOf(labelsOf(attributes), attributes.core.config.podSecurity).enforce;
   const isMirror = nodeNameOf(attributes.identity) !== undefined;
   return level === 'privileged' || isMirror || isExempt(attributes, pod) ? undefined : level;
@@ -96,17 +102,17 @@ function enforcedLevel(attributes: Attributes, pod: Pod): SecurityLevel | undefi
  * 403.
  */
 function requireIsolatingNode({ core, view, kind, name }: Attributes, pod: Pod): void {
-  const level = isolatedLevelOf(pod);
+  const level = enforcedPodSecurityLevel(pod);
   if (level === undefined) return;
   const nodeName = pod.spec?.nodeName ?? '';
   const key = objectKey(NODES, undefined, nodeName);
   const range = nodeName === '' ? objectRange(NODES, undefined) : { from: key, to: `${key}\0` };
   const haveNoContainers = (limit: number): boolean => {
     const { items } = view.range({ ...range, limit, bytesMax: Infinity, uncounted: true });
-    return items.length > 0 && items.every(({ value }) => runsProcesses(core.decoded.peek(NODES, value) as Node));
+    return items.length > 0 && items.every(({ value }) => usesProcessRuntime(core.decoded.peek(NODES, value) as Node));
   };
   // The first node is checked on its own before all of them, because in most clusters that settles the question.
-  if (haveNoContainers(1) && haveNoContainers(0)) throw forbidden(kind, name, whyNotIsolated(level));
+  if (haveNoContainers(1) && haveNoContainers(0)) throw forbidden(kind, name, processRuntimeRejection(level));
 }
 
 /** Returns the mutable parts of a Pod that matter for PodSecurity. Scheduling gates and tolerations do not. */
@@ -133,7 +139,11 @@ function isExempt({ core, namespace = '', identity, annotations }: Attributes, {
   return reason !== undefined;
 }
 
-function warnAndAudit(attributes: Attributes, policies: Record<Mode, Policy>, pod: Pod): void {
+function warnAndAudit(
+  attributes: Attributes,
+  policies: Record<PodSecurityMode, PodSecurityPolicyLevel>,
+  pod: Pod,
+): void {
   const warned = violationText(policies.warn, pod);
   if (warned !== undefined) attributes.warnings.push(`would violate ${warned}`);
   const audited = violationText(policies.audit, pod);
@@ -147,7 +157,7 @@ function labelsOf({ core, view, namespace }: Attributes): Record<string, string>
 }
 
 /** The Pod template of a kind that creates Pods. */
-function templateOf(kind: Kind, object: NamedObject): (Pod & { spec?: PodSpec }) | undefined {
+function templateOf(kind: ApiKind, object: NamedObject): (Pod & { spec?: PodSpec }) | undefined {
   const path = TEMPLATE_PATHS[kind.resource] ?? (WORKLOADS.includes(kind.resource) ? ['spec', 'template'] : undefined);
   if (path === undefined || kind.custom !== undefined) return undefined;
   let at: unknown = object;

@@ -2,8 +2,8 @@
  * The code shared by validating and mutating admission policies: which policies are bound, to which writes, and with
  * which parameters.
  */
-import { lazyMap, type CelValue } from '#src/api/cel/cel.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import { createLazyCelMap, type CelValue } from '#src/api/cel/cel.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type {
   MatchResources,
   NamedRuleWithOperations,
@@ -36,7 +36,7 @@ export interface BoundPolicy<P, B> {
   policy: P;
   binding: B;
   /** The version in which the policy sees the object. */
-  shown: Kind;
+  shown: ApiKind;
   /** The parameter objects; 'missing' if the binding requires parameters and there are none. */
   params: (NamedObject | undefined)[] | 'missing';
 }
@@ -116,7 +116,7 @@ export function variablesOf(
   variables: readonly Variable[] = [],
   { bindings, budget, result }: { bindings: Bindings; budget: Budget; result: ResultType },
 ): CelValue {
-  const values: CelValue = lazyMap(
+  const values: CelValue = createLazyCelMap(
     variables.map(({ name }) => name),
     (name) => {
       const expression = variables.find((one) => one.name === name)?.expression ?? '';

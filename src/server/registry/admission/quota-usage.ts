@@ -2,13 +2,19 @@
  * How much of a quota's resources one object uses, and whether a quota applies to it. Units are whole numbers; CPU is in
  * millicores.
  */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
 import type { ResourceQuota, ScopedResourceSelectorRequirement } from '#src/api/objects/policy.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import { hasEnded } from '#src/api/pod-state.ts';
-import { formatQuantity, parseQuantity, type Quantity, quantityMilliValue, quantityValue } from '#src/api/quantity.ts';
+import { isPodTerminal } from '#src/api/pod-state.ts';
+import {
+  formatQuantity,
+  parseQuantity,
+  type Quantity,
+  quantityMilliValue,
+  quantityWholeValue,
+} from '#src/api/quantity.ts';
 import { BETA_CLASS_ANNOTATION } from '#src/api/well-known.ts';
 import type { NamedObject } from '../raw.ts';
 import { isPodKind } from './attributes.ts';
@@ -40,7 +46,7 @@ function isCpu(resource: string): boolean {
 }
 
 export function unitsOf(resource: string, quantity: Quantity): number {
-  const units = isCpu(resource) ? quantityMilliValue(quantity) : quantityValue(quantity);
+  const units = isCpu(resource) ? quantityMilliValue(quantity) : quantityWholeValue(quantity);
   return Math.max(0, Math.min(units, Number.MAX_SAFE_INTEGER));
 }
 
@@ -56,12 +62,12 @@ export function textOf(resource: string, units: number, like: string): string {
   return other.length < text.length - 1 ? other : text;
 }
 
-export function countName({ group, resource }: Pick<Kind, 'group' | 'resource'>): string {
+export function countName({ group, resource }: Pick<ApiKind, 'group' | 'resource'>): string {
   return `count/${resource}${group === '' ? '' : `.${group}`}`;
 }
 
 /** Returns an object's quota usage at the wall-clock time `nowMs`. */
-export function usageOf(kind: Kind, object: NamedObject, nowMs: number): Usage {
+export function usageOf(kind: ApiKind, object: NamedObject, nowMs: number): Usage {
   const usage: Usage = new Map([[countName(kind), 1]]);
   if (kind.group !== '') return usage;
   if (BARE_NAMES.includes(kind.resource)) usage.set(kind.resource, 1);
@@ -77,7 +83,7 @@ export function isOverdue({ metadata: { deletionTimestamp } }: Pick<NamedObject,
 
 function addPod(usage: Usage, pod: Pod, nowMs: number): void {
   // A finished Pod counts only as a stored object.
-  if (hasEnded(pod) || pod.spec === undefined) return;
+  if (isPodTerminal(pod) || pod.spec === undefined) return;
   if (isOverdue(pod, nowMs)) return;
   usage.set('pods', 1);
   for (const [name, quantity] of podResources(pod.spec, 'requests')) {
@@ -115,7 +121,7 @@ function addClaim(usage: Usage, { spec, metadata }: Claim): void {
  * Whether a quota's scopes match an object. Most scopes apply to Pods and one to claims; a quota with a scope applies
  * to no other kind.
  */
-export function concerns(quota: ResourceQuota, kind: Kind, object: NamedObject): boolean {
+export function concerns(quota: ResourceQuota, kind: ApiKind, object: NamedObject): boolean {
   const scopes: ScopedResourceSelectorRequirement[] = [
     ...(quota.spec?.scopes ?? []).map((scopeName) => ({ scopeName, operator: 'Exists' })),
     ...(quota.spec?.scopeSelector?.matchExpressions ?? []),

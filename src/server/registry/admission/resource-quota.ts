@@ -3,7 +3,7 @@
  * writes can neither exceed it nor block each other. `status.used` is a copy of the counters. The leader maintains that
  * copy and also recounts (quota-keeper.ts).
  */
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { Container } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ResourceQuota } from '#src/api/objects/policy.ts';
@@ -41,7 +41,7 @@ interface State {
 }
 
 /** Returns the operations that release the quota usage of a removed object. */
-export function releaseQuota(at: State, kind: Kind, object: NamedObject, nowMs: number): Operation[] {
+export function releaseQuota(at: State, kind: ApiKind, object: NamedObject, nowMs: number): Operation[] {
   const { view } = at;
   const { namespace } = object.metadata;
   if (namespace === undefined) return [];
@@ -58,7 +58,7 @@ export function releaseQuota(at: State, kind: Kind, object: NamedObject, nowMs: 
     ]);
 }
 
-function quotasOf({ core, view }: State, kind: Kind, namespace: string): readonly ResourceQuota[] {
+function quotasOf({ core, view }: State, kind: ApiKind, namespace: string): readonly ResourceQuota[] {
   if (UNCOUNTED.includes(kind.resource)) return [];
   return core.lookups.all(view, QUOTAS, { namespace }) as readonly ResourceQuota[];
 }

@@ -1,5 +1,5 @@
 /** RuntimeClass: a Pod that names one gets its overhead and its node selector; an unknown class is refused (KEP-585). */
-import { findKind } from '#src/api/kinds.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { RuntimeClass } from '#src/api/objects/policy.ts';
@@ -32,7 +32,7 @@ function takeClass({ view, kind, object }: Attributes, className: string): void 
   const refuse = (why: string): never => {
     throw forbidden(kind, pod.metadata.name ?? '', `pod rejected: ${why}`);
   };
-  const classes = findKind({ group: 'node.k8s.io', version: 'v1', resource: 'runtimeclasses' });
+  const classes = findKindByResource({ group: 'node.k8s.io', version: 'v1', resource: 'runtimeclasses' });
   const value = classes && view.get(objectKey(classes, undefined, className));
   if (value === undefined || spec === undefined) return refuse(`RuntimeClass "${className}" not found`);
   const { overhead, scheduling } = decodeValue(value) as RuntimeClass;

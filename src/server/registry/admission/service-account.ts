@@ -1,10 +1,10 @@
 /** ServiceAccount: every Pod has an account, which must exist. The Pod gets its imagePullSecrets and a token for it. */
-import { generatedName, GENERATED_SUFFIX_LENGTH } from '#src/api/names.ts';
+import { generateObjectName, GENERATED_SUFFIX_LENGTH } from '#src/api/names.ts';
 import { deepCopy } from '#src/api/object.ts';
 import type { ServiceAccount } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Volume } from '#src/api/objects/volume.ts';
-import { MIRROR_ANNOTATION } from '#src/api/well-known.ts';
+import { MIRROR_POD_ANNOTATION } from '#src/api/well-known.ts';
 import type { NamedObject } from '../raw.ts';
 import { forbidden } from '../refusals.ts';
 import { POD_TOKEN_SECONDS } from '../tokens/tokens.ts';
@@ -24,7 +24,7 @@ export const serviceAccount: AdmissionPlugin = {
     if (attributes.operation !== 'CREATE' || !isPodKind(attributes.kind) || pod === undefined || spec === undefined) {
       return;
     }
-    if (pod.metadata.annotations?.[MIRROR_ANNOTATION] !== undefined) {
+    if (pod.metadata.annotations?.[MIRROR_POD_ANNOTATION] !== undefined) {
       requirePlainMirror(attributes, pod);
       return;
     }
@@ -45,7 +45,7 @@ export const serviceAccount: AdmissionPlugin = {
 function mountToken({ core }: Attributes, spec: NonNullable<Pod['spec']>): void {
   const { volumes = [] } = spec;
   const known = volumes.find(({ name }) => name.startsWith(ACCESS_VOLUME))?.name;
-  const name = known ?? generatedName(ACCESS_VOLUME, core.random.bytes(GENERATED_SUFFIX_LENGTH));
+  const name = known ?? generateObjectName(ACCESS_VOLUME, core.random.bytes(GENERATED_SUFFIX_LENGTH));
   const lacking = [...(spec.initContainers ?? []), ...spec.containers].filter(
     ({ volumeMounts = [] }) => !volumeMounts.some(({ mountPath }) => mountPath === ACCESS_PATH),
   );

@@ -3,14 +3,18 @@
  * delete which arrives before the controller has seen the object cannot take it away from a Pod. The controllers remove
  * the finalizers.
  */
-import type { Kind } from '#src/api/kinds.ts';
-import { ATTRIBUTES_CLASS_PROTECTION, CLAIM_PROTECTION, VOLUME_PROTECTION } from '#src/api/volume-binding.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
+import {
+  ATTRIBUTES_CLASS_FINALIZER,
+  PV_PROTECTION_FINALIZER,
+  PVC_PROTECTION_FINALIZER,
+} from '#src/api/volume-binding.ts';
 import { fixedKind, type AdmissionPlugin } from './attributes.ts';
 
-const FINALIZERS = new Map<Kind, string>([
-  [fixedKind('', 'v1', 'persistentvolumeclaims'), CLAIM_PROTECTION],
-  [fixedKind('', 'v1', 'persistentvolumes'), VOLUME_PROTECTION],
-  [fixedKind('storage.k8s.io', 'v1', 'volumeattributesclasses'), ATTRIBUTES_CLASS_PROTECTION],
+const FINALIZERS = new Map<ApiKind, string>([
+  [fixedKind('', 'v1', 'persistentvolumeclaims'), PVC_PROTECTION_FINALIZER],
+  [fixedKind('', 'v1', 'persistentvolumes'), PV_PROTECTION_FINALIZER],
+  [fixedKind('storage.k8s.io', 'v1', 'volumeattributesclasses'), ATTRIBUTES_CLASS_FINALIZER],
 ]);
 
 export const storageProtection: AdmissionPlugin = {

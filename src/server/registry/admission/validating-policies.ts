@@ -1,7 +1,7 @@
 /** ValidatingAdmissionPolicy and its bindings (KEP-3488): CEL expressions that validate writes. */
 import { ApiError, type StatusReason } from '#src/api/api-error.ts';
-import { fromJson, toJson, type CelValue } from '#src/api/cel/cel.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import { celFromJson, celToJson, type CelValue } from '#src/api/cel/cel.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type {
   ValidatingAdmissionPolicy,
   ValidatingAdmissionPolicyBinding,
@@ -55,11 +55,11 @@ export function judgeByPolicies(attributes: Attributes): void {
 function evaluate(
   attributes: Attributes,
   spec: ValidatingAdmissionPolicySpec,
-  at: { shown: Kind; param: NamedObject | undefined; name: string },
+  at: { shown: ApiKind; param: NamedObject | undefined; name: string },
 ): Failure[] {
   const { programs } = attributes.core;
   const budget = new Budget();
-  const bindings: Bindings = { ...bindingsOf(attributes, at.shown), params: fromJson(at.param ?? null) };
+  const bindings: Bindings = { ...bindingsOf(attributes, at.shown), params: celFromJson(at.param ?? null) };
   const isIgnored = spec.failurePolicy === 'Ignore';
   const matches = matchesConditions(spec.matchConditions, { programs, budget, bindings: () => bindings });
   if (matches === false) return [];
@@ -83,7 +83,7 @@ function evaluate(
 }
 
 function usableMessage(value: CelValue): string | undefined {
-  const text = toJson(value);
+  const text = celToJson(value);
   if (typeof text !== 'string') return undefined;
   const trimmed = text.trim();
   return trimmed === '' || trimmed.includes('\n') || trimmed.length > MESSAGE_CHARACTERS_MAX ? undefined : trimmed;
@@ -96,7 +96,7 @@ function annotate(
 ): void {
   for (const { key, valueExpression } of auditAnnotations) {
     const evaluated = budget.run(attributes.core.programs, valueExpression, 'dyn', bindings);
-    const value = evaluated.ok ? toJson(evaluated.value) : null;
+    const value = evaluated.ok ? celToJson(evaluated.value) : null;
     if (typeof value === 'string' && value !== '') addValue(attributes.annotations, `${name}/${key}`, value);
   }
 }

@@ -1,6 +1,6 @@
 /** One call of a webhook: an AdmissionReview over verified HTTPS, bounded in time and size. */
 import type { StatusDetails } from '#src/api/api-error.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type { WebhookClientConfig } from '#src/api/objects/admission.ts';
 import type { ReviewVersion } from '#src/api/review-versions.ts';
 import { messageOf } from '#src/base/fault.ts';
@@ -27,7 +27,7 @@ export interface ReviewResponse {
 export interface Call {
   attributes: Attributes;
   /** The kind and version in which the webhook sees the object. */
-  shown: Kind;
+  shown: ApiKind;
   clientConfig: WebhookClientConfig;
   timeoutSeconds: number | undefined;
   version: ReviewVersion;
@@ -83,7 +83,7 @@ function requestOf({ attributes, shown }: Call): Record<string, unknown> {
 export function describeRequest({ attributes, shown }: Pick<Call, 'attributes' | 'shown'>): Record<string, unknown> {
   const { kind, subresource, identity, operation, body, options } = attributes;
   const gvk = (one: BodyKind) => ({ group: one.group, version: one.version, kind: one.kind });
-  const gvr = (one: Kind) => ({ group: one.group, version: one.version, resource: one.resource });
+  const gvr = (one: ApiKind) => ({ group: one.group, version: one.version, resource: one.resource });
   return {
     kind: gvk(body ?? shown),
     resource: gvr(shown),

@@ -4,7 +4,7 @@
  */
 import type { ApiError, StatusDetails, StatusReason } from '#src/api/api-error.ts';
 import { applyDefaults } from '#src/api/defaults.ts';
-import type { Kind } from '#src/api/kinds.ts';
+import type { ApiKind } from '#src/api/kinds.ts';
 import type {
   MutatingWebhook,
   MutatingWebhookConfiguration,
@@ -36,7 +36,7 @@ type Webhook = MutatingWebhook | ValidatingWebhook;
 interface Concerned<T extends Webhook> {
   webhook: T;
   /** The version in which the webhook sees the object. */
-  shown: Kind;
+  shown: ApiKind;
 }
 
 function concernedOf<T extends Webhook>(attributes: Attributes, resource: string): Concerned<T>[] {
@@ -201,7 +201,7 @@ function checkPatchFields({ patch, patchType }: ReviewResponse, isMutating: bool
 }
 
 /** Converts the objects into the version in which the webhook sees them. @throws ApiError 500 whatever the failurePolicy. */
-async function convertFor(attributes: Attributes, shown: Kind): Promise<void> {
+async function convertFor(attributes: Attributes, shown: ApiKind): Promise<void> {
   const { core, kind, object, old } = attributes;
   if (shown.custom?.conversion === undefined || shown === kind) return;
   await withConversions(core, async () => {

@@ -1,5 +1,5 @@
 /** Looks up the objects that tokens are bound to. */
-import { findKind } from '#src/api/kinds.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { objectKey } from '../keys.ts';
 import type { DecodedCache, NamedObject } from '../raw.ts';
@@ -12,7 +12,7 @@ export function lookUp(
   namespace: string | undefined,
   name: string,
 ): NamedObject | undefined {
-  const kind = findKind({ group: '', version: 'v1', resource });
+  const kind = findKindByResource({ group: '', version: 'v1', resource });
   const value = kind && view.get(objectKey(kind, kind.namespaced ? namespace : undefined, name));
   return kind === undefined || value === undefined ? undefined : core.decoded.peek(kind, value);
 }

@@ -4,8 +4,8 @@
  */
 import { formatTime } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { TokenRequest } from '#src/api/token-request.ts';
-import { invalid } from '#src/api/validation.ts';
+import type { TokenRequestObject } from '#src/api/token-request.ts';
+import { invalidObjectError } from '#src/api/validation.ts';
 import { requireOwnToken } from '../admission/node-restriction.ts';
 import { admitBody, type AdmittedBody } from '../body-admission.ts';
 import { judged, type RegistryCore } from '../core.ts';
@@ -18,7 +18,7 @@ import { encodeJwt } from './jwt.ts';
 import { API_AUDIENCES, ISSUER, POD_TOKEN_SECONDS } from './tokens.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 
-export type { TokenRequest } from '#src/api/token-request.ts';
+export type { TokenRequestObject } from '#src/api/token-request.ts';
 
 const TYPE = { group: 'authentication.k8s.io', version: 'v1', kind: 'TokenRequest' };
 const EXPIRATION_SECONDS_DEFAULT = 3600;
@@ -34,7 +34,7 @@ const ISSUED = 'authentication.kubernetes.io/issued-credential-id';
 
 interface AskedToken extends Asked {
   readonly namespace: string;
-  readonly request: TokenRequest;
+  readonly request: TokenRequestObject;
 }
 
 /** The stored objects that the token names. */
@@ -47,7 +47,7 @@ interface Found {
 export async function requestToken(
   core: RegistryCore,
   asked: AskedToken,
-): Promise<TokenRequest & { warnings: string[] }> {
+): Promise<TokenRequestObject & { warnings: string[] }> {
   const { tokens } = core;
   if (tokens === undefined) throw methodNotAllowed('this server has no key to sign tokens with');
   const warnings: string[] = [];
@@ -76,7 +76,7 @@ export async function requestToken(
 }
 
 /** Returns a copy of the request with defaults filled in, which admission may modify. @throws ApiError 422. */
-function prepared({ namespace, name, request }: AskedToken): TokenRequest {
+function prepared({ namespace, name, request }: AskedToken): TokenRequestObject {
   const { metadata, spec } = structuredClone(request);
   const causes = [
     ...mustMatch('metadata.name', metadata?.name, name, 'must match the service account name if specified'),
@@ -87,7 +87,7 @@ function prepared({ namespace, name, request }: AskedToken): TokenRequest {
       'must match the service account namespace if specified',
     ),
   ];
-  if (causes.length > 0) throw invalid(TYPE, name, causes);
+  if (causes.length > 0) throw invalidObjectError(TYPE, name, causes);
   const audiences = spec?.audiences ?? [];
   return {
     kind: 'TokenRequest',
@@ -106,13 +106,13 @@ function mustMatch(
   sent: string | undefined,
   wanted: string,
   why: string,
-): Parameters<typeof invalid>[2] {
+): Parameters<typeof invalidObjectError>[2] {
   if ((sent ?? '') === '' || sent === wanted) return [];
   return [{ reason: 'FieldValueInvalid', field, message: `Invalid value: ${JSON.stringify(sent)}: ${why}` }];
 }
 
 /** Validates the requested lifetime. @throws ApiError 422. */
-function validate({ spec }: TokenRequest): void {
+function validate({ spec }: TokenRequestObject): void {
   const seconds = spec?.expirationSeconds ?? 0;
   const why =
     seconds < EXPIRATION_SECONDS_MIN
@@ -122,7 +122,7 @@ function validate({ spec }: TokenRequest): void {
         : undefined;
   if (why === undefined) return;
   const message = `Invalid value: ${seconds}: ${why}`;
-  throw invalid(TYPE, '', [{ reason: 'FieldValueInvalid', field: 'spec.expirationSeconds', message }]);
+  throw invalidObjectError(TYPE, '', [{ reason: 'FieldValueInvalid', field: 'spec.expirationSeconds', message }]);
 }
 
 /** Returns a stored object that must exist. @throws ApiError 404. */
@@ -143,7 +143,7 @@ function bindingOf(
   core: RegistryCore,
   view: StoreView,
   { namespace, name }: AskedToken,
-  { spec }: TokenRequest,
+  { spec }: TokenRequestObject,
 ): Binding {
   const ref = spec?.boundObjectRef;
   if (ref === undefined) return {};
@@ -187,7 +187,7 @@ function requireSameUid(
 
 function claimsOf(
   { namespace, name }: AskedToken,
-  { spec }: TokenRequest,
+  { spec }: TokenRequestObject,
   { account, binding }: Found,
   { nowSeconds, id }: { nowSeconds: number; id: string },
 ): Claims {

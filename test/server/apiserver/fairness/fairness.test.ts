@@ -1,7 +1,7 @@
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import { isApiError } from '#src/api/api-error.ts';
-import { KINDS } from '#src/api/kinds.ts';
+import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { classify, inOrder } from '#src/server/apiserver/fairness/classify.ts';
 import { type FlowConfiguration, SUGGESTED } from '#src/server/apiserver/fairness/configuration.ts';
@@ -495,7 +495,7 @@ test('a priority level reclaims the seats that it lent to a flood as they become
 
 test('a LIST takes seats in proportion to the stored objects: three for 250 objects', async (t) => {
   const f = await serverFixture();
-  const kind = KINDS.find(({ kind: name }) => name === 'ConfigMap');
+  const kind = BUILT_IN_KINDS.find(({ kind: name }) => name === 'ConfigMap');
   if (kind === undefined) return t.fail('no ConfigMap');
   for (let i = 0; i < 250; i += 1) {
     const name = `m-${i}`;

@@ -1,6 +1,6 @@
 import test, { type ExecutionContext } from 'ava';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { findKind } from '#src/api/kinds.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { ADMIN, apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 import { core, object, pod, PODS, refusal, type Loose } from './support.ts';
@@ -243,7 +243,7 @@ test('a mutating policy can change the options of an exec, by apply configuratio
     spec: { matchConstraints: { resourceRules: [rule] } },
   });
   await f.run(f.admin.create<Loose>(PODS, pod('a')));
-  const kind = findKind(PODS);
+  const kind = findKindByResource(PODS);
   if (kind === undefined) throw new Error('Pods are served');
   const options = { kind: 'PodExecOptions', apiVersion: 'v1', command: ['sh'], tty: true } as KubeObject;
   const place = { namespace: 'default', name: 'a', subresource: 'exec' };

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { apiFixture, type ApiFixture, ADMIN } from '#test/support/api-fixture.ts';
-import { findKind } from '#src/api/kinds.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import { core, DEPLOYMENTS, NAMESPACES, object, pod, PODS, refusal, type Loose } from './support.ts';
 
 const GOOD = {
@@ -110,7 +110,7 @@ test('a Deployment whose template violates Pod Security is accepted with a warni
   const f = await apiFixture();
   // Without its own label, the `warn` level follows `enforce`.
   await label(f, { enforce: 'restricted' });
-  const kind = findKind(DEPLOYMENTS);
+  const kind = findKindByResource(DEPLOYMENTS);
   if (kind === undefined) throw new Error('Deployments are not served');
   const deployment = object('apps/v1', 'Deployment', 'd', {
     spec: {

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { findKind } from '#src/api/kinds.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { ADMIN, apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 import { core, object, refusal, type Loose } from './support.ts';
@@ -214,8 +214,8 @@ test('a validating policy applies to exec and scale requests, and its annotation
     },
     { validationActions: ['Deny', 'Audit'] },
   );
-  const pods = findKind(core('pods'));
-  const sets = findKind({ group: 'apps', version: 'v1', resource: 'replicasets' });
+  const pods = findKindByResource(core('pods'));
+  const sets = findKindByResource({ group: 'apps', version: 'v1', resource: 'replicasets' });
   if (pods === undefined || sets === undefined) throw new Error('Pods and ReplicaSets are not served');
   const annotations: Record<string, string> = {};
   const verbs = f.registry.verbsFor(ADMIN, annotations);

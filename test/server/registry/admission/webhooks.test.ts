@@ -6,7 +6,7 @@ import { createHttp } from '#src/drivers/http/http.ts';
 import { servedAs } from '#test/support/served-as.ts';
 import { connectOptionsOf } from '#src/server/apiserver/connect-options.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { findKind } from '#src/api/kinds.ts';
+import { findKindByResource } from '#src/api/kinds.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { objectKey } from '#src/server/registry/keys.ts';
 import { ADMIN, apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
@@ -263,7 +263,7 @@ test('a webhook that rejects everything is not called for webhook configurations
   }
   await h.f.admin.delete(VALIDATING, 'hooks');
   const verbs = h.f.registry.verbsFor(ADMIN);
-  await verbs.deleteCollection(findKind(MUTATING)!, {}, {});
+  await verbs.deleteCollection(findKindByResource(MUTATING)!, {}, {});
   t.is(h.reviews.length, 0);
   await h.f.admin.create(CONFIGMAPS, configMap('a'));
 });
@@ -286,7 +286,7 @@ test('a webhook that denies an update or deletion is called once, and again only
   }
   // Make this node's state stale. The webhook must then be called again with the current object.
   h.f.replica.lag();
-  const kind = findKind(CONFIGMAPS)!;
+  const kind = findKindByResource(CONFIGMAPS)!;
   const key = objectKey(kind, 'default', 'a');
   const newer = { ...configMap('a', { newer: 'yes' }), metadata: { name: 'a', namespace: 'default', uid: 'u' } };
   h.f.replica.apply([{ conditions: [], operations: [{ type: 'put', key, ...splitAroundRevision(newer as never) }] }]);
@@ -492,7 +492,7 @@ test('a dry run is flagged in the review, and is rejected if a webhook has side 
   t.deepEqual(shown(), [true]);
   // The API no longer accepts a webhook with side effects, but one stored through v1beta1 may still exist.
   const { metadata } = await h.f.admin.get<Loose>(VALIDATING, 'hooks');
-  const kind = findKind(VALIDATING);
+  const kind = findKindByResource(VALIDATING);
   if (kind === undefined) throw new Error('webhook configurations are not served');
   const webhooks = [{ name: 'b.example.com', clientConfig: { url: h.url }, rules: RULES, sideEffects: 'Some' }];
   const old = {
@@ -595,7 +595,7 @@ test('a mutating webhook may change the replicas of a Scale and the node of a bi
 test("a webhook receives an exec's options before the connection is made, and can reject it", async (t) => {
   const h = await hooks(t, () => ({ allowed: false, status: { message: 'no shells', code: 403 } }));
   await register(h, VALIDATING, [{ rules: partRule('pods/exec', ['CONNECT']) }]);
-  const pods = findKind(PODS);
+  const pods = findKindByResource(PODS);
   if (pods === undefined) throw new Error('Pods are not served');
   await h.f.admin.create(PODS, pod('p'));
   const verbs = h.f.registry.verbsFor(ADMIN);

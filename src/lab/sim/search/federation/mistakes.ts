@@ -5,7 +5,7 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
-import { CHANGES_ANNOTATION, TAKEN_ANNOTATION } from '#src/api/well-known.ts';
+import { ACCEPTED_EDITS_ANNOTATION, COPY_EDITS_ANNOTATION } from '#src/api/well-known.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import { OBJECTS } from '#src/federation/shared-records.ts';
@@ -35,7 +35,7 @@ const MISTAKES = {
   /** The owner cluster does not record which edits it has applied. */
   'edit-taken-twice': {
     patched: ({ metadata: { annotations = {}, ...metadata } = {}, ...body }) => {
-      const { [TAKEN_ANNOTATION]: _receipt, ...others } = annotations;
+      const { [ACCEPTED_EDITS_ANNOTATION]: _receipt, ...others } = annotations;
       return { ...body, metadata: { ...metadata, annotations: others } };
     },
   },
@@ -50,7 +50,7 @@ const MISTAKES = {
     patched: (body) =>
       body.kind === undefined
         ? body
-        : withMetadata(body, { resourceVersion: null, annotations: { [CHANGES_ANNOTATION]: '[]' } }),
+        : withMetadata(body, { resourceVersion: null, annotations: { [COPY_EDITS_ANNOTATION]: '[]' } }),
   },
 } satisfies Record<string, Mistake>;
 
