@@ -9,7 +9,7 @@ import type { OwnKeys } from '#src/cluster/identity.ts';
 
 export { keyIdOf as backupKeyId };
 
-export function backupKeyText({ clusterId, clusterKey }: { clusterId: string; clusterKey: string }): string {
+export function formatBackupKeyFile({ clusterId, clusterKey }: { clusterId: string; clusterKey: string }): string {
   const about = 'decrypts the backups of this cluster; store it separately';
   return `${JSON.stringify({ about, clusterId, clusterKey }, null, 2)}\n`;
 }

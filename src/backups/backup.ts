@@ -103,7 +103,7 @@ export async function sendBackup(
   return undefined;
 }
 
-export interface OpenBackup {
+export interface VerifiedBackup {
   header: BackupHeader;
   /** The bytes of the store's snapshot; they can be read once. */
   body: () => AsyncIterable<Uint8Array>;
@@ -118,7 +118,9 @@ export interface BackupSource {
 const READ_BYTES = 1024 * 1024;
 
 /** Reads only the header line of a backup; the rest may be damaged. Undefined if the file is not a backup. */
-export async function headerOf(source: BackupSource): Promise<{ header: BackupHeader; lineEnd: number } | undefined> {
+export async function readBackupHeader(
+  source: BackupSource,
+): Promise<{ header: BackupHeader; lineEnd: number } | undefined> {
   const head = await source.read(0, Math.min(HEADER_BYTES_MAX, source.size));
   const lineEnd = head.indexOf(10);
   const header = lineEnd < 0 ? undefined : parse(head.subarray(0, lineEnd));
@@ -126,8 +128,8 @@ export async function headerOf(source: BackupSource): Promise<{ header: BackupHe
 }
 
 /** Reads and verifies the entire file. Faults: BACKUP_BROKEN says what is wrong with it. */
-export async function openBackup(source: BackupSource): Promise<OpenBackup> {
-  const begun = await headerOf(source);
+export async function openBackup(source: BackupSource): Promise<VerifiedBackup> {
+  const begun = await readBackupHeader(source);
   if (begun === undefined) throw broken('it is not a Kontiki snapshot');
   const { header, lineEnd } = begun;
   if (header.version !== 1 && header.version !== 2)

@@ -2,17 +2,17 @@
 import { Fault } from '#src/base/fault.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 import { backupKeyId } from './backup-key.ts';
-import { headerOf, type BackupHeader } from './backup.ts';
+import { readBackupHeader, type BackupHeader } from './backup.ts';
 import type { BackupTarget } from './target.ts';
-import { takenAt, timeText } from './write-and-prune.ts';
+import { backupTimeFromName, formatBackupTimestamp } from './write-and-prune.ts';
 
 const BACKUP = /^kontiki-(\w+)-(\d{8}T\d{6}Z)\.backup$/;
 /** The number of backups per cluster, latest names first, whose headers are compared. */
 const COMPARED_MAX = 100;
 
 /** Returns the timestamp under which a backup's volumes are stored. */
-export const volumeTimeOf = (name: string, { takenAtMs }: Pick<BackupHeader, 'takenAtMs'>): string =>
-  BACKUP.exec(name)?.[2] ?? timeText(takenAtMs);
+export const backupVolumeTimestamp = (name: string, { takenAtMs }: Pick<BackupHeader, 'takenAtMs'>): string =>
+  BACKUP.exec(name)?.[2] ?? formatBackupTimestamp(takenAtMs);
 
 interface Candidate {
   name: string;
@@ -25,7 +25,7 @@ interface Candidate {
  * `keys` decrypt, or else those of the requesting cluster and those that its own keys decrypt, since a restored cluster
  * has its predecessor's key. Faults: BACKUP_ABSENT, BACKUP_KEY, RESTORE_UNCLEAR.
  */
-export async function lastBackups(
+export async function findLatestBackups(
   target: Pick<BackupTarget, 'place' | 'list' | 'open'>,
   { keys, own, nowMs }: { keys: readonly string[]; own?: { clusterId: string; keys: string[] }; nowMs: number },
 ): Promise<string[]> {
@@ -38,7 +38,7 @@ export async function lastBackups(
 
   const ids = new Set((keys.length > 0 ? keys : (own?.keys ?? [])).map(backupKeyId));
   const isOwn = ({ name }: Candidate): boolean =>
-    keys.length === 0 && own !== undefined && takenAt(own.clusterId, name) !== undefined;
+    keys.length === 0 && own !== undefined && backupTimeFromName(own.clusterId, name) !== undefined;
   const opens = ({ header }: Candidate): boolean =>
     ids.has(header?.keyId ?? (header?.clusterKey === undefined ? '' : backupKeyId(header.clusterKey)));
   const timeOf = ({ header }: Candidate): number =>
@@ -63,7 +63,7 @@ export async function lastBackups(
 async function lastWritten(target: Pick<BackupTarget, 'open'>, names: readonly string[]): Promise<Candidate> {
   const read = async (name: string): Promise<Candidate> => ({
     name,
-    header: (await headerOf(await target.open(name)))?.header,
+    header: (await readBackupHeader(await target.open(name)))?.header,
   });
   let last = await read(names.at(-1)!);
   for (const name of names.slice(-COMPARED_MAX, -1).toReversed()) {
@@ -76,7 +76,7 @@ async function lastWritten(target: Pick<BackupTarget, 'open'>, names: readonly s
 }
 
 /** The requested volumes whose content a backup has and lacks, by PersistentVolume name. */
-export interface VolumesHeld {
+export interface BackupVolumePresence {
   has: readonly string[];
   lacks: readonly string[];
 }
@@ -86,7 +86,7 @@ export interface VolumesHeld {
  * a restored cluster has written a backup before its volumes were restored. `note` then names the backup that was
  * skipped.
  */
-export async function firstWithVolumes<T extends VolumesHeld>(
+export async function chooseBackupWithVolumes<T extends BackupVolumePresence>(
   names: readonly string[],
   load: (name: string) => Promise<T | undefined>,
   first: T,

@@ -7,20 +7,30 @@ import { LOCAL_PATH_DATA_DIRECTORY, LOCAL_PATH_HANDLE_PATTERN } from '#src/api/v
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { Archives, Volumes } from '#src/base/ports/volumes.ts';
-import { contentOf, PAGE_BYTES, saveVolume, type Piece, type VolumeIndex, type VolumeStore } from './volumes.ts';
+import {
+  readVolumeBackupContent,
+  BACKUP_PAGE_BYTES,
+  uploadVolumeBackup,
+  type BackupExtent,
+  type VolumeBackupIndex,
+  type VolumeBackupStore,
+} from './volumes.ts';
 
 const PACK = 'backups.files.pack';
 const UNPACK = 'backups.files.unpack';
 const CHUNK_BYTES = 64 * 1024;
 
 /** The directory of a local-path PersistentVolume: the volume's id and its node. */
-export interface Directory {
+export interface LocalPathDirectory {
   id: string;
   node: string;
 }
 
 /** Registers the handlers with which every node packs and unpacks its own local-path directories. */
-export function offerClaimFiles(peers: Peers, { volumes, archives }: { volumes: Volumes; archives: Archives }): void {
+export function serveClaimFileBackups(
+  peers: Peers,
+  { volumes, archives }: { volumes: Volumes; archives: Archives },
+): void {
   async function pathOf(id: unknown, mustExist: boolean): Promise<string> {
     if (typeof id !== 'string' || !LOCAL_PATH_HANDLE_PATTERN.test(id))
       throw new Fault('BACKUP_FILES', `${JSON.stringify(id)} is not the name of a volume`, 'never');
@@ -44,35 +54,40 @@ export function offerClaimFiles(peers: Peers, { volumes, archives }: { volumes: 
   });
 }
 
-export async function saveFiles(
-  store: VolumeStore,
-  of: { peers: Peers; directory: Directory; time: string; attempt: string; cut: string; cutAt: string },
-): Promise<{ index: VolumeIndex; sentBytes: number }> {
+export async function backUpClaimFiles(
+  store: VolumeBackupStore,
+  of: { peers: Peers; directory: LocalPathDirectory; time: string; attempt: string; cut: string; cutAt: string },
+): Promise<{ index: VolumeBackupIndex; sentBytes: number }> {
   const { peers, directory, time, attempt, cut, cutAt } = of;
   const stream = await peers.openStream(directory.node, PACK, directory.id);
   // The size is known once the last piece is read, which is before the index is written.
   const about = { volume: directory.id, cut, cutAt, bytes: 0 };
-  async function* pieces(): AsyncGenerator<Piece> {
+  async function* pieces(): AsyncGenerator<BackupExtent> {
     let rest: Uint8Array = new Uint8Array();
-    const next = (bytes: Uint8Array): Piece => ({ offset: (about.bytes += bytes.length) - bytes.length, bytes });
+    const next = (bytes: Uint8Array): BackupExtent => ({ offset: (about.bytes += bytes.length) - bytes.length, bytes });
     for await (const chunk of chunksOf(stream)) {
       const all = Buffer.concat([rest, chunk]);
-      const whole = all.length - (all.length % PAGE_BYTES);
+      const whole = all.length - (all.length % BACKUP_PAGE_BYTES);
       rest = all.subarray(whole);
       yield next(all.subarray(0, whole));
     }
-    if (rest.length > 0) yield next(Buffer.concat([rest], PAGE_BYTES));
+    if (rest.length > 0) yield next(Buffer.concat([rest], BACKUP_PAGE_BYTES));
   }
   return await closing(stream, async () => {
     stream.end();
-    return await saveVolume(store, { time, attempt, about, pieces: pieces() });
+    return await uploadVolumeBackup(store, { time, attempt, about, pieces: pieces() });
   });
 }
 
 /** Restores the files of a local-path volume. Resolves when the node has all files on its disk. */
-export async function restoreFiles(
-  store: VolumeStore,
-  of: { peers: Peers; index: VolumeIndex; directory: Directory; onRead?: ((bytes: number) => void) | undefined },
+export async function restoreClaimFiles(
+  store: VolumeBackupStore,
+  of: {
+    peers: Peers;
+    index: VolumeBackupIndex;
+    directory: LocalPathDirectory;
+    onRead?: ((bytes: number) => void) | undefined;
+  },
 ): Promise<void> {
   const { peers, index, directory, onRead } = of;
   const stream = await peers.openStream(directory.node, UNPACK, directory.id);
@@ -83,7 +98,7 @@ export async function restoreFiles(
     for (; at < offset; at += Math.min(CHUNK_BYTES, offset - at)) await stream.write(zeros.subarray(0, offset - at));
   };
   await closing(stream, async () => {
-    for await (const { offset, bytes } of contentOf(store, index, { onRead })) {
+    for await (const { offset, bytes } of readVolumeBackupContent(store, index, { onRead })) {
       if (offset < at) throw new Fault('BACKUP_BROKEN', `the archive of ${index.volume} is out of order`, 'never');
       await skipTo(offset);
       for (let from = 0; from < bytes.length; from += CHUNK_BYTES)

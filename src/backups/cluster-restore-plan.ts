@@ -28,19 +28,19 @@ import { objectKey, objectRange } from '#src/server/registry/keys.ts';
 import { objectOf } from '#src/server/registry/raw.ts';
 import { isForBackup, type VolumeRecord } from '#src/volumes/record.ts';
 import { recordsIn } from '#src/volumes/records/records.ts';
-import type { VolumesHeld } from './choose-backup.ts';
+import type { BackupVolumePresence } from './choose-backup.ts';
 import {
-  recordData,
-  RESTORE_RECORD,
+  clusterRestoreRecordData,
+  CLUSTER_RESTORE_CONFIG_MAP,
   RESTORING_TAINT,
   type LostVolume,
   type VolumeFill,
 } from './cluster-restore-record.ts';
-import { needsBackup, whyNoContent } from './coverage.ts';
-import { STATUS_NAME } from './record.ts';
-import type { Content } from './restore-claims.ts';
-import type { Open } from './sealed-values.ts';
-import { isParkedClaim } from './set-aside.ts';
+import { missingContentReason, needsBackup } from './coverage.ts';
+import { BACKUP_STATUS_CONFIG_MAP } from './record.ts';
+import type { BackupVolumeContent } from './restore-claims.ts';
+import type { StoreValueDecryptor } from './sealed-values.ts';
+import { isRestorePlaceholderClaim } from './set-aside.ts';
 import { REHEARSAL_NAMESPACE } from './write-and-prune.ts';
 
 const NODE_LEASES = 'kube-node-lease';
@@ -48,20 +48,20 @@ const NODE_LEASES = 'kube-node-lease';
 const OWN_LABEL =
   /^((beta\.)?kubernetes\.io\/(arch|os|hostname)|node-role\.kubernetes\.io\/control-plane|topology\.replicated\.kontiki\/node)$/;
 
-export interface ClusterFacts {
+export interface ClusterRestoreInput {
   store: Store;
-  open: Open;
+  open: StoreValueDecryptor;
   /** The name of the backup file. `find` returns the backup's content of a volume. */
   backup: string;
-  find: (id: string) => Promise<Content | undefined>;
+  find: (id: string) => Promise<BackupVolumeContent | undefined>;
   /** The name of the new node. */
   node: string;
   uuid: () => string;
   nowMs: number;
 }
 
-export type VolumeFate = { volume: string; claim: string } & (
-  | { fate: 'filled'; content: Content }
+export type VolumeRestoreOutcome = { volume: string; claim: string } & (
+  | { fate: 'filled'; content: BackupVolumeContent }
   /** The volume starts empty, because it had no data or was excluded from backups. */
   | { fate: 'empty'; why: string }
   /** The volume's data is not in the backup. The volume is left unchanged, so that no Pod starts without the data. */
@@ -70,16 +70,16 @@ export type VolumeFate = { volume: string; claim: string } & (
   | { fate: 'untouched'; why: string }
 );
 
-export interface ClusterPlan extends VolumesHeld {
+export interface ClusterRestorePlan extends BackupVolumePresence {
   namespaces: string[];
   objectCount: number;
-  volumes: VolumeFate[];
+  volumes: VolumeRestoreOutcome[];
   notes: string[];
   /** The operations to apply to the store before the node's data directory is built from it. */
   operations: Operation[];
 }
 
-export async function planClusterRestore(facts: ClusterFacts): Promise<ClusterPlan> {
+export async function planClusterRestore(facts: ClusterRestoreInput): Promise<ClusterRestorePlan> {
   const { store, backup, node } = facts;
   const volumes = await planVolumes(facts);
   const nodes = planNodes(facts);
@@ -90,8 +90,8 @@ export async function planClusterRestore(facts: ClusterFacts): Promise<ClusterPl
   const record = {
     apiVersion: 'v1',
     kind: 'ConfigMap',
-    metadata: { ...newMetadata(RESTORE_RECORD, facts), namespace: SETTINGS_NAMESPACE },
-    data: recordData({ version: 1, backup, node, fills: volumes.fills, lost }),
+    metadata: { ...newMetadata(CLUSTER_RESTORE_CONFIG_MAP, facts), namespace: SETTINGS_NAMESPACE },
+    data: clusterRestoreRecordData({ version: 1, backup, node, fills: volumes.fills, lost }),
   };
   return {
     namespaces: listed(facts, 'Namespace').map(nameOf),
@@ -106,7 +106,7 @@ export async function planClusterRestore(facts: ClusterFacts): Promise<ClusterPl
       ...pods.operations,
       // Remove the backup status of the lost cluster, so that the first backup is due as soon as the restore has
       // finished.
-      remove('ConfigMap', { metadata: { name: STATUS_NAME, namespace: SETTINGS_NAMESPACE } }),
+      remove('ConfigMap', { metadata: { name: BACKUP_STATUS_CONFIG_MAP, namespace: SETTINGS_NAMESPACE } }),
       put('ConfigMap', record),
       // Deleting an absent key would fail the whole transaction.
     ].filter((one) => one.type !== 'delete' || store.get(one.key) !== undefined),
@@ -118,10 +118,12 @@ interface Part {
   notes: string[];
 }
 
-async function planVolumes(facts: ClusterFacts): Promise<Part & { fates: VolumeFate[]; fills: VolumeFill[] }> {
+async function planVolumes(
+  facts: ClusterRestoreInput,
+): Promise<Part & { fates: VolumeRestoreOutcome[]; fills: VolumeFill[] }> {
   const claims = new Map(listed<PersistentVolumeClaim>(facts, 'PersistentVolumeClaim').map((one) => [keyOf(one), one]));
   const records = new Map(recordsIn(facts.store).map((record) => [record.id, record]));
-  const fates: VolumeFate[] = [];
+  const fates: VolumeRestoreOutcome[] = [];
   const fills: VolumeFill[] = [];
   const operations = listed(facts, 'VolumeAttachment').map((one) => remove('VolumeAttachment', one));
   const volumes = listed<PersistentVolume>(facts, 'PersistentVolume');
@@ -176,12 +178,12 @@ async function planVolumes(facts: ClusterFacts): Promise<Part & { fates: VolumeF
 
 async function fateOf(
   volume: PersistentVolume,
-  of: { claim: PersistentVolumeClaim | undefined; record: VolumeRecord | undefined; find: ClusterFacts['find'] },
-): Promise<VolumeFate> {
+  of: { claim: PersistentVolumeClaim | undefined; record: VolumeRecord | undefined; find: ClusterRestoreInput['find'] },
+): Promise<VolumeRestoreOutcome> {
   const { claim, record, find } = of;
   const { claimRef = {}, csi, hostPath, local } = volume.spec ?? {};
   const about = { volume: nameOf(volume), claim: keyOf({ metadata: claimRef }) };
-  if (isParkedClaim(about.claim))
+  if (isRestorePlaceholderClaim(about.claim))
     return {
       ...about,
       fate: 'untouched',
@@ -209,7 +211,7 @@ async function fateOf(
       ? volume.metadata.annotations?.[LOCAL_PATH_USED_MARKER] === undefined
       : record.generation === 0 && record.source === undefined;
   if (isUnused) return { ...about, fate: 'empty', why: 'no Pod had used it' };
-  return { ...about, fate: 'lost', why: whyNoContent(claim, volume) };
+  return { ...about, fate: 'lost', why: missingContentReason(claim, volume) };
 }
 
 function moveDirectory({ metadata, spec }: PersistentVolume, to: { node: string; isEmpty: boolean }): void {
@@ -223,7 +225,7 @@ function moveDirectory({ metadata, spec }: PersistentVolume, to: { node: string;
  * Removes the lost Nodes, which would otherwise count as ready for a while and get Pods. The new node keeps the labels
  * and taints of the old Node with its name.
  */
-function planNodes(facts: ClusterFacts): Part {
+function planNodes(facts: ClusterRestoreInput): Part {
   const all = listed<Node>(facts, 'Node');
   const before = all.find((one) => nameOf(one) === facts.node);
   const lost = all.filter((one) => one !== before);
@@ -263,7 +265,7 @@ const userTaints = ({ spec }: Node): string[] =>
  * Unbinds the Pods from lost nodes. Left there, a Pod would be deleted, and one without a controller would never be
  * recreated.
  */
-function planPods(facts: ClusterFacts): Part {
+function planPods(facts: ClusterRestoreInput): Part {
   const operations: Operation[] = [];
   const stranded: string[] = [];
   for (const pod of listed<Pod>(facts, 'Pod')) {
@@ -292,13 +294,13 @@ const kindOf = (name: string): ApiKind => BUILT_IN_KINDS.find(({ kind }) => kind
 const nameOf = ({ metadata }: KubeObject): string => metadata?.name ?? '';
 const keyOf = ({ metadata }: KubeObject): string => `${metadata?.namespace}/${metadata?.name}`;
 
-const newMetadata = (name: string, { uuid, nowMs }: ClusterFacts): NonNullable<KubeObject['metadata']> => ({
+const newMetadata = (name: string, { uuid, nowMs }: ClusterRestoreInput): NonNullable<KubeObject['metadata']> => ({
   name,
   uid: uuid(),
   creationTimestamp: formatTime(nowMs),
 });
 
-function listed<T extends KubeObject>({ store, open }: ClusterFacts, name: string): T[] {
+function listed<T extends KubeObject>({ store, open }: ClusterRestoreInput, name: string): T[] {
   const kind = kindOf(name);
   const { items } = store.range({ ...objectRange(kind, undefined), ...WHOLE_RANGE });
   return items.map(({ key, value }) => objectOf(kind, open(key, value)) as T);

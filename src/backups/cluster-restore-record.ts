@@ -8,9 +8,9 @@ import { CONFIG_MAPS } from '#src/api/resources.ts';
 import { Fault } from '#src/base/fault.ts';
 import { found, type Client } from '#src/client/client.ts';
 import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
-import type { FillStep } from './restore-steps.ts';
+import type { FillVolumeStep } from './restore-steps.ts';
 
-export const RESTORE_RECORD = 'cluster-restore';
+export const CLUSTER_RESTORE_CONFIG_MAP = 'cluster-restore';
 /**
  * The taint that keeps Pods off the first node while volumes are filled, so that Jobs do not use up their retries
  * without their databases.
@@ -24,7 +24,7 @@ export interface VolumeFill {
   claim: string;
   /** The id of the volume in the backup. If absent, the volume starts empty. */
   from?: string;
-  to: FillStep['to'];
+  to: FillVolumeStep['to'];
   usedBytes: number;
 }
 
@@ -45,13 +45,13 @@ export interface ClusterRestore {
   lost: LostVolume[];
 }
 
-export const recordData = (restore: ClusterRestore): Record<string, string> => ({
+export const clusterRestoreRecordData = (restore: ClusterRestore): Record<string, string> => ({
   state: 'running',
   'plan.json': JSON.stringify(restore),
 });
 
 const readMap = async (client: Pick<Client, 'get'>): Promise<ConfigMap | undefined> =>
-  await found(client.get<ConfigMap>(CONFIG_MAPS, RESTORE_RECORD, HERE));
+  await found(client.get<ConfigMap>(CONFIG_MAPS, CLUSTER_RESTORE_CONFIG_MAP, HERE));
 
 export const isRestoreRunning = async (client: Pick<Client, 'get'>): Promise<boolean> =>
   (await readMap(client))?.data?.['state'] === 'running';
@@ -61,12 +61,17 @@ export async function readClusterRestore(client: Client): Promise<ClusterRestore
   const text = (await readMap(client))?.data?.['plan.json'];
   const restore = text === undefined ? undefined : (JSON.parse(text) as ClusterRestore);
   if (restore?.version === 1) return restore;
-  const message = `this cluster has no restore to continue: the ConfigMap ${SETTINGS_NAMESPACE}/${RESTORE_RECORD} is missing or changed`;
+  const message = `this cluster has no restore to continue: the ConfigMap ${SETTINGS_NAMESPACE}/${CLUSTER_RESTORE_CONFIG_MAP} is missing or changed`;
   throw new Fault('RESTORE_UNKNOWN', `${message}; restore into an empty directory`, 'never');
 }
 
 export async function finishClusterRestore(client: Client): Promise<void> {
-  await client.patch(CONFIG_MAPS, RESTORE_RECORD, { type: 'merge', body: { data: { state: 'finished' } } }, HERE);
+  await client.patch(
+    CONFIG_MAPS,
+    CLUSTER_RESTORE_CONFIG_MAP,
+    { type: 'merge', body: { data: { state: 'finished' } } },
+    HERE,
+  );
 }
 
 export const RESTORE_REMEDY = "If 'kontiki restore --cluster' has ended, repeat it.";

@@ -24,8 +24,8 @@ import {
   type ClusterRestore,
   type VolumeFill,
 } from './cluster-restore-record.ts';
-import { unreadyIn } from './readiness.ts';
-import type { VolumeContents } from './restore-executor.ts';
+import { listUnreadyWorkloads } from './readiness.ts';
+import type { BackupVolumeReader } from './restore-executor.ts';
 
 const READY_MS = 300_000;
 /** Pods that cannot start without the operator are reported once the others have been ready for this long. */
@@ -33,17 +33,17 @@ const SETTLED_MS = 15_000;
 const LOOK_MS = 1000;
 const CONFLICTS_MAX = 20;
 
-export interface ClusterProgress {
+export interface ClusterRestoreProgress {
   /** The completed steps, as lines for the user. */
   steps: string[];
   /** The volume that is being filled. */
   filling?: { claim: string; doneBytes: number; usedBytes: number } | undefined;
-  end?: ClusterOutcome;
+  end?: ClusterRestoreResult;
   /** The error that ended the restore early. */
   error?: string;
 }
 
-export interface ClusterOutcome {
+export interface ClusterRestoreResult {
   /** The number of volumes whose data was restored. */
   restored: number;
   /** Volumes that could not be filled. The restore is not finished, and the next run tries them again. */
@@ -60,13 +60,13 @@ export interface ClusterRestoreOptions {
   clock: Clock;
   restore: ClusterRestore;
   /** Opens the backup. It is not needed when all volumes are filled. */
-  contents: () => Promise<Pick<VolumeContents, 'fill'>>;
+  contents: () => Promise<Pick<BackupVolumeReader, 'fill'>>;
   createEmpty: (to: VolumeFill['to']) => Promise<void>;
   replicated: () => Promise<VolumeView[]>;
-  progress: ClusterProgress;
+  progress: ClusterRestoreProgress;
 }
 
-export async function runClusterRestore(options: ClusterRestoreOptions): Promise<ClusterOutcome> {
+export async function runClusterRestore(options: ClusterRestoreOptions): Promise<ClusterRestoreResult> {
   const { client, restore, progress } = options;
   const errors = await fillVolumes(options);
   // Remove the taint even after errors, so that other applications need not wait for a failed volume.
@@ -180,6 +180,6 @@ const describePod = (pod: Pod, without: ReadonlySet<string>): string =>
 async function unreadyWorkloads(client: Client): Promise<string[]> {
   const unready: string[] = [];
   for (const { metadata: { name = '' } = {} } of (await client.list(NAMESPACES, { isLean: true })).items)
-    for (const one of await unreadyIn(client, name)) unready.push(`${one} (namespace ${name})`);
+    for (const one of await listUnreadyWorkloads(client, name)) unready.push(`${one} (namespace ${name})`);
   return unready;
 }

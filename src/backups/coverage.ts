@@ -11,7 +11,7 @@ import {
   LOCAL_PATH_USED_MARKER,
   REPLICATED_VOLUME_DRIVER,
 } from '#src/api/volume-binding.ts';
-import type { Directory } from './claim-files.ts';
+import type { LocalPathDirectory } from './claim-files.ts';
 import { REHEARSAL_NAMESPACE } from './write-and-prune.ts';
 
 /**
@@ -20,27 +20,27 @@ import { REHEARSAL_NAMESPACE } from './write-and-prune.ts';
  */
 export const BACKUP_ANNOTATION = 'kontiki/backup';
 
-export const wantsFiles = ({ metadata }: PersistentVolumeClaim, { spec }: PersistentVolume): boolean =>
+export const requestsFileBackup = ({ metadata }: PersistentVolumeClaim, { spec }: PersistentVolume): boolean =>
   spec?.csi?.driver === LOCAL_PATH_DRIVER && metadata.annotations?.[BACKUP_ANNOTATION] === 'files';
 
-export const isCovered = (claim: PersistentVolumeClaim, volume: PersistentVolume): boolean =>
-  volume.spec?.csi?.driver === REPLICATED_VOLUME_DRIVER || wantsFiles(claim, volume);
+export const isCoveredByBackups = (claim: PersistentVolumeClaim, volume: PersistentVolume): boolean =>
+  volume.spec?.csi?.driver === REPLICATED_VOLUME_DRIVER || requestsFileBackup(claim, volume);
 
 /** Returns false for an ephemeral claim, and for one with `kontiki/backup=none`. */
 export const needsBackup = (claim: PersistentVolumeClaim): boolean =>
   claim.metadata.annotations?.[BACKUP_ANNOTATION] !== 'none' && controllerOf(claim)?.kind !== 'Pod';
 
-export const whyNoContent = (claim: PersistentVolumeClaim, volume: PersistentVolume): string =>
-  isCovered(claim, volume) ? 'the backup has no content of this volume' : whyNotCovered(volume);
+export const missingContentReason = (claim: PersistentVolumeClaim, volume: PersistentVolume): string =>
+  isCoveredByBackups(claim, volume) ? 'the backup has no content of this volume' : notBackedUpReason(volume);
 
-export const whyNotCovered = ({ spec }: PersistentVolume): string =>
+export const notBackedUpReason = ({ spec }: PersistentVolume): string =>
   spec?.csi?.driver === LOCAL_PATH_DRIVER
     ? `a local-path claim is in backups only with the annotation ${BACKUP_ANNOTATION}=files`
     : 'only replicated and local-path volumes can be in backups';
 
-export interface Coverage {
+export interface BackupCoverage {
   /** The directories whose files are copied. `claim` is NAMESPACE/NAME. */
-  directories: (Directory & { claim: string })[];
+  directories: (LocalPathDirectory & { claim: string })[];
   replicated: string[];
   uncovered: string[];
 }
@@ -49,9 +49,12 @@ export interface Coverage {
  * Classifies all claims that may have content by their backup coverage, except ephemeral ones and those that need no
  * backup.
  */
-export function coverageOf(claims: readonly PersistentVolumeClaim[], volumes: readonly PersistentVolume[]): Coverage {
+export function computeBackupCoverage(
+  claims: readonly PersistentVolumeClaim[],
+  volumes: readonly PersistentVolume[],
+): BackupCoverage {
   const byName = new Map(volumes.map((volume) => [volume.metadata.name, volume]));
-  const coverage: Coverage = { directories: [], replicated: [], uncovered: [] };
+  const coverage: BackupCoverage = { directories: [], replicated: [], uncovered: [] };
   for (const one of claims) {
     const { namespace, name } = one.metadata;
     const volume = byName.get(one.spec?.volumeName);
@@ -59,8 +62,8 @@ export function coverageOf(claims: readonly PersistentVolumeClaim[], volumes: re
     if (!needsBackup(one)) continue;
     const claim = `${namespace}/${name}`;
     const { volumeHandle: id = '', volumeAttributes = {} } = volume.spec?.csi ?? {};
-    if (!isCovered(one, volume)) coverage.uncovered.push(claim);
-    else if (!wantsFiles(one, volume)) coverage.replicated.push(claim);
+    if (!isCoveredByBackups(one, volume)) coverage.uncovered.push(claim);
+    else if (!requestsFileBackup(one, volume)) coverage.replicated.push(claim);
     else if (volume.metadata.annotations?.[LOCAL_PATH_USED_MARKER] !== undefined)
       coverage.directories.push({ claim, id, node: volumeAttributes[LOCAL_PATH_NODE_ATTRIBUTE] ?? '' });
   }

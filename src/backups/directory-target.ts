@@ -1,12 +1,12 @@
 /** A directory as the destination of backups. */
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import { Fault } from '#src/base/fault.ts';
-import { type BackupTarget, readBack, absent } from './target.ts';
+import { type BackupTarget, verifyWrittenBackup, backupAbsentFault } from './target.ts';
 
 const PARTIAL = '.partial';
 
 /** Stores backups as files in a directory. A file has the suffix `.partial` until it has been read back. */
-export function directoryTarget(disk: Disk, path: string): BackupTarget {
+export function createDirectoryBackupTarget(disk: Disk, path: string): BackupTarget {
   return {
     place: path,
     async write(name, chunks) {
@@ -22,7 +22,7 @@ export function directoryTarget(disk: Disk, path: string): BackupTarget {
             size += chunk.length;
           }
           await file.sync();
-          await readBack({ size: await file.size(), read: (offset, length) => file.read(offset, length) });
+          await verifyWrittenBackup({ size: await file.size(), read: (offset, length) => file.read(offset, length) });
         } finally {
           await file.close();
         }
@@ -55,7 +55,7 @@ export function directoryTarget(disk: Disk, path: string): BackupTarget {
       await disk.syncDirectory(folder);
     },
     async open(name) {
-      if (!(await disk.exists(name))) throw absent(path, name);
+      if (!(await disk.exists(name))) throw backupAbsentFault(path, name);
       const each = async <T>(work: (file: DiskFile) => Promise<T>): Promise<T> => {
         const file = await disk.open(name);
         try {

@@ -12,10 +12,10 @@ import { getRecord } from '#src/cluster/record-data.ts';
 import { objectRange } from '#src/server/registry/keys.ts';
 import { objectOf } from '#src/server/registry/raw.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
-import type { BackupHeader, OpenBackup } from './backup.ts';
-import { storeFrom } from './read-store.ts';
-import { openerOf } from './sealed-values.ts';
-import { storedKinds, type Item, type Stored } from './namespace.ts';
+import type { BackupHeader, VerifiedBackup } from './backup.ts';
+import { loadStoreFromBackup } from './read-store.ts';
+import { createBackupDecryptor } from './sealed-values.ts';
+import { restorableKinds, type RestoreItem, type ObjectWithKind } from './namespace.ts';
 
 const VOLUME_RECORDS = '/kontiki/volumes/';
 
@@ -23,9 +23,9 @@ export interface NamespaceBackup {
   header: Pick<BackupHeader, 'clusterId' | 'takenAtMs'>;
   name: string;
   namespace: KubeObject | undefined;
-  objects: Stored[];
+  objects: ObjectWithKind[];
   /** The cluster-scoped objects that the namespace's objects may need. */
-  around: Stored[];
+  around: ObjectWithKind[];
   /** PersistentVolumes by name. */
   volumes: ReadonlyMap<string, PersistentVolume>;
   /** The number of copies of each replicated volume, by its id. */
@@ -47,19 +47,19 @@ const AROUND = [
  * Reads the entire backup, and keeps what concerns the namespace. Faults: RESTORE_NO_NAMESPACE, whose message lists the
  * backup's namespaces.
  */
-export async function readNamespace(
-  { header, body }: OpenBackup,
+export async function readNamespaceBackup(
+  { header, body }: VerifiedBackup,
   { name, crypto, clusterKey }: { name: string; crypto: Crypto; clusterKey: string },
 ): Promise<NamespaceBackup> {
   const around = BUILT_IN_KINDS.filter(({ resource, namespaced }) => !namespaced && AROUND.includes(resource));
   const prefixes = ['/kontiki/seal', VOLUME_RECORDS, ...around.map((kind) => objectRange(kind, undefined).from)];
-  const store = await storeFrom(
+  const store = await loadStoreFromBackup(
     body(),
     (key) => key.includes(`/${name}/`) || prefixes.some((prefix) => key.startsWith(prefix)),
   );
-  const open = openerOf(store, crypto, clusterKey);
+  const open = createBackupDecryptor(store, crypto, clusterKey);
   // List without a limit, because an in-place restore deletes every object that the list lacks.
-  const listed = (kind: ApiKind, namespace?: string): Stored[] =>
+  const listed = (kind: ApiKind, namespace?: string): ObjectWithKind[] =>
     store
       .range({ ...objectRange(kind, namespace), ...WHOLE_RANGE })
       .items.map(({ key, value }) => ({ kind, object: objectOf(kind, open(key, value)) }));
@@ -74,7 +74,7 @@ export async function readNamespace(
     throw new Fault('RESTORE_NO_NAMESPACE', `the backup has no namespace '${name}'; it has ${names}`, 'never');
   }
   const custom = all<CustomResourceDefinition>('customresourcedefinitions').flatMap((one) => servedKindsOfCrd(one));
-  const objects = storedKinds([...BUILT_IN_KINDS, ...custom]).flatMap((kind) => listed(kind, name));
+  const objects = restorableKinds([...BUILT_IN_KINDS, ...custom]).flatMap((kind) => listed(kind, name));
   const volumes = all<PersistentVolume>('persistentvolumes');
   const records = volumes.flatMap(
     ({ spec }) => getRecord<VolumeRecord>(store, VOLUME_RECORDS + (spec?.csi?.volumeHandle ?? '')) ?? [],
@@ -91,7 +91,11 @@ export async function readNamespace(
 }
 
 /** The definitions, roles, bindings and classes that these objects need in the namespace `to`. */
-export function neededAround(backup: NamespaceBackup, wanted: readonly Item[], to: string): Stored[] {
+export function neededClusterScopedObjects(
+  backup: NamespaceBackup,
+  wanted: readonly RestoreItem[],
+  to: string,
+): ObjectWithKind[] {
   const text = JSON.stringify(wanted.map(({ object }) => object));
   const definitions = new Set(
     wanted.map(({ kind }) => (kind.custom === undefined ? '' : `${kind.resource}.${kind.group}`)),
@@ -111,7 +115,7 @@ export function neededAround(backup: NamespaceBackup, wanted: readonly Item[], t
     const ours = subjects.filter(isOurs).map((subject) => ({ ...subject, namespace: to }));
     return [{ kind, object: { ...object, metadata: { ...metadata, name }, subjects: ours } as KubeObject }];
   });
-  const isNeeded = ({ kind, object }: Stored): boolean => {
+  const isNeeded = ({ kind, object }: ObjectWithKind): boolean => {
     const name = object.metadata?.name ?? '';
     if (kind.resource === 'customresourcedefinitions') return definitions.has(name);
     if (kind.resource === 'clusterroles') return roles.has(name);

@@ -27,16 +27,16 @@ import {
   OWNER_CLUSTER_LABEL,
 } from '#src/api/well-known.ts';
 import { SNAPSHOT_GROUP } from '#src/api/snapshots.ts';
-import { unpaused } from './paused.ts';
+import { unpauseWorkload } from './paused.ts';
 
 /** An object as it is stored, with its kind. */
-export interface Stored {
+export interface ObjectWithKind {
   kind: ApiKind;
   object: KubeObject;
 }
 
 /** An object of a restore, in the form in which it is created or compared. */
-export interface Item {
+export interface RestoreItem {
   kind: ApiKind;
   /** The display name, such as `Deployment web` or `Certificate.cert-manager.io web`. */
   title: string;
@@ -49,7 +49,7 @@ export interface Item {
   volumeName?: string;
 }
 
-export interface Change {
+export interface RestoreChange {
   type: 'added' | 'changed' | 'removed';
   title: string;
   /** Descriptions of the differing fields, such as `spec.replicas: 3 → 2`. */
@@ -101,40 +101,46 @@ const ORDER = [
   // ResourceQuotas come last, because they would otherwise count the objects that are being restored.
   'resourcequotas',
 ];
-const placeOf = ({ kind, owners }: Item): number => {
+const placeOf = ({ kind, owners }: RestoreItem): number => {
   const place = ORDER.indexOf(kind.custom === undefined ? kind.resource : 'OTHERS');
   // Dependents come after their owners.
   return (place < 0 ? ORDER.indexOf('OTHERS') : place) + (owners.length > 0 ? 0.5 : 0);
 };
 
-export const inOrder = (items: readonly Item[]): Item[] =>
+export const sortInRestoreOrder = (items: readonly RestoreItem[]): RestoreItem[] =>
   items.toSorted((a, b) => placeOf(a) - placeOf(b) || (a.title < b.title ? -1 : 1));
 
-export const isClaim = ({ kind }: { kind: ApiKind }): boolean =>
+export const isClaimItem = ({ kind }: { kind: ApiKind }): boolean =>
   kind.group === '' && kind.resource === 'persistentvolumeclaims';
-export const isPod = ({ kind }: { kind: ApiKind }): boolean => kind.group === '' && kind.resource === 'pods';
-export const isSnapshot = ({ kind }: { kind: ApiKind }): boolean =>
+export const isPodItem = ({ kind }: { kind: ApiKind }): boolean => kind.group === '' && kind.resource === 'pods';
+export const isVolumeSnapshotItem = ({ kind }: { kind: ApiKind }): boolean =>
   kind.group === SNAPSHOT_GROUP && kind.resource === 'volumesnapshots';
 
 /** Returns a key that identifies an owner across instances of the object and versions of its kind. */
-export const ownerKey = ({ apiVersion, kind, name }: Pick<OwnerReference, 'apiVersion' | 'kind' | 'name'>): string =>
+export const ownerIdentityKey = ({
+  apiVersion,
+  kind,
+  name,
+}: Pick<OwnerReference, 'apiVersion' | 'kind' | 'name'>): string =>
   `${apiVersion.includes('/') ? apiVersion.split('/')[0] : ''}/${kind}/${name}`;
-export const keyOf = ({ kind, object }: Stored): string => `${kind.group}/${kind.kind}/${object.metadata?.name}`;
+export const restoreObjectKey = ({ kind, object }: ObjectWithKind): string =>
+  `${kind.group}/${kind.kind}/${object.metadata?.name}`;
 
 /**
  * Returns an object's display name. It includes the group of a custom kind, which may have the same name as another
  * kind.
  */
-export const titleOf = ({ kind, group, custom }: ApiKind, name = ''): string =>
+export const formatObjectTitle = ({ kind, group, custom }: ApiKind, name = ''): string =>
   `${kind}${custom === undefined ? '' : `.${group}`} ${name}`;
 
-export const titleOfStored = ({ kind, object }: Stored): string => titleOf(kind, object.metadata?.name);
+export const formatStoredObjectTitle = ({ kind, object }: ObjectWithKind): string =>
+  formatObjectTitle(kind, object.metadata?.name);
 
 /**
  * The objects that a restore may write or delete. VolumeSnapshots are excluded: a recreated one would have different content,
  * and a deletion could not be undone. `to` is the target namespace.
  */
-export function itemsOf(stored: readonly Stored[], to: string): Item[] {
+export function restorableItemsOf(stored: readonly ObjectWithKind[], to: string): RestoreItem[] {
   const withSelector = new Set(
     stored.flatMap(({ kind, object }) =>
       kind.resource === 'services' && (object as Service).spec?.selector !== undefined
@@ -142,26 +148,26 @@ export function itemsOf(stored: readonly Stored[], to: string): Item[] {
         : [],
     ),
   );
-  const items: Item[] = [];
+  const items: RestoreItem[] = [];
   for (const one of stored) {
     const { kind, object } = one;
     const { metadata: { name = '', uid = '', ownerReferences = [] } = {} } = object;
-    if (isMadeByOthers(one, withSelector) || hasEnded(one) || isSnapshot(one)) continue;
-    const { volumeName = '' } = (isClaim(one) && (object as PersistentVolumeClaim).spec) || {};
+    if (isMadeByOthers(one, withSelector) || hasEnded(one) || isVolumeSnapshotItem(one)) continue;
+    const { volumeName = '' } = (isClaimItem(one) && (object as PersistentVolumeClaim).spec) || {};
     items.push({
       kind,
-      title: titleOf(kind, name),
+      title: formatObjectTitle(kind, name),
       object: cleaned(one, to),
       uid,
       owners: ownerReferences,
       ...(volumeName !== '' && { volumeName }),
     });
   }
-  return inOrder(items);
+  return sortInRestoreOrder(items);
 }
 
 /** One version of each stored, namespaced kind: the storage version, if it is served. */
-export function storedKinds(kinds: readonly ApiKind[]): ApiKind[] {
+export function restorableKinds(kinds: readonly ApiKind[]): ApiKind[] {
   const chosen = new Map<string, ApiKind>();
   for (const kind of kinds) {
     if (!kind.namespaced || !kind.verbs.includes('create') || !kind.verbs.includes('list')) continue;
@@ -172,7 +178,7 @@ export function storedKinds(kinds: readonly ApiKind[]): ApiKind[] {
   return [...chosen.values()];
 }
 
-function isMadeByOthers({ kind, object }: Stored, withSelector: ReadonlySet<string>): boolean {
+function isMadeByOthers({ kind, object }: ObjectWithKind, withSelector: ReadonlySet<string>): boolean {
   const { name = '', labels = {}, annotations = {} } = object.metadata ?? {};
   if (TRANSIENT.has(kind.resource) || TRANSIENT.has(`${kind.resource}.${kind.group}`)) return true;
   if (kind.resource === 'configmaps' && name === AUTHORITY) return true;
@@ -189,21 +195,25 @@ function isMadeByOthers({ kind, object }: Stored, withSelector: ReadonlySet<stri
 }
 
 /** Returns true if the object is being deleted, or has finished. */
-function hasEnded({ kind, object }: Stored): boolean {
+function hasEnded({ kind, object }: ObjectWithKind): boolean {
   if (object.metadata?.deletionTimestamp !== undefined) return true;
   const { status = {} } = object as { status?: { phase?: string; conditions?: ConditionLike[] } };
   if (kind.resource === 'pods') return status.phase === 'Succeeded' || status.phase === 'Failed';
   return kind.resource === 'jobs' && ['Complete', 'Failed'].some((type) => isConditionTrue(status.conditions, type));
 }
 
-export type Loose = Record<string, unknown>;
-export interface Rest extends Loose {
-  spec?: Loose & { template?: { metadata?: ObjectMeta; spec?: Loose } };
+export type UntypedFields = Record<string, unknown>;
+export interface UntypedObjectBody extends UntypedFields {
+  spec?: UntypedFields & { template?: { metadata?: ObjectMeta; spec?: UntypedFields } };
 }
 
 /** Strips what the cluster filled in for one instance of the object. */
-function cleaned({ kind, object }: Stored, to: string): Item['object'] {
-  const { metadata = {}, status: _status, ...rest } = deepCopy(unpaused(object)) as KubeObject & Rest;
+function cleaned({ kind, object }: ObjectWithKind, to: string): RestoreItem['object'] {
+  const {
+    metadata = {},
+    status: _status,
+    ...rest
+  } = deepCopy(unpauseWorkload(object)) as KubeObject & UntypedObjectBody;
   const { name, labels = {}, annotations = {}, namespace: from } = metadata;
   const kept = Object.fromEntries(
     Object.entries(annotations).filter(([key]) => !INSTANCE_ANNOTATIONS.test(key) && key !== ACCOUNT_UID),
@@ -232,17 +242,17 @@ function cleaned({ kind, object }: Stored, to: string): Item['object'] {
   };
 }
 
-function cleanService(spec: Loose, { annotations = {}, managedFields = [] }: ObjectMeta): void {
+function cleanService(spec: UntypedFields, { annotations = {}, managedFields = [] }: ObjectMeta): void {
   if (spec['clusterIP'] !== 'None') for (const field of ['clusterIP', 'clusterIPs']) delete spec[field];
   delete spec['healthCheckNodePort'];
   // An explicitly chosen port is part of the application; others are allocated by the cluster.
   const isChosen =
     annotations[LAST_APPLIED_ANNOTATION]?.includes('"nodePort"') === true ||
     JSON.stringify(managedFields).includes('"f:nodePort"');
-  if (!isChosen) for (const port of (spec['ports'] ?? []) as Loose[]) delete port['nodePort'];
+  if (!isChosen) for (const port of (spec['ports'] ?? []) as UntypedFields[]) delete port['nodePort'];
 }
 
-function cleanPod(spec: Loose): void {
+function cleanPod(spec: UntypedFields): void {
   delete spec['nodeName'];
   const isToken = ({ name = '' }: { name?: string }): boolean => ACCOUNT_VOLUME.test(name);
   spec['volumes'] = ((spec['volumes'] ?? []) as { name?: string }[]).filter((volume) => !isToken(volume));
@@ -253,7 +263,7 @@ function cleanPod(spec: Loose): void {
 }
 
 /** Removes a Job's generated selector and labels, which contain its uid. A manual selector is kept. */
-function cleanJob(spec: NonNullable<Rest['spec']>, own: Record<string, string>): void {
+function cleanJob(spec: NonNullable<UntypedObjectBody['spec']>, own: Record<string, string>): void {
   if (spec['manualSelector'] === true) return;
   delete spec['selector'];
   for (const labels of [own, spec.template?.metadata?.labels ?? {}])
@@ -264,7 +274,10 @@ const WORDS_MAX = 60;
 const FIELDS_MAX = 5;
 
 /** Describes the first fields that differ between two objects. Values of Secrets are not shown. */
-export function differencesOf({ kind, object: before, owners: had }: Item, { object: after, owners }: Item): string[] {
+export function describeItemDifferences(
+  { kind, object: before, owners: had }: RestoreItem,
+  { object: after, owners }: RestoreItem,
+): string[] {
   const found: string[] = [];
   const isSecret = kind.resource === 'secrets';
   const shown = (value: unknown): string => {
@@ -282,7 +295,7 @@ export function differencesOf({ kind, object: before, owners: had }: Item, { obj
         visit(path === '' ? name : `${path}${name[0] === '[' ? '' : '.'}${name}`, x, y);
   };
   visit('', before, after);
-  const named = (all: Item['owners']): string | undefined =>
+  const named = (all: RestoreItem['owners']): string | undefined =>
     all
       .map((one) => `${one.kind} ${one.name}`)
       .toSorted()
@@ -303,8 +316,8 @@ function membersOf(a: unknown, b: unknown): [name: string, a: unknown, b: unknow
   if (typeof left !== 'object' || typeof right !== 'object' || Array.isArray(left) !== Array.isArray(right))
     return undefined;
   if (!Array.isArray(left) || !Array.isArray(right)) {
-    const before = left as Loose;
-    const after = right as Loose;
+    const before = left as UntypedFields;
+    const after = right as UntypedFields;
     const names = new Set([...Object.keys(before), ...Object.keys(after)]);
     return [...names].map((name) => [name, before[name], after[name]]);
   }
@@ -321,7 +334,7 @@ const METADATA = new Set(['metadata']);
 type Port = { name?: string; port: number; nodePort?: number };
 
 /** Applies the desired content to the live object. Its owners stay unchanged, and so does the spec of a claim. */
-export function updated(kind: ApiKind, wanted: Item['object'], live: KubeObject): KubeObject {
+export function applyItemToLiveObject(kind: ApiKind, wanted: RestoreItem['object'], live: KubeObject): KubeObject {
   const { labels, annotations, namespace = '' } = wanted.metadata;
   const { labels: _labels, annotations: before = {}, ...life } = live.metadata ?? {};
   const kept = Object.entries(before).filter(([key]) => /^(pv|volume(\.beta)?|deployment)\.kubernetes\.io\//.test(key));
@@ -332,7 +345,7 @@ export function updated(kind: ApiKind, wanted: Item['object'], live: KubeObject)
   };
   // Keep the live spec if it is equivalent, because a Pod's or Job's spec has generated fields that may not be changed.
   const isSame = equalBut(cleaned({ kind, object: live }, namespace), wanted, METADATA);
-  if (isSame || isClaim({ kind })) return { ...unpaused(live), metadata };
+  if (isSame || isClaimItem({ kind })) return { ...unpauseWorkload(live), metadata };
   const next = { ...wanted, metadata } as KubeObject & { spec?: Record<string, unknown>; status?: unknown };
   const { spec: own = {}, status } = live as { spec?: Record<string, unknown>; status?: unknown };
   if (status !== undefined) next.status = status;

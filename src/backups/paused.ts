@@ -5,7 +5,7 @@
 import type { ApiKind } from '#src/api/kinds.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 
-export const PAUSED = 'kontiki/paused-by-restore';
+export const PAUSED_BY_RESTORE_ANNOTATION = 'kontiki/paused-by-restore';
 
 /** The spec fields that pause a workload, keyed by resource. */
 const FIELDS: Record<string, Record<string, unknown>> = {
@@ -19,20 +19,21 @@ const FIELDS: Record<string, Record<string, unknown>> = {
 
 type Workload = KubeObject & { spec?: Record<string, unknown> };
 
-export const canPause = ({ custom, resource }: ApiKind): boolean => custom === undefined && resource in FIELDS;
-export const isPaused = ({ metadata }: KubeObject): boolean => metadata?.annotations?.[PAUSED] !== undefined;
+export const isPausableKind = ({ custom, resource }: ApiKind): boolean => custom === undefined && resource in FIELDS;
+export const isPausedByRestore = ({ metadata }: KubeObject): boolean =>
+  metadata?.annotations?.[PAUSED_BY_RESTORE_ANNOTATION] !== undefined;
 
-export function paused(kind: ApiKind, live: KubeObject): KubeObject {
-  const object = unpaused(live) as Workload;
+export function pauseWorkload(kind: ApiKind, live: KubeObject): KubeObject {
+  const object = unpauseWorkload(live) as Workload;
   const fields = FIELDS[kind.resource]!;
   const before = Object.fromEntries(Object.keys(fields).map((name) => [name, object.spec?.[name]]));
-  const annotations = { ...object.metadata?.annotations, [PAUSED]: JSON.stringify(before) };
+  const annotations = { ...object.metadata?.annotations, [PAUSED_BY_RESTORE_ANNOTATION]: JSON.stringify(before) };
   return { ...object, metadata: { ...object.metadata, annotations }, spec: { ...object.spec, ...fields } } as Workload;
 }
 
 /** Returns a paused workload as it was before the pause. Any other object is returned unchanged. */
-export function unpaused(object: KubeObject): KubeObject {
-  const { [PAUSED]: text, ...annotations } = object.metadata?.annotations ?? {};
+export function unpauseWorkload(object: KubeObject): KubeObject {
+  const { [PAUSED_BY_RESTORE_ANNOTATION]: text, ...annotations } = object.metadata?.annotations ?? {};
   if (text === undefined) return object;
   const { spec } = object as Workload;
   const metadata = { ...object.metadata, annotations };

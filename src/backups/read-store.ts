@@ -2,7 +2,7 @@
 import { createStore, SnapshotReader, type Store } from '#src/consensus/store/store.ts';
 
 /** Loads a store's snapshot, or only some of its keys. A damaged backup has already been rejected by its hash. */
-export async function storeFrom(
+export async function loadStoreFromBackup(
   chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   isWanted?: (key: string) => boolean,
 ): Promise<Store> {

@@ -6,7 +6,7 @@ import { DAEMON_SETS, DEPLOYMENTS, PODS, STATEFUL_SETS, type ResourceRef } from 
 import type { Client } from '#src/client/client.ts';
 
 /** Lists the workloads and Pods of a namespace that are not ready, with their replica counts. */
-export async function unreadyIn(client: Client, namespace: string): Promise<string[]> {
+export async function listUnreadyWorkloads(client: Client, namespace: string): Promise<string[]> {
   const listed = async <T extends KubeObject>(resource: ResourceRef): Promise<T[]> =>
     (await client.list<T>(resource, { namespace, isLean: true })).items;
   const unready: string[] = [];

@@ -5,7 +5,7 @@ import { CONFIG_MAPS } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
 import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 
-export const STATUS_NAME = 'backups-status';
+export const BACKUP_STATUS_CONFIG_MAP = 'backups-status';
 
 /** Times are in ISO 8601. */
 export interface BackupRecord {
@@ -56,9 +56,9 @@ export interface BackupRecord {
   rehearsalError?: string;
 }
 
-export async function readRecord(client: Client): Promise<BackupRecord> {
+export async function readBackupRecord(client: Client): Promise<BackupRecord> {
   try {
-    const found = await client.get<ConfigMap>(CONFIG_MAPS, STATUS_NAME, { namespace: SETTINGS_NAMESPACE });
+    const found = await client.get<ConfigMap>(CONFIG_MAPS, BACKUP_STATUS_CONFIG_MAP, { namespace: SETTINGS_NAMESPACE });
     return found.data ?? {};
   } catch (error) {
     if (isApiError(error, 'NotFound')) return {};
@@ -67,12 +67,12 @@ export async function readRecord(client: Client): Promise<BackupRecord> {
 }
 
 /** Writes the backup status. Faults: Conflict if this node is no longer the leader. */
-export async function writeRecord(client: Client, record: BackupRecord, term: number): Promise<void> {
+export async function writeBackupRecord(client: Client, record: BackupRecord, term: number): Promise<void> {
   const given = Object.entries(record).filter(([, value]) => value !== undefined);
   const object: ConfigMap = {
     apiVersion: 'v1',
     kind: 'ConfigMap',
-    metadata: { name: STATUS_NAME, namespace: SETTINGS_NAMESPACE },
+    metadata: { name: BACKUP_STATUS_CONFIG_MAP, namespace: SETTINGS_NAMESPACE },
     data: Object.fromEntries(given) as Record<string, string>,
   };
   try {

@@ -7,10 +7,10 @@ import { deepCopy, type KubeObject } from '#src/api/object.ts';
 import type { PodSpec } from '#src/api/objects/pod.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { BETA_CLASS_ANNOTATION } from '#src/api/well-known.ts';
-import { isClaim, isPod, type Item, type Loose, type Rest } from './namespace.ts';
+import { isClaimItem, isPodItem, type RestoreItem, type UntypedFields, type UntypedObjectBody } from './namespace.ts';
 
 /** The name of the PriorityClass of a rehearsal's Pods, and of the StorageClass of its claims that start empty. */
-export const QUIET_CLASS = 'kontiki-rehearsal';
+export const REHEARSAL_CLASS_NAME = 'kontiki-rehearsal';
 
 /** Kinds left out of a rehearsal, because they are reachable from outside or act by themselves. */
 const EXCLUDED_KINDS = new Set([
@@ -32,12 +32,12 @@ const OWN_VOLUMES = new Set([
 /** Matches the capabilities that let a container read or write the host's files. */
 const MACHINE_CAPABILITIES = /^(CAP_)?(ALL|SYS_ADMIN|SYS_MODULE|SYS_RAWIO|DAC_READ_SEARCH|BPF)$/i;
 
-export function quietCopyOf(all: readonly Item[]): { items: Item[]; notes: string[] } {
+export function buildRehearsalCopy(all: readonly RestoreItem[]): { items: RestoreItem[]; notes: string[] } {
   const silent = all.filter(({ kind }) => kind.custom === undefined && !EXCLUDED_KINDS.has(kind.resource));
-  const left = silent.filter((item) => !reachesOut(podOf(item))).map(hushed);
+  const left = silent.filter((item) => !reachesOut(podOf(item))).map(isolateWorkload);
   const claims = claimsOf(left);
   return {
-    items: left.filter((item) => !isClaim(item) || claims.has(item.object.metadata.name ?? '')),
+    items: left.filter((item) => !isClaimItem(item) || claims.has(item.object.metadata.name ?? '')),
     notes: silent
       .filter((item) => reachesOut(podOf(item)))
       .map(({ title }) => `${title} is left out: it uses the host, or storage other than claims`),
@@ -45,7 +45,7 @@ export function quietCopyOf(all: readonly Item[]): { items: Item[]; notes: strin
 }
 
 /** Gives a claim the rehearsal's StorageClass, so that it cannot bind to an existing volume and leaves none behind. */
-export function withOwnStorage(item: Item): Item {
+export function withRehearsalStorage(item: RestoreItem): RestoreItem {
   const object = deepCopy(item.object);
   separate(object);
   return { ...item, object };
@@ -54,12 +54,12 @@ export function withOwnStorage(item: Item): Item {
 function separate(claim: Partial<PersistentVolumeClaim>): void {
   delete claim.metadata?.annotations?.[BETA_CLASS_ANNOTATION];
   const { resources = {}, volumeMode = 'Filesystem' } = claim.spec ?? {};
-  claim.spec = { resources, volumeMode, accessModes: ['ReadWriteOnce'], storageClassName: QUIET_CLASS };
+  claim.spec = { resources, volumeMode, accessModes: ['ReadWriteOnce'], storageClassName: REHEARSAL_CLASS_NAME };
 }
 
-function podOf(item: Item): PodSpec | undefined {
-  const { spec = {} } = item.object as unknown as Rest;
-  return (isPod(item) ? spec : spec.template?.spec) as PodSpec | undefined;
+function podOf(item: RestoreItem): PodSpec | undefined {
+  const { spec = {} } = item.object as unknown as UntypedObjectBody;
+  return (isPodItem(item) ? spec : spec.template?.spec) as PodSpec | undefined;
 }
 
 function reachesOut(pod: PodSpec | undefined): boolean {
@@ -79,21 +79,21 @@ function reachesOut(pod: PodSpec | undefined): boolean {
 }
 
 /** Reduces a workload to one Pod at the lowest priority, with no access from outside. */
-function hushed(given: Item): Item {
+function isolateWorkload(given: RestoreItem): RestoreItem {
   const item = { ...given, object: deepCopy(given.object) };
-  const { spec = {} } = item.object as unknown as Rest;
+  const { spec = {} } = item.object as unknown as UntypedObjectBody;
   if (item.kind.resource === 'services') {
     for (const field of ['externalIPs', 'loadBalancerIP', 'loadBalancerClass', 'externalTrafficPolicy'])
       delete spec[field];
     for (const field of ['allocateLoadBalancerNodePorts', 'loadBalancerSourceRanges']) delete spec[field];
-    for (const port of (spec['ports'] ?? []) as Loose[]) delete port['nodePort'];
+    for (const port of (spec['ports'] ?? []) as UntypedFields[]) delete port['nodePort'];
     if (spec['type'] !== 'ExternalName') spec['type'] = 'ClusterIP';
   }
   const pod = podOf(item);
   if (pod !== undefined) {
     delete pod.priority;
     delete pod.preemptionPolicy;
-    pod.priorityClassName = QUIET_CLASS;
+    pod.priorityClassName = REHEARSAL_CLASS_NAME;
     // Anti-affinity works both ways: a term that names the original's namespace would keep the original's Pods off this
     // node.
     delete pod.affinity?.podAntiAffinity;
@@ -106,11 +106,11 @@ function hushed(given: Item): Item {
 }
 
 /** The claims that the Pods of these workloads use, if each has one Pod. */
-function claimsOf(items: readonly Item[]): Set<string> {
+function claimsOf(items: readonly RestoreItem[]): Set<string> {
   const names = new Set<string>();
   for (const item of items) {
     for (const { persistentVolumeClaim: claim } of podOf(item)?.volumes ?? []) if (claim) names.add(claim.claimName);
-    const { spec = {} } = item.object as unknown as Rest;
+    const { spec = {} } = item.object as unknown as UntypedObjectBody;
     const { start = 0 } = (spec['ordinals'] ?? {}) as { start?: number };
     for (const { metadata } of (spec['volumeClaimTemplates'] ?? []) as KubeObject[])
       names.add(`${metadata?.name}-${item.object.metadata.name}-${start}`);

@@ -26,9 +26,9 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Dataplane } from '#src/base/ports/dataplane.ts';
 import type { Client } from '#src/client/client.ts';
 import { SUBNETS } from '#src/network/node-facts.ts';
-import { QUIET_CLASS } from './rehearsal-copy.ts';
-import { unreadyIn } from './readiness.ts';
-import type { Restores } from './restores.ts';
+import { REHEARSAL_CLASS_NAME } from './rehearsal-copy.ts';
+import { listUnreadyWorkloads } from './readiness.ts';
+import type { RestoreService } from './restores.ts';
 import { REHEARSAL_NAMESPACE } from './write-and-prune.ts';
 
 export const REHEARSAL_METHOD = 'backups.rehearse';
@@ -40,7 +40,7 @@ const VOLUME_BYTES_MAX = 20 * 1024 ** 3;
 const PRIORITY_CLASSES: ResourceRef = { group: 'scheduling.k8s.io', version: 'v1', resource: 'priorityclasses' };
 const OWN = /^(kube-|kontiki-)/;
 
-export interface Rehearsal {
+export interface RestoreRehearsalResult {
   namespace: string;
   /** True if all Pods of the rehearsal became ready. */
   isGood: boolean;
@@ -50,7 +50,7 @@ export interface Rehearsal {
 }
 
 /** The next namespace by name after the last one rehearsed; undefined if none has anything to rehearse. */
-export async function nextNamespace(
+export async function nextRehearsalNamespace(
   client: Client,
   wanted: readonly string[] | true,
   last = '',
@@ -65,17 +65,22 @@ export async function nextNamespace(
 }
 
 /** Rehearses the restore of a namespace, which takes some minutes. Failures are reported in the result. */
-export async function rehearse(
+export async function rehearseRestore(
   namespace: string,
   {
     client,
     clock,
     restores,
     dataplane,
-  }: { client: Client; clock: Clock; restores: Pick<Restores, 'open'>; dataplane: Pick<Dataplane, 'capabilities'> },
-): Promise<Rehearsal> {
+  }: {
+    client: Client;
+    clock: Clock;
+    restores: Pick<RestoreService, 'open'>;
+    dataplane: Pick<Dataplane, 'capabilities'>;
+  },
+): Promise<RestoreRehearsalResult> {
   const beganMs = clock.monotonicMs();
-  const resultOf = (isGood: boolean, why?: string): Rehearsal => ({
+  const resultOf = (isGood: boolean, why?: string): RestoreRehearsalResult => ({
     namespace,
     isGood,
     ms: Math.round(clock.monotonicMs() - beganMs),
@@ -98,7 +103,7 @@ export async function rehearse(
     }
   }
 
-  async function tryOut(): Promise<Rehearsal> {
+  async function tryOut(): Promise<RestoreRehearsalResult> {
     const open = await nodeWithoutPolicies(client, dataplane);
     if (open !== undefined)
       return resultOf(false, `not tried: ${open} does not enforce NetworkPolicies, which shield the copy`);
@@ -117,7 +122,7 @@ export async function rehearse(
       if (troubles.length > 0) return resultOf(false, troubles.join('; '));
       const untilMs = clock.monotonicMs() + READY_MS;
       for (;;) {
-        const unready = await unreadyIn(client, REHEARSAL_NAMESPACE);
+        const unready = await listUnreadyWorkloads(client, REHEARSAL_NAMESPACE);
         if (unready.length === 0) return resultOf(true);
         if (clock.monotonicMs() > untilMs) return resultOf(false, unready.join('; '));
         await pause(clock, LOOK_MS);
@@ -161,7 +166,7 @@ async function shield(client: Client): Promise<void> {
   const priority = {
     apiVersion: 'scheduling.k8s.io/v1',
     kind: 'PriorityClass',
-    metadata: { name: QUIET_CLASS },
+    metadata: { name: REHEARSAL_CLASS_NAME },
     value: -1_000_000,
     preemptionPolicy: 'Never',
     description: 'copies that show whether a backup is good',
@@ -169,7 +174,7 @@ async function shield(client: Client): Promise<void> {
   const storage = {
     apiVersion: 'storage.k8s.io/v1',
     kind: 'StorageClass',
-    metadata: { name: QUIET_CLASS },
+    metadata: { name: REHEARSAL_CLASS_NAME },
     provisioner: LOCAL_PATH_DRIVER,
     reclaimPolicy: 'Delete',
     volumeBindingMode: 'WaitForFirstConsumer',

@@ -18,25 +18,30 @@ import {
   storageClassNameOf,
 } from '#src/api/volume-binding.ts';
 import { HOSTNAME_LABEL, PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
-import { isCovered, needsBackup, whyNoContent } from './coverage.ts';
+import { isCoveredByBackups, missingContentReason, needsBackup } from './coverage.ts';
 import type { NamespaceBackup } from './namespace-backup.ts';
-import type { Item } from './namespace.ts';
-import { withOwnStorage } from './rehearsal-copy.ts';
-import type { ClaimFate, FillStep } from './restore-steps.ts';
-import { FILLED_BY_RESTORE, isParked, parkedRef, policyOf } from './set-aside.ts';
+import type { RestoreItem } from './namespace.ts';
+import { withRehearsalStorage } from './rehearsal-copy.ts';
+import type { ClaimRestoreOutcome, FillVolumeStep } from './restore-steps.ts';
+import {
+  FILLED_BY_RESTORE_ANNOTATION,
+  isReservedByRestore,
+  originalReclaimPolicyOf,
+  restorePlaceholderClaimRef,
+} from './set-aside.ts';
 
 const MEBIBYTE = 1024 ** 2;
 
-export interface Content {
+export interface BackupVolumeContent {
   cutAt: string;
   bytes: number;
   usedBytes: number;
 }
 
-export interface ClaimFacts {
+export interface ClaimRestoreInput {
   backup: Pick<NamespaceBackup, 'name' | 'volumes' | 'copies'>;
   /** The backup's content of each volume, keyed by volume id. */
-  contents: ReadonlyMap<string, Content>;
+  contents: ReadonlyMap<string, BackupVolumeContent>;
   to: string;
   /**
    * The current state of the cluster. `copies` is the copy count of each replicated volume by id; `nodes` are the ready
@@ -53,28 +58,28 @@ export interface ClaimFacts {
   newVolume: (claim: string) => string;
 }
 
-export type ClaimPlan =
+export type ClaimRestorePlan =
   | { type: 'keep'; why: string }
   /** `item` is the claim to create, which names its volume if it has one. */
-  | { type: 'fill'; item: Item; step: FillStep }
-  | { type: 'create'; item: Item; fate: ClaimFate };
+  | { type: 'fill'; item: RestoreItem; step: FillVolumeStep }
+  | { type: 'create'; item: RestoreItem; fate: ClaimRestoreOutcome };
 
 /**
  * Plans the restore of one claim. `present` is the live claim of that name unless it is being deleted, in which case
  * `isLeaving` is true.
  */
-export function planClaim(
-  wanted: Item,
-  { present, isLeaving }: { present: Item | undefined; isLeaving: boolean },
-  facts: ClaimFacts,
-): ClaimPlan {
+export function planClaimRestore(
+  wanted: RestoreItem,
+  { present, isLeaving }: { present: RestoreItem | undefined; isLeaving: boolean },
+  facts: ClaimRestoreInput,
+): ClaimRestorePlan {
   const claim = wanted.object.metadata.name ?? '';
   const then = facts.backup.volumes.get(wanted.volumeName ?? '');
   if (present !== undefined && facts.keepsVolumes) return { type: 'keep', why: 'as requested' };
   const filled = facts.isUndo ? 'its volume is gone' : fillOf(wanted, { then, present }, facts);
   if (typeof filled !== 'string') return { type: 'fill', item: naming(wanted, filled.to.id), step: filled };
   const why = filled;
-  if (facts.isQuiet) return { type: 'create', item: withOwnStorage(wanted), fate: { claim, fate: 'empty', why } };
+  if (facts.isQuiet) return { type: 'create', item: withRehearsalStorage(wanted), fate: { claim, fate: 'empty', why } };
   if (present !== undefined && !facts.isUndo) return { type: 'keep', why };
   if (present !== undefined && present.volumeName === wanted.volumeName)
     return { type: 'keep', why: 'its volume was not replaced' };
@@ -106,7 +111,11 @@ export function planClaim(
  * Returns the reason why this plan does not restore data that the user requested; undefined if it does, or if there was
  * none. The data of other drivers is never in a backup, so their volumes count only when the claim starts empty.
  */
-export function whyMissing(wanted: Item, plan: ClaimPlan, facts: ClaimFacts): string | undefined {
+export function unrestoredDataReason(
+  wanted: RestoreItem,
+  plan: ClaimRestorePlan,
+  facts: ClaimRestoreInput,
+): string | undefined {
   const claim = wanted.object as PersistentVolumeClaim;
   const then = facts.backup.volumes.get(wanted.volumeName ?? '');
   if (plan.type === 'fill' || then === undefined || facts.isUndo || facts.isQuiet || !needsBackup(claim))
@@ -117,14 +126,14 @@ export function whyMissing(wanted: Item, plan: ClaimPlan, facts: ClaimFacts): st
     return undefined;
   if (driver === LOCAL_PATH_DRIVER && then.metadata.annotations?.[LOCAL_PATH_USED_MARKER] === undefined)
     return undefined;
-  return (plan.type === 'keep' ? plan.why : plan.fate.why) ?? whyNoContent(claim, then);
+  return (plan.type === 'keep' ? plan.why : plan.fate.why) ?? missingContentReason(claim, then);
 }
 
 /**
  * Returns a caveat for a local-path volume, whose directory only its node can see. The PersistentVolume may have
  * outlived both.
  */
-function doubtAbout({ metadata, spec }: PersistentVolume, ready: readonly Node[]): Pick<ClaimFate, 'doubt'> {
+function doubtAbout({ metadata, spec }: PersistentVolume, ready: readonly Node[]): Pick<ClaimRestoreOutcome, 'doubt'> {
   if (spec?.csi?.driver !== LOCAL_PATH_DRIVER) return {};
   const home = spec.csi.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE] ?? '';
   const node = ready.find((one) => one.metadata.name === home);
@@ -142,12 +151,12 @@ function isFreeFor(
 ): boolean {
   if (volume === undefined || volume.metadata.deletionTimestamp !== undefined) return false;
   const { claimRef, persistentVolumeReclaimPolicy: policy } = volume.spec ?? {};
-  if (claimRef === undefined || isParked(volume, 'saved', to)) return true;
+  if (claimRef === undefined || isReservedByRestore(volume, 'saved', to)) return true;
   const isReclaimed = policy !== 'Retain' && (claimRef.uid ?? '') !== '' && !isLeaving;
   return claimRef.namespace === to && claimRef.name === claim && !isReclaimed;
 }
 
-function naming(item: Item, volumeName: string): Item {
+function naming(item: RestoreItem, volumeName: string): RestoreItem {
   const claim = item.object as PersistentVolumeClaim;
   const object: PersistentVolumeClaim = { ...claim, spec: { ...claim.spec, volumeName } };
   return { ...item, object };
@@ -157,7 +166,7 @@ function naming(item: Item, volumeName: string): Item {
  * Makes a claim name its old volume and request that volume's actual size. With a pending expansion it would not bind
  * again.
  */
-function attached(wanted: Item, { metadata, spec }: PersistentVolume): Item {
+function attached(wanted: RestoreItem, { metadata, spec }: PersistentVolume): RestoreItem {
   const item = naming({ ...wanted, object: deepCopy(wanted.object) }, metadata.name ?? '');
   const { requests = {} } = (item.object as PersistentVolumeClaim).spec?.resources ?? {};
   const size = spec?.capacity?.['storage'] ?? '0';
@@ -166,7 +175,7 @@ function attached(wanted: Item, { metadata, spec }: PersistentVolume): Item {
 }
 
 /** Removes a claim's data source, since that snapshot or claim has different content by now, or is deleted. */
-function withoutSource(item: Item): Item {
+function withoutSource(item: RestoreItem): RestoreItem {
   const object = deepCopy(item.object) as PersistentVolumeClaim;
   if (claimDataSourceOf(object)?.kind === 'other') return item;
   delete object.spec?.dataSource;
@@ -176,18 +185,18 @@ function withoutSource(item: Item): Item {
 
 /** Plans the filling of a claim's new volume, or returns a string with the reason why that is impossible. */
 function fillOf(
-  wanted: Item,
-  { then, present }: { then: PersistentVolume | undefined; present: Item | undefined },
-  facts: ClaimFacts,
-): FillStep | string {
+  wanted: RestoreItem,
+  { then, present }: { then: PersistentVolume | undefined; present: RestoreItem | undefined },
+  facts: ClaimRestoreInput,
+): FillVolumeStep | string {
   const claim = wanted.object as PersistentVolumeClaim;
   const { name = '' } = claim.metadata;
   if (then === undefined) return 'it had no volume yet';
-  if (!isCovered(claim, then)) return whyNoContent(claim, then);
+  if (!isCoveredByBackups(claim, then)) return missingContentReason(claim, then);
   const { claimRef: _claim, csi, nodeAffinity: _nodes, ...spec } = then.spec ?? {};
   const { driver = '', volumeHandle: from = '', fsType } = csi ?? {};
   const content = facts.contents.get(from);
-  if (content === undefined) return whyNoContent(claim, then);
+  if (content === undefined) return missingContentReason(claim, then);
   const provisioner =
     facts.classes.find(({ metadata }) => metadata.name === storageClassNameOf(claim))?.provisioner ?? driver;
   if (provisioner !== driver)
@@ -204,7 +213,7 @@ function fillOf(
     Math.ceil(asked / MEBIBYTE) * MEBIBYTE,
   );
   // Keep a Retain policy and extra copies that were added since the backup.
-  const isRetained = [then, now].some((one) => one !== undefined && policyOf(one) === 'Retain');
+  const isRetained = [then, now].some((one) => one !== undefined && originalReclaimPolicyOf(one) === 'Retain');
   const copies = Math.max(
     facts.backup.copies.get(from) ?? 2,
     facts.copies.get(now?.spec?.csi?.volumeHandle ?? '') ?? 0,
@@ -220,7 +229,7 @@ function fillOf(
       ...(labels && { labels }),
       annotations: {
         [PROVISIONED_BY_ANNOTATION]: driver,
-        [FILLED_BY_RESTORE]: '',
+        [FILLED_BY_RESTORE_ANNOTATION]: '',
         ...(node && { [LOCAL_PATH_USED_MARKER]: 'yes' }),
       },
       finalizers: [PV_PROTECTION_FINALIZER, node === undefined ? CSI_FINALIZER : LOCAL_PATH_FINALIZER],
@@ -229,7 +238,7 @@ function fillOf(
       ...spec,
       capacity: { storage: formatQuantity({ ...parseQuantity(bytes), format: 'BinarySI' }) },
       persistentVolumeReclaimPolicy: isRetained && !facts.isQuiet ? 'Retain' : 'Delete',
-      claimRef: parkedRef('filling', facts.to, name),
+      claimRef: restorePlaceholderClaimRef('filling', facts.to, name),
       csi: {
         driver,
         volumeHandle: id,

@@ -13,12 +13,26 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { found, type Client } from '#src/client/client.ts';
-import { isClaim, isPod, titleOfStored, updated, type Item } from './namespace.ts';
-import { paused, unpaused } from './paused.ts';
-import type { Content } from './restore-claims.ts';
-import type { FillStep, Step, Target } from './restore-steps.ts';
-import { finishSaved, removeSaved } from './saved-states.ts';
-import { claimRefOf, FILLED_BY_RESTORE, isParked, isUnusedFill, parkedRef, policyOf, SET_ASIDE } from './set-aside.ts';
+import {
+  isClaimItem,
+  isPodItem,
+  formatStoredObjectTitle,
+  applyItemToLiveObject,
+  type RestoreItem,
+} from './namespace.ts';
+import { pauseWorkload, unpauseWorkload } from './paused.ts';
+import type { BackupVolumeContent } from './restore-claims.ts';
+import type { FillVolumeStep, RestoreStep, RestoreTarget } from './restore-steps.ts';
+import { markSavedStateFinished, removeSavedStates } from './saved-states.ts';
+import {
+  buildClaimRef,
+  FILLED_BY_RESTORE_ANNOTATION,
+  isReservedByRestore,
+  isUnusedRestoredVolume,
+  originalReclaimPolicyOf,
+  restorePlaceholderClaimRef,
+  SET_ASIDE_ANNOTATION,
+} from './set-aside.ts';
 
 const POLL_MS = 500;
 /** The timeout for deleted objects to disappear. Pods have their grace period, and volumes are detached after that. */
@@ -28,23 +42,23 @@ const SERVED_MS = 30_000;
 const CONFLICTS_MAX = 20;
 
 /** The content of volumes in a backup (volume-work.ts). */
-export interface VolumeContents {
+export interface BackupVolumeReader {
   /** Looks up a volume's content; undefined if the backup has none. */
-  find(id: string): Promise<Content | undefined>;
+  find(id: string): Promise<BackupVolumeContent | undefined>;
   /** Creates the volume `to` with the content of `id`. `onRead` gets the size of each piece. */
-  fill(id: string, to: FillStep['to'], onRead?: (bytes: number) => void): Promise<void>;
+  fill(id: string, to: FillVolumeStep['to'], onRead?: (bytes: number) => void): Promise<void>;
   /** Deletes a replicated volume that `fill` has created, even if unfinished. */
   drop(id: string): Promise<void>;
   /** The number of copies of each replicated volume of this cluster, by id. */
   copies?(): Promise<ReadonlyMap<string, number>>;
 }
 
-export interface Execution {
+export interface RestoreExecutionContext {
   client: Client;
   clock: Clock;
   namespace: string;
-  volumes: VolumeContents;
-  save: (step: Extract<Step, { type: 'save' }>, client: Client) => Promise<void>;
+  volumes: BackupVolumeReader;
+  save: (step: Extract<RestoreStep, { type: 'save' }>, client: Client) => Promise<void>;
   /** Called once a new namespace exists, before anything is created in it. */
   before?: (() => Promise<void>) | undefined;
   say: (text: string) => void;
@@ -54,12 +68,15 @@ export interface Execution {
  * Executes the steps of a restore, and returns the objects that could not be written. Any other failure ends the run,
  * since later steps depend on earlier ones.
  */
-export async function execute(steps: readonly Step[], execution: Execution): Promise<string[]> {
-  return await new Executor({ ...execution, client: restoring(execution.client) }).run(steps);
+export async function executeRestoreSteps(
+  steps: readonly RestoreStep[],
+  execution: RestoreExecutionContext,
+): Promise<string[]> {
+  return await new Executor({ ...execution, client: withRestoreValidation(execution.client) }).run(steps);
 }
 
 /** Wraps a client so that its writes are not rejected by validation rules that became stricter after the backup. */
-export function restoring(client: Client): Client {
+export function withRestoreValidation(client: Client): Client {
   return {
     ...client,
     create: (resource, object, options) => client.create(resource, object, { ...options, isRestored: true }),
@@ -68,7 +85,7 @@ export function restoring(client: Client): Client {
 }
 
 /** Returns an owner reference with the owner's current uid; undefined if the owner does not exist. */
-export async function findOwner(
+export async function resolveOwnerReference(
   client: Client,
   owner: OwnerReference,
   namespace: string,
@@ -83,16 +100,16 @@ export async function findOwner(
 }
 
 class Executor {
-  readonly #of: Execution;
+  readonly #of: RestoreExecutionContext;
   readonly #troubles: string[] = [];
   /** The volumes that have been filled while the namespace is still untouched. */
-  #filled: FillStep[] = [];
+  #filled: FillVolumeStep[] = [];
 
-  constructor(of: Execution) {
+  constructor(of: RestoreExecutionContext) {
     this.#of = of;
   }
 
-  async run(steps: readonly Step[]): Promise<string[]> {
+  async run(steps: readonly RestoreStep[]): Promise<string[]> {
     const writes = steps.filter(({ type }) => type === 'create' || type === 'update');
     try {
       for (const step of steps) {
@@ -111,7 +128,7 @@ class Executor {
     return this.#troubles;
   }
 
-  async #perform(step: Step): Promise<unknown> {
+  async #perform(step: RestoreStep): Promise<unknown> {
     const { client, namespace, say } = this.#of;
     switch (step.type) {
       case 'note':
@@ -123,7 +140,9 @@ class Executor {
         const { name = '', labels, annotations } = object.metadata ?? {};
         const { status: _status, ...rest } = object as KubeObject & { status?: unknown };
         const metadata = { name, ...(labels && { labels }), ...(annotations && { annotations }) };
-        return await this.#attempt(titleOfStored(step.stored), () => client.create(kind, { ...rest, metadata }));
+        return await this.#attempt(formatStoredObjectTitle(step.stored), () =>
+          client.create(kind, { ...rest, metadata }),
+        );
       }
       case 'dropUnused':
         return await this.#drop(step.volume, step.id);
@@ -144,8 +163,8 @@ class Executor {
         return (this.#filled = []);
       case 'retain':
         return await this.#editVolume(step.volume, (volume) => {
-          const held = JSON.stringify({ namespace, claim: step.claim, policy: policyOf(volume) });
-          volume.metadata.annotations = { ...volume.metadata.annotations, [SET_ASIDE]: held };
+          const held = JSON.stringify({ namespace, claim: step.claim, policy: originalReclaimPolicyOf(volume) });
+          volume.metadata.annotations = { ...volume.metadata.annotations, [SET_ASIDE_ANNOTATION]: held };
           volume.spec!.persistentVolumeReclaimPolicy = 'Retain';
         });
       case 'pause':
@@ -166,14 +185,18 @@ class Executor {
         return await this.#editVolume(step.volume, (volume) => {
           const { claimRef } = volume.spec!;
           const isOurs = claimRef === undefined || (claimRef.namespace === namespace && claimRef.name === step.claim);
-          if (!isOurs && !isParked(volume, 'saved', namespace) && !isParked(volume, 'filling', namespace))
+          if (
+            !isOurs &&
+            !isReservedByRestore(volume, 'saved', namespace) &&
+            !isReservedByRestore(volume, 'filling', namespace)
+          )
             throw changed(`the volume ${step.volume} was bound to ${claimRef.namespace}/${claimRef.name}`);
-          volume.spec!.claimRef = claimRefOf(namespace, step.claim);
+          volume.spec!.claimRef = buildClaimRef(namespace, step.claim);
         });
       case 'park':
         return await this.#editVolume(
           step.volume,
-          ({ spec }) => (spec!.claimRef = parkedRef('saved', namespace, step.claim)),
+          ({ spec }) => (spec!.claimRef = restorePlaceholderClaimRef('saved', namespace, step.claim)),
         );
       case 'create':
         return await this.#attempt(step.item.title, () => this.#create(step.item));
@@ -184,15 +207,16 @@ class Executor {
       case 'release':
         return await this.#editVolume(step.volume, giveBack);
       case 'resume':
-        return await this.#attempt(step.target.title, () => this.#editTarget(step.target, unpaused));
+        return await this.#attempt(step.target.title, () => this.#editTarget(step.target, unpauseWorkload));
       case 'finish':
         // After a failure the same restore is run again, and `--undo` must still return to the state before the first run.
-        return this.#troubles.length === 0 && (await finishSaved(client, namespace, step.number));
+        return this.#troubles.length === 0 && (await markSavedStateFinished(client, namespace, step.number));
       case 'forgetSaved':
-        return await removeSaved(client, namespace, step.numbers);
+        return await removeSavedStates(client, namespace, step.numbers);
       case 'forgetVolume':
         return await this.#editVolume(step.volume, (volume) => {
-          if (!isParked(volume, 'saved', namespace)) throw changed(`the volume ${step.volume} is in use again`);
+          if (!isReservedByRestore(volume, 'saved', namespace))
+            throw changed(`the volume ${step.volume} is in use again`);
           giveBack(volume);
           // With a claimRef uid that matches no claim, the volume becomes Released, as after its claim's deletion.
           volume.spec!.claimRef = { ...volume.spec!.claimRef, uid: volume.metadata.uid ?? '' };
@@ -227,7 +251,7 @@ class Executor {
   }
 
   async #editTarget(
-    { kind, name, uid }: Target,
+    { kind, name, uid }: RestoreTarget,
     change: (object: KubeObject) => KubeObject,
   ): Promise<KubeObject | undefined> {
     return await this.#edit(kind, name, (object) => (object.metadata?.uid === uid ? change(object) : object));
@@ -245,7 +269,7 @@ class Executor {
   async #drop(name: string, id: string): Promise<void> {
     const { client, namespace, volumes } = this.#of;
     const volume = await this.#edit<PersistentVolume>(PERSISTENT_VOLUMES, name, (one) => {
-      if (!isUnusedFill(one, namespace)) throw changed(`the volume ${name} is in use`);
+      if (!isUnusedRestoredVolume(one, namespace)) throw changed(`the volume ${name} is in use`);
       return { ...one, spec: { ...one.spec, persistentVolumeReclaimPolicy: 'Delete' } };
     });
     // Delete the PersistentVolume last, so that the next restore can find whatever a failure here leaves behind.
@@ -257,10 +281,10 @@ class Executor {
    * Pauses a workload. For a StatefulSet it waits for the controller, which would still delete claims while a Pod is
    * left or the former policy is cached.
    */
-  async #pause(target: Target): Promise<void> {
+  async #pause(target: RestoreTarget): Promise<void> {
     const { client, namespace, say } = this.#of;
     say(`stops ${target.title}`);
-    await this.#editTarget(target, (object) => paused(target.kind, object));
+    await this.#editTarget(target, (object) => pauseWorkload(target.kind, object));
     if (target.kind.resource !== 'statefulsets') return;
     await this.#until(`${target.title} has not stopped`, async () => {
       const set = await found(client.get(target.kind, target.name, { namespace }));
@@ -290,7 +314,7 @@ class Executor {
    * Deletes the Pods that use these claims. A Pod that a controller creates meanwhile is not scheduled, since its claim
    * is being deleted.
    */
-  async #stopPods(claims: readonly Target[]): Promise<void> {
+  async #stopPods(claims: readonly RestoreTarget[]): Promise<void> {
     const names = new Set(claims.map(({ name }) => name));
     const uses = (pod: Pod): boolean => volumeClaimNamesOf(pod).some((name) => names.has(name));
     await this.#endPods(uses);
@@ -301,7 +325,7 @@ class Executor {
     });
   }
 
-  async #delete({ target, orphans, volumeName }: Extract<Step, { type: 'delete' }>): Promise<void> {
+  async #delete({ target, orphans, volumeName }: Extract<RestoreStep, { type: 'delete' }>): Promise<void> {
     const { client, namespace } = this.#of;
     const { kind, name, uid, title } = target;
     const live = await found(client.get(kind, name, { namespace }));
@@ -312,7 +336,7 @@ class Executor {
     await found(client.delete(kind, name, { namespace, propagationPolicy, preconditions: { uid } }));
   }
 
-  async #left(targets: readonly Target[]): Promise<string[]> {
+  async #left(targets: readonly RestoreTarget[]): Promise<string[]> {
     const { client, namespace } = this.#of;
     const left: string[] = [];
     for (const { kind, name, uid, title } of targets) {
@@ -333,14 +357,16 @@ class Executor {
     }
   }
 
-  async #ownersOf({ owners }: Item): Promise<OwnerReference[]> {
+  async #ownersOf({ owners }: RestoreItem): Promise<OwnerReference[]> {
     const now: OwnerReference[] = [];
     for (const owner of owners)
-      now.push(...[await findOwner(this.#of.client, owner, this.#of.namespace)].filter((one) => one !== undefined));
+      now.push(
+        ...[await resolveOwnerReference(this.#of.client, owner, this.#of.namespace)].filter((one) => one !== undefined),
+      );
     return now;
   }
 
-  async #create(item: Item): Promise<void> {
+  async #create(item: RestoreItem): Promise<void> {
     const { client, clock, namespace, say } = this.#of;
     const { kind, title } = item;
     // A custom kind is served only a moment after its definition was created.
@@ -354,7 +380,7 @@ class Executor {
     } catch (error) {
       // A controller may have created the object first, as with the ServiceAccount `default` or an operator's Pods.
       if (isApiError(error, 'AlreadyExists'))
-        return isPod(item) && item.owners.length > 0 ? undefined : await this.#update(item);
+        return isPodItem(item) && item.owners.length > 0 ? undefined : await this.#update(item);
       const { spec } = object as { spec?: { ports?: { nodePort?: number }[] } };
       if (kind.resource !== 'services' || !/allocated/.test(messageOf(error)) || spec?.ports === undefined) throw error;
       const free = { ...object, spec: { ...spec, ports: spec.ports.map(({ nodePort: _taken, ...port }) => port) } };
@@ -363,19 +389,19 @@ class Executor {
     }
   }
 
-  async #update(item: Item): Promise<void> {
+  async #update(item: RestoreItem): Promise<void> {
     const { kind, object } = item;
-    const { volumeName: wanted } = (isClaim(item) && (object as PersistentVolumeClaim).spec) || {};
+    const { volumeName: wanted } = (isClaimItem(item) && (object as PersistentVolumeClaim).spec) || {};
     const written = await this.#edit(kind, object.metadata.name ?? '', async (live) => {
       const { volumeName = wanted } = (live as PersistentVolumeClaim).spec ?? {};
       if (wanted !== undefined && volumeName !== wanted)
         throw new Error(`a controller has created it meanwhile with the volume ${volumeName}, not ${wanted}`);
-      return owned(updated(kind, object, live), await this.#ownersOf(item));
+      return owned(applyItemToLiveObject(kind, object, live), await this.#ownersOf(item));
     });
     if (written === undefined) throw new Error('it was deleted meanwhile');
   }
 
-  async #own(item: Item): Promise<void> {
+  async #own(item: RestoreItem): Promise<void> {
     const owners = await this.#ownersOf(item);
     await this.#edit(item.kind, item.object.metadata.name ?? '', (live) => owned(live, owners));
   }
@@ -389,6 +415,6 @@ function owned(object: KubeObject, owners: OwnerReference[]): KubeObject {
 }
 
 function giveBack(volume: PersistentVolume): void {
-  volume.spec!.persistentVolumeReclaimPolicy = policyOf(volume);
-  for (const name of [SET_ASIDE, FILLED_BY_RESTORE]) delete volume.metadata.annotations?.[name];
+  volume.spec!.persistentVolumeReclaimPolicy = originalReclaimPolicyOf(volume);
+  for (const name of [SET_ASIDE_ANNOTATION, FILLED_BY_RESTORE_ANNOTATION]) delete volume.metadata.annotations?.[name];
 }

@@ -96,11 +96,11 @@ async function acquire(request: Request): Promise<Lease> {
 /** Deletes the Lease of a holder that is dead or only waiting. Faults: RESTORE_RUNNING as soon as a holder renews it. */
 async function awaitFree({ client, clock, namespace, isForget, say }: Request): Promise<void> {
   const name = nameOf(namespace);
-  const look = (): Promise<Lease | undefined> => found(client.get<Lease>(LEASES, name, HERE));
-  const first = await look();
+  const getLease = (): Promise<Lease | undefined> => found(client.get<Lease>(LEASES, name, HERE));
+  const first = await getLease();
   const sinceMs = clock.monotonicMs();
   let isReported = false;
-  for (let lease = first; lease !== undefined; lease = await look()) {
+  for (let lease = first; lease !== undefined; lease = await getLease()) {
     const { uid = '', resourceVersion = '', annotations } = lease.metadata;
     const yields = !isForget && annotations?.[WAITING] !== undefined;
     if (!yields && resourceVersion !== first?.metadata.resourceVersion) throw running(namespace);

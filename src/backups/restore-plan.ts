@@ -13,32 +13,37 @@ import type { StatefulSet } from '#src/api/objects/workloads.ts';
 import { volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import type { NamespaceBackup } from './namespace-backup.ts';
 import {
-  differencesOf,
-  inOrder,
-  isClaim,
-  isPod,
-  isSnapshot,
-  itemsOf,
-  keyOf,
-  ownerKey,
-  titleOfStored,
-  type Item,
-  type Stored,
+  describeItemDifferences,
+  sortInRestoreOrder,
+  isClaimItem,
+  isPodItem,
+  isVolumeSnapshotItem,
+  restorableItemsOf,
+  restoreObjectKey,
+  ownerIdentityKey,
+  formatStoredObjectTitle,
+  type RestoreItem,
+  type ObjectWithKind,
 } from './namespace.ts';
-import { canPause, isPaused } from './paused.ts';
-import { quietCopyOf } from './rehearsal-copy.ts';
-import { planClaim, whyMissing, type ClaimFacts, type ClaimPlan } from './restore-claims.ts';
-import { isWork, type Step, type Target } from './restore-steps.ts';
-import { isParked, isUnusedFill, setAsideOf } from './set-aside.ts';
+import { isPausableKind, isPausedByRestore } from './paused.ts';
+import { buildRehearsalCopy } from './rehearsal-copy.ts';
+import {
+  planClaimRestore,
+  unrestoredDataReason,
+  type ClaimRestoreInput,
+  type ClaimRestorePlan,
+} from './restore-claims.ts';
+import { isWritingRestoreStep, type RestoreStep, type RestoreTarget } from './restore-steps.ts';
+import { isReservedByRestore, isUnusedRestoredVolume, setAsideRecordOf } from './set-aside.ts';
 
-export interface RestoreFacts extends ClaimFacts {
+export interface RestorePlanInput extends ClaimRestoreInput {
   backup: NamespaceBackup;
   /** All objects in the namespace; undefined if it does not exist. */
-  live: readonly Stored[] | undefined;
+  live: readonly ObjectWithKind[] | undefined;
   keepsNew: boolean;
   /** Cluster-scoped objects that are needed, and that the cluster lacks. */
-  missing: readonly Stored[];
-  /** The `ownerKey` of each existing cluster-scoped owner. */
+  missing: readonly ObjectWithKind[];
+  /** The `ownerIdentityKey` of each existing cluster-scoped owner. */
   outsideOwners: ReadonlySet<string>;
   /** The titles of the objects whose update the API rejects because it changes an immutable field. */
   immutable: ReadonlySet<string>;
@@ -48,28 +53,28 @@ export interface RestoreFacts extends ClaimFacts {
    * Set if the same restore was interrupted earlier: the numbers of its first and last saved state, and the objects of
    * the first.
    */
-  interrupted?: { first: number; last: number; objects: readonly Stored[] };
+  interrupted?: { first: number; last: number; objects: readonly ObjectWithKind[] };
 }
 
 /** The change for one object name in the namespace. Without `item` the object is deleted; without `now` it is added. */
 interface Move {
-  item?: Item;
-  now?: Stored;
+  item?: RestoreItem;
+  now?: ObjectWithKind;
   /** The fields in which `item` differs from the live object. */
   fields: string[];
   isRecreated: boolean;
-  claim?: ClaimPlan;
+  claim?: ClaimRestorePlan;
 }
 
-export function planSteps(facts: RestoreFacts): Step[] {
+export function planRestoreSteps(facts: RestorePlanInput): RestoreStep[] {
   const { backup, to, live, interrupted } = facts;
-  const { items: wanted, notes } = wantedOf(facts);
+  const { items: wanted, notes } = desiredRestoreItems(facts);
   const moves = movesOf(wanted, facts, notes);
   const volumes = volumeStepsOf(moves, facts);
   const { stop, resume } = stopsOf(moves, facts);
   const deletions = deletionsOf(moves, stop, facts);
   const fills = moves.flatMap(({ claim }) => (claim?.type === 'fill' ? [claim.step] : []));
-  const work: Step[] = [
+  const work: RestoreStep[] = [
     ...volumes.retain,
     ...stop.pauses,
     ...deletions.disown,
@@ -85,14 +90,14 @@ export function planSteps(facts: RestoreFacts): Step[] {
     ...volumes.release,
     ...resume,
   ];
-  const isSaved = live !== undefined && work.some(isWork);
+  const isSaved = live !== undefined && work.some(isWritingRestoreStep);
   const last = isSaved ? facts.nextSave : interrupted?.last;
   const continues = interrupted && { continues: interrupted.first };
-  const save: Step = { type: 'save', number: facts.nextSave, ...continues, claims: bindingsOf(live ?? []) };
+  const save: RestoreStep = { type: 'save', number: facts.nextSave, ...continues, claims: claimBindingsOf(live ?? []) };
   return [
-    ...[...notes, ...snapshotNotes(facts)].map((text): Step => ({ type: 'note', text })),
+    ...[...notes, ...snapshotNotes(facts)].map((text): RestoreStep => ({ type: 'note', text })),
     ...missingDataOf(wanted, moves, facts),
-    ...facts.missing.map((stored): Step => ({ type: 'createAround', stored })),
+    ...facts.missing.map((stored): RestoreStep => ({ type: 'createAround', stored })),
     ...volumes.unused,
     ...fills,
     ...(live === undefined ? [{ type: 'createNamespace', object: namespaceFor(backup, to) } as const] : []),
@@ -103,52 +108,55 @@ export function planSteps(facts: RestoreFacts): Step[] {
 }
 
 /** Returns the objects of the backup that this restore creates or updates. */
-export function wantedOf(facts: Pick<RestoreFacts, 'backup' | 'to' | 'isQuiet'>): { items: Item[]; notes: string[] } {
-  const items = itemsOf(facts.backup.objects, facts.to);
-  return facts.isQuiet ? quietCopyOf(items) : { items, notes: [] };
+export function desiredRestoreItems(facts: Pick<RestorePlanInput, 'backup' | 'to' | 'isQuiet'>): {
+  items: RestoreItem[];
+  notes: string[];
+} {
+  const items = restorableItemsOf(facts.backup.objects, facts.to);
+  return facts.isQuiet ? buildRehearsalCopy(items) : { items, notes: [] };
 }
 
 /** Name, uid and volume of each claim that is neither ephemeral nor being deleted. */
-export function bindingsOf(live: readonly Stored[]): string[] {
-  return itemsOf(live.filter(isClaim), '')
+export function claimBindingsOf(live: readonly ObjectWithKind[]): string[] {
+  return restorableItemsOf(live.filter(isClaimItem), '')
     .map(({ title, uid, volumeName = '' }) => `${title} ${uid} ${volumeName}`)
     .toSorted();
 }
 
-const nameOf = ({ object }: Stored): string => object.metadata?.name ?? '';
-const uidOf = ({ object }: Stored): string => object.metadata?.uid ?? '';
-const isLeaving = ({ object }: Stored): boolean => object.metadata?.deletionTimestamp !== undefined;
-const volumeNameOf = ({ object }: Stored): string => (object as PersistentVolumeClaim).spec?.volumeName ?? '';
-const targetOf = (one: Stored): Target => ({
+const nameOf = ({ object }: ObjectWithKind): string => object.metadata?.name ?? '';
+const uidOf = ({ object }: ObjectWithKind): string => object.metadata?.uid ?? '';
+const isLeaving = ({ object }: ObjectWithKind): boolean => object.metadata?.deletionTimestamp !== undefined;
+const volumeNameOf = ({ object }: ObjectWithKind): string => (object as PersistentVolumeClaim).spec?.volumeName ?? '';
+const targetOf = (one: ObjectWithKind): RestoreTarget => ({
   kind: one.kind,
   name: nameOf(one),
   uid: uidOf(one),
-  title: titleOfStored(one),
+  title: formatStoredObjectTitle(one),
 });
 /** Returns the objects that are deleted, either permanently or to be recreated. */
-const deletedOf = (moves: readonly Move[]): Stored[] =>
+const deletedOf = (moves: readonly Move[]): ObjectWithKind[] =>
   moves.flatMap(({ item, now, isRecreated }) =>
     now !== undefined && (item === undefined || isRecreated) ? [now] : [],
   );
 
-function movesOf(wanted: readonly Item[], facts: RestoreFacts, notes: string[]): Move[] {
+function movesOf(wanted: readonly RestoreItem[], facts: RestorePlanInput, notes: string[]): Move[] {
   const { live = [], to, keepsNew, keepsVolumes } = facts;
-  const stored = new Map(live.map((one) => [titleOfStored(one), one]));
-  const present = new Map(itemsOf(live, to).map((item) => [item.title, item]));
+  const stored = new Map(live.map((one) => [formatStoredObjectTitle(one), one]));
+  const present = new Map(restorableItemsOf(live, to).map((item) => [item.title, item]));
   const inBackup = new Set(wanted.map(({ title }) => title));
-  const younger = new Map([...present].filter(([, item]) => keepsNew || (keepsVolumes && isClaim(item))));
+  const younger = new Map([...present].filter(([, item]) => keepsNew || (keepsVolumes && isClaimItem(item))));
   // An interrupted run may have deleted a newer Pod, or removed the owner of a newer object.
-  for (const item of itemsOf(facts.interrupted?.objects ?? [], to)) {
+  for (const item of restorableItemsOf(facts.interrupted?.objects ?? [], to)) {
     const there = younger.get(item.title);
     if (there !== undefined) younger.set(item.title, { ...there, owners: item.owners });
-    else if (keepsNew && isPod(item)) younger.set(item.title, item);
+    else if (keepsNew && isPodItem(item)) younger.set(item.title, item);
   }
-  const targets = inOrder([...wanted, ...[...younger.values()].filter(({ title }) => !inBackup.has(title))]);
-  const owners = new Set([...targets.map(keyOf), ...facts.outsideOwners]);
-  const known = new Set([...owners, ...[...present.values()].map(keyOf)]);
-  const owned = (item: Item, by: ReadonlySet<string>): Item => ({
+  const targets = sortInRestoreOrder([...wanted, ...[...younger.values()].filter(({ title }) => !inBackup.has(title))]);
+  const owners = new Set([...targets.map(restoreObjectKey), ...facts.outsideOwners]);
+  const known = new Set([...owners, ...[...present.values()].map(restoreObjectKey)]);
+  const owned = (item: RestoreItem, by: ReadonlySet<string>): RestoreItem => ({
     ...item,
-    owners: item.owners.filter((one) => by.has(ownerKey(one))),
+    owners: item.owners.filter((one) => by.has(ownerIdentityKey(one))),
   });
 
   const moves: Move[] = [];
@@ -156,20 +164,22 @@ function movesOf(wanted: readonly Item[], facts: RestoreFacts, notes: string[]):
     const { title } = target;
     const now = stored.get(title);
     const there = present.get(title);
-    if (now !== undefined && there === undefined && !isLeaving(now) && !isPod(now)) {
+    if (now !== undefined && there === undefined && !isLeaving(now) && !isPodItem(now)) {
       notes.push(`${title} stays as it is: it has finished, or belongs to a controller now`);
       continue;
     }
     let item = owned(target, owners);
-    let claim: ClaimPlan | undefined;
-    if (isClaim(item)) {
+    let claim: ClaimRestorePlan | undefined;
+    if (isClaimItem(item)) {
       const state = { present: there, isLeaving: now !== undefined && there === undefined };
-      claim = inBackup.has(title) ? planClaim(item, state, facts) : { type: 'keep', why: 'it is not in the backup' };
+      claim = inBackup.has(title)
+        ? planClaimRestore(item, state, facts)
+        : { type: 'keep', why: 'it is not in the backup' };
       item =
         claim.type === 'keep' ? { ...item, object: { ...there!.object, metadata: item.object.metadata } } : claim.item;
     }
     const compared = claim === undefined || claim.type === 'keep' ? item : owned(target, owners);
-    const fields = there === undefined ? [] : differencesOf(owned(there, known), compared);
+    const fields = there === undefined ? [] : describeItemDifferences(owned(there, known), compared);
     const isReplaced = claim === undefined ? there === undefined || facts.immutable.has(title) : claim.type !== 'keep';
     moves.push({
       item,
@@ -181,23 +191,23 @@ function movesOf(wanted: readonly Item[], facts: RestoreFacts, notes: string[]):
   }
   const staying = new Set(targets.map(({ title }) => title));
   // A claim that an interrupted run has deleted may still wait for its Pods.
-  const isOurs = (one: Stored): boolean =>
-    isClaim(one) && isLeaving(one) && heldIn(facts.volumes.get(volumeNameOf(one)), to);
+  const isOurs = (one: ObjectWithKind): boolean =>
+    isClaimItem(one) && isLeaving(one) && heldIn(facts.volumes.get(volumeNameOf(one)), to);
   for (const [title, now] of stored)
     if (!staying.has(title) && (present.has(title) || isOurs(now))) moves.push({ now, fields: [], isRecreated: false });
   // Recreate the restored Pods that use a deleted claim, since no built-in controller would recreate them.
-  const claims = new Set(deletedOf(moves).filter(isClaim).map(nameOf));
+  const claims = new Set(deletedOf(moves).filter(isClaimItem).map(nameOf));
   for (const move of moves) if (move.item && move.now && usesAny(move.now, claims)) move.isRecreated = true;
   return moves;
 }
 
 const heldIn = (volume: PersistentVolume | undefined, namespace: string): boolean =>
-  volume !== undefined && setAsideOf(volume)?.namespace === namespace;
-const usesAny = (one: Stored, claims: ReadonlySet<string>): boolean =>
-  isPod(one) && volumeClaimNamesOf(one.object as Pod).some((name) => claims.has(name));
+  volume !== undefined && setAsideRecordOf(volume)?.namespace === namespace;
+const usesAny = (one: ObjectWithKind, claims: ReadonlySet<string>): boolean =>
+  isPodItem(one) && volumeClaimNamesOf(one.object as Pod).some((name) => claims.has(name));
 
-function volumeStepsOf(moves: readonly Move[], { volumes, to, live = [] }: RestoreFacts) {
-  const steps: Record<'unused' | 'retain' | 'reserve' | 'afterClaims' | 'release', Step[]> = {
+function volumeStepsOf(moves: readonly Move[], { volumes, to, live = [] }: RestorePlanInput) {
+  const steps: Record<'unused' | 'retain' | 'reserve' | 'afterClaims' | 'release', RestoreStep[]> = {
     unused: [],
     retain: [],
     reserve: [],
@@ -206,7 +216,7 @@ function volumeStepsOf(moves: readonly Move[], { volumes, to, live = [] }: Resto
   };
   /** The volumes that claims release, with the claims' names. A Pending claim may name a volume that belongs to another. */
   const given = new Map<string, string>();
-  for (const claim of deletedOf(moves).filter(isClaim)) {
+  for (const claim of deletedOf(moves).filter(isClaimItem)) {
     const volume = volumes.get(volumeNameOf(claim));
     const { namespace, name } = volume?.spec?.claimRef ?? {};
     if (namespace === to && name === nameOf(claim)) given.set(volumeNameOf(claim), nameOf(claim));
@@ -225,40 +235,40 @@ function volumeStepsOf(moves: readonly Move[], { volumes, to, live = [] }: Resto
       steps.release.push({ type: 'release', volume });
     used.add(volume);
   }
-  const named = new Set(live.filter(isClaim).map(volumeNameOf));
+  const named = new Set(live.filter(isClaimItem).map(volumeNameOf));
   for (const [name, volume] of volumes) {
     if (used.has(name) || volume.metadata.deletionTimestamp !== undefined) continue;
-    const isLeftOver = heldIn(volume, to) && !named.has(name) && !isParked(volume, 'saved', to);
+    const isLeftOver = heldIn(volume, to) && !named.has(name) && !isReservedByRestore(volume, 'saved', to);
     const isTaken = volume.spec?.claimRef !== undefined && volume.spec.claimRef.namespace !== to;
-    const claim = given.get(name) ?? (isLeftOver && !isTaken ? setAsideOf(volume)?.claim : undefined);
+    const claim = given.get(name) ?? (isLeftOver && !isTaken ? setAsideRecordOf(volume)?.claim : undefined);
     // Park an unbound volume early. Reserved by name alone, it would be bound to the next claim of that name.
     const isBound = (volume.spec?.claimRef?.uid ?? '') !== '';
     if (claim !== undefined)
       (isBound ? steps.afterClaims : steps.reserve).unshift({ type: 'park', claim, volume: name });
-    else if (isUnusedFill(volume, to) && !named.has(name))
+    else if (isUnusedRestoredVolume(volume, to) && !named.has(name))
       steps.unused.push({ type: 'dropUnused', volume: name, id: volume.spec?.csi?.volumeHandle ?? name });
   }
   return steps;
 }
 
 interface Stop {
-  pauses: Step[];
+  pauses: RestoreStep[];
   /** The keys of the paused workloads. */
   paused: ReadonlySet<string>;
-  pods: Step[];
+  pods: RestoreStep[];
   /** The uids of the Pods that will be terminated. */
   ending: string[];
 }
 
-function stopsOf(moves: readonly Move[], { live = [] }: RestoreFacts): { stop: Stop; resume: Step[] } {
+function stopsOf(moves: readonly Move[], { live = [] }: RestorePlanInput): { stop: Stop; resume: RestoreStep[] } {
   const byUid = new Map(live.map((one) => [uidOf(one), one]));
   const deleted = new Set(deletedOf(moves));
-  const claims = [...deleted].filter(isClaim);
+  const claims = [...deleted].filter(isClaimItem);
   const names = new Set(claims.map(nameOf));
   const ours = new Set(moves.flatMap(({ now }) => now ?? []));
-  const paused = new Set<Stored>();
+  const paused = new Set<ObjectWithKind>();
   const stops = new Set<string>();
-  const ownersOf = (pod: Stored): Stored[] => {
+  const ownersOf = (pod: ObjectWithKind): ObjectWithKind[] => {
     const chain = [pod];
     for (let next = byUid.get(controllerOf(pod.object)?.uid ?? ''); next !== undefined && !chain.includes(next);) {
       chain.push(next);
@@ -268,9 +278,9 @@ function stopsOf(moves: readonly Move[], { live = [] }: RestoreFacts): { stop: S
   };
   const users = live.filter((one) => usesAny(one, names));
   for (const chain of users.map(ownersOf)) {
-    const workload = chain.findLast((one) => canPause(one.kind) && ours.has(one));
+    const workload = chain.findLast((one) => isPausableKind(one.kind) && ours.has(one));
     if (workload !== undefined && !deleted.has(workload)) paused.add(workload);
-    stops.add(titleOfStored(workload ?? chain.at(-1)!));
+    stops.add(formatStoredObjectTitle(workload ?? chain.at(-1)!));
   }
   for (const { now, item } of moves)
     if (now && mayDeleteClaims(now, deleted.has(now) ? undefined : item)) paused.add(now);
@@ -279,12 +289,12 @@ function stopsOf(moves: readonly Move[], { live = [] }: RestoreFacts): { stop: S
     claim === undefined || claim.type === 'keep' ? [] : [nameOf(claim.item)],
   );
   for (const one of ours) if ([...names, ...coming].some((name) => createsClaim(one, name))) paused.add(one);
-  const ending = live.filter((one) => isPod(one) && ownersOf(one).some((owner) => paused.has(owner)));
-  const resumed = [...ours].filter((one) => (paused.has(one) || isPaused(one.object)) && !deleted.has(one));
+  const ending = live.filter((one) => isPodItem(one) && ownersOf(one).some((owner) => paused.has(owner)));
+  const resumed = [...ours].filter((one) => (paused.has(one) || isPausedByRestore(one.object)) && !deleted.has(one));
   return {
     stop: {
       pauses: [...paused].map((one) => ({ type: 'pause', target: targetOf(one) })),
-      paused: new Set([...paused].map(keyOf)),
+      paused: new Set([...paused].map(restoreObjectKey)),
       pods: claims.length === 0 ? [] : [{ type: 'stopPods', claims: claims.map(targetOf), stops: [...stops] }],
       ending: [...users, ...ending].map(uidOf),
     },
@@ -292,7 +302,7 @@ function stopsOf(moves: readonly Move[], { live = [] }: RestoreFacts): { stop: S
   };
 }
 
-function createsClaim({ kind, object }: Stored, claim: string): boolean {
+function createsClaim({ kind, object }: ObjectWithKind, claim: string): boolean {
   if (kind.custom !== undefined || kind.resource !== 'statefulsets') return false;
   const { replicas = 1, ordinals: { start = 0 } = {}, volumeClaimTemplates = [] } = (object as StatefulSet).spec ?? {};
   const [, prefix, ordinal] = /^(.*)-(\d+)$/.exec(claim) ?? [];
@@ -303,7 +313,7 @@ function createsClaim({ kind, object }: Stored, claim: string): boolean {
 }
 
 /** Returns true if a StatefulSet's retention policy would delete claims when it is updated to `next`, or deleted. */
-function mayDeleteClaims({ kind, object }: Stored, next: Item | undefined): boolean {
+function mayDeleteClaims({ kind, object }: ObjectWithKind, next: RestoreItem | undefined): boolean {
   if (kind.custom !== undefined || kind.resource !== 'statefulsets') return false;
   const before = (object as StatefulSet).spec;
   const after = (next?.object as StatefulSet | undefined)?.spec;
@@ -311,14 +321,17 @@ function mayDeleteClaims({ kind, object }: Stored, next: Item | undefined): bool
   const isSmaller =
     (after.replicas ?? 1) < (before?.replicas ?? 1) || after.ordinals?.start !== before?.ordinals?.start;
   // A StatefulSet that an interrupted run has paused may still have Pods.
-  return (isSmaller || isPaused(object)) && after.persistentVolumeClaimRetentionPolicy?.whenScaled === 'Delete';
+  return (
+    (isSmaller || isPausedByRestore(object)) && after.persistentVolumeClaimRetentionPolicy?.whenScaled === 'Delete'
+  );
 }
 
-function deletionsOf(moves: readonly Move[], { ending }: Stop, { live = [] }: RestoreFacts) {
+function deletionsOf(moves: readonly Move[], { ending }: Stop, { live = [] }: RestorePlanInput) {
   const deleted = deletedOf(moves);
   const replaced = new Set(moves.flatMap(({ now, item }) => (item && now) ?? []));
-  const staying = new Set([...replaced, ...live.filter(isSnapshot)]).difference(new Set(deleted));
-  const ownersOf = ({ object }: Stored): string[] => (object.metadata?.ownerReferences ?? []).map(({ uid }) => uid);
+  const staying = new Set([...replaced, ...live.filter(isVolumeSnapshotItem)]).difference(new Set(deleted));
+  const ownersOf = ({ object }: ObjectWithKind): string[] =>
+    (object.metadata?.ownerReferences ?? []).map(({ uid }) => uid);
   const dependents = Map.groupBy(
     live.flatMap((one) => ownersOf(one).map((owner) => ({ owner, one }))),
     ({ owner }) => owner,
@@ -329,30 +342,34 @@ function deletionsOf(moves: readonly Move[], { ending }: Stop, { live = [] }: Re
   for (const uid of doomed)
     for (const { one } of dependents.get(uid) ?? []) if (!staying.has(one)) doomed.add(uidOf(one));
   const disowned = new Set([...staying].filter((one) => ownersOf(one).some((uid) => doomed.has(uid))));
-  const deletion = (one: Stored): Step => ({
+  const deletion = (one: ObjectWithKind): RestoreStep => ({
     type: 'delete',
     target: targetOf(one),
     isReplaced: replaced.has(one),
-    ...(isClaim(one) && { volumeName: volumeNameOf(one) }),
+    ...(isClaimItem(one) && { volumeName: volumeNameOf(one) }),
     ...(one.kind.custom && dependents.get(uidOf(one))?.some((own) => staying.has(own.one)) && { orphans: true }),
   });
-  const awaitGone: Step[] = deleted.length === 0 ? [] : [{ type: 'awaitGone', targets: deleted.map(targetOf) }];
+  const awaitGone: RestoreStep[] = deleted.length === 0 ? [] : [{ type: 'awaitGone', targets: deleted.map(targetOf) }];
   return {
     disowned,
-    disown: [...disowned].map((one): Step => ({
+    disown: [...disowned].map((one): RestoreStep => ({
       type: 'disown',
       target: targetOf(one),
       owners: ownersOf(one).filter((uid) => doomed.has(uid)),
     })),
-    claims: deleted.filter(isClaim).map(deletion),
-    others: deleted.filter((one) => !isClaim(one)).map(deletion),
+    claims: deleted.filter(isClaimItem).map(deletion),
+    others: deleted.filter((one) => !isClaimItem(one)).map(deletion),
     awaitGone,
   };
 }
 
-function writesOf(moves: readonly Move[], disowned: ReadonlySet<Stored>, paused: ReadonlySet<string>): Step[] {
-  const writes: Step[] = [];
-  const owns: Step[] = [];
+function writesOf(
+  moves: readonly Move[],
+  disowned: ReadonlySet<ObjectWithKind>,
+  paused: ReadonlySet<string>,
+): RestoreStep[] {
+  const writes: RestoreStep[] = [];
+  const owns: RestoreStep[] = [];
   for (const { item, now, fields, isRecreated, claim } of moves) {
     if (item === undefined) continue;
     if (claim?.type === 'keep') writes.push({ type: 'keepClaim', claim: nameOf(item), why: claim.why });
@@ -361,27 +378,27 @@ function writesOf(moves: readonly Move[], disowned: ReadonlySet<Stored>, paused:
     if (isCreated) writes.push({ type: 'create', item, ...(isRecreated && { replaces: fields }), ...fate });
     else if (fields.length > 0) writes.push({ type: 'update', item, fields });
     // A paused StatefulSet retains its claims, so its controller removes its owner references from them.
-    const isLetGo = isClaim(item) && item.owners.some((owner) => paused.has(ownerKey(owner)));
+    const isLetGo = isClaimItem(item) && item.owners.some((owner) => paused.has(ownerIdentityKey(owner)));
     if (item.owners.length > 0 && (isCreated || fields.length > 0 || disowned.has(now) || isLetGo))
       owns.push({ type: 'own', item });
   }
   return [...writes, ...owns];
 }
 
-function missingDataOf(wanted: readonly Item[], moves: readonly Move[], facts: RestoreFacts): Step[] {
+function missingDataOf(wanted: readonly RestoreItem[], moves: readonly Move[], facts: RestorePlanInput): RestoreStep[] {
   const plans = new Map(moves.flatMap(({ item, claim }) => (item && claim ? [[item.title, claim]] : [])));
-  return wanted.flatMap((item): Step[] => {
+  return wanted.flatMap((item): RestoreStep[] => {
     const plan = plans.get(item.title);
-    const why = plan && whyMissing(item, plan, facts);
+    const why = plan && unrestoredDataReason(item, plan, facts);
     return why === undefined ? [] : [{ type: 'missingData', claim: nameOf(item), why }];
   });
 }
 
-function snapshotNotes({ backup, live = [], isQuiet }: RestoreFacts): string[] {
+function snapshotNotes({ backup, live = [], isQuiet }: RestorePlanInput): string[] {
   if (isQuiet) return [];
-  const then = backup.objects.filter(isSnapshot);
-  const now = live.filter(isSnapshot);
-  const lacking = (these: Stored[], others: Stored[]): string[] =>
+  const then = backup.objects.filter(isVolumeSnapshotItem);
+  const now = live.filter(isVolumeSnapshotItem);
+  const lacking = (these: ObjectWithKind[], others: ObjectWithKind[]): string[] =>
     these.filter((one) => !others.some((other) => uidOf(other) === uidOf(one))).map(nameOf);
   return [
     ...lacking(then, now).map((name) => `VolumeSnapshot ${name} is not restored: a backup has no content of snapshots`),
@@ -401,10 +418,10 @@ export function planForgetSteps(facts: {
   to: string;
   saved: readonly number[];
   volumes: readonly PersistentVolume[];
-}): Step[] {
-  const volumes = facts.volumes.flatMap((volume): Step[] => {
-    const held = setAsideOf(volume);
-    if (held === undefined || !isParked(volume, 'saved', facts.to)) return [];
+}): RestoreStep[] {
+  const volumes = facts.volumes.flatMap((volume): RestoreStep[] => {
+    const held = setAsideRecordOf(volume);
+    if (held === undefined || !isReservedByRestore(volume, 'saved', facts.to)) return [];
     return [{ type: 'forgetVolume', claim: held.claim, volume: volume.metadata.name ?? '', policy: held.policy }];
   });
   // Delete the saved states first, because a state without its volumes could not be restored.

@@ -6,17 +6,23 @@
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
-import { isClaim, titleOfStored, type Change, type Item, type Stored } from './namespace.ts';
+import {
+  isClaimItem,
+  formatStoredObjectTitle,
+  type RestoreChange,
+  type RestoreItem,
+  type ObjectWithKind,
+} from './namespace.ts';
 
 /** One instance of an object in the namespace. */
-export interface Target {
+export interface RestoreTarget {
   kind: ApiKind;
   name: string;
   uid: string;
   title: string;
 }
 
-export interface ClaimFate {
+export interface ClaimRestoreOutcome {
   claim: string;
   /**
    * What happens to the claim. `filled`: it gets a new volume with the backup's content. `kept`: it is unchanged.
@@ -34,7 +40,7 @@ export interface ClaimFate {
   doubt?: string;
 }
 
-export interface FillStep {
+export interface FillVolumeStep {
   type: 'fill';
   claim: string;
   /** The id of the volume in the backup. */
@@ -46,16 +52,16 @@ export interface FillStep {
   usedBytes: number;
 }
 
-export type Step =
+export type RestoreStep =
   /** The first three step types change nothing, and only appear in the preview. */
   | { type: 'note'; text: string }
   | { type: 'keepClaim'; claim: string; why: string }
   | { type: 'missingData'; claim: string; why: string }
   /** Creates a needed cluster-scoped object that the cluster lacks. */
-  | { type: 'createAround'; stored: Stored }
+  | { type: 'createAround'; stored: ObjectWithKind }
   /** Deletes a volume that an interrupted restore has filled. */
   | { type: 'dropUnused'; volume: string; id: string }
-  | FillStep
+  | FillVolumeStep
   | { type: 'createNamespace'; object: KubeObject }
   /**
    * Saves the objects of the namespace. `claims` has each claim's uid and volume, which must still be as the plan saw
@@ -64,37 +70,37 @@ export type Step =
   | { type: 'save'; number: number; continues?: number; claims: string[] }
   /** Sets the volume's reclaim policy to Retain, so that it outlives its claim. */
   | { type: 'retain'; claim: string; volume: string }
-  | { type: 'pause'; target: Target }
+  | { type: 'pause'; target: RestoreTarget }
   /** Removes these owners from an object, so that the garbage collector does not delete it with them. */
-  | { type: 'disown'; target: Target; owners: string[] }
+  | { type: 'disown'; target: RestoreTarget; owners: string[] }
   /**
    * Deletes an object. `orphans` keeps its dependents, which an operator may add at any time. `isReplaced` means that a
    * `create` follows.
    */
-  | { type: 'delete'; target: Target; isReplaced: boolean; orphans?: boolean; volumeName?: string }
+  | { type: 'delete'; target: RestoreTarget; isReplaced: boolean; orphans?: boolean; volumeName?: string }
   /** Deletes the Pods that use these deleted claims. `stops` names their workloads. */
-  | { type: 'stopPods'; claims: Target[]; stops: string[] }
-  | { type: 'awaitGone'; targets: Target[] }
+  | { type: 'stopPods'; claims: RestoreTarget[]; stops: string[] }
+  | { type: 'awaitGone'; targets: RestoreTarget[] }
   | { type: 'reserve'; claim: string; volume: string }
   | { type: 'park'; claim: string; volume: string }
   /** Creates an object. `replaces` lists how it differs from the object that was deleted for it. */
-  | { type: 'create'; item: Item; replaces?: string[]; fate?: ClaimFate }
-  | { type: 'update'; item: Item; fields: string[] }
+  | { type: 'create'; item: RestoreItem; replaces?: string[]; fate?: ClaimRestoreOutcome }
+  | { type: 'update'; item: RestoreItem; fields: string[] }
   /** Writes an object's owner references, once all owners exist. */
-  | { type: 'own'; item: Item }
+  | { type: 'own'; item: RestoreItem }
   /** Restores the original reclaim policy of a volume that is in use again. */
   | { type: 'release'; volume: string }
-  | { type: 'resume'; target: Target }
+  | { type: 'resume'; target: RestoreTarget }
   | { type: 'finish'; number: number }
   /** Releases a volume that was set aside, so that its original reclaim policy applies. */
   | { type: 'forgetVolume'; claim: string; volume: string; policy: string }
   | { type: 'forgetSaved'; numbers: number[] };
 
-export interface Preview {
+export interface RestorePreview {
   /** True if the namespace does not exist yet. */
   isNew: boolean;
-  changes: Change[];
-  volumes: ClaimFate[];
+  changes: RestoreChange[];
+  volumes: ClaimRestoreOutcome[];
   /** The workloads that are stopped during the restore. */
   stopped: string[];
   notes: string[];
@@ -110,11 +116,12 @@ export interface Preview {
   forgets?: { saved: number[]; volumes: { claim: string; volume: string; isDeleted: boolean }[] };
 }
 
-export const isWork = ({ type }: Step): boolean => type !== 'note' && type !== 'keepClaim' && type !== 'missingData';
+export const isWritingRestoreStep = ({ type }: RestoreStep): boolean =>
+  type !== 'note' && type !== 'keepClaim' && type !== 'missingData';
 
-export function previewOf(steps: readonly Step[]): Preview {
-  const all = <T extends Step['type']>(type: T): Extract<Step, { type: T }>[] =>
-    steps.filter((step): step is Extract<Step, { type: T }> => step.type === type);
+export function buildRestorePreview(steps: readonly RestoreStep[]): RestorePreview {
+  const all = <T extends RestoreStep['type']>(type: T): Extract<RestoreStep, { type: T }>[] =>
+    steps.filter((step): step is Extract<RestoreStep, { type: T }> => step.type === type);
   const changes = steps.flatMap(changeOf);
   const removed = new Set(changes.flatMap(({ type, title }) => (type === 'removed' ? [title] : [])));
   const pauses = all('pause').map(({ target }) => target.title);
@@ -140,7 +147,7 @@ export function previewOf(steps: readonly Step[]): Preview {
       ),
       ...resumed.map(({ target }) => `${target.title}, which an interrupted restore has stopped, starts again`),
     ],
-    hasWork: steps.some(isWork),
+    hasWork: steps.some(isWritingRestoreStep),
     ...(missing.length > 0 && { missing }),
     ...(save && { savesAs: save.number }),
     setAside: all('park')
@@ -150,20 +157,20 @@ export function previewOf(steps: readonly Step[]): Preview {
   };
 }
 
-function changeOf(step: Step): Change[] {
-  if (step.type === 'createAround') return [{ type: 'added', title: titleOfStored(step.stored) }];
+function changeOf(step: RestoreStep): RestoreChange[] {
+  if (step.type === 'createAround') return [{ type: 'added', title: formatStoredObjectTitle(step.stored) }];
   if (step.type === 'update') return [{ type: 'changed', title: step.item.title, fields: step.fields }];
   if (step.type === 'delete') return step.isReplaced ? [] : [{ type: 'removed', title: step.target.title }];
   if (step.type !== 'create') return [];
   const { item, replaces: fields } = step;
   if (fields === undefined) return [{ type: 'added', title: item.title }];
   // Omit an otherwise unchanged claim, since the table of volumes already shows that it is replaced.
-  return isClaim(item) && fields.length === 0
+  return isClaimItem(item) && fields.length === 0
     ? []
     : [{ type: 'changed', title: item.title, fields, isRecreated: true }];
 }
 
-function fateOf(step: Step): ClaimFate[] {
+function fateOf(step: RestoreStep): ClaimRestoreOutcome[] {
   if (step.type === 'fill')
     return [{ claim: step.claim, fate: 'filled', cutAt: step.cutAt, usedBytes: step.usedBytes }];
   if (step.type === 'keepClaim') return [{ claim: step.claim, fate: 'kept', why: step.why }];

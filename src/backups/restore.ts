@@ -13,17 +13,43 @@ import { NAMESPACES, NODES, PERSISTENT_VOLUMES, STORAGE_CLASSES } from '#src/api
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { found, type Client } from '#src/client/client.ts';
-import { neededAround, type NamespaceBackup } from './namespace-backup.ts';
-import { isClaim, itemsOf, ownerKey, storedKinds, updated, type Item, type Stored } from './namespace.ts';
-import type { Content } from './restore-claims.ts';
-import { execute, findOwner, restoring, type VolumeContents } from './restore-executor.ts';
+import { neededClusterScopedObjects, type NamespaceBackup } from './namespace-backup.ts';
+import {
+  isClaimItem,
+  restorableItemsOf,
+  ownerIdentityKey,
+  restorableKinds,
+  applyItemToLiveObject,
+  type RestoreItem,
+  type ObjectWithKind,
+} from './namespace.ts';
+import type { BackupVolumeContent } from './restore-claims.ts';
+import {
+  type BackupVolumeReader,
+  executeRestoreSteps,
+  resolveOwnerReference,
+  withRestoreValidation,
+} from './restore-executor.ts';
 import { withRestoreLease } from './restore-lease.ts';
-import { bindingsOf, planForgetSteps, planSteps, wantedOf, type RestoreFacts } from './restore-plan.ts';
-import { previewOf, type Preview, type Step } from './restore-steps.ts';
-import { lastUndoable, listSaved, readSaved, SAVED_MAX, writeSaved, type SavedState } from './saved-states.ts';
+import {
+  claimBindingsOf,
+  planForgetSteps,
+  planRestoreSteps,
+  desiredRestoreItems,
+  type RestorePlanInput,
+} from './restore-plan.ts';
+import { buildRestorePreview, type RestorePreview, type RestoreStep } from './restore-steps.ts';
+import {
+  lastUndoableState,
+  listSavedStates,
+  readSavedState,
+  SAVED_STATES_MAX,
+  writeSavedState,
+  type SavedState,
+} from './saved-states.ts';
 
-export { readNamespace } from './namespace-backup.ts';
-export type { VolumeContents };
+export { readNamespaceBackup } from './namespace-backup.ts';
+export type { BackupVolumeReader as VolumeContents };
 
 /**
  * Matches the API's errors for a change of an immutable field. An object that is invalid for another reason could not
@@ -34,7 +60,7 @@ const IMMUTABLE = /immutable|Forbidden: (updates to|pod updates)|may not change|
 /** The maximum number of dry-run attempts, since a controller may write the object between the read and the dry run. */
 const DRY_RUNS_MAX = 5;
 
-export interface Plan extends Preview {
+export interface RestorePlan extends RestorePreview {
   cluster: string;
   takenAt: string;
   from: string;
@@ -56,13 +82,13 @@ export interface RestoreOptions {
   keepsVolumes?: boolean;
   /** True for a rehearsal, which restores an isolated copy (rehearsal-copy.ts). */
   isQuiet?: boolean;
-  volumes: VolumeContents;
+  volumes: BackupVolumeReader;
   /** Called once a new namespace exists, before anything is created in it. */
   before?: () => Promise<void>;
 }
 
-export interface Restore {
-  plan: Plan;
+export interface PreparedRestore {
+  plan: RestorePlan;
   /**
    * Runs the restore and returns the failures; [] if there were none. `say` is called with a progress message for each
    * step. `wait` runs after the last step of a restore or undo, and no forget runs until it ends. Faults:
@@ -74,7 +100,7 @@ export interface Restore {
 type Local = Pick<RestoreOptions, 'client' | 'clock' | 'to'>;
 type Undo = { number: number; notes: string[] };
 
-const NO_CONTENTS: VolumeContents = {
+const NO_CONTENTS: BackupVolumeReader = {
   find: () => Promise.resolve(undefined),
   fill: () => Promise.reject(new Error('a saved state has no content to fill in')),
   // The driver deletes the data with its PersistentVolume.
@@ -85,7 +111,7 @@ const NO_CONTENTS: VolumeContents = {
  * Plans a restore. It reads the cluster and changes nothing. Faults: RESTORE_ENDING, RESTORE_SAVED, and those of the
  * cluster.
  */
-export async function planRestore(options: RestoreOptions): Promise<Restore> {
+export async function planRestore(options: RestoreOptions): Promise<PreparedRestore> {
   return await planReturn(options);
 }
 
@@ -93,12 +119,14 @@ export async function planRestore(options: RestoreOptions): Promise<Restore> {
  * Plans an undo. `number` names a saved state; by default the one before the last restore. Faults: RESTORE_NOT_SAVED,
  * and as `planRestore`.
  */
-export async function planUndo(options: Local & { number?: number | undefined }): Promise<Restore> {
+export async function planRestoreUndo(options: Local & { number?: number | undefined }): Promise<PreparedRestore> {
   const { client, to, number } = options;
-  const states = await listSaved(client, to);
+  const states = await listSavedStates(client, to);
   const existing = await found(client.get<Namespace>(NAMESPACES, to));
   const state =
-    number === undefined ? lastUndoable(states, existing?.metadata.uid) : states.find((one) => one.number === number);
+    number === undefined
+      ? lastUndoableState(states, existing?.metadata.uid)
+      : states.find((one) => one.number === number);
   if (state === undefined) {
     const known = states.map(describeSaved).join(', ');
     const lack =
@@ -106,7 +134,7 @@ export async function planUndo(options: Local & { number?: number | undefined })
     const choice = known === '' ? '' : `; --saved NUMBER returns to one of ${known}`;
     throw new Fault('RESTORE_NOT_SAVED', lack + choice, 'never');
   }
-  const backup = await readSaved(client, to, state);
+  const backup = await readSavedState(client, to, state);
   const notes = backup.unserved.map((title) => `${title} is not restored: the cluster no longer has its kind`);
   return await planReturn(
     { ...options, backup, volumes: NO_CONTENTS, uuid: () => '' },
@@ -121,10 +149,10 @@ function describeSaved({ number, atMs, undoes, continues }: SavedState): string 
 }
 
 /** Plans the deletion of the namespace's saved states, and of the volumes that were set aside for them. */
-export async function planForget(options: Local): Promise<Restore> {
+export async function planForgetSavedStates(options: Local): Promise<PreparedRestore> {
   const { client, clock, to } = options;
-  const look = async (): Promise<{ steps: Step[]; times: number[] }> => {
-    const states = await listSaved(client, to);
+  const look = async (): Promise<{ steps: RestoreStep[]; times: number[] }> => {
+    const states = await listSavedStates(client, to);
     const saved = states.map(({ number }) => number);
     return {
       steps: planForgetSteps({ to, saved, volumes: await volumesOf(client) }),
@@ -135,7 +163,7 @@ export async function planForget(options: Local): Promise<Restore> {
   const about = { cluster: '', takenAt: new Date(clock.wallMs()).toISOString(), from: to, to };
   const save = (): Promise<void> => Promise.reject(new Error('nothing is saved while states are forgotten'));
   return {
-    plan: { ...about, forgets: { saved: [], volumes: [] }, ...previewOf(steps) },
+    plan: { ...about, forgets: { saved: [], volumes: [] }, ...buildRestorePreview(steps) },
     run: async (say) =>
       await withRestoreLease({ client, clock, namespace: to, isForget: true, say }, async (holder) => {
         const now = await look();
@@ -146,7 +174,7 @@ export async function planForget(options: Local): Promise<Restore> {
             'the saved states changed after the plan was shown; nothing was deleted',
             'later',
           );
-        return await execute(unchanged(steps, now.steps), {
+        return await executeRestoreSteps(unchanged(steps, now.steps), {
           client: holder,
           clock,
           namespace: to,
@@ -158,19 +186,19 @@ export async function planForget(options: Local): Promise<Restore> {
   };
 }
 
-async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Restore> {
+async function planReturn(options: RestoreOptions, undo?: Undo): Promise<PreparedRestore> {
   const { client, clock, backup, to, volumes, before, keepsNew = false, keepsVolumes = false } = options;
   const { clusterId: cluster, takenAtMs } = backup.header;
   const source = JSON.stringify([cluster, takenAtMs, backup.name, keepsNew, keepsVolumes, undo?.number]);
   const names = new Map<string, string>();
   const newVolume = (claim: string): string => names.getOrInsertComputed(claim, () => `pvc-${options.uuid()}`);
 
-  async function look(): Promise<Step[]> {
+  async function look(): Promise<RestoreStep[]> {
     const facts = await observe(options, { source, newVolume, isUndo: undo !== undefined });
-    const steps = planSteps({ ...facts, immutable: await immutableIn(planSteps(facts), options) });
-    const notes = (undo?.notes ?? []).map((text): Step => ({ type: 'note', text }));
+    const steps = planRestoreSteps({ ...facts, immutable: await immutableIn(planRestoreSteps(facts), options) });
+    const notes = (undo?.notes ?? []).map((text): RestoreStep => ({ type: 'note', text }));
     // The limit does not apply to an undo, which may be the way out of the restore that reached it.
-    if (undo === undefined && facts.savedCount >= SAVED_MAX && steps.some(({ type }) => type === 'save')) {
+    if (undo === undefined && facts.savedCount >= SAVED_STATES_MAX && steps.some(({ type }) => type === 'save')) {
       const message = `${to} has ${facts.savedCount} saved states, which is the limit`;
       throw new Fault('RESTORE_SAVED', `${message}: 'kontiki restore ${to} --forget' deletes them`, 'never');
     }
@@ -178,10 +206,13 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Restore
   }
 
   /** Saves the namespace's state. It reads the namespace again, because filling volumes may have taken hours. */
-  async function save({ number, continues, claims }: Extract<Step, { type: 'save' }>, holder: Client): Promise<void> {
+  async function save(
+    { number, continues, claims }: Extract<RestoreStep, { type: 'save' }>,
+    holder: Client,
+  ): Promise<void> {
     const namespace = await client.get<Namespace>(NAMESPACES, to);
     const live = await objectsIn(client, to);
-    if (!deepEqual(bindingsOf(live), claims))
+    if (!deepEqual(claimBindingsOf(live), claims))
       throw new Fault(
         'RESTORE_CHANGED',
         `the claims of ${to} changed after the plan was made; nothing was changed`,
@@ -195,16 +226,24 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Restore
       ...(continues !== undefined && { continues }),
       ...(undo && { undoes: undo.number }),
     };
-    await writeSaved(holder, state, { namespace, live, volumes: await volumesOf(client) });
+    await writeSavedState(holder, state, { namespace, live, volumes: await volumesOf(client) });
   }
 
   const steps = await look();
   const about = { cluster, takenAt: new Date(takenAtMs).toISOString(), from: backup.name, to };
   return {
-    plan: { ...about, ...(undo && { undoes: undo.number }), ...previewOf(steps) },
+    plan: { ...about, ...(undo && { undoes: undo.number }), ...buildRestorePreview(steps) },
     run: async (say, wait) =>
       await withRestoreLease({ client, clock, namespace: to, isForget: false, say, wait }, async (holder) =>
-        execute(unchanged(steps, await look()), { client: holder, clock, namespace: to, volumes, before, save, say }),
+        executeRestoreSteps(unchanged(steps, await look()), {
+          client: holder,
+          clock,
+          namespace: to,
+          volumes,
+          before,
+          save,
+          say,
+        }),
       ),
   };
 }
@@ -213,9 +252,9 @@ async function planReturn(options: RestoreOptions, undo?: Undo): Promise<Restore
  * Checks that the steps are still those that the user confirmed. Only the values of fields that are overwritten anyway
  * may have changed. Faults: RESTORE_CHANGED.
  */
-function unchanged(shown: readonly Step[], now: Step[]): Step[] {
-  const gist = (steps: readonly Step[]): object => {
-    const { changes, ...rest } = previewOf(steps);
+function unchanged(shown: readonly RestoreStep[], now: RestoreStep[]): RestoreStep[] {
+  const gist = (steps: readonly RestoreStep[]): object => {
+    const { changes, ...rest } = buildRestorePreview(steps);
     return { ...rest, changes: changes.map(({ fields: _values, ...change }) => change) };
   };
   if (deepEqual(gist(shown), gist(now))) return now;
@@ -224,8 +263,8 @@ function unchanged(shown: readonly Step[], now: Step[]): Step[] {
 
 async function observe(
   options: RestoreOptions,
-  { source, ...more }: Pick<RestoreFacts, 'newVolume' | 'isUndo'> & { source: string },
-): Promise<RestoreFacts & { savedCount: number }> {
+  { source, ...more }: Pick<RestorePlanInput, 'newVolume' | 'isUndo'> & { source: string },
+): Promise<RestorePlanInput & { savedCount: number }> {
   const { client, backup, to, keepsNew = false, keepsVolumes = false, isQuiet = false } = options;
   const existing = await found(client.get<Namespace>(NAMESPACES, to));
   if (existing?.metadata.deletionTimestamp !== undefined)
@@ -233,23 +272,24 @@ async function observe(
   if (existing !== undefined && isQuiet)
     throw new Fault('RESTORE_ENDING', `a rehearsal needs a new namespace, and ${to} exists`, 'later');
   const live = existing && (await objectsIn(client, to));
-  const { items: wanted } = wantedOf({ backup, to, isQuiet });
-  const missing: Stored[] = [];
-  for (const one of isQuiet ? [] : neededAround(backup, wanted, to))
+  const { items: wanted } = desiredRestoreItems({ backup, to, isQuiet });
+  const missing: ObjectWithKind[] = [];
+  for (const one of isQuiet ? [] : neededClusterScopedObjects(backup, wanted, to))
     if ((await found(client.get(one.kind, one.object.metadata?.name ?? ''))) === undefined) missing.push(one);
-  const contents = new Map<string, Content>();
+  const contents = new Map<string, BackupVolumeContent>();
   for (const { volumeName = '' } of wanted) {
     const id = backup.volumes.get(volumeName)?.spec?.csi?.volumeHandle;
     const content = id === undefined ? undefined : await options.volumes.find(id);
     if (content !== undefined) contents.set(id!, content);
   }
-  const states = await listSaved(client, to);
+  const states = await listSavedStates(client, to);
   const last = states.at(-1);
   const isResumed =
     last?.isFinished === false && last.source === source && last.namespaceUid === existing?.metadata.uid;
   const first = isResumed ? states.find(({ number }) => number === (last.continues ?? last.number)) : undefined;
-  const objects = first !== undefined && (keepsNew || keepsVolumes) ? (await readSaved(client, to, first)).objects : [];
-  const all = [...wanted, ...itemsOf(live ?? [], to)];
+  const objects =
+    first !== undefined && (keepsNew || keepsVolumes) ? (await readSavedState(client, to, first)).objects : [];
+  const all = [...wanted, ...restorableItemsOf(live ?? [], to)];
   const nodes = (await client.list<Node>(NODES, { isLean: true })).items;
   return {
     backup,
@@ -276,21 +316,24 @@ async function observe(
 const volumesOf = async (client: Client): Promise<PersistentVolume[]> =>
   (await client.list<PersistentVolume>(PERSISTENT_VOLUMES, { isLean: true })).items;
 
-async function objectsIn(client: Client, namespace: string): Promise<Stored[]> {
-  const all: Stored[] = [];
-  for (const kind of storedKinds(client.kinds()))
+async function objectsIn(client: Client, namespace: string): Promise<ObjectWithKind[]> {
+  const all: ObjectWithKind[] = [];
+  for (const kind of restorableKinds(client.kinds()))
     for (const object of (await client.list(kind, { namespace })).items) all.push({ kind, object });
   return all;
 }
 
-async function outsideOwnersOf(client: Client, items: readonly Item[]): Promise<Set<string>> {
+async function outsideOwnersOf(client: Client, items: readonly RestoreItem[]): Promise<Set<string>> {
   const outside = new Set(
     client.kinds().flatMap(({ namespaced, group, kind }) => (namespaced ? [] : [`${group}/${kind}/`])),
   );
-  const owners = new Map(items.flatMap((item) => item.owners.map((owner) => [ownerKey(owner), owner])));
+  const owners = new Map(items.flatMap((item) => item.owners.map((owner) => [ownerIdentityKey(owner), owner])));
   const existing = new Set<string>();
   for (const [key, owner] of owners)
-    if (outside.has(ownerKey({ ...owner, name: '' })) && (await findOwner(client, owner, '')) !== undefined)
+    if (
+      outside.has(ownerIdentityKey({ ...owner, name: '' })) &&
+      (await resolveOwnerReference(client, owner, '')) !== undefined
+    )
       existing.add(key);
   return existing;
 }
@@ -299,18 +342,18 @@ async function outsideOwnersOf(client: Client, items: readonly Item[]): Promise<
  * Finds the objects whose update would change an immutable field, using a dry run, so that the plan can show that they
  * are recreated.
  */
-async function immutableIn(steps: readonly Step[], { client, to }: Local): Promise<Set<string>> {
+async function immutableIn(steps: readonly RestoreStep[], { client, to }: Local): Promise<Set<string>> {
   const titles = new Set<string>();
   for (const step of steps) {
-    if (step.type !== 'update' || isClaim(step.item)) continue;
+    if (step.type !== 'update' || isClaimItem(step.item)) continue;
     const { kind, object, title } = step.item;
     for (let attempt = 1; attempt <= DRY_RUNS_MAX; attempt += 1) {
       const live = await found(client.get(kind, object.metadata.name ?? '', { namespace: to }));
       // Any other error recurs in the real update, which reports it.
       const error: unknown =
         live &&
-        (await restoring(client)
-          .update(kind, updated(kind, object, live), { dryRun: true })
+        (await withRestoreValidation(client)
+          .update(kind, applyItemToLiveObject(kind, object, live), { dryRun: true })
           .then(
             () => undefined,
             (why: unknown) => why,

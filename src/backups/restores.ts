@@ -20,29 +20,34 @@ import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import type { VolumeView } from '#src/volumes/record.ts';
 import { openBackup, type BackupHeader } from './backup.ts';
 import { backupKeyId } from './backup-key.ts';
-import { firstWithVolumes, lastBackups, volumeTimeOf, type VolumesHeld } from './choose-backup.ts';
-import { isRestoreRunning, readClusterRestore, RESTORE_REMEDY } from './cluster-restore-record.ts';
-import { runClusterRestore, type ClusterProgress } from './cluster-restore.ts';
-import { isCovered } from './coverage.ts';
-import type { NamespaceBackup } from './namespace-backup.ts';
-import { isClaim } from './namespace.ts';
-import { unreadyIn } from './readiness.ts';
-import { takenAt } from './write-and-prune.ts';
-import { readRecord } from './record.ts';
 import {
-  planForget,
+  chooseBackupWithVolumes,
+  findLatestBackups,
+  backupVolumeTimestamp,
+  type BackupVolumePresence,
+} from './choose-backup.ts';
+import { isRestoreRunning, readClusterRestore, RESTORE_REMEDY } from './cluster-restore-record.ts';
+import { runClusterRestore, type ClusterRestoreProgress } from './cluster-restore.ts';
+import { isCoveredByBackups } from './coverage.ts';
+import type { NamespaceBackup } from './namespace-backup.ts';
+import { isClaimItem } from './namespace.ts';
+import { listUnreadyWorkloads } from './readiness.ts';
+import { backupTimeFromName } from './write-and-prune.ts';
+import { readBackupRecord } from './record.ts';
+import {
+  planForgetSavedStates,
   planRestore,
-  planUndo,
-  readNamespace,
-  type Plan,
-  type Restore,
+  planRestoreUndo,
+  readNamespaceBackup,
+  type RestorePlan,
+  type PreparedRestore,
   type RestoreOptions,
   type VolumeContents,
 } from './restore.ts';
-import { checkBackupSettings, type BackupSettings, credentialsOf, NOW_METHOD } from './settings.ts';
+import { checkBackupSettings, type BackupSettings, readS3Credentials, BACKUP_NOW_METHOD } from './settings.ts';
 import type { BackupTarget } from './target.ts';
-import type { VolumeWork } from './volume-work.ts';
-import type { WriteRequest } from './writer.ts';
+import type { VolumeBackupService } from './volume-work.ts';
+import type { BackupWriteRequest } from './writer.ts';
 
 const METHOD = 'backups.restore';
 const ASK_MS = 300_000;
@@ -77,13 +82,13 @@ export interface RestoreRequest {
   forget?: true;
 }
 
-export interface Planned {
+export interface PlannedRestoreResponse {
   id: string;
   backup: string;
-  plan: Plan;
+  plan: RestorePlan;
 }
 
-export interface Progress {
+export interface RestoreProgress {
   steps: string[];
   /** The result of the restore; absent while it is running. */
   end?: { troubles: string[]; unready: string[]; ms: number };
@@ -91,34 +96,34 @@ export interface Progress {
   error?: string;
 }
 
-export interface Listed {
+export interface BackupListResponse {
   place: string;
   backups: { name: string; takenAt: string; bytes: number }[];
 }
 
-export interface Restores {
+export interface RestoreService {
   list(): Promise<unknown>;
   takeNow(): Promise<object>;
   /** Returns the progress of a restore. `body` is the request body, as described at the top of this file. */
   look(body: unknown): Promise<unknown>;
   planOrRun(body: unknown): Promise<unknown>;
-  continueCluster(body: unknown): Promise<ClusterProgress>;
+  continueCluster(body: unknown): Promise<ClusterRestoreProgress>;
   /** Plans a restore directly, for a rehearsal, which also deletes what it has created. */
-  open(request: RestoreRequest, more: Partial<RestoreOptions>): Promise<{ backup: string; restore: Restore }>;
+  open(request: RestoreRequest, more: Partial<RestoreOptions>): Promise<{ backup: string; restore: PreparedRestore }>;
 }
 
-interface Loaded extends VolumesHeld {
+interface Loaded extends BackupVolumePresence {
   name: string;
   backup: NamespaceBackup;
   contents: VolumeContents;
 }
 
 interface Held {
-  restore: Restore;
-  progress?: Progress;
+  restore: PreparedRestore;
+  progress?: RestoreProgress;
 }
 
-export function createRestores(options: {
+export function createRestoreService(options: {
   wire: Peers;
   membership: Membership;
   client: Client;
@@ -126,16 +131,16 @@ export function createRestores(options: {
   crypto: Crypto;
   uuid: () => string;
   parse: (text: string) => unknown;
-  targetOf: (request: Pick<WriteRequest, 'settings' | 'credentials'>) => BackupTarget;
-  volumes: VolumeWork;
+  targetOf: (request: Pick<BackupWriteRequest, 'settings' | 'credentials'>) => BackupTarget;
+  volumes: VolumeBackupService;
   replicated: () => Promise<VolumeView[]>;
   /** All keys that this node knows, in hex. */
   keys: () => string[];
   clusterId: string;
-}): Restores {
+}): RestoreService {
   const { wire, membership, client, clock, crypto, volumes, clusterId } = options;
   const held = new Map<string, Held>();
-  let clusterRun: ClusterProgress | undefined;
+  let clusterRun: ClusterRestoreProgress | undefined;
 
   async function ownSettings(): Promise<BackupSettings> {
     const settings = await readSettings(client, 'backups');
@@ -147,14 +152,14 @@ export function createRestores(options: {
   /** Returns the node that can access this cluster's backups; undefined if any node can. */
   async function nodeFor({ directory, node }: BackupSettings): Promise<string | undefined> {
     if (directory === undefined) return undefined;
-    const writer = node ?? (await readRecord(client)).node;
+    const writer = node ?? (await readBackupRecord(client)).node;
     return writer === undefined ? undefined : presentMember(membership.status(), writer);
   }
 
   async function targetFor({ place }: Pick<RestoreRequest, 'place'>): Promise<BackupTarget> {
     if (place === undefined) {
       const settings = await ownSettings();
-      return options.targetOf({ settings, credentials: await credentialsOf(client, settings) });
+      return options.targetOf({ settings, credentials: await readS3Credentials(client, settings) });
     }
     const common = { schedule: '@daily' };
     if ('directory' in place)
@@ -179,13 +184,13 @@ export function createRestores(options: {
   async function open(
     request: RestoreRequest,
     more: Partial<RestoreOptions>,
-  ): Promise<{ backup: string; restore: Restore }> {
+  ): Promise<{ backup: string; restore: PreparedRestore }> {
     const { to = request.namespace, keepsNew = false, keepsVolumes = false } = request;
     const target = await targetFor(request);
     const own = { clusterId, keys: options.keys() };
     const names =
       request.backup === undefined
-        ? await lastBackups(target, { keys: request.keys ?? [], own, nowMs: clock.wallMs() })
+        ? await findLatestBackups(target, { keys: request.keys ?? [], own, nowMs: clock.wallMs() })
         : [request.backup];
     const load = (name: string): Promise<Loaded> => loadNamespace(target, name, request);
     const loadOther = (name: string): Promise<Loaded | undefined> =>
@@ -193,7 +198,7 @@ export function createRestores(options: {
         if (isFault(error, 'RESTORE_NO_NAMESPACE')) return undefined;
         throw error;
       });
-    const { chosen, note } = await firstWithVolumes(keepsVolumes ? [] : names, loadOther, await load(names[0]!));
+    const { chosen, note } = await chooseBackupWithVolumes(keepsVolumes ? [] : names, loadOther, await load(names[0]!));
     const { name, backup, contents } = chosen;
     const given = { client, clock, uuid: options.uuid, backup, to, keepsNew, keepsVolumes, volumes: contents };
     const restore = await planRestore({ ...given, ...more });
@@ -202,21 +207,21 @@ export function createRestores(options: {
   }
 
   function contentsOf(target: BackupTarget, name: string, header: BackupHeader, keys?: string[]): VolumeContents {
-    const time = volumeTimeOf(name, header);
+    const time = backupVolumeTimestamp(name, header);
     return volumes.contents({ place: target, clusterId: header.clusterId, clusterKey: keyFor(header, keys), time });
   }
 
   async function loadNamespace(target: BackupTarget, name: string, request: RestoreRequest): Promise<Loaded> {
     const file = await openBackup(await target.open(name));
     const clusterKey = keyFor(file.header, request.keys);
-    const backup = await readNamespace(file, { name: request.namespace, crypto, clusterKey });
+    const backup = await readNamespaceBackup(file, { name: request.namespace, crypto, clusterKey });
     const contents = contentsOf(target, name, file.header, request.keys);
     const has: string[] = [];
     const lacks: string[] = [];
-    for (const { object } of backup.objects.filter(isClaim)) {
+    for (const { object } of backup.objects.filter(isClaimItem)) {
       const claim = object as PersistentVolumeClaim;
       const volume = backup.volumes.get(claim.spec?.volumeName ?? '');
-      if (volume === undefined || !isCovered(claim, volume)) continue;
+      if (volume === undefined || !isCoveredByBackups(claim, volume)) continue;
       const content = await contents.find(volume.spec?.csi?.volumeHandle ?? '');
       (content === undefined ? lacks : has).push(volume.metadata.name ?? '');
     }
@@ -227,7 +232,7 @@ export function createRestores(options: {
    * Returns the progress of the cluster restore. If the body has `place`, it first starts a run unless one is in
    * progress.
    */
-  async function continueCluster(body: unknown): Promise<ClusterProgress> {
+  async function continueCluster(body: unknown): Promise<ClusterRestoreProgress> {
     const { place } = (body ?? {}) as Pick<RestoreRequest, 'place'>;
     if (place === undefined) return clusterRun ?? { steps: [], error: 'the node has restarted' };
     if (typeof place !== 'object' || place === null)
@@ -235,7 +240,7 @@ export function createRestores(options: {
     const restore = await readClusterRestore(client);
     const target = await targetFor({ place });
     if (clusterRun !== undefined && (clusterRun.end ?? clusterRun.error) === undefined) return clusterRun;
-    const progress: ClusterProgress = { steps: [] };
+    const progress: ClusterRestoreProgress = { steps: [] };
     clusterRun = progress;
     runClusterRestore({
       client,
@@ -255,13 +260,13 @@ export function createRestores(options: {
     return progress;
   }
 
-  async function plan(request: RestoreRequest): Promise<Planned> {
+  async function plan(request: RestoreRequest): Promise<PlannedRestoreResponse> {
     const { namespace: to, undo, forget } = request;
     const isLocal = (undo ?? forget) !== undefined;
-    const local = async (): Promise<Restore> =>
+    const local = async (): Promise<PreparedRestore> =>
       await (forget
-        ? planForget({ client, clock, to })
-        : planUndo({ client, clock, to, number: undo === true ? undefined : undo }));
+        ? planForgetSavedStates({ client, clock, to })
+        : planRestoreUndo({ client, clock, to, number: undo === true ? undefined : undo }));
     const { backup, restore } = isLocal ? { backup: '', restore: await local() } : await open(request, {});
     const id = `${nodeOf(wire.self)}/${options.uuid()}`;
     held.set(id, { restore });
@@ -278,16 +283,16 @@ export function createRestores(options: {
     throw new Fault('RESTORE_UNKNOWN', 'this plan is no longer known: the node has restarted; plan it again', 'never');
   }
 
-  function run(id: string): Progress {
+  function run(id: string): RestoreProgress {
     const one = heldAs(id);
     if (one.progress !== undefined) return one.progress;
-    const progress: Progress = { steps: [] };
+    const progress: RestoreProgress = { steps: [] };
     one.progress = progress;
     const beganMs = clock.monotonicMs();
-    const say = (step: string): void => void (progress.steps.length < STEPS_MAX && progress.steps.push(step));
+    const reportStep = (step: string): void => void (progress.steps.length < STEPS_MAX && progress.steps.push(step));
     const work = async (): Promise<void> => {
       let unready: string[] = [];
-      const troubles = await one.restore.run(say, async () => {
+      const troubles = await one.restore.run(reportStep, async () => {
         progress.steps.push('waits for the Pods');
         unready = await untilReady(one.restore.plan.to);
       });
@@ -300,21 +305,21 @@ export function createRestores(options: {
   async function untilReady(namespace: string): Promise<string[]> {
     const untilMs = clock.monotonicMs() + READY_MS;
     for (;;) {
-      const unready = await unreadyIn(client, namespace);
+      const unready = await listUnreadyWorkloads(client, namespace);
       if (unready.length === 0 || clock.monotonicMs() > untilMs) return unready;
       await pause(clock, LOOK_MS);
     }
   }
 
-  async function list(): Promise<Listed> {
+  async function list(): Promise<BackupListResponse> {
     const target = await targetFor({});
     const names = (await target.list())
-      .filter((name) => takenAt(clusterId, name) !== undefined)
+      .filter((name) => backupTimeFromName(clusterId, name) !== undefined)
       .toSorted()
       .toReversed();
     const backups = names.map(async (name) => ({
       name,
-      takenAt: new Date(takenAt(clusterId, name) ?? 0).toISOString(),
+      takenAt: new Date(backupTimeFromName(clusterId, name) ?? 0).toISOString(),
       bytes: (await target.open(name)).size,
     }));
     return { place: target.place, backups: await Promise.all(backups) };
@@ -330,7 +335,7 @@ export function createRestores(options: {
   }
   wire.onRequest(METHOD, async (_from, payload) => await here(payload as Question));
 
-  async function ask(question: Question): Promise<unknown> {
+  async function dispatch(question: Question): Promise<unknown> {
     const id = 'run' in question ? question.run : 'look' in question ? question.look : undefined;
     const isOwn =
       'list' in question ||
@@ -354,18 +359,18 @@ export function createRestores(options: {
     if (leader === undefined)
       throw new Fault('CLUSTER_NO_LEADER', 'there is no leader at the moment; try again', 'later');
     // A leader of an earlier release responds with null.
-    return ((await wire.request(leader, NOW_METHOD, null, { timeoutMs: NOW_MS })) as object | null) ?? {};
+    return ((await wire.request(leader, BACKUP_NOW_METHOD, null, { timeoutMs: NOW_MS })) as object | null) ?? {};
   }
 
   return {
     open,
-    list: () => ask({ list: true }),
+    list: () => dispatch({ list: true }),
     takeNow,
     continueCluster,
-    look: async (body) => await ask({ look: idIn(body, 'id') }),
+    look: async (body) => await dispatch({ look: idIn(body, 'id') }),
     async planOrRun(body) {
       const isPlan = (body as { run?: unknown } | null)?.run === undefined;
-      return await (isPlan ? ask({ plan: checked(body) }) : ask({ run: idIn(body, 'run') }));
+      return await (isPlan ? dispatch({ plan: checked(body) }) : dispatch({ run: idIn(body, 'run') }));
     },
   };
 }

@@ -18,16 +18,16 @@ interface Unsigned {
   headers?: Readonly<Record<string, string>>;
 }
 
-export type Sha256 = (bytes: Uint8Array) => Uint8Array;
+export type Sha256Function = (bytes: Uint8Array) => Uint8Array;
 
 const ENCODER = new TextEncoder();
 const BLOCK_BYTES = 64;
 
 /** Signs a request, and returns its URL with the query, and its headers. */
-export function signed(
+export function signS3Request(
   { method, url, query, body, atMs, headers: more = {} }: Unsigned,
   { accessKeyId, secretAccessKey, region }: S3Credentials,
-  sha256: Sha256,
+  sha256: Sha256Function,
 ): { url: string; headers: Record<string, string> } {
   const time = new Date(atMs).toISOString().replace(/[-:]|\.\d+/g, '');
   const day = time.slice(0, 8);
@@ -36,7 +36,7 @@ export function signed(
   const headers = Object.fromEntries(Object.entries(all).toSorted(([a], [b]) => (a < b ? -1 : 1)));
   const names = Object.keys(headers).join(';');
   const queryText = Object.entries(query)
-    .map(([name, value]) => `${encoded(name)}=${encoded(value)}`)
+    .map(([name, value]) => `${encodeS3Component(name)}=${encodeS3Component(value)}`)
     .toSorted()
     .join('&');
   const lines = Object.entries(headers).map(([name, value]) => `${name}:${value}\n`);
@@ -54,12 +54,12 @@ export function signed(
 }
 
 /** Percent-encodes all but the unreserved characters of RFC 3986, as the signature requires. */
-export function encoded(text: string): string {
+export function encodeS3Component(text: string): string {
   return encodeURIComponent(text).replace(/[!'()*]/g, (mark) => `%${mark.charCodeAt(0).toString(16).toUpperCase()}`);
 }
 
 /** Computes HMAC-SHA-256 (RFC 2104). */
-export function hmacSha256(key: Uint8Array, message: Uint8Array, sha256: Sha256): Uint8Array {
+export function hmacSha256(key: Uint8Array, message: Uint8Array, sha256: Sha256Function): Uint8Array {
   const block = new Uint8Array(BLOCK_BYTES);
   block.set(key.length > BLOCK_BYTES ? sha256(key) : key);
   const joined = (pad: number, bytes: Uint8Array): Uint8Array => {

@@ -6,9 +6,9 @@ import { backoffMs } from '#src/base/backoff.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
-import { type S3Credentials, encoded, signed } from './s3-signature.ts';
+import { type S3Credentials, encodeS3Component, signS3Request } from './s3-signature.ts';
 import type { S3Settings } from './settings.ts';
-import { type BackupTarget, readBack, absent } from './target.ts';
+import { type BackupTarget, verifyWrittenBackup, backupAbsentFault } from './target.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Http, HttpFetchResult } from '#src/base/ports/http.ts';
 
@@ -32,7 +32,7 @@ const PAGES_MAX = 2000;
 const ERROR_BYTES_MAX = 16 * 1024;
 const NOTHING: Uint8Array = new Uint8Array();
 
-interface Ask {
+interface S3Request {
   method: string;
   /** The name of an object. If absent, the request is for the bucket. */
   name?: string;
@@ -46,7 +46,7 @@ interface Ask {
  * most other servers support, or of the host name. A backup is sent as a multipart upload, so its name exists only once
  * the server has assembled all parts.
  */
-export function s3Target(options: {
+export function createS3BackupTarget(options: {
   settings: Omit<S3Settings, 'accessKeyId' | 'secretAccessKey'>;
   credentials: S3Credentials;
   http: Pick<Http, 'fetch'>;
@@ -63,11 +63,11 @@ export function s3Target(options: {
    */
   let isSummed = false;
 
-  async function once({ method, name, query = {}, headers = {}, body = NOTHING }: Ask): Promise<HttpFetchResult> {
-    const key = name === undefined ? '' : `/${(prefix + name).split('/').map(encoded).join('/')}`;
+  async function once({ method, name, query = {}, headers = {}, body = NOTHING }: S3Request): Promise<HttpFetchResult> {
+    const key = name === undefined ? '' : `/${(prefix + name).split('/').map(encodeS3Component).join('/')}`;
     const url = new URL(`${inPath}${key}` || '/', endpoint);
     const request = { method, url, query, headers, body, atMs: clock.wallMs() };
-    const { url: asked, headers: own } = signed(request, credentials, (bytes) => crypto.sha256(bytes));
+    const { url: asked, headers: own } = signS3Request(request, credentials, (bytes) => crypto.sha256(bytes));
     return await http.fetch({
       method,
       url: asked,
@@ -80,7 +80,7 @@ export function s3Target(options: {
   }
 
   /** Sends a request with retries; all requests are idempotent. Faults: BACKUP_S3, and those of `fetch`. */
-  async function ask(what: Ask): Promise<HttpFetchResult> {
+  async function requestWithRetries(what: S3Request): Promise<HttpFetchResult> {
     for (let attempt = 1; ; attempt += 1) {
       const answer = await once(what).catch((error: unknown) => {
         if (attempt >= TRIES) throw error;
@@ -97,12 +97,15 @@ export function s3Target(options: {
 
   const begin = async (name: string): Promise<string> => {
     const headers: Record<string, string> = isSummed ? { 'x-amz-checksum-algorithm': 'SHA256' } : {};
-    return valuesIn(await ask({ method: 'POST', name, query: { uploads: '' }, headers }), 'UploadId')[0] ?? '';
+    return (
+      valuesIn(await requestWithRetries({ method: 'POST', name, query: { uploads: '' }, headers }), 'UploadId')[0] ?? ''
+    );
   };
 
   async function upload(name: string, chunks: AsyncIterable<Uint8Array>): Promise<number> {
     let uploadId = await begin(name);
-    const drop = (): Promise<unknown> => ask({ method: 'DELETE', name, query: { uploadId } }).catch(() => undefined);
+    const drop = (): Promise<unknown> =>
+      requestWithRetries({ method: 'DELETE', name, query: { uploadId } }).catch(() => undefined);
     try {
       const parts: string[] = [];
       let size = 0;
@@ -114,7 +117,7 @@ export function s3Target(options: {
           const sum = isSummed ? crypto.sha256(body).toBase64() : undefined;
           const headers: Record<string, string> = sum === undefined ? {} : { 'x-amz-checksum-sha256': sum };
           const query = { partNumber: String(number), uploadId };
-          const { etag = '' } = (await ask({ method: 'PUT', name, query, headers, body })).headers;
+          const { etag = '' } = (await requestWithRetries({ method: 'PUT', name, query, headers, body })).headers;
           return `<ETag>${etag}</ETag>${sum === undefined ? '' : `<ChecksumSHA256>${sum}</ChecksumSHA256>`}`;
         };
         const facts = await put().catch(async (error: unknown) => {
@@ -128,7 +131,7 @@ export function s3Target(options: {
         size += body.length;
       }
       const body = new TextEncoder().encode(`<CompleteMultipartUpload>${parts.join('')}</CompleteMultipartUpload>`);
-      await ask({ method: 'POST', name, query: { uploadId }, body });
+      await requestWithRetries({ method: 'POST', name, query: { uploadId }, body });
       return size;
     } catch (error) {
       // The original error is more useful. `sweep` removes the parts later.
@@ -137,7 +140,7 @@ export function s3Target(options: {
     }
   }
 
-  const remove = async (name: string): Promise<void> => void (await ask({ method: 'DELETE', name }));
+  const remove = async (name: string): Promise<void> => void (await requestWithRetries({ method: 'DELETE', name }));
 
   async function* pagesOf(
     query: Record<string, string>,
@@ -145,7 +148,7 @@ export function s3Target(options: {
   ): AsyncGenerator<HttpFetchResult> {
     let from: Record<string, string> = {};
     for (let page = 0; page < PAGES_MAX; page += 1) {
-      const answer = await ask({ method: 'GET', query: { prefix, ...query, ...from } });
+      const answer = await requestWithRetries({ method: 'GET', query: { prefix, ...query, ...from } });
       yield answer;
       if (valuesIn(answer, 'IsTruncated')[0] !== 'true') return;
       from = Object.fromEntries(Object.entries(next).map(([name, field]) => [name, valuesIn(answer, field)[0] ?? '']));
@@ -175,7 +178,10 @@ export function s3Target(options: {
     async write(name, chunks) {
       const size = await upload(name, chunks);
       try {
-        await readBack({ size, read: readerOf(size, (range) => ask({ method: 'GET', name, headers: { range } })) });
+        await verifyWrittenBackup({
+          size,
+          read: readerOf(size, (range) => requestWithRetries({ method: 'GET', name, headers: { range } })),
+        });
       } catch (error) {
         await remove(name);
         throw error;
@@ -189,16 +195,22 @@ export function s3Target(options: {
       const headers: Record<string, string> = isSummed
         ? { 'x-amz-checksum-sha256': crypto.sha256(body).toBase64() }
         : {};
-      await ask({ method: 'PUT', name, headers, body }).catch(async (error: unknown) => {
+      await requestWithRetries({ method: 'PUT', name, headers, body }).catch(async (error: unknown) => {
         if (isSummed || !/content-md5|checksum/i.test(messageOf(error))) throw error;
         isSummed = true;
-        await ask({ method: 'PUT', name, headers: { 'x-amz-checksum-sha256': crypto.sha256(body).toBase64() }, body });
+        await requestWithRetries({
+          method: 'PUT',
+          name,
+          headers: { 'x-amz-checksum-sha256': crypto.sha256(body).toBase64() },
+          body,
+        });
       });
     },
     async open(name) {
-      const get = (range: string): Promise<HttpFetchResult> => ask({ method: 'GET', name, headers: { range } });
+      const get = (range: string): Promise<HttpFetchResult> =>
+        requestWithRetries({ method: 'GET', name, headers: { range } });
       const first = await get('bytes=0-0').catch((error: unknown) => {
-        throw /NoSuchKey|status 404/.test(messageOf(error)) ? absent(place, name) : error;
+        throw /NoSuchKey|status 404/.test(messageOf(error)) ? backupAbsentFault(place, name) : error;
       });
       const size = Number(/\/(\d+)$/.exec(String(first.headers['content-range'] ?? ''))?.[1] ?? first.body.length);
       return { size, read: readerOf(size, get) };
@@ -216,7 +228,7 @@ export function s3Target(options: {
         const ids = valuesIn(page, 'UploadId');
         for (const [i, key] of valuesIn(page, 'Key').entries()) {
           const name = key.slice(prefix.length);
-          if (isOurs(name)) await ask({ method: 'DELETE', name, query: { uploadId: ids[i] ?? '' } });
+          if (isOurs(name)) await requestWithRetries({ method: 'DELETE', name, query: { uploadId: ids[i] ?? '' } });
         }
       }
     },
@@ -246,7 +258,7 @@ function valuesIn(answer: HttpFetchResult, element: string): string[] {
   );
 }
 
-function refused({ method, name }: Ask, answer: HttpFetchResult, place: string): Fault {
+function refused({ method, name }: S3Request, answer: HttpFetchResult, place: string): Fault {
   const [code = `status ${answer.status}`] = valuesIn(answer, 'Code');
   const [why = ''] = valuesIn(answer, 'Message');
   return new Fault('BACKUP_S3', `${method} ${place}${name ?? ''}: ${code}${why && `: ${why.slice(0, 300)}`}`, 'later');

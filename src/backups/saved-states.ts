@@ -17,10 +17,10 @@ import { Fault } from '#src/base/fault.ts';
 import { found, type Client } from '#src/client/client.ts';
 import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { NamespaceBackup } from './namespace-backup.ts';
-import { isSnapshot, itemsOf, type Stored } from './namespace.ts';
+import { isVolumeSnapshotItem, type ObjectWithKind, restorableItemsOf } from './namespace.ts';
 
 /** The maximum number of saved states per namespace. */
-export const SAVED_MAX = 20;
+export const SAVED_STATES_MAX = 20;
 /** The size of one part of a saved state, which must fit into a Secret's 1 MiB. */
 const PART_BYTES = 768 * 1024;
 const PARTS_MAX = 256;
@@ -61,7 +61,7 @@ function secretOf(namespace: string, numbers: number[], bytes: Uint8Array): Secr
 }
 
 /** Lists a namespace's saved states, oldest first. Faults: RESTORE_SAVED for a state of a later release. */
-export async function listSaved(client: Client, namespace: string): Promise<SavedState[]> {
+export async function listSavedStates(client: Client, namespace: string): Promise<SavedState[]> {
   const labelSelector = `${NAMESPACE_LABEL}=${namespace},!${PART_LABEL}`;
   const { items } = await client.list<Secret>(SECRETS, { ...HERE, labelSelector });
   const states = items.map((secret) => {
@@ -74,7 +74,10 @@ export async function listSaved(client: Client, namespace: string): Promise<Save
 }
 
 /** The state before the last restore that was not undone; undefined if there is none. */
-export function lastUndoable(states: readonly SavedState[], namespaceUid: string | undefined): SavedState | undefined {
+export function lastUndoableState(
+  states: readonly SavedState[],
+  namespaceUid: string | undefined,
+): SavedState | undefined {
   const finished = states.filter(({ isFinished }) => isFinished);
   return states.findLast(
     ({ number, undoes, continues, namespaceUid: uid }) =>
@@ -88,19 +91,19 @@ export function lastUndoable(states: readonly SavedState[], namespaceUid: string
  * Saves the state of a namespace. Faults: RESTORE_SAVED if it is too large, or if another restore has just used this
  * number.
  */
-export async function writeSaved(
+export async function writeSavedState(
   client: Client,
   state: Omit<SavedState, 'version' | 'parts' | 'isFinished'>,
-  of: { namespace: KubeObject; live: readonly Stored[]; volumes: readonly PersistentVolume[] },
+  of: { namespace: KubeObject; live: readonly ObjectWithKind[]; volumes: readonly PersistentVolume[] },
 ): Promise<void> {
   const namespace = of.namespace.metadata?.name ?? '';
-  const items = itemsOf(of.live, namespace);
+  const items = restorableItemsOf(of.live, namespace);
   const uids = new Set(items.map(({ uid }) => uid));
   const named = new Set(items.map(({ volumeName }) => volumeName));
   const body: Body = {
     namespace: of.namespace,
     objects: of.live
-      .filter((one) => uids.has(one.object.metadata?.uid ?? '') || isSnapshot(one))
+      .filter((one) => uids.has(one.object.metadata?.uid ?? '') || isVolumeSnapshotItem(one))
       .map(({ kind, object }) => ({ ...object, apiVersion: kind.apiVersion, kind: kind.kind })),
     volumes: of.volumes.filter(({ metadata }) => named.has(metadata.name)),
   };
@@ -134,8 +137,8 @@ export async function writeSaved(
   });
 }
 
-export async function finishSaved(client: Client, namespace: string, number: number): Promise<void> {
-  const state = (await listSaved(client, namespace)).find((one) => one.number === number);
+export async function markSavedStateFinished(client: Client, namespace: string, number: number): Promise<void> {
+  const state = (await listSavedStates(client, namespace)).find((one) => one.number === number);
   if (state !== undefined)
     await client.update(SECRETS, secretOf(namespace, [number], encode({ ...state, isFinished: true })));
 }
@@ -144,7 +147,7 @@ export async function finishSaved(client: Client, namespace: string, number: num
  * Reads a saved state in the form of a backup. `unserved` lists the objects whose kind the cluster no longer has.
  * Faults: RESTORE_SAVED.
  */
-export async function readSaved(
+export async function readSavedState(
   client: Client,
   name: string,
   { number, parts, atMs }: SavedState,
@@ -160,7 +163,7 @@ export async function readSaved(
   }
   const body = parseExactJson(Buffer.concat(chunks)) as Body;
   const kinds = new Map(client.kinds().map((kind) => [`${kind.apiVersion} ${kind.kind}`, kind]));
-  const objects: Stored[] = [];
+  const objects: ObjectWithKind[] = [];
   const unserved: string[] = [];
   for (const object of body.objects) {
     const kind = kinds.get(`${object.apiVersion} ${object.kind}`);
@@ -180,9 +183,9 @@ export async function readSaved(
 }
 
 /** Deletes these saved states, and any parts that interrupted restores have left. */
-export async function removeSaved(client: Client, namespace: string, numbers: readonly number[]): Promise<void> {
+export async function removeSavedStates(client: Client, namespace: string, numbers: readonly number[]): Promise<void> {
   for (const number of numbers) await found(client.delete(SECRETS, nameOf(namespace, number), HERE));
-  const kept = (await listSaved(client, namespace)).map(({ number }) => `${nameOf(namespace, number)}.`);
+  const kept = (await listSavedStates(client, namespace)).map(({ number }) => `${nameOf(namespace, number)}.`);
   const { items } = await client.list(SECRETS, {
     ...HERE,
     labelSelector: `${NAMESPACE_LABEL}=${namespace},${PART_LABEL}`,

@@ -18,12 +18,12 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { Fault, isFault, messageOf } from '#src/base/fault.ts';
 import { isRestoreRunning, RESTORE_REMEDY } from './cluster-restore-record.ts';
-import type { Coverage } from './coverage.ts';
-import type { Kept, SavedVolumes } from './write-and-prune.ts';
-import { readRecord, writeRecord, type BackupRecord } from './record.ts';
-import { checkBackupSettings, type BackupSettings, credentialsOf, NOW_METHOD } from './settings.ts';
-import { nextNamespace, REHEARSAL_METHOD, type Rehearsal } from './rehearsals.ts';
-import { WRITE_METHOD, type WriteRequest } from './writer.ts';
+import type { BackupCoverage } from './coverage.ts';
+import type { VolumeBackupSummary, WrittenBackup } from './write-and-prune.ts';
+import { readBackupRecord, writeBackupRecord, type BackupRecord } from './record.ts';
+import { checkBackupSettings, type BackupSettings, readS3Credentials, BACKUP_NOW_METHOD } from './settings.ts';
+import { nextRehearsalNamespace, REHEARSAL_METHOD, type RestoreRehearsalResult } from './rehearsals.ts';
+import { BACKUP_WRITE_METHOD, type BackupWriteRequest } from './writer.ts';
 import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
 import { observe } from '#src/base/problems.ts';
 import { isDueAgain, isInFuture } from '#src/base/stored-time.ts';
@@ -92,7 +92,7 @@ export function createBackupSchedule(options: {
   membership: Membership;
   wire: Peers;
   parse: (text: string) => unknown;
-  coverage: () => Promise<Coverage>;
+  coverage: () => Promise<BackupCoverage>;
   /** Reports the time of the last good backup, or of the first settings if there is none yet. */
   reportLast: (atMs: number) => void;
   /** Reports when the next backup is due, or 0 after a failure. */
@@ -107,16 +107,16 @@ export function createBackupSchedule(options: {
   /** The most recent write of the backup record, after which the next one is queued. */
   let writing: Promise<unknown> = Promise.resolve();
 
-  /** Changes the record, after all earlier changes. Faults: CLUSTER_NO_LEADER, and as `writeRecord`. */
+  /** Changes the record, after all earlier changes. Faults: CLUSTER_NO_LEADER, and as `writeBackupRecord`. */
   async function amend(now: number | undefined, change: (known: BackupRecord) => BackupRecord): Promise<BackupRecord> {
     const work = async (): Promise<BackupRecord> => {
       if (now === undefined || term !== now)
         throw new Fault('CLUSTER_NO_LEADER', 'the leader has just changed; try again', 'later');
-      const known = record ?? (await readRecord(client));
+      const known = record ?? (await readBackupRecord(client));
       const next = change(known);
       // After a failed write it is unknown what is stored.
       record = undefined;
-      if (!deepEqual(next, known)) await writeRecord(client, next, now);
+      if (!deepEqual(next, known)) await writeBackupRecord(client, next, now);
       if (term === now) record = next;
       return next;
     };
@@ -125,7 +125,7 @@ export function createBackupSchedule(options: {
     return await done;
   }
 
-  wire.onRequest(NOW_METHOD, async () => {
+  wire.onRequest(BACKUP_NOW_METHOD, async () => {
     await amend(term, (known) => ({ ...known, asked: String(Number(known.asked ?? 0) + 1) }));
     loop.soon();
     return { isRecorded: true };
@@ -140,14 +140,14 @@ export function createBackupSchedule(options: {
 
   async function write(
     settings: BackupSettings,
-    known: Pick<WriteRequest, 'wasApart' | 'unfinishedMs'>,
-  ): Promise<Kept & { node: string }> {
+    known: Pick<BackupWriteRequest, 'wasApart' | 'unfinishedMs'>,
+  ): Promise<WrittenBackup & { node: string }> {
     const { self } = membership.status();
     const member = settings.node === undefined ? self : presentMember(membership.status(), settings.node);
     if (member === undefined) throw new Error(`'node' is '${settings.node}', which is not a member of this cluster`);
-    const request: WriteRequest = { settings, credentials: await credentialsOf(client, settings), ...known };
+    const request: BackupWriteRequest = { settings, credentials: await readS3Credentials(client, settings), ...known };
     try {
-      const kept = (await wire.request(member, WRITE_METHOD, request, { timeoutMs: WRITE_MS })) as Kept;
+      const kept = (await wire.request(member, BACKUP_WRITE_METHOD, request, { timeoutMs: WRITE_MS })) as WrittenBackup;
       return { ...kept, node: nodeOf(member) };
     } catch (error) {
       if (!isFault(error, 'WIRE_NO_METHOD')) throw error;
@@ -218,7 +218,8 @@ export function createBackupSchedule(options: {
     let found: BackupRecord;
     try {
       const { rehearse = true } = checkBackupSettings(parse(text) ?? {});
-      const namespace = rehearse === false ? undefined : await nextNamespace(client, rehearse, known.rehearsed);
+      const namespace =
+        rehearse === false ? undefined : await nextRehearsalNamespace(client, rehearse, known.rehearsed);
       const member = presentMember(membership.status(), known.node ?? '');
       found = namespace === undefined || member === undefined ? {} : await tried(namespace, member);
     } catch (error) {
@@ -233,7 +234,7 @@ export function createBackupSchedule(options: {
 
   async function tried(namespace: string, member: string): Promise<BackupRecord> {
     const answer = await wire.request(member, REHEARSAL_METHOD, namespace, { timeoutMs: REHEARSAL_MS });
-    const { isGood, ms, why = '' } = answer as Rehearsal;
+    const { isGood, ms, why = '' } = answer as RestoreRehearsalResult;
     log.info('a backup was rehearsed', { namespace, isGood, ms, why });
     if (isGood) return { rehearsed: namespace, rehearsalSeconds: String(Math.ceil(ms / 1000)) };
     return { rehearsed: namespace, rehearsalError: why.slice(0, ERROR_LENGTH_MAX) };
@@ -277,7 +278,7 @@ export function createBackupSchedule(options: {
     observe(log.problems, NOT_PRUNED, trouble);
   }
 
-  async function look(now: number): Promise<void> {
+  async function poll(now: number): Promise<void> {
     try {
       const isHeld = await isRestoreRunning(rereader);
       observe(log.problems, HELD, isHeld ? 'the restore of the cluster has not finished' : undefined);
@@ -321,7 +322,7 @@ export function createBackupSchedule(options: {
     clock,
     pauseMs: LOOK_MS,
     async look() {
-      if (term !== undefined) await look(term);
+      if (term !== undefined) await poll(term);
     },
   });
   return {
@@ -357,7 +358,7 @@ function setMs({ metadata }: KubeObject): number {
   return Date.parse(first ?? metadata?.creationTimestamp ?? '');
 }
 
-function volumeFields({ count, usedBytes, sentBytes, failed }: SavedVolumes): Partial<BackupRecord> {
+function volumeFields({ count, usedBytes, sentBytes, failed }: VolumeBackupSummary): Partial<BackupRecord> {
   return {
     volumes: String(count),
     volumeBytes: String(usedBytes),

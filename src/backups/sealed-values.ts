@@ -6,8 +6,8 @@ import type { Key, Value } from '#src/base/store/command.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import { isSealed, keyIdOf, openValue } from '#src/server/registry/encryption/sealed-value.ts';
 
-export type Open = (key: Key, value: Value) => Value;
-export function openerOf(store: Store, crypto: Crypto, clusterKey: string): Open {
+export type StoreValueDecryptor = (key: Key, value: Value) => Value;
+export function createBackupDecryptor(store: Store, crypto: Crypto, clusterKey: string): StoreValueDecryptor {
   const keyring = new Keyring(crypto, () => [unhex(clusterKey)]);
   return (key, value) => {
     if (!isSealed(value)) return value;

@@ -5,12 +5,12 @@
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 
-/** The annotation of a volume that a restore has set aside. Its value is a `SetAside` as JSON. */
-export const SET_ASIDE = 'kontiki/set-aside-by-restore';
+/** The annotation of a volume that a restore has set aside. Its value is a `SetAsideVolumeRecord` as JSON. */
+export const SET_ASIDE_ANNOTATION = 'kontiki/set-aside-by-restore';
 /** The annotation of a volume that a restore has created for a claim that does not exist yet. */
-export const FILLED_BY_RESTORE = 'kontiki/filled-by-restore';
+export const FILLED_BY_RESTORE_ANNOTATION = 'kontiki/filled-by-restore';
 
-export interface SetAside {
+export interface SetAsideVolumeRecord {
   namespace: string;
   claim: string;
   /** The volume's original reclaim policy. */
@@ -19,9 +19,9 @@ export interface SetAside {
 
 type ClaimRef = NonNullable<NonNullable<PersistentVolume['spec']>['claimRef']>;
 
-export function setAsideOf({ metadata }: PersistentVolume): SetAside | undefined {
+export function setAsideRecordOf({ metadata }: PersistentVolume): SetAsideVolumeRecord | undefined {
   try {
-    const found = JSON.parse(metadata.annotations?.[SET_ASIDE] ?? 'null') as SetAside | null;
+    const found = JSON.parse(metadata.annotations?.[SET_ASIDE_ANNOTATION] ?? 'null') as SetAsideVolumeRecord | null;
     return typeof found?.policy === 'string' ? found : undefined;
   } catch {
     return undefined; // A user has overwritten the annotation, so the volume no longer counts as set aside.
@@ -29,10 +29,10 @@ export function setAsideOf({ metadata }: PersistentVolume): SetAside | undefined
 }
 
 /** Returns the reclaim policy that the volume's owner has chosen, even while a restore overrides it. */
-export const policyOf = (volume: PersistentVolume): string =>
-  setAsideOf(volume)?.policy ?? volume.spec?.persistentVolumeReclaimPolicy ?? 'Retain';
+export const originalReclaimPolicyOf = (volume: PersistentVolume): string =>
+  setAsideRecordOf(volume)?.policy ?? volume.spec?.persistentVolumeReclaimPolicy ?? 'Retain';
 
-export const claimRefOf = (namespace: string, name: string): ClaimRef => ({
+export const buildClaimRef = (namespace: string, name: string): ClaimRef => ({
   apiVersion: 'v1',
   kind: 'PersistentVolumeClaim',
   namespace,
@@ -43,21 +43,27 @@ export const claimRefOf = (namespace: string, name: string): ClaimRef => ({
  * Builds the placeholder claimRef that reserves a volume. `kontiki volume` and `kubectl get pv` show its name, which is
  * unambiguous because namespace names have no dots.
  */
-export const parkedRef = (why: 'saved' | 'filling', namespace: string, claim: string): ClaimRef =>
-  claimRefOf(SETTINGS_NAMESPACE, `restore-${why}.${namespace}.${claim}`);
+export const restorePlaceholderClaimRef = (why: 'saved' | 'filling', namespace: string, claim: string): ClaimRef =>
+  buildClaimRef(SETTINGS_NAMESPACE, `restore-${why}.${namespace}.${claim}`);
 
-export const isParked = ({ spec }: PersistentVolume, why: 'saved' | 'filling', namespace: string): boolean =>
+export const isReservedByRestore = ({ spec }: PersistentVolume, why: 'saved' | 'filling', namespace: string): boolean =>
   spec?.claimRef?.namespace === SETTINGS_NAMESPACE &&
   spec.claimRef.name?.startsWith(`restore-${why}.${namespace}.`) === true;
 
 /** Returns true if `claim` (NAMESPACE/NAME) is the placeholder under which a restore reserves a volume. */
-export const isParkedClaim = (claim: string): boolean =>
+export const isRestorePlaceholderClaim = (claim: string): boolean =>
   ['saved', 'filling'].some((why) => claim.startsWith(`${SETTINGS_NAMESPACE}/restore-${why}.`));
 
 /** Returns true if an interrupted restore has filled the volume, and no claim was ever bound to it. */
-export function isUnusedFill(volume: PersistentVolume, namespace: string): boolean {
+export function isUnusedRestoredVolume(volume: PersistentVolume, namespace: string): boolean {
   const { metadata, spec: { claimRef } = {} } = volume;
-  if (metadata.annotations?.[FILLED_BY_RESTORE] === undefined || metadata.annotations[SET_ASIDE] !== undefined)
+  if (
+    metadata.annotations?.[FILLED_BY_RESTORE_ANNOTATION] === undefined ||
+    metadata.annotations[SET_ASIDE_ANNOTATION] !== undefined
+  )
     return false;
-  return isParked(volume, 'filling', namespace) || (claimRef?.namespace === namespace && (claimRef.uid ?? '') === '');
+  return (
+    isReservedByRestore(volume, 'filling', namespace) ||
+    (claimRef?.namespace === namespace && (claimRef.uid ?? '') === '')
+  );
 }

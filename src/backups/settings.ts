@@ -17,7 +17,7 @@ const KEEP_DAYS_MAX = 36_500;
 const NAMESPACES_MAX = 1000;
 
 /** A reference to a value in a Secret of the namespace kube-system. */
-export interface SecretKey {
+export interface SecretValueRef {
   secret: string;
   key: string;
 }
@@ -30,8 +30,8 @@ export interface S3Settings {
   region: string;
   /** True if the bucket is the first part of the host name rather than of the path. */
   virtualHost?: boolean;
-  accessKeyId: SecretKey;
-  secretAccessKey: SecretKey;
+  accessKeyId: SecretValueRef;
+  secretAccessKey: SecretValueRef;
   /** The PEM of the only trusted CA; by default the machine's CAs are trusted. */
   authority?: string;
 }
@@ -126,7 +126,7 @@ function wrongSchedule(value: unknown): string | undefined {
   }
 }
 
-async function valueOf(client: Client, { secret, key }: SecretKey): Promise<string> {
+async function valueOf(client: Client, { secret, key }: SecretValueRef): Promise<string> {
   const missing = `there is no Secret '${secret}' with the key '${key}' in ${SETTINGS_NAMESPACE}`;
   const found = await client.get<Secret>(SECRETS, secret, { namespace: SETTINGS_NAMESPACE }).catch((error: unknown) => {
     throw isApiError(error, 'NotFound') ? new Error(missing) : error;
@@ -140,7 +140,7 @@ async function valueOf(client: Client, { secret, key }: SecretKey): Promise<stri
  * Reads the S3 credentials from their Secrets; undefined if the backups go to a directory. @throws Error that names a
  * missing Secret.
  */
-export async function credentialsOf(client: Client, { s3 }: BackupSettings): Promise<S3Credentials | undefined> {
+export async function readS3Credentials(client: Client, { s3 }: BackupSettings): Promise<S3Credentials | undefined> {
   if (s3 === undefined) return undefined;
   const accessKeyId = await valueOf(client, s3.accessKeyId);
   const secretAccessKey = await valueOf(client, s3.secretAccessKey);
@@ -148,4 +148,4 @@ export async function credentialsOf(client: Client, { s3 }: BackupSettings): Pro
 }
 
 /** The peer method that asks the leader for a backup now. The backup starts at the schedule's next poll. */
-export const NOW_METHOD = 'backups.now';
+export const BACKUP_NOW_METHOD = 'backups.now';

@@ -3,7 +3,7 @@ import { openBackup, type BackupSource } from './backup.ts';
 import { Fault } from '#src/base/fault.ts';
 
 /** Storage for files of at most a few megabytes, in folders. */
-export interface BackupPlace {
+export interface BackupFileStore {
   /** The location as shown to users: a path or a URL, without credentials. */
   readonly place: string;
   /** Writes a file atomically. */
@@ -16,7 +16,7 @@ export interface BackupPlace {
   remove(name: string): Promise<void>;
 }
 
-export interface BackupTarget extends BackupPlace {
+export interface BackupTarget extends BackupFileStore {
   /**
    * Writes a backup and reads it back. The name exists only once it is complete. Returns its size in bytes. Faults:
    * BACKUP_BROKEN if the bytes read differ from those written, and those of the destination.
@@ -29,9 +29,9 @@ export interface BackupTarget extends BackupPlace {
 }
 
 /** Reads a whole backup to verify it. Faults: BACKUP_BROKEN. */
-export async function readBack(source: BackupSource): Promise<void> {
+export async function verifyWrittenBackup(source: BackupSource): Promise<void> {
   await openBackup(source);
 }
 
-export const absent = (place: string, name: string): Fault =>
+export const backupAbsentFault = (place: string, name: string): Fault =>
   new Fault('BACKUP_ABSENT', `there is no ${place.replace(/\/$/, '')}/${name}`, 'never');

@@ -10,31 +10,36 @@ import type { Ports } from '#src/base/ports/ports.ts';
 import { presentMember } from '#src/cluster/member-names.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import type { VolumeContent } from '#src/volumes/records/volume-content.ts';
-import { restoreFiles, saveFiles, type Directory } from './claim-files.ts';
-import type { Coverage } from './coverage.ts';
-import type { VolumeContents } from './restore-executor.ts';
-import type { FillStep } from './restore-steps.ts';
-import { isParkedClaim } from './set-aside.ts';
-import { timeText, REHEARSAL_NAMESPACE, type SavedVolumes, type Saved } from './write-and-prune.ts';
+import { restoreClaimFiles, backUpClaimFiles, type LocalPathDirectory } from './claim-files.ts';
+import type { BackupCoverage } from './coverage.ts';
+import type { BackupVolumeReader } from './restore-executor.ts';
+import type { FillVolumeStep } from './restore-steps.ts';
+import { isRestorePlaceholderClaim } from './set-aside.ts';
+import {
+  formatBackupTimestamp,
+  REHEARSAL_NAMESPACE,
+  type VolumeBackupSummary,
+  type VolumeUploadStats,
+} from './write-and-prune.ts';
 import type { S3Credentials } from './s3-signature.ts';
 import type { S3Settings } from './settings.ts';
-import type { BackupPlace } from './target.ts';
+import type { BackupFileStore } from './target.ts';
 import {
-  contentOf,
+  readVolumeBackupContent,
   backupSnapshotMs,
   backupSnapshotName,
-  EXTENTS_MAX,
-  indexAt,
-  readHeader,
-  readIndex,
-  removeOldVolume,
-  saveVolume,
-  volumeKey,
-  type Compression,
-  type IndexHeader,
-  type Piece,
-  type VolumeKey,
-  type VolumeStore,
+  BACKUP_EXTENTS_MAX,
+  findVolumeIndexAt,
+  readVolumeIndexHeader,
+  readVolumeBackupIndex,
+  pruneVolumeBackups,
+  uploadVolumeBackup,
+  deriveVolumeBackupKey,
+  type CompressionCodec,
+  type VolumeIndexHeader,
+  type BackupExtent,
+  type VolumeBackupKey,
+  type VolumeBackupStore,
 } from './volumes.ts';
 import type { VolumeSnapshot, VolumeView } from '#src/volumes/record.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
@@ -55,7 +60,7 @@ interface Task {
   volume: string;
   /** The volume's folder at the destination. */
   folder: string;
-  key: VolumeKey;
+  key: VolumeBackupKey;
   /** The timestamp of the backup to which the volume belongs. */
   time: string;
   snapshot: TakenSnapshot;
@@ -67,33 +72,33 @@ interface TakenSnapshot {
   bytes: number;
 }
 
-export interface TakenSnapshots {
+export interface BackupVolumeSnapshots {
   volumes: (VolumeView & { snapshot: TakenSnapshot })[];
   /** The local-path directories. They have no snapshot; their files are read when they are uploaded. */
-  directories: Coverage['directories'];
+  directories: BackupCoverage['directories'];
   failed: string[];
   /** The error that prevented the removal of earlier backups' snapshots. */
   trouble?: string | undefined;
 }
 
-export interface VolumeWork {
+export interface VolumeBackupService {
   /** Snapshots all volumes that a claim uses, at nearly the same moment. */
-  takeSnapshots(): Promise<TakenSnapshots>;
+  takeSnapshots(): Promise<BackupVolumeSnapshots>;
   /**
    * Uploads the volumes, and resumes where an earlier call was interrupted. `times` are the timestamps of the retained
    * backups.
    */
   save(to: {
-    place: BackupPlace;
+    place: BackupFileStore;
     bucket?: { s3: S3Settings; credentials: S3Credentials } | undefined;
     time: string;
-    taken: TakenSnapshots;
+    taken: BackupVolumeSnapshots;
     times: readonly string[];
-  }): Promise<SavedVolumes>;
+  }): Promise<VolumeBackupSummary>;
   /** Creates a replicated volume without content. */
-  createEmpty(to: FillStep['to']): Promise<void>;
+  createEmpty(to: FillVolumeStep['to']): Promise<void>;
   /** Opens the volumes of a backup. `clusterId` and the key are those of the cluster that wrote it. */
-  contents(of: { place: BackupPlace; clusterId: string; clusterKey: string; time: string }): VolumeContents;
+  contents(of: { place: BackupFileStore; clusterId: string; clusterKey: string; time: string }): BackupVolumeReader;
 }
 
 const isReadable = ({ nodes = [] }: VolumeSnapshot): boolean => nodes.length > 0;
@@ -101,31 +106,33 @@ const isReadable = ({ nodes = [] }: VolumeSnapshot): boolean => nodes.length > 0
 const folderOf = (clusterId: string): string => `kontiki-${clusterId.slice(0, ID_LENGTH)}-volumes`;
 
 /** Finds the index of a volume's content in the backup of this cluster and time. Faults: BACKUP_BROKEN. */
-export async function findVolume(
-  { place, clusterId, time }: { place: BackupPlace; clusterId: string; time: string },
+export async function findVolumeBackupIndex(
+  { place, clusterId, time }: { place: BackupFileStore; clusterId: string; time: string },
   id: string,
-): Promise<{ folder: string; name: string; header: IndexHeader } | undefined> {
+): Promise<{ folder: string; name: string; header: VolumeIndexHeader } | undefined> {
   const folder = `${folderOf(clusterId)}/${id}`;
-  const name = await indexAt(place, folder, time);
-  return name === undefined ? undefined : { folder, name, header: await readHeader({ place, folder }, name) };
+  const name = await findVolumeIndexAt(place, folder, time);
+  return name === undefined
+    ? undefined
+    : { folder, name, header: await readVolumeIndexHeader({ place, folder }, name) };
 }
 
-export function createVolumeWork(options: {
+export function createVolumeBackupService(options: {
   wire: Peers;
   /** The same peer connections as `wire`, addressed by node name. */
   peers: Peers;
-  coverage: () => Promise<Coverage>;
+  coverage: () => Promise<BackupCoverage>;
   membership: Membership;
   ports: Pick<Ports, 'crypto' | 'clock' | 'random'>;
-  compression: Compression | undefined;
+  compression: CompressionCodec | undefined;
   content: VolumeContent | undefined;
   list: () => Promise<VolumeView[]>;
   remove: (volume: string) => Promise<void>;
-  bucket: (s3: S3Settings, credentials: S3Credentials) => BackupPlace;
+  bucket: (s3: S3Settings, credentials: S3Credentials) => BackupFileStore;
   clusterId: string;
   /** The cluster's key, and its id. */
   ownKey: () => { clusterKey: string; keyId: string };
-}): VolumeWork {
+}): VolumeBackupService {
   const { wire, peers, membership, ports, compression, content, clusterId } = options;
   const { crypto, clock, random } = ports;
 
@@ -138,13 +145,13 @@ export function createVolumeWork(options: {
    * Uploads one volume. An interrupted upload is finished first, so that little remains to send however slow the link
    * is.
    */
-  async function carry(place: BackupPlace, task: Task): Promise<Saved> {
+  async function uploadVolume(place: BackupFileStore, task: Task): Promise<VolumeUploadStats> {
     const { volume, folder, snapshot, time } = task;
     const names = await place.names(folder);
     const done = `${time}.index`;
     if (names.includes(done)) {
       await able().drop(volume, snapshot.name);
-      return { usedBytes: (await readHeader({ place, folder }, done)).usedBytes, sentBytes: 0 };
+      return { usedBytes: (await readVolumeIndexHeader({ place, folder }, done)).usedBytes, sentBytes: 0 };
     }
     const pending = (await able().list(volume)).findLast(
       (one) => isReadable(one) && names.includes(`${one.id}.partial`),
@@ -154,28 +161,31 @@ export function createVolumeWork(options: {
     const before = await uploadOne(place, {
       ...task,
       snapshot: earlier,
-      time: timeText(backupSnapshotMs(pending.id) ?? 0),
+      time: formatBackupTimestamp(backupSnapshotMs(pending.id) ?? 0),
     });
     const now = await uploadOne(place, task);
     return { ...now, sentBytes: before.sentBytes + now.sentBytes };
   }
 
-  async function uploadOne(place: BackupPlace, { volume, folder, key, time, snapshot }: Task): Promise<Saved> {
+  async function uploadOne(
+    place: BackupFileStore,
+    { volume, folder, key, time, snapshot }: Task,
+  ): Promise<VolumeUploadStats> {
     const snapshots = await able().list(volume);
-    const store: VolumeStore = { place, folder, key, crypto, compression };
+    const store: VolumeBackupStore = { place, folder, key, crypto, compression };
     // An index named while a clock was ahead stays the latest by name long after its snapshot is gone, so check for the
     // snapshot.
-    const latest = await indexAt(place, folder, '~');
-    const { cut } = latest === undefined ? {} : await readHeader(store, latest);
-    const newest = snapshots.some(({ id }) => id === cut) ? latest : await indexAt(place, folder, time);
-    const known = newest === undefined ? undefined : await readHeader(store, newest);
+    const latest = await findVolumeIndexAt(place, folder, '~');
+    const { cut } = latest === undefined ? {} : await readVolumeIndexHeader(store, latest);
+    const newest = snapshots.some(({ id }) => id === cut) ? latest : await findVolumeIndexAt(place, folder, time);
+    const known = newest === undefined ? undefined : await readVolumeIndexHeader(store, newest);
     const isUsable =
       known?.keyId === key.keyId &&
       known.cut !== snapshot.name &&
       snapshots.some((one) => one.id === known.cut && isReadable(one));
-    const older = isUsable ? await readIndex(store, newest!) : undefined;
+    const older = isUsable ? await readVolumeBackupIndex(store, newest!) : undefined;
     // The extent list of a volume with scattered writes grows until a full upload resets it.
-    const base = older !== undefined && older.extents.length < EXTENTS_MAX ? older : undefined;
+    const base = older !== undefined && older.extents.length < BACKUP_EXTENTS_MAX ? older : undefined;
     const isAhead = (id: string): boolean => isInFuture(backupSnapshotMs(id) ?? 0, clock.wallMs());
     const isOlder = ({ id }: { id: string }): boolean => {
       const atMs = backupSnapshotMs(id);
@@ -184,7 +194,7 @@ export function createVolumeWork(options: {
     };
     // Drop the snapshots of earlier attempts that left nothing usable.
     for (const { id } of snapshots.filter(isOlder)) if (id !== base?.cut) await able().drop(volume, id);
-    const { index, sentBytes } = await saveVolume(store, {
+    const { index, sentBytes } = await uploadVolumeBackup(store, {
       time,
       base,
       attempt: random.uuid().slice(0, ID_LENGTH),
@@ -196,23 +206,27 @@ export function createVolumeWork(options: {
     return { usedBytes: index.usedBytes, sentBytes };
   }
 
-  async function carryFiles(store: VolumeStore, directory: Directory, time: string): Promise<Saved> {
+  async function uploadDirectory(
+    store: VolumeBackupStore,
+    directory: LocalPathDirectory,
+    time: string,
+  ): Promise<VolumeUploadStats> {
     // Skip a directory that is already saved: the backup is being retried because another volume was missing.
     if ((await store.place.names(store.folder)).includes(`${time}.index`))
-      return { usedBytes: (await readHeader(store, `${time}.index`)).usedBytes, sentBytes: 0 };
+      return { usedBytes: (await readVolumeIndexHeader(store, `${time}.index`)).usedBytes, sentBytes: 0 };
     const nowMs = clock.wallMs();
     const moment = {
       cut: backupSnapshotName(nowMs),
       cutAt: new Date(nowMs).toISOString(),
       attempt: random.uuid().slice(0, ID_LENGTH),
     };
-    const { index, sentBytes } = await saveFiles(store, { peers, directory, time, ...moment });
+    const { index, sentBytes } = await backUpClaimFiles(store, { peers, directory, time, ...moment });
     return { usedBytes: index.usedBytes, sentBytes };
   }
 
   wire.onRequest(CARRY_METHOD, async (_from, payload) => {
     const { s3, credentials, ...task } = payload as CarryRequest;
-    return await carry(options.bucket(s3, credentials), task);
+    return await uploadVolume(options.bucket(s3, credentials), task);
   });
 
   async function dropBackupSnapshots(volume: string): Promise<void> {
@@ -228,11 +242,11 @@ export function createVolumeWork(options: {
     return members[0] ?? wire.self;
   }
 
-  async function removeOld(place: BackupPlace, times: ReadonlySet<string>): Promise<undefined> {
+  async function removeOld(place: BackupFileStore, times: ReadonlySet<string>): Promise<undefined> {
     const there = new Set((await options.list()).map(({ id }) => id));
     for (const id of await place.names(folderOf(clusterId))) {
       const folder = `${folderOf(clusterId)}/${id}`;
-      await removeOldVolume({ place, folder }, { times, isThere: there.has(id), nowMs: clock.wallMs() });
+      await pruneVolumeBackups({ place, folder }, { times, isThere: there.has(id), nowMs: clock.wallMs() });
     }
   }
 
@@ -243,16 +257,17 @@ export function createVolumeWork(options: {
       // snapshot. The next backup retries failures.
       let trouble: string | undefined;
       for (const { id, claim, snapshots = 0 } of views) {
-        if (snapshots === 0 || (claim !== undefined && !isParkedClaim(claim))) continue;
+        if (snapshots === 0 || (claim !== undefined && !isRestorePlaceholderClaim(claim))) continue;
         await dropBackupSnapshots(id).catch((error: unknown) => {
           if (!isFault(error, 'VOLUME_UNKNOWN'))
             trouble ??= `failed to delete a backup's snapshot of ${id}: ${messageOf(error)}`;
         });
       }
       const all = views.filter(
-        ({ claim }) => claim !== undefined && !isParkedClaim(claim) && !claim.startsWith(`${REHEARSAL_NAMESPACE}/`),
+        ({ claim }) =>
+          claim !== undefined && !isRestorePlaceholderClaim(claim) && !claim.startsWith(`${REHEARSAL_NAMESPACE}/`),
       );
-      const volumes: TakenSnapshots['volumes'] = [];
+      const volumes: BackupVolumeSnapshots['volumes'] = [];
       const failed: string[] = [];
       const name = backupSnapshotName(clock.wallMs());
       const waiting = [...all];
@@ -269,9 +284,9 @@ export function createVolumeWork(options: {
       return { volumes, failed, trouble, directories: (await options.coverage()).directories };
     },
     async save({ place, bucket, time, taken, times }) {
-      const saved: SavedVolumes = { count: 0, usedBytes: 0, sentBytes: 0, failed: [...taken.failed] };
+      const saved: VolumeBackupSummary = { count: 0, usedBytes: 0, sentBytes: 0, failed: [...taken.failed] };
       const { clusterKey, keyId } = options.ownKey();
-      const count = async (claim: string | undefined, work: Promise<Saved>): Promise<void> => {
+      const count = async (claim: string | undefined, work: Promise<VolumeUploadStats>): Promise<void> => {
         try {
           const { usedBytes, sentBytes } = await work;
           saved.count += 1;
@@ -283,7 +298,7 @@ export function createVolumeWork(options: {
       };
       const placeOf = (id: string): Pick<Task, 'folder' | 'key'> => ({
         folder: `${folderOf(clusterId)}/${id}`,
-        key: volumeKey(clusterKey, keyId, id, crypto),
+        key: deriveVolumeBackupKey(clusterKey, keyId, id, crypto),
       });
       for (const view of taken.volumes) {
         const task: Task = { volume: view.id, ...placeOf(view.id), time, snapshot: view.snapshot };
@@ -291,33 +306,38 @@ export function createVolumeWork(options: {
         await count(
           view.claim,
           bucket === undefined || carrier === wire.self
-            ? carry(place, task)
-            : (wire.request(carrier, CARRY_METHOD, { ...task, ...bucket }, { timeoutMs: CARRY_MS }) as Promise<Saved>),
+            ? uploadVolume(place, task)
+            : (wire.request(
+                carrier,
+                CARRY_METHOD,
+                { ...task, ...bucket },
+                { timeoutMs: CARRY_MS },
+              ) as Promise<VolumeUploadStats>),
         );
       }
       for (const directory of taken.directories)
         await count(
           directory.claim,
-          carryFiles({ place, ...placeOf(directory.id), crypto, compression }, directory, time),
+          uploadDirectory({ place, ...placeOf(directory.id), crypto, compression }, directory, time),
         );
       // The backup succeeds even if old data cannot be removed.
       const trouble = await removeOld(place, new Set([...times, time])).catch(messageOf);
       return { ...saved, ...(trouble !== undefined && { trouble }) };
     },
-    createEmpty: async ({ node: _directory, ...to }) => await able().fill(to, ReadableStream.from<Piece>([])),
+    createEmpty: async ({ node: _directory, ...to }) => await able().fill(to, ReadableStream.from<BackupExtent>([])),
     contents({ clusterKey, ...stored }) {
       const { place } = stored;
       return {
-        find: async (id) => (await findVolume(stored, id))?.header,
+        find: async (id) => (await findVolumeBackupIndex(stored, id))?.header,
         async fill(id, { node, ...to }, onRead) {
-          const found = await findVolume(stored, id);
+          const found = await findVolumeBackupIndex(stored, id);
           if (found === undefined) throw new Fault('BACKUP_ABSENT', `the backup has no volume ${id}`, 'never');
           const { folder, name, header } = found;
-          const key = volumeKey(clusterKey, header.keyId, id, crypto);
-          const store: VolumeStore = { place, folder, key, crypto, compression };
-          const index = await readIndex(store, name);
-          if (node === undefined) await able().fill(to, contentOf(store, index, { onRead }));
-          else await restoreFiles(store, { peers, index, directory: { id: to.id, node }, onRead });
+          const key = deriveVolumeBackupKey(clusterKey, header.keyId, id, crypto);
+          const store: VolumeBackupStore = { place, folder, key, crypto, compression };
+          const index = await readVolumeBackupIndex(store, name);
+          if (node === undefined) await able().fill(to, readVolumeBackupContent(store, index, { onRead }));
+          else await restoreClaimFiles(store, { peers, index, directory: { id: to.id, node }, onRead });
         },
         drop: options.remove,
         copies: async () => new Map((await options.list()).map(({ id, wanted }) => [id, wanted])),

@@ -14,15 +14,15 @@
 import { Fault, messageOf } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { hmacSha256 } from './s3-signature.ts';
-import type { BackupPlace } from './target.ts';
+import type { BackupFileStore } from './target.ts';
 
-export const PAGE_BYTES = 4096;
+export const BACKUP_PAGE_BYTES = 4096;
 const PACK_PAGES = 2048;
 /**
  * The maximum number of extents in an index. Beyond it a volume is uploaded in full again, since the list would take
  * too much memory.
  */
-export const EXTENTS_MAX = 1_000_000;
+export const BACKUP_EXTENTS_MAX = 1_000_000;
 const NUMBERS = 4;
 /** The pack number that marks an extent of empty pages. */
 const EMPTY = 0xffff_ffff;
@@ -39,15 +39,15 @@ const CHECKPOINT_RATIO = 1 / 16;
 const ABANDONED_MS = 86_400_000;
 const INDEX_BYTES_MAX = 128 * 1024 * 1024;
 const READ_BYTES = 8 * 1024 * 1024;
-const ZEROS = new Uint8Array(PAGE_BYTES);
+const ZEROS = new Uint8Array(BACKUP_PAGE_BYTES);
 
 /** A contiguous range of a volume's content. Offset and length are multiples of 4096. */
-export interface Piece {
+export interface BackupExtent {
   offset: number;
   bytes: Uint8Array;
 }
 
-export interface IndexHeader {
+export interface VolumeIndexHeader {
   format: 'kontiki-volume';
   version: 1;
   volume: string;
@@ -66,7 +66,7 @@ export interface IndexHeader {
   since?: string;
 }
 
-export interface VolumeIndex extends IndexHeader {
+export interface VolumeBackupIndex extends VolumeIndexHeader {
   /**
    * The extents, sorted by volume offset. Each is four numbers: offset in the volume, length, pack, and offset in the
    * pack.
@@ -74,40 +74,40 @@ export interface VolumeIndex extends IndexHeader {
   extents: Uint32Array;
 }
 
-export interface VolumeKey {
+export interface VolumeBackupKey {
   keyId: string;
   /** The encryption key, in hex. */
   key: string;
 }
 
 /** Derives the encryption key of one volume, so that a node that uploads its data learns no other key. */
-export function volumeKey(
+export function deriveVolumeBackupKey(
   clusterKey: string,
   keyId: string,
   volume: string,
   crypto: Pick<Crypto, 'sha256'>,
-): VolumeKey {
+): VolumeBackupKey {
   const text = new TextEncoder().encode(`kontiki volume backup v1 ${volume}`);
   return { keyId, key: hmacSha256(Uint8Array.fromHex(clusterKey), text, (bytes) => crypto.sha256(bytes)).toHex() };
 }
 
-type About = Pick<IndexHeader, 'volume' | 'cut' | 'cutAt' | 'bytes'>;
+type About = Pick<VolumeIndexHeader, 'volume' | 'cut' | 'cutAt' | 'bytes'>;
 
-export interface VolumeStore {
-  place: BackupPlace;
+export interface VolumeBackupStore {
+  place: BackupFileStore;
   /** The folder of the volume. */
   folder: string;
   crypto: Pick<Crypto, 'seal' | 'open'>;
-  key: VolumeKey;
-  compression?: Compression | undefined;
+  key: VolumeBackupKey;
+  compression?: CompressionCodec | undefined;
 }
 
 /**
  * Uploads one volume. After an interruption, another call with the same snapshot resumes. Returns the index, and how many
  * bytes were sent.
  */
-export async function saveVolume(
-  store: VolumeStore,
+export async function uploadVolumeBackup(
+  store: VolumeBackupStore,
   {
     time,
     attempt,
@@ -121,25 +121,25 @@ export async function saveVolume(
     attempt: string;
     about: About;
     /** The index of an older snapshot; if absent, everything is written. */
-    base?: VolumeIndex | undefined;
+    base?: VolumeBackupIndex | undefined;
     /** The ranges that differ from the older snapshot, in order of offset. */
-    pieces: AsyncIterable<Piece>;
+    pieces: AsyncIterable<BackupExtent>;
   },
-): Promise<{ index: VolumeIndex; sentBytes: number }> {
+): Promise<{ index: VolumeBackupIndex; sentBytes: number }> {
   const partial = `${about.cut}.partial`;
-  const begun = await readIndex(store, partial).catch(() => undefined);
+  const begun = await readVolumeBackupIndex(store, partial).catch(() => undefined);
   // Resume only if the base is the same, because a diff against another snapshot has different gaps.
   const isSame = begun?.keyId === store.key.keyId && begun.since === base?.cut;
   const packer = new Packer(store, { about, attempt, since: base?.cut, begun: isSame ? begun : undefined, partial });
   for await (const { offset, bytes } of pieces) await packer.add(offset, bytes);
   await packer.flush();
-  let index = merged(about, store.key.keyId, base, packer.written());
+  let index = mergeVolumeIndexes(about, store.key.keyId, base, packer.written());
   const sparse = sparsePacks(index);
   if (sparse.length > 0) {
-    for await (const { offset, bytes } of contentOf(store, index, { only: new Set(sparse) }))
+    for await (const { offset, bytes } of readVolumeBackupContent(store, index, { only: new Set(sparse) }))
       await packer.add(offset, bytes, true);
     await packer.flush();
-    index = merged(about, store.key.keyId, index, packer.written());
+    index = mergeVolumeIndexes(about, store.key.keyId, index, packer.written());
   }
   // Verify that all packs still exist, since another leader may have removed them as abandoned.
   const there = new Set(await store.place.names(store.folder));
@@ -155,14 +155,14 @@ export async function saveVolume(
 
 /** Collects ranges of content into packs. */
 class Packer {
-  readonly #store: VolumeStore;
+  readonly #store: VolumeBackupStore;
   readonly #about: About;
   readonly #partial: string;
   readonly #attempt: string;
   readonly #since: string | undefined;
-  readonly #packs: IndexHeader['packs'];
+  readonly #packs: VolumeIndexHeader['packs'];
   #extents: number[];
-  #content = new Uint8Array(PACK_PAGES * PAGE_BYTES);
+  #content = new Uint8Array(PACK_PAGES * BACKUP_PAGE_BYTES);
   #pages = 0;
   /** The offset at which the next range would begin. */
   #reached: number;
@@ -172,7 +172,7 @@ class Packer {
   sentBytes = 0;
 
   constructor(
-    store: VolumeStore,
+    store: VolumeBackupStore,
     {
       about,
       attempt,
@@ -183,7 +183,7 @@ class Packer {
       about: About;
       attempt: string;
       since: string | undefined;
-      begun: VolumeIndex | undefined;
+      begun: VolumeBackupIndex | undefined;
       partial: string;
     },
   ) {
@@ -199,18 +199,18 @@ class Packer {
 
   /** Adds content. `isAgain` is true for content that is rewritten from an older pack. */
   async add(offset: number, bytes: Uint8Array, isAgain = false): Promise<void> {
-    for (let at = 0; at < bytes.length; at += PAGE_BYTES) {
+    for (let at = 0; at < bytes.length; at += BACKUP_PAGE_BYTES) {
       const place = offset + at;
       if (!isAgain && place < this.#from) continue;
-      const page = bytes.subarray(at, at + PAGE_BYTES);
+      const page = bytes.subarray(at, at + BACKUP_PAGE_BYTES);
       const isEmpty = Buffer.compare(page, ZEROS) === 0;
       if (!isEmpty) {
         if (this.#pages === PACK_PAGES) await this.flush();
-        this.#content.set(page, this.#pages * PAGE_BYTES);
+        this.#content.set(page, this.#pages * BACKUP_PAGE_BYTES);
       }
-      this.#note(place / PAGE_BYTES, isEmpty ? EMPTY : this.#packs.length, isEmpty ? 0 : this.#pages);
+      this.#note(place / BACKUP_PAGE_BYTES, isEmpty ? EMPTY : this.#packs.length, isEmpty ? 0 : this.#pages);
       if (!isEmpty) this.#pages += 1;
-      if (!isAgain) this.#reached = place + PAGE_BYTES;
+      if (!isAgain) this.#reached = place + BACKUP_PAGE_BYTES;
     }
   }
 
@@ -230,11 +230,11 @@ class Packer {
   async flush(): Promise<void> {
     if (this.#pages === 0) return;
     const name = `${this.#about.cut}-${this.#attempt}-${this.#packs.length}`;
-    const content = this.#content.subarray(0, this.#pages * PAGE_BYTES);
+    const content = this.#content.subarray(0, this.#pages * BACKUP_PAGE_BYTES);
     this.sentBytes += await writeSealed(this.#store, `${name}.pack`, content);
     this.#packs.push([name, this.#pages]);
     this.#pages = 0;
-    if (this.#extents.length > EXTENTS_MAX * NUMBERS)
+    if (this.#extents.length > BACKUP_EXTENTS_MAX * NUMBERS)
       throw new Fault(
         'BACKUP_SCATTERED',
         `the content of ${this.#about.volume} is too scattered for a backup`,
@@ -254,12 +254,17 @@ class Packer {
   }
 
   /** Returns the packs and the sorted extents of everything that was added. */
-  written(): Pick<VolumeIndex, 'packs' | 'extents'> {
+  written(): Pick<VolumeBackupIndex, 'packs' | 'extents'> {
     return { packs: this.#packs, extents: sorted(Uint32Array.from(this.#extents), 0) };
   }
 }
 
-const headerOf = (about: About, keyId: string, packs: IndexHeader['packs'], usedBytes: number): IndexHeader => ({
+const headerOf = (
+  about: About,
+  keyId: string,
+  packs: VolumeIndexHeader['packs'],
+  usedBytes: number,
+): VolumeIndexHeader => ({
   format: 'kontiki-volume',
   version: 1,
   ...about,
@@ -278,12 +283,12 @@ function sorted(extents: Uint32Array, by: number): Uint32Array {
 }
 
 /** Builds an index from `base` overlaid with `fresh`. Packs with no needed content are left out. */
-export function merged(
+export function mergeVolumeIndexes(
   about: About,
   keyId: string,
-  base: Pick<VolumeIndex, 'packs' | 'extents'> | undefined,
-  fresh: Pick<VolumeIndex, 'packs' | 'extents'>,
-): VolumeIndex {
+  base: Pick<VolumeBackupIndex, 'packs' | 'extents'> | undefined,
+  fresh: Pick<VolumeBackupIndex, 'packs' | 'extents'>,
+): VolumeBackupIndex {
   const known = new Map(fresh.packs.map(([name], i) => [name, i]));
   const packs = [...fresh.packs];
   const numbers = (base?.packs ?? []).map((pack) => {
@@ -297,13 +302,13 @@ export function merged(
   let pages = 0;
   for (let i = 0; i < all.length; i += NUMBERS) {
     const [at = 0, length = 0, pack = 0, from = 0] = all.subarray(i, i + NUMBERS);
-    if (pack === EMPTY || at * PAGE_BYTES >= about.bytes) continue;
+    if (pack === EMPTY || at * BACKUP_PAGE_BYTES >= about.bytes) continue;
     if (!used.has(pack)) used.set(pack, used.size);
     kept.push(at, length, used.get(pack)!, from);
     pages += length;
   }
   const needed = [...used.keys()].map((pack) => packs[pack]!);
-  return { ...headerOf(about, keyId, needed, pages * PAGE_BYTES), extents: Uint32Array.from(kept) };
+  return { ...headerOf(about, keyId, needed, pages * BACKUP_PAGE_BYTES), extents: Uint32Array.from(kept) };
 }
 
 /**
@@ -330,7 +335,7 @@ function overlay(old: Uint32Array, fresh: Uint32Array, packOf: (pack: number) =>
 }
 
 /** Returns the numbers of the packs that are mostly unused. */
-function sparsePacks({ packs, extents, cut }: VolumeIndex): number[] {
+function sparsePacks({ packs, extents, cut }: VolumeBackupIndex): number[] {
   const needed = packs.map(() => 0);
   for (let i = 0; i < extents.length; i += NUMBERS) needed[extents[i + 2]!]! += extents[i + 1]!;
   const isSparse = (pack: number): boolean => needed[pack]! < packs[pack]![1] * USED_FRACTION_MIN;
@@ -339,25 +344,25 @@ function sparsePacks({ packs, extents, cut }: VolumeIndex): number[] {
 }
 
 /** Yields a volume's content in the order of the packs, reading each pack once. `only` restricts it to these packs. */
-export async function* contentOf(
-  store: VolumeStore,
-  { packs, extents }: Pick<VolumeIndex, 'packs' | 'extents'>,
+export async function* readVolumeBackupContent(
+  store: VolumeBackupStore,
+  { packs, extents }: Pick<VolumeBackupIndex, 'packs' | 'extents'>,
   { only, onRead }: { only?: ReadonlySet<number>; onRead?: ((bytes: number) => void) | undefined } = {},
-): AsyncGenerator<Piece, void, void> {
+): AsyncGenerator<BackupExtent, void, void> {
   const byPack = sorted(extents, 2);
   let held: { pack: number; content: Uint8Array } | undefined;
   for (let i = 0; i < byPack.length; i += NUMBERS) {
     const [at = 0, length = 0, pack = 0, from = 0] = byPack.subarray(i, i + NUMBERS);
     if (only?.has(pack) === false) continue;
     if (held?.pack !== pack) held = { pack, content: await readSealed(store, `${packs[pack]![0]}.pack`) };
-    const bytes = held.content.subarray(from * PAGE_BYTES, (from + length) * PAGE_BYTES);
+    const bytes = held.content.subarray(from * BACKUP_PAGE_BYTES, (from + length) * BACKUP_PAGE_BYTES);
     onRead?.(bytes.length);
-    yield { offset: at * PAGE_BYTES, bytes };
+    yield { offset: at * BACKUP_PAGE_BYTES, bytes };
   }
 }
 
 /** The compression codec. If there is none, content is stored uncompressed. */
-export interface Compression {
+export interface CompressionCodec {
   pack(bytes: Uint8Array): Promise<Uint8Array>;
   /** Decompresses bytes. Throws an Error for invalid data, and if the result would exceed `bytesMax`. */
   unpack(bytes: Uint8Array, bytesMax: number): Promise<Uint8Array>;
@@ -367,10 +372,10 @@ export interface Compression {
 const PLAIN = 0;
 const PACKED = 1;
 
-const contextOf = ({ folder }: VolumeStore, name: string): string =>
+const contextOf = ({ folder }: VolumeBackupStore, name: string): string =>
   `${folder.slice(folder.lastIndexOf('/') + 1)}/${name}`;
 
-async function sealed(store: VolumeStore, name: string, content: Uint8Array): Promise<Uint8Array> {
+async function sealed(store: VolumeBackupStore, name: string, content: Uint8Array): Promise<Uint8Array> {
   const packed = (await store.compression?.pack(content)) ?? content;
   const isSmaller = packed.length < content.length;
   const chosen = isSmaller ? packed : content;
@@ -380,7 +385,7 @@ async function sealed(store: VolumeStore, name: string, content: Uint8Array): Pr
   return await store.crypto.seal(Uint8Array.fromHex(store.key.key), bytes, contextOf(store, name));
 }
 
-async function opened(store: VolumeStore, name: string, bytes: Uint8Array): Promise<Uint8Array> {
+async function opened(store: VolumeBackupStore, name: string, bytes: Uint8Array): Promise<Uint8Array> {
   const { crypto, key, folder, compression } = store;
   try {
     const plain = await crypto.open(Uint8Array.fromHex(key.key), bytes, contextOf(store, name));
@@ -394,13 +399,16 @@ async function opened(store: VolumeStore, name: string, bytes: Uint8Array): Prom
   }
 }
 
-async function writeSealed(store: VolumeStore, name: string, content: Uint8Array): Promise<number> {
+async function writeSealed(store: VolumeBackupStore, name: string, content: Uint8Array): Promise<number> {
   const bytes = await sealed(store, name, content);
   await store.place.put(`${store.folder}/${name}`, bytes);
   return bytes.length;
 }
 
-async function readWhole({ place, folder }: Pick<VolumeStore, 'place' | 'folder'>, name: string): Promise<Uint8Array> {
+async function readWhole(
+  { place, folder }: Pick<VolumeBackupStore, 'place' | 'folder'>,
+  name: string,
+): Promise<Uint8Array> {
   const { size, read } = await place.open(`${folder}/${name}`);
   if (size > INDEX_BYTES_MAX) throw new Fault('BACKUP_BROKEN', `${folder}/${name} has ${size} bytes`, 'never');
   const bytes = new Uint8Array(size);
@@ -408,10 +416,14 @@ async function readWhole({ place, folder }: Pick<VolumeStore, 'place' | 'folder'
   return bytes;
 }
 
-const readSealed = async (store: VolumeStore, name: string): Promise<Uint8Array> =>
+const readSealed = async (store: VolumeBackupStore, name: string): Promise<Uint8Array> =>
   await opened(store, name, await readWhole(store, name));
 
-async function writeIndex(store: VolumeStore, name: string, { extents, ...header }: VolumeIndex): Promise<number> {
+async function writeIndex(
+  store: VolumeBackupStore,
+  name: string,
+  { extents, ...header }: VolumeBackupIndex,
+): Promise<number> {
   const line = new TextEncoder().encode(`${JSON.stringify(header)}\n`);
   const list = new Uint8Array(extents.buffer, extents.byteOffset, extents.byteLength);
   const rest = await sealed(store, name, list);
@@ -423,7 +435,7 @@ async function writeIndex(store: VolumeStore, name: string, { extents, ...header
 }
 
 /** Reads and decrypts a volume index. Faults: BACKUP_BROKEN, and those of the destination if there is no index. */
-export async function readIndex(store: VolumeStore, name: string): Promise<VolumeIndex> {
+export async function readVolumeBackupIndex(store: VolumeBackupStore, name: string): Promise<VolumeBackupIndex> {
   const bytes = await readWhole(store, name);
   const header = headerIn(bytes, `${store.folder}/${name}`);
   const list = await opened(store, name, bytes.subarray(bytes.indexOf(10) + 1));
@@ -431,13 +443,16 @@ export async function readIndex(store: VolumeStore, name: string): Promise<Volum
 }
 
 /** Reads only the header of a volume index, which needs no key. */
-export async function readHeader(of: Pick<VolumeStore, 'place' | 'folder'>, name: string): Promise<IndexHeader> {
+export async function readVolumeIndexHeader(
+  of: Pick<VolumeBackupStore, 'place' | 'folder'>,
+  name: string,
+): Promise<VolumeIndexHeader> {
   return headerIn(await readWhole(of, name), `${of.folder}/${name}`);
 }
 
-function headerIn(bytes: Uint8Array, name: string): IndexHeader {
+function headerIn(bytes: Uint8Array, name: string): VolumeIndexHeader {
   try {
-    const header = JSON.parse(new TextDecoder().decode(bytes.subarray(0, bytes.indexOf(10)))) as IndexHeader;
+    const header = JSON.parse(new TextDecoder().decode(bytes.subarray(0, bytes.indexOf(10)))) as VolumeIndexHeader;
     if (header.format === 'kontiki-volume' && header.version === 1) return header;
     if (header.format === 'kontiki-volume')
       throw new Fault('BACKUP_BROKEN', `${name} has version ${String(header.version)}; use a newer release`, 'never');
@@ -450,7 +465,11 @@ function headerIn(bytes: Uint8Array, name: string): IndexHeader {
 const INDEX = '.index';
 
 /** A volume's newest index that is not newer than this backup, if any. */
-export async function indexAt(place: BackupPlace, folder: string, time: string): Promise<string | undefined> {
+export async function findVolumeIndexAt(
+  place: BackupFileStore,
+  folder: string,
+  time: string,
+): Promise<string | undefined> {
   return (await place.names(folder))
     .filter((name) => name.endsWith(INDEX) && name <= `${time}${INDEX}`)
     .toSorted()
@@ -461,8 +480,8 @@ export async function indexAt(place: BackupPlace, folder: string, time: string):
  * Removes the indexes of deleted backups, and then the packs that no index needs. If `isThere` is true, the cluster
  * still has the volume, and its newest content is always retained.
  */
-export async function removeOldVolume(
-  of: Pick<VolumeStore, 'place' | 'folder'>,
+export async function pruneVolumeBackups(
+  of: Pick<VolumeBackupStore, 'place' | 'folder'>,
   { times, isThere, nowMs }: { times: ReadonlySet<string>; isThere: boolean; nowMs: number },
 ): Promise<void> {
   const { place, folder } = of;
@@ -475,7 +494,8 @@ export async function removeOldVolume(
   if (old.length === 0 && !others.some((name) => name.endsWith('.partial'))) return;
   const needed = new Set<string>();
   for (const name of indexes)
-    if (!old.includes(name)) for (const [pack] of (await readHeader(of, name)).packs) needed.add(`${pack}.pack`);
+    if (!old.includes(name))
+      for (const [pack] of (await readVolumeIndexHeader(of, name)).packs) needed.add(`${pack}.pack`);
   for (const name of [...old, ...others.filter((one) => !needed.has(one))]) await place.remove(`${folder}/${name}`);
 }
 

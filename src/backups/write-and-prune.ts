@@ -7,7 +7,7 @@ import type { BackupTarget } from './target.ts';
 const DAY_MS = 86_400_000;
 const ID_LENGTH = 8;
 
-export interface Kept {
+export interface WrittenBackup {
   /** The location of the file or object that was written. */
   place: string;
   bytes: number;
@@ -17,19 +17,19 @@ export interface Kept {
   /** The error that prevented the removal of older backups or leftovers. */
   trouble?: string;
   /** The result for the volumes; absent if the settings exclude them or the cluster has none. */
-  volumes?: SavedVolumes;
+  volumes?: VolumeBackupSummary;
 }
 
 /** Formats a time as in backup names: `20260102T030405Z`. */
-export const timeText = (atMs: number): string => new Date(atMs).toISOString().replace(/[-:]|\.\d+/g, '');
+export const formatBackupTimestamp = (atMs: number): string => new Date(atMs).toISOString().replace(/[-:]|\.\d+/g, '');
 
 /** Returns the file name of a backup. It includes the cluster id, because several clusters may share a destination. */
 export function backupName(clusterId: string, atMs: number): string {
-  return `kontiki-${clusterId.slice(0, ID_LENGTH)}-${timeText(atMs)}.backup`;
+  return `kontiki-${clusterId.slice(0, ID_LENGTH)}-${formatBackupTimestamp(atMs)}.backup`;
 }
 
 /** Parses the time in a backup's name; undefined if the name is not that of a backup of this cluster. */
-export function takenAt(clusterId: string, name: string): number | undefined {
+export function backupTimeFromName(clusterId: string, name: string): number | undefined {
   const [, id, ...parts] = /^kontiki-(\w+)-(\d{4})(\d\d)(\d\d)T(\d\d)(\d\d)(\d\d)Z\.backup$/.exec(name) ?? [];
   if (id !== clusterId.slice(0, ID_LENGTH)) return undefined;
   const [year, month, day, hour, minute, second] = parts;
@@ -41,14 +41,14 @@ export function takenAt(clusterId: string, name: string): number | undefined {
  * Returns the backups to delete once `newest` is known to be complete. That one is always kept. Backups dated in the
  * future are counted separately, so that they never displace good ones.
  */
-export function surplus(
+export function backupsToPrune(
   names: readonly string[],
   newest: string,
   rule: Pick<BackupSettings, 'keep' | 'keepDays'> & { clusterId: string; now: ClockReading },
 ): string[] {
   const { clusterId, now, keep = Infinity, keepDays = Infinity } = rule;
   const ours = names.flatMap((name) => {
-    const atMs = takenAt(clusterId, name);
+    const atMs = backupTimeFromName(clusterId, name);
     return atMs === undefined || name === newest ? [] : [{ name, atMs }];
   });
   const byAge = ours.toSorted((a, b) => b.atMs - a.atMs);
@@ -58,46 +58,47 @@ export function surplus(
   return [...ahead.slice(keep), ...old].map(({ name }) => name);
 }
 
-export const placeIn = ({ place }: Pick<BackupTarget, 'place'>, name: string): string =>
+export const backupLocationOf = ({ place }: Pick<BackupTarget, 'place'>, name: string): string =>
   `${place.replace(/\/$/, '')}/${name}`;
 
-export async function keepBackup(options: {
+export async function writeAndPruneBackups(options: {
   target: BackupTarget;
   settings: Pick<BackupSettings, 'keep' | 'keepDays'>;
   clusterId: string;
   now: ClockReading;
   chunks: AsyncIterable<Uint8Array>;
-}): Promise<Kept> {
+}): Promise<WrittenBackup> {
   const { target, settings, clusterId, now, chunks } = options;
   const { nowMs } = now;
   const name = backupName(clusterId, nowMs);
   // Remove leftovers first, since they may occupy the space that this backup needs.
-  const swept = await target.sweep((left) => takenAt(clusterId, left) !== undefined).catch(messageOf);
+  const swept = await target.sweep((left) => backupTimeFromName(clusterId, left) !== undefined).catch(messageOf);
   const bytes = await target.write(name, chunks);
   const removed = await removeOld().catch(messageOf);
   const trouble = removed ?? swept ?? undefined;
   return {
-    place: placeIn(target, name),
+    place: backupLocationOf(target, name),
     bytes,
     takenAtMs: nowMs,
     ...(trouble === undefined ? {} : { trouble }),
   };
 
   async function removeOld(): Promise<undefined> {
-    for (const old of surplus(await target.list(), name, { ...settings, clusterId, now })) await target.remove(old);
+    for (const old of backupsToPrune(await target.list(), name, { ...settings, clusterId, now }))
+      await target.remove(old);
   }
 }
 
 /** The namespace in which a rehearsal runs its copy. Everything in it is deleted. */
 export const REHEARSAL_NAMESPACE = 'kontiki-rehearsal';
 
-export interface Saved {
+export interface VolumeUploadStats {
   usedBytes: number;
   sentBytes: number;
 }
 
 /** The summary of the volumes in a backup. */
-export interface SavedVolumes extends Saved {
+export interface VolumeBackupSummary extends VolumeUploadStats {
   count: number;
   /** Volumes that are missing in this backup, with the reason. */
   failed: string[];

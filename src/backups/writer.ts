@@ -7,17 +7,25 @@ import type { Disk } from '#src/base/ports/disk.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import { Fault, messageOf } from '#src/base/fault.ts';
 import { watchClock } from '#src/base/stored-time.ts';
-import { backupName, keepBackup, placeIn, takenAt, timeText, type Kept, type SavedVolumes } from './write-and-prune.ts';
+import {
+  backupName,
+  writeAndPruneBackups,
+  backupLocationOf,
+  backupTimeFromName,
+  formatBackupTimestamp,
+  type WrittenBackup,
+  type VolumeBackupSummary,
+} from './write-and-prune.ts';
 import type { S3Credentials } from './s3-signature.ts';
 import type { BackupSettings } from './settings.ts';
 import type { BackupTarget } from './target.ts';
-import type { TakenSnapshots, VolumeWork } from './volume-work.ts';
-import { s3Target } from './s3-target.ts';
-import { directoryTarget } from './directory-target.ts';
+import type { BackupVolumeSnapshots, VolumeBackupService } from './volume-work.ts';
+import { createS3BackupTarget } from './s3-target.ts';
+import { createDirectoryBackupTarget } from './directory-target.ts';
 
-export const WRITE_METHOD = 'backups.write';
+export const BACKUP_WRITE_METHOD = 'backups.write';
 
-export interface WriteRequest {
+export interface BackupWriteRequest {
   settings: BackupSettings;
   credentials: S3Credentials | undefined;
   /** True if the last successful backup in this directory was on another disk than the data. */
@@ -37,27 +45,28 @@ export function serveBackups(options: {
   placeOf: ((path: string) => Promise<{ isOnDataDisk: boolean; unmounted?: string }>) | undefined;
   /** Streams a new backup that includes all writes acknowledged before the call. */
   chunks: () => AsyncIterable<Uint8Array>;
-  volumes?: VolumeWork;
-}): (request: Pick<WriteRequest, 'settings' | 'credentials'>) => BackupTarget {
+  volumes?: VolumeBackupService;
+}): (request: Pick<BackupWriteRequest, 'settings' | 'credentials'>) => BackupTarget {
   const { wire, clock, ports, clusterId, openDirectory, chunks, placeOf, volumes } = options;
   /** The backup in progress. A new leader may request one while its predecessor's is still being written. */
-  let running: Promise<Kept> | undefined;
+  let running: Promise<WrittenBackup> | undefined;
   let lastMs = -Infinity;
   const readClock = watchClock(clock);
 
-  function targetOf({ settings, credentials }: Pick<WriteRequest, 'settings' | 'credentials'>): BackupTarget {
+  function targetOf({ settings, credentials }: Pick<BackupWriteRequest, 'settings' | 'credentials'>): BackupTarget {
     const { directory, s3 } = settings;
-    if (s3 !== undefined && credentials !== undefined) return s3Target({ settings: s3, credentials, ...ports, clock });
+    if (s3 !== undefined && credentials !== undefined)
+      return createS3BackupTarget({ settings: s3, credentials, ...ports, clock });
     if (directory === undefined || openDirectory === undefined)
       throw new Fault('BACKUP_NO_PLACE', `${wire.self} has no place for backups`, 'elsewhere');
-    return directoryTarget(openDirectory(directory), directory);
+    return createDirectoryBackupTarget(openDirectory(directory), directory);
   }
 
   /**
    * Returns true if the backup directory is on the data disk. Faults: BACKUP_NOT_MOUNTED, before anything is written to
    * the wrong disk.
    */
-  async function isOnDataDisk({ settings: { directory }, wasApart }: WriteRequest): Promise<boolean> {
+  async function isOnDataDisk({ settings: { directory }, wasApart }: BackupWriteRequest): Promise<boolean> {
     if (directory === undefined || placeOf === undefined) return false;
     const { isOnDataDisk, unmounted } = await placeOf(directory);
     const missing = unmounted ?? (isOnDataDisk && wasApart === true ? directory : undefined);
@@ -70,7 +79,7 @@ export function serveBackups(options: {
     );
   }
 
-  async function write(request: WriteRequest): Promise<Kept> {
+  async function write(request: BackupWriteRequest): Promise<WrittenBackup> {
     const { settings, credentials, unfinishedMs } = request;
     const isWithData = await isOnDataDisk(request);
     const target = targetOf(request);
@@ -78,28 +87,34 @@ export function serveBackups(options: {
     // volumes for its own.
     if (Math.floor(clock.wallMs() / 1000) === Math.floor(lastMs / 1000)) await pause(clock, 1000);
     // Take the volume snapshots before the objects are saved, so that the backup has the claim of each snapshot.
-    const failed = (error: unknown): TakenSnapshots => ({ volumes: [], directories: [], failed: [messageOf(error)] });
+    const failed = (error: unknown): BackupVolumeSnapshots => ({
+      volumes: [],
+      directories: [],
+      failed: [messageOf(error)],
+    });
     const taken = settings.volumes === false ? undefined : await volumes?.takeSnapshots().catch(failed);
     const name = unfinishedMs === undefined ? undefined : backupName(clusterId, unfinishedMs);
     const isThere = name !== undefined && (await target.list()).includes(name);
-    const kept: Kept = isThere
-      ? { place: placeIn(target, name), bytes: (await target.open(name)).size, takenAtMs: unfinishedMs! }
-      : await keepBackup({ target, settings, clusterId, now: readClock(), chunks: chunks() });
+    const kept: WrittenBackup = isThere
+      ? { place: backupLocationOf(target, name), bytes: (await target.open(name)).size, takenAtMs: unfinishedMs! }
+      : await writeAndPruneBackups({ target, settings, clusterId, now: readClock(), chunks: chunks() });
     lastMs = kept.takenAtMs;
     if (taken?.trouble !== undefined) kept.trouble ??= taken.trouble;
     if (taken === undefined || taken.volumes.length + taken.directories.length + taken.failed.length === 0)
       return { ...kept, isWithData };
-    const times = (await target.list()).flatMap((one) => takenAt(clusterId, one) ?? []).map(timeText);
+    const times = (await target.list())
+      .flatMap((one) => backupTimeFromName(clusterId, one) ?? [])
+      .map(formatBackupTimestamp);
     const bucket = settings.s3 && credentials && { s3: settings.s3, credentials };
-    const saving = volumes!.save({ place: target, bucket, time: timeText(kept.takenAtMs), taken, times });
+    const saving = volumes!.save({ place: target, bucket, time: formatBackupTimestamp(kept.takenAtMs), taken, times });
     const none = { count: 0, usedBytes: 0, sentBytes: 0 };
-    const saved = await saving.catch((error): SavedVolumes => ({ ...none, failed: [messageOf(error)] }));
+    const saved = await saving.catch((error): VolumeBackupSummary => ({ ...none, failed: [messageOf(error)] }));
     const trouble = kept.trouble ?? saved.trouble;
     return { ...kept, isWithData, volumes: saved, ...(trouble !== undefined && { trouble }) };
   }
 
-  wire.onRequest(WRITE_METHOD, async (_from, payload) => {
-    const request = payload as WriteRequest;
+  wire.onRequest(BACKUP_WRITE_METHOD, async (_from, payload) => {
+    const request = payload as BackupWriteRequest;
     running ??= write(request).finally(() => (running = undefined));
     return await running;
   });

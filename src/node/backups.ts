@@ -14,13 +14,13 @@ import { backupChunks } from '#src/backups/backup.ts';
 import { backupKeyId } from '#src/backups/backup-key.ts';
 import type { Ground } from './shared-parts.ts';
 import type { ServerVolumes } from './volumes.ts';
-import { coverageOf, type Coverage } from '#src/backups/coverage.ts';
-import { rehearse, REHEARSAL_METHOD } from '#src/backups/rehearsals.ts';
-import { createRestores } from '#src/backups/restores.ts';
+import { computeBackupCoverage, type BackupCoverage } from '#src/backups/coverage.ts';
+import { rehearseRestore, REHEARSAL_METHOD } from '#src/backups/rehearsals.ts';
+import { createRestoreService } from '#src/backups/restores.ts';
 import { createBackupSchedule, type BackupSchedule } from '#src/backups/schedule.ts';
-import { createVolumeWork } from '#src/backups/volume-work.ts';
+import { createVolumeBackupService } from '#src/backups/volume-work.ts';
 import { serveBackups } from '#src/backups/writer.ts';
-import { s3Target } from '#src/backups/s3-target.ts';
+import { createS3BackupTarget } from '#src/backups/s3-target.ts';
 import type { Route } from '#src/server/apiserver/route.ts';
 import { clusterRoute, jsonOf } from './cluster-route.ts';
 
@@ -58,13 +58,13 @@ export function backupsOf(ground: Ground, volumes: ServerVolumes): Backups {
   const { clusterId } = own.identity;
   const client = clientOf('system:apiserver', 'system:masters');
   const parse = (text: string): unknown => parseYaml(new TextEncoder().encode(text)).value;
-  async function coverage(): Promise<Coverage> {
+  async function coverage(): Promise<BackupCoverage> {
     const claims = cache.whole<PersistentVolumeClaim>(VOLUME_CLAIMS);
     const all = cache.whole<PersistentVolume>(PERSISTENT_VOLUMES);
     await Promise.all([claims.caughtUp(), all.caughtUp()]);
-    return coverageOf(claims.list(), all.list());
+    return computeBackupCoverage(claims.list(), all.list());
   }
-  const work = createVolumeWork({
+  const work = createVolumeBackupService({
     wire,
     peers,
     coverage,
@@ -77,7 +77,7 @@ export function backupsOf(ground: Ground, volumes: ServerVolumes): Backups {
     remove: async (volume) => {
       await wire.request(wire.self, ASK_METHOD, { remove: volume }, { timeoutMs: CONFIRM_MS });
     },
-    bucket: (s3, credentials) => s3Target({ settings: s3, credentials, ...ports }),
+    bucket: (s3, credentials) => createS3BackupTarget({ settings: s3, credentials, ...ports }),
     ownKey() {
       const { clusterKey } = keysAt(own.keys, replica.store);
       return { clusterKey, keyId: backupKeyId(clusterKey) };
@@ -93,7 +93,7 @@ export function backupsOf(ground: Ground, volumes: ServerVolumes): Backups {
     openDirectory: host.openDirectory,
     placeOf: host.placeOf,
   });
-  const restores = createRestores({
+  const restores = createRestoreService({
     wire,
     client,
     clock,
@@ -108,7 +108,7 @@ export function backupsOf(ground: Ground, volumes: ServerVolumes): Backups {
     replicated: async () => (await volumes.view()).volumes,
   });
   wire.onRequest(REHEARSAL_METHOD, async (_from, namespace) =>
-    rehearse(String(namespace), { client, clock, restores, dataplane: ports.dataplane }),
+    rehearseRestore(String(namespace), { client, clock, restores, dataplane: ports.dataplane }),
   );
   const schedule = createBackupSchedule({
     clock,

@@ -13,7 +13,7 @@ import type { RegistryLogins } from '#src/kubelet/config.ts';
 import type { PodFile } from '#src/kubelet/static-pods.ts';
 import type { HostRoom } from '#src/kubelet/stats/disk-meter.ts';
 import type { OwnUsage } from '#src/kubelet/stats/usage.ts';
-import type { Compression } from '#src/backups/volumes.ts';
+import type { CompressionCodec } from '#src/backups/volumes.ts';
 import type { NodeConfig } from './config.ts';
 import type { ProcessFacts } from './metrics.ts';
 
@@ -57,7 +57,7 @@ export interface HostFacts {
    */
   openDirectory?: (path: string) => Disk;
   /** The compression for volume data in backups. If absent, the data is written uncompressed. */
-  compression?: Compression;
+  compression?: CompressionCodec;
   /**
    * Packs and unpacks the files of `local-path` claims for backups. If absent, this node neither backs up nor restores
    * them.

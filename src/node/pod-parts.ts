@@ -12,7 +12,7 @@ import { createPodNetwork, type PodNetwork } from '#src/network/policy-enforcer.
 import { createProxy, type Proxy } from '#src/network/proxy.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { DataplaneCapabilities } from '#src/base/ports/dataplane.ts';
-import { offerClaimFiles } from '#src/backups/claim-files.ts';
+import { serveClaimFileBackups } from '#src/backups/claim-files.ts';
 import { movingAddresses } from './moving-addresses.ts';
 import type { NodeAddresses } from './network-address.ts';
 import { kubeletSettings } from './kubelet-settings.ts';
@@ -78,7 +78,7 @@ export function kubeletOf(ground: PodGround, { dns, network }: { dns: Dns; netwo
    */
   let capabilities: Promise<DataplaneCapabilities> | undefined;
   const { archives } = options.host;
-  if (archives !== undefined) offerClaimFiles(wire, { volumes: ports.volumes, archives });
+  if (archives !== undefined) serveClaimFileBackups(wire, { volumes: ports.volumes, archives });
   return createKubelet({
     client: nodeClient,
     cache,

@@ -18,7 +18,7 @@ import { Fault, messageOf } from '#src/base/fault.ts';
 import { toHex } from '#src/base/sha256.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import { applyAlone } from './rebuild.ts';
-import { type Open, openerOf } from '#src/backups/sealed-values.ts';
+import { createBackupDecryptor, type StoreValueDecryptor } from '#src/backups/sealed-values.ts';
 
 /** A list limit that is higher than the number of objects in any cluster. */
 const OBJECTS_MAX = 10_000_000;
@@ -42,7 +42,7 @@ const WEBHOOKS = ['validatingwebhookconfigurations', 'mutatingwebhookconfigurati
 
 /** Reads and summarizes the stored objects. `crypto` and `clusterKey` are those of the real cluster. */
 export function readState(store: Store, crypto: Crypto, clusterKey: string): StoredState {
-  const open = openerOf(store, crypto, clusterKey);
+  const open = createBackupDecryptor(store, crypto, clusterKey);
   const state: StoredState = {
     objects: 0,
     problems: [],
@@ -77,7 +77,7 @@ export function readState(store: Store, crypto: Crypto, clusterKey: string): Sto
 }
 
 function* objectsIn(
-  { store, kind, open }: { store: Store; kind: ApiKind; open: Open },
+  { store, kind, open }: { store: Store; kind: ApiKind; open: StoreValueDecryptor },
   state: StoredState,
 ): Generator<KubeObject> {
   const { items } = store.range({ ...objectRange(kind, undefined), limit: OBJECTS_MAX, bytesMax: Infinity });

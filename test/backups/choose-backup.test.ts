@@ -1,7 +1,7 @@
 /** Tests which backup is restored when the user does not name one. */
 import test from 'ava';
 import { backupKeyId } from '#src/backups/backup-key.ts';
-import { firstWithVolumes, lastBackups } from '#src/backups/choose-backup.ts';
+import { chooseBackupWithVolumes, findLatestBackups } from '#src/backups/choose-backup.ts';
 import { backupName } from '#src/backups/write-and-prune.ts';
 import { memoryPlace } from './memory-place.ts';
 
@@ -20,13 +20,13 @@ function placeWith(...backups: { cluster: string; day: number; index: number; ke
 
 test('lastBackups picks the backup written last, even if an earlier one has a later name from a clock that was ahead', async (t) => {
   const place = placeWith({ cluster: 'old', day: 20, index: 5 }, { cluster: 'old', day: 2, index: 9 });
-  t.deepEqual(await lastBackups(place, { keys: [], nowMs: 30 * DAY_MS }), [backupName('old', 2 * DAY_MS)]);
+  t.deepEqual(await findLatestBackups(place, { keys: [], nowMs: 30 * DAY_MS }), [backupName('old', 2 * DAY_MS)]);
 });
 
 test('lastBackups does not silently skip a damaged newest backup', async (t) => {
   const place = placeWith({ cluster: 'old', day: 1, index: 5 });
   place.files.set(backupName('old', 2 * DAY_MS), new Uint8Array(9));
-  t.deepEqual(await lastBackups(place, { keys: [], nowMs: 30 * DAY_MS }), [backupName('old', 2 * DAY_MS)]);
+  t.deepEqual(await findLatestBackups(place, { keys: [], nowMs: 30 * DAY_MS }), [backupName('old', 2 * DAY_MS)]);
 });
 
 test('with backups of several clusters, lastBackups returns those that the key decrypts, newest first', async (t) => {
@@ -38,10 +38,10 @@ test('with backups of several clusters, lastBackups returns those that the key d
   const nowMs = 30 * DAY_MS;
   const a = backupName('a', DAY_MS);
   const b = backupName('b', 2 * DAY_MS);
-  t.deepEqual(await lastBackups(place, { keys: [KEY], nowMs }), [b, a]);
-  t.deepEqual(await lastBackups(place, { keys: [], own: { clusterId: 'a', keys: [KEY] }, nowMs }), [a, b]);
-  await t.throwsAsync(lastBackups(place, { keys: ['ef'.repeat(32)], nowMs }), { code: 'BACKUP_KEY' });
-  await t.throwsAsync(lastBackups(place, { keys: [], nowMs }), { code: 'RESTORE_UNCLEAR' });
+  t.deepEqual(await findLatestBackups(place, { keys: [KEY], nowMs }), [b, a]);
+  t.deepEqual(await findLatestBackups(place, { keys: [], own: { clusterId: 'a', keys: [KEY] }, nowMs }), [a, b]);
+  await t.throwsAsync(findLatestBackups(place, { keys: ['ef'.repeat(32)], nowMs }), { code: 'BACKUP_KEY' });
+  await t.throwsAsync(findLatestBackups(place, { keys: [], nowMs }), { code: 'RESTORE_UNCLEAR' });
 });
 
 const CHOICES: [title: string, newest: { has: string[]; lacks: string[] }, olderHas: string[], isOlder: boolean][] = [
@@ -62,7 +62,7 @@ const CHOICES: [title: string, newest: { has: string[]; lacks: string[] }, older
 for (const [title, newest, has, isOlder] of CHOICES)
   test(title, async (t) => {
     const older = { has, lacks: [] };
-    const { chosen, note } = await firstWithVolumes(['newest', 'older'], () => Promise.resolve(older), newest);
+    const { chosen, note } = await chooseBackupWithVolumes(['newest', 'older'], () => Promise.resolve(older), newest);
     t.is(chosen, isOlder ? older : newest);
     t.is(note?.startsWith('newest is newer') ?? false, isOlder);
   });

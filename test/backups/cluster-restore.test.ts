@@ -7,9 +7,9 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { AWAITS_RESTORE_ANNOTATION, LOCAL_PATH_USED_MARKER } from '#src/api/volume-binding.ts';
-import { planClusterRestore, type ClusterPlan } from '#src/backups/cluster-restore-plan.ts';
+import { planClusterRestore, type ClusterRestorePlan } from '#src/backups/cluster-restore-plan.ts';
 import { isRestoreRunning, readClusterRestore, RESTORING_TAINT } from '#src/backups/cluster-restore-record.ts';
-import { runClusterRestore, type ClusterOutcome } from '#src/backups/cluster-restore.ts';
+import { runClusterRestore, type ClusterRestoreResult } from '#src/backups/cluster-restore.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Operation } from '#src/base/store/command.ts';
 import { putRecord } from '#src/cluster/record-data.ts';
@@ -24,7 +24,7 @@ const propose = async ({ plane }: RestoreWorld, operations: Operation[]): Promis
   await plane.run(plane.replica.proposer.propose([{ conditions: [], operations }], { deadlineMs: 1000 }));
 
 /** Simulates a lost cluster whose backup has the content of `data` and `files`, and a damaged index for `broken`. */
-async function lostCluster(): Promise<{ world: RestoreWorld; plan: ClusterPlan }> {
+async function lostCluster(): Promise<{ world: RestoreWorld; plan: ClusterRestorePlan }> {
   const world = await RestoreWorld.create();
   await world.apply(
     [
@@ -107,7 +107,7 @@ test('a cluster restore with a failed volume stays unfinished, and the next run 
   const restore = await run(readClusterRestore(client));
   const { to: replicated } = restore.fills.find(({ claim }) => claim === 'shop/data')!;
   let filled: string[] = [];
-  const attempt = async (failing: string): Promise<ClusterOutcome> => {
+  const attempt = async (failing: string): Promise<ClusterRestoreResult> => {
     filled = [];
     const fill = (_id: string, to: { id: string }): Promise<void> =>
       to.id === failing ? Promise.reject(new Error('no room')) : Promise.resolve(void filled.push(to.id));

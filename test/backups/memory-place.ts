@@ -2,18 +2,18 @@
 import { promisify } from 'node:util';
 import { zstdCompress, zstdDecompress } from 'node:zlib';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import type { BackupPlace } from '#src/backups/target.ts';
-import { volumeKey, type Compression, type VolumeStore } from '#src/backups/volumes.ts';
+import type { BackupFileStore } from '#src/backups/target.ts';
+import { deriveVolumeBackupKey, type CompressionCodec, type VolumeBackupStore } from '#src/backups/volumes.ts';
 
 export const crypto = createCrypto();
-export const compression: Compression = {
+export const compression: CompressionCodec = {
   pack: async (bytes) => await promisify(zstdCompress)(bytes),
   unpack: async (bytes) => await promisify(zstdDecompress)(bytes),
 };
-export const key = volumeKey('ab'.repeat(32), 'k1', 'v', crypto);
+export const key = deriveVolumeBackupKey('ab'.repeat(32), 'k1', 'v', crypto);
 export const FOLDER = 'kontiki-c-volumes/v';
 
-export function memoryPlace(files: Map<string, Uint8Array>): BackupPlace {
+export function memoryPlace(files: Map<string, Uint8Array>): BackupFileStore {
   return {
     place: 'memory',
     put: (name, bytes) => Promise.resolve(void files.set(name, bytes.slice())),
@@ -33,7 +33,7 @@ export function memoryPlace(files: Map<string, Uint8Array>): BackupPlace {
   };
 }
 
-export const memoryStore = (files: Map<string, Uint8Array>): VolumeStore => ({
+export const memoryStore = (files: Map<string, Uint8Array>): VolumeBackupStore => ({
   place: memoryPlace(files),
   folder: FOLDER,
   crypto,

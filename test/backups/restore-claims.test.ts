@@ -9,18 +9,18 @@ import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/s
 import { pause } from '#src/base/loop.ts';
 import type { Client } from '#src/client/client.ts';
 import { wordsOf } from '#src/cli/commands/restore.ts';
-import { coverageOf } from '#src/backups/coverage.ts';
-import { storedKinds } from '#src/backups/namespace.ts';
-import { rehearse } from '#src/backups/rehearsals.ts';
+import { computeBackupCoverage } from '#src/backups/coverage.ts';
+import { restorableKinds } from '#src/backups/namespace.ts';
+import { rehearseRestore } from '#src/backups/rehearsals.ts';
 import {
-  planForget,
+  planForgetSavedStates,
   planRestore,
-  planUndo,
-  type Plan,
-  type Restore,
+  planRestoreUndo,
+  type RestorePlan,
+  type PreparedRestore,
   type RestoreOptions,
 } from '#src/backups/restore.ts';
-import type { Restores } from '#src/backups/restores.ts';
+import type { RestoreService } from '#src/backups/restores.ts';
 import {
   claimText,
   dying,
@@ -42,10 +42,10 @@ async function worldWith(...texts: string[]): Promise<RestoreWorld> {
 }
 
 const localOf = ({ plane }: RestoreWorld) => ({ client: plane.admin, clock: plane.clock, to: 'shop' });
-const planned = (world: RestoreWorld, saved: Backup, more: Partial<RestoreOptions> = {}): Promise<Restore> =>
+const planned = (world: RestoreWorld, saved: Backup, more: Partial<RestoreOptions> = {}): Promise<PreparedRestore> =>
   planRestore({ ...localOf(world), ...saved, uuid: world.uuid, ...more });
 
-async function done({ plane }: RestoreWorld, planning: Promise<Restore>): Promise<Plan> {
+async function done({ plane }: RestoreWorld, planning: Promise<PreparedRestore>): Promise<RestorePlan> {
   const restore = await plane.run(planning);
   const troubles = await plane.run(restore.run(() => undefined));
   if (troubles.length > 0) throw new Error(troubles.join('; '));
@@ -55,7 +55,7 @@ async function done({ plane }: RestoreWorld, planning: Promise<Restore>): Promis
 
 const contentOf = async (world: RestoreWorld, claim: string): Promise<string | undefined> =>
   world.content.get(await world.volumeOf(claim));
-const fatesOf = ({ volumes }: Plan): string[] =>
+const fatesOf = ({ volumes }: RestorePlan): string[] =>
   volumes.map(({ claim, fate, volume = '' }) => `${claim} ${fate} ${volume}`.trim());
 
 test("a restore keeps a claim that its preview keeps, even if the StatefulSet's retention policy is Delete", async (t) => {
@@ -117,15 +117,15 @@ test('each restore saves its own undo state; undo goes back one restore at a tim
   await world.write('sunday');
   const seen: (string | undefined)[] = [];
   for (const number of [undefined, undefined, 3]) {
-    await done(world, planUndo({ ...localOf(world), number }));
+    await done(world, planRestoreUndo({ ...localOf(world), number }));
     seen.push(await contentOf(world, 'data'));
   }
   t.deepEqual(seen, ['data friday', 'data tuesday', 'data sunday']);
-  await t.throwsAsync(world.plane.run(planUndo(localOf(world))), {
+  await t.throwsAsync(world.plane.run(planRestoreUndo(localOf(world))), {
     message:
       /^no restore in place of shop is left to undo; --saved NUMBER returns to one of 1 \(\S+, before a restore\), .* 5 \(\S+, before the undo to 3\)$/,
   });
-  const { forgets } = await done(world, planForget(localOf(world)));
+  const { forgets } = await done(world, planForgetSavedStates(localOf(world)));
   t.deepEqual(
     [forgets?.saved, forgets?.volumes.map(({ isDeleted }) => isDeleted)],
     [
@@ -182,13 +182,13 @@ test('a running restore blocks any other restore, undo or forget of the namespac
   const fill: Backup['volumes']['fill'] = (...all) => pause(clock, 60_000).then(() => saved.volumes.fill(...all));
   const first = (await run(planned(world, saved, { volumes: { ...saved.volumes, fill } }))).run(quiet);
   await pass(35_000);
-  await t.throwsAsync(done(world, planForget(localOf(world))), RUNNING);
-  await t.throwsAsync(done(world, planUndo(localOf(world))), RUNNING);
+  await t.throwsAsync(done(world, planForgetSavedStates(localOf(world))), RUNNING);
+  await t.throwsAsync(done(world, planRestoreUndo(localOf(world))), RUNNING);
   await t.throwsAsync(done(world, planned(world, saved)), RUNNING);
-  await done(world, planForget({ ...localOf(world), to: 'other' }));
+  await done(world, planForgetSavedStates({ ...localOf(world), to: 'other' }));
   t.deepEqual(await run(first), []);
   t.deepEqual(await world.list('Lease', 'kube-system'), []);
-  t.deepEqual((await done(world, planForget(localOf(world)))).forgets?.saved, [1, 2]);
+  t.deepEqual((await done(world, planForgetSavedStates(localOf(world)))).forgets?.saved, [1, 2]);
 });
 
 test('while a restore waits for its Pods, a forget is rejected and an undo is allowed', async (t) => {
@@ -198,8 +198,8 @@ test('while a restore waits for its Pods, a forget is rejected and an undo is al
   await world.write('friday');
   const first = (await run(planned(world, saved))).run(quiet, () => pause(clock, 40_000));
   await pass(10_000);
-  await t.throwsAsync(done(world, planForget(localOf(world))), RUNNING);
-  await done(world, planUndo(localOf(world)));
+  await t.throwsAsync(done(world, planForgetSavedStates(localOf(world))), RUNNING);
+  await done(world, planRestoreUndo(localOf(world)));
   t.is(await contentOf(world, 'data'), 'data friday');
   t.deepEqual(await run(first), []);
 });
@@ -219,7 +219,7 @@ test('a restore on a frozen node is taken over by another, and writes nothing wh
   t.like(await run(end), { code: 'RESTORE_REPLACED' });
   await pass(8000);
   t.is(await contentOf(world, 'data'), 'data monday');
-  await done(world, planUndo(localOf(world)));
+  await done(world, planRestoreUndo(localOf(world)));
   t.is(await contentOf(world, 'data'), 'data friday');
 });
 
@@ -231,11 +231,11 @@ test('a stale forget plan does not delete a newer saved state that has the same 
     await done(world, planned(world, saved));
   };
   await restoreOver('tuesday');
-  const stale = await world.plane.run(planForget(localOf(world)));
-  await done(world, planForget(localOf(world)));
+  const stale = await world.plane.run(planForgetSavedStates(localOf(world)));
+  await done(world, planForgetSavedStates(localOf(world)));
   await restoreOver('friday');
   await t.throwsAsync(world.plane.run(stale.run(quiet)), { code: 'RESTORE_CHANGED' });
-  await done(world, planUndo(localOf(world)));
+  await done(world, planRestoreUndo(localOf(world)));
   t.like(await world.get('ConfigMap', 'c'), { data: { word: 'friday' } });
 });
 
@@ -248,7 +248,7 @@ test("an undo plan marks a local-path volume's content as unchecked, and reports
   await world.plane.pass(5000);
   await done(world, planned(world, saved));
   const words = async (): Promise<string> =>
-    wordsOf({ plan: (await world.plane.run(planUndo(localOf(world)))).plan, backup: '' }).join('\n');
+    wordsOf({ plan: (await world.plane.run(planRestoreUndo(localOf(world)))).plan, backup: '' }).join('\n');
   t.regex(await words(), /^data +its own volume +\S+, with what is on it now$/m);
   t.regex(await words(), /^files +its own volume +\S+, NOT CHECKED whether its directory is still on n1$/m);
   const { status } = (await world.get<KubeObject & { status: object }>('Node', 'n1'))!;
@@ -267,7 +267,7 @@ test('coverageOf lists the claims whose content is in no backup, except those th
   );
   const id = await world.volumeOf('files');
   await world.patch('PersistentVolume', id, { metadata: { annotations: { 'local-path.kontiki/used': 'yes' } } });
-  t.deepEqual(coverageOf(await world.list('PersistentVolumeClaim'), await world.list('PersistentVolume')), {
+  t.deepEqual(computeBackupCoverage(await world.list('PersistentVolumeClaim'), await world.list('PersistentVolume')), {
     directories: [{ claim: 'shop/files', id, node: 'n1' }],
     replicated: ['shop/data-s-0'],
     uncovered: ['shop/files-s-0', 'shop/typo'],
@@ -315,7 +315,7 @@ test("a restore rehearsal writes nothing in the original namespace, and its Pods
   await world.plane.pass(5000);
   const { admin, clock, run } = world.plane;
   async function original(): Promise<unknown> {
-    const kinds = storedKinds(admin.kinds()).filter(({ resource }) => resource !== 'events');
+    const kinds = restorableKinds(admin.kinds()).filter(({ resource }) => resource !== 'events');
     const all = [await world.list('PersistentVolume'), await world.list('ClusterRoleBinding')];
     for (const kind of kinds) all.push((await run(admin.list(kind, { namespace: 'shop' }))).items);
     return [all.flat().map(({ metadata }) => `${metadata?.name} ${metadata?.resourceVersion}`), [...world.content]];
@@ -325,9 +325,9 @@ test("a restore rehearsal writes nothing in the original namespace, and its Pods
 
   const client = dying(admin);
   const copy = { pods: [] as Pod[], claims: [] as PersistentVolumeClaim[] };
-  const open: Pick<Restores, 'open'>['open'] = async ({ to = '' }, more) => {
+  const open: Pick<RestoreService, 'open'>['open'] = async ({ to = '' }, more) => {
     const restore = await planned(world, saved, { client, to, ...more });
-    const watched: Restore['run'] = async (say) => {
+    const watched: PreparedRestore['run'] = async (say) => {
       const troubles = await restore.run(say);
       await new Promise<void>((resolve) => clock.after(5000, resolve));
       copy.pods = (await admin.list<Pod>(world.kind('Pod'), { namespace: to })).items;
@@ -339,7 +339,7 @@ test("a restore rehearsal writes nothing in the original namespace, and its Pods
     return { backup: 'it', restore: { plan: restore.plan, run: watched } };
   };
   const dataplane = { capabilities: () => Promise.resolve({ mode: 'sim' as const, limits: [], ipv6: false }) };
-  t.like(await run(rehearse('shop', { client, clock, dataplane, restores: { open } })), {
+  t.like(await run(rehearseRestore('shop', { client, clock, dataplane, restores: { open } })), {
     isGood: true,
     why: undefined,
   });
@@ -371,7 +371,7 @@ test('a restore plan lists the claims whose data is not restored, unless the use
   );
   for (const claim of ['unsaved', 'cache']) world.content.delete(await world.volumeOf(claim));
   const saved = await world.backUp();
-  const planOf = async (more: Partial<RestoreOptions>): Promise<Plan> =>
+  const planOf = async (more: Partial<RestoreOptions>): Promise<RestorePlan> =>
     (await world.plane.run(planned(world, saved, more))).plan;
   const missing = [{ claim: 'unsaved', why: 'the backup has no content of this volume' }];
   t.deepEqual((await planOf({})).missing, missing);

@@ -10,7 +10,13 @@ import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/s
 import { isFault } from '#src/base/fault.ts';
 import type { Client } from '#src/client/client.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
-import { planForget, planRestore, planUndo, type Plan, type Restore } from '#src/backups/restore.ts';
+import {
+  planForgetSavedStates,
+  planRestore,
+  planRestoreUndo,
+  type RestorePlan,
+  type PreparedRestore,
+} from '#src/backups/restore.ts';
 import { isLong } from '#test/lab/sim/seeds.ts';
 import {
   claimText,
@@ -176,7 +182,7 @@ const CHANGES: ((world: RestoreWorld, prng: Prng) => Promise<unknown>)[] = [
  */
 function checkPromise(
   t: ExecutionContext,
-  plan: Plan,
+  plan: RestorePlan,
   { then, before, after }: Record<'then' | 'before' | 'after', State>,
   at: string,
 ): void {
@@ -225,9 +231,12 @@ async function scenario(t: ExecutionContext, seed: number): Promise<void> {
 
   const local = (client: Client) => ({ client, clock: plane.clock, to: 'shop' });
   const restore = (client: Client) => planRestore({ ...local(client), ...saved, ...flags, uuid });
-  const undo = (client: Client) => planUndo(local(client));
+  const undo = (client: Client) => planRestoreUndo(local(client));
   /** Runs a restore and returns the number of writes, or undefined if it was interrupted. */
-  async function run(plan: (client: Client) => Promise<Restore>, writesMax = Infinity): Promise<number | undefined> {
+  async function run(
+    plan: (client: Client) => Promise<PreparedRestore>,
+    writesMax = Infinity,
+  ): Promise<number | undefined> {
     const client = dying(plane.admin, writesMax);
     const troubles = await plane.run(plan(client).then((one) => one.run(() => undefined))).catch((error: unknown) => {
       if (client.writes.length < writesMax) throw error;
@@ -270,7 +279,7 @@ async function scenario(t: ExecutionContext, seed: number): Promise<void> {
       (error: unknown) => !isFault(error, 'RESTORE_NOT_SAVED'),
     );
     if (isUndoable && (await run(undo, 1 + prng.below(40))) === undefined) await run(undo);
-    await run((client) => planForget(local(client)));
+    await run((client) => planForgetSavedStates(local(client)));
     const expected = new Map(before);
     // A restore never adds owners to a snapshot. It only removes an owner that would get the snapshot deleted.
     const friday = (await stateOf(world)).get('VolumeSnapshot friday');
@@ -285,7 +294,7 @@ async function scenario(t: ExecutionContext, seed: number): Promise<void> {
   for (const writesMax of isLong ? all : all.filter((one) => (one + seed) % 9 === 0)) await round(writesMax);
 
   await run(restore);
-  await run((client) => planForget(local(client)));
+  await run((client) => planForgetSavedStates(local(client)));
   const claims = await world.list<PersistentVolumeClaim>('PersistentVolumeClaim');
   const left = (await world.list<PersistentVolume>('PersistentVolume')).filter(
     ({ metadata, spec }) =>

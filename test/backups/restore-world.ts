@@ -28,7 +28,7 @@ import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { putRecord } from '#src/cluster/record-data.ts';
 import { backupChunks, openBackup } from '#src/backups/backup.ts';
-import { readNamespace, type NamespaceBackup } from '#src/backups/namespace-backup.ts';
+import { readNamespaceBackup, type NamespaceBackup } from '#src/backups/namespace-backup.ts';
 import type { VolumeContents } from '#src/backups/restore.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';
 
@@ -179,7 +179,7 @@ export class RestoreWorld<P extends Plane = ControlPlane> {
       drop: (id) => Promise.resolve(void this.content.delete(id)),
       copies: () => Promise.resolve(this.copies),
     };
-    return { backup: await readNamespace(file, { name: 'shop', crypto, clusterKey: KEY }), volumes };
+    return { backup: await readNamespaceBackup(file, { name: 'shop', crypto, clusterKey: KEY }), volumes };
   }
 
   #play(): void {

@@ -6,13 +6,13 @@ import { findKindByName } from '#src/api/kinds.ts';
 import { backupChunks, openBackup } from '#src/backups/backup.ts';
 import {
   planRestore,
-  readNamespace,
-  type Plan,
+  readNamespaceBackup,
+  type RestorePlan,
   type RestoreOptions,
   type VolumeContents,
 } from '#src/backups/restore.ts';
-import { nextNamespace, rehearse } from '#src/backups/rehearsals.ts';
-import type { Restores } from '#src/backups/restores.ts';
+import { nextRehearsalNamespace, rehearseRestore } from '#src/backups/rehearsals.ts';
+import type { RestoreService } from '#src/backups/restores.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';
@@ -92,9 +92,9 @@ async function restored(
   plane: ControlPlane,
   source: Parameters<typeof openBackup>[0],
   more: Partial<RestoreOptions> = {},
-): Promise<{ plan: Plan; troubles: string[]; steps: string[] }> {
+): Promise<{ plan: RestorePlan; troubles: string[]; steps: string[] }> {
   const crypto = createSimCrypto({ clock: plane.clock, prng: createPrng(1) });
-  const backup = await readNamespace(await openBackup(source), { name: 'shop', crypto, clusterKey: KEY });
+  const backup = await readNamespaceBackup(await openBackup(source), { name: 'shop', crypto, clusterKey: KEY });
   const { admin: client, clock } = plane;
   let count = 0;
   const uuid = (): string => `id-${(count += 1)}`;
@@ -106,7 +106,7 @@ async function restored(
   return { plan: restore.plan, troubles, steps };
 }
 
-const shown = ({ changes }: Plan): string[] =>
+const shown = ({ changes }: RestorePlan): string[] =>
   changes.map(({ type, title, fields = [] }) => [type, title, ...fields].join(' | '));
 const get = async <T = Record<string, unknown>>(
   plane: ControlPlane,
@@ -306,9 +306,9 @@ test('a restore rehearsal creates an isolated copy of a namespace, waits for its
   const crypto = createSimCrypto({ clock: plane.clock, prng: createPrng(1) });
   const { admin: client, clock } = plane;
   const seen = new Set<string>();
-  const restores: Pick<Restores, 'open'> = {
+  const restores: Pick<RestoreService, 'open'> = {
     async open({ namespace, to = namespace }, more) {
-      const backup = await readNamespace(await openBackup(source), { name: namespace, crypto, clusterKey: KEY });
+      const backup = await readNamespaceBackup(await openBackup(source), { name: namespace, crypto, clusterKey: KEY });
       const restore = await planRestore({ client, clock, uuid: () => 'id', backup, to, volumes: NO_VOLUMES, ...more });
       const look = async (): Promise<void> => {
         for (const name of ['Service', 'CronJob', 'Ingress', 'Job', 'Pod', 'NetworkPolicy']) {
@@ -335,16 +335,16 @@ test('a restore rehearsal creates an isolated copy of a namespace, waits for its
       };
     },
   };
-  t.is(await plane.run(nextNamespace(client, true)), 'shop');
+  t.is(await plane.run(nextRehearsalNamespace(client, true)), 'shop');
   const dataplane = (mode: 'sim' | 'userspace') => ({
     capabilities: () => Promise.resolve({ mode, limits: [], ipv6: false }),
   });
   const given = { client, clock, restores };
-  t.like(await plane.run(rehearse('shop', { ...given, dataplane: dataplane('userspace') })), {
+  t.like(await plane.run(rehearseRestore('shop', { ...given, dataplane: dataplane('userspace') })), {
     isGood: false,
     why: 'not tried: this node does not enforce NetworkPolicies, which shield the copy',
   });
-  const result = await plane.run(rehearse('shop', { ...given, dataplane: dataplane('sim') }));
+  const result = await plane.run(rehearseRestore('shop', { ...given, dataplane: dataplane('sim') }));
   t.like(result, { namespace: 'shop', isGood: true, why: undefined });
   t.deepEqual(
     [...seen],

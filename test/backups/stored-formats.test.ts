@@ -11,9 +11,9 @@ import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { ARCHIVES } from '#src/drivers/archives.ts';
-import { restoreFiles } from '#src/backups/claim-files.ts';
-import { planUndo } from '#src/backups/restore.ts';
-import { readIndex } from '#src/backups/volumes.ts';
+import { restoreClaimFiles } from '#src/backups/claim-files.ts';
+import { planRestoreUndo } from '#src/backups/restore.ts';
+import { readVolumeBackupIndex } from '#src/backups/volumes.ts';
 import { memoryStore } from './memory-place.ts';
 import { RestoreWorld } from './restore-world.ts';
 
@@ -30,7 +30,7 @@ test('an undo state saved by an earlier release is restored with its objects and
     await world.plane.run(admin.create(world.kind(object.kind!), object, namespace ? { namespace } : {}));
   }
   await world.plane.pass(2000);
-  const undo = await world.plane.run(planUndo({ client: admin, clock, to: 'shop', number: 1 }));
+  const undo = await world.plane.run(planRestoreUndo({ client: admin, clock, to: 'shop', number: 1 }));
   t.deepEqual(await world.plane.run(undo.run(() => undefined)), []);
   await world.plane.pass(5000);
   t.deepEqual((await world.get<ConfigMap>('ConfigMap', 'prices'))?.data, { sail: 'friday' });
@@ -54,8 +54,8 @@ test("a claim's files are restored from an earlier release's backup with their c
     read: () => ARCHIVES.unpack(folder, ReadableStream.from(chunks)),
   } as unknown as ByteStream;
   const peers = { openStream: () => Promise.resolve(stream) } as unknown as Peers;
-  const index = await readIndex(store, '20260101T000000Z.index');
-  await restoreFiles(store, { peers, index, directory: { id: 'v', node: 'n1' } });
+  const index = await readVolumeBackupIndex(store, '20260101T000000Z.index');
+  await restoreClaimFiles(store, { peers, index, directory: { id: 'v', node: 'n1' } });
   t.is(readFileSync(join(folder, 'sub/gap'), 'latin1'), `before${'\0'.repeat(20_000)}after`);
   t.is(readFileSync(join(folder, 'secret'), 'utf8'), 'ahoy');
   t.is(statSync(join(folder, 'secret')).mode & 0o777, 0o640);

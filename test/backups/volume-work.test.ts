@@ -1,6 +1,6 @@
 /** Tests the cleanup of the snapshots that backups leave on volumes that are no longer backed up. */
 import test from 'ava';
-import { createVolumeWork } from '#src/backups/volume-work.ts';
+import { createVolumeBackupService } from '#src/backups/volume-work.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { createVolumeContent } from '#src/volumes/records/volume-content.ts';
 import { byHand } from '../support/hand-clock.ts';
@@ -14,7 +14,7 @@ test('a backup snapshot left unfinished by a crash is removed from a deleted vol
     change: ({ to }: { to: VolumeRecord }) =>
       isRefused ? Promise.reject(new Error('no leader')) : Promise.resolve((record = to)),
   };
-  const work = createVolumeWork({
+  const work = createVolumeBackupService({
     wire: { onRequest: () => undefined },
     ports: { clock },
     content: createVolumeContent({ records, clock } as never),

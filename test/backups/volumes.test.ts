@@ -3,16 +3,16 @@ import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { isLong } from '#test/lab/sim/seeds.ts';
-import type { BackupPlace } from '#src/backups/target.ts';
+import type { BackupFileStore } from '#src/backups/target.ts';
 import {
-  contentOf,
-  indexAt,
-  PAGE_BYTES,
-  readIndex,
-  removeOldVolume,
-  saveVolume,
-  type Piece,
-  type VolumeIndex,
+  readVolumeBackupContent,
+  findVolumeIndexAt,
+  BACKUP_PAGE_BYTES,
+  readVolumeBackupIndex,
+  pruneVolumeBackups,
+  uploadVolumeBackup,
+  type BackupExtent,
+  type VolumeBackupIndex,
 } from '#src/backups/volumes.ts';
 import { compression, crypto, FOLDER, key, memoryPlace } from './memory-place.ts';
 
@@ -21,19 +21,19 @@ const FIXTURE = new URL('../fixtures/volume-backup.json', import.meta.url);
 type Content = Map<number, Uint8Array>;
 
 /** Returns a highly compressible page that identifies the write that produced it. */
-const pageOf = (write: number): Uint8Array => new Uint8Array(Buffer.alloc(PAGE_BYTES, `write ${write} `));
+const pageOf = (write: number): Uint8Array => new Uint8Array(Buffer.alloc(BACKUP_PAGE_BYTES, `write ${write} `));
 
-async function* piecesOf(pages: readonly [number, Uint8Array][]): AsyncGenerator<Piece> {
-  for (const [page, bytes] of pages.toSorted(([a], [b]) => a - b)) yield { offset: page * PAGE_BYTES, bytes };
+async function* piecesOf(pages: readonly [number, Uint8Array][]): AsyncGenerator<BackupExtent> {
+  for (const [page, bytes] of pages.toSorted(([a], [b]) => a - b)) yield { offset: page * BACKUP_PAGE_BYTES, bytes };
 }
 
-async function restored(place: BackupPlace, time: string): Promise<Content> {
+async function restored(place: BackupFileStore, time: string): Promise<Content> {
   const store = { place, folder: FOLDER, crypto, key, compression };
-  const index = await readIndex(store, (await indexAt(place, FOLDER, time))!);
+  const index = await readVolumeBackupIndex(store, (await findVolumeIndexAt(place, FOLDER, time))!);
   const content: Content = new Map();
-  for await (const { offset, bytes } of contentOf(store, index))
-    for (let at = 0; at < bytes.length; at += PAGE_BYTES)
-      content.set((offset + at) / PAGE_BYTES, bytes.slice(at, at + PAGE_BYTES));
+  for await (const { offset, bytes } of readVolumeBackupContent(store, index))
+    for (let at = 0; at < bytes.length; at += BACKUP_PAGE_BYTES)
+      content.set((offset + at) / BACKUP_PAGE_BYTES, bytes.slice(at, at + BACKUP_PAGE_BYTES));
   return content;
 }
 
@@ -49,7 +49,7 @@ for (const seed of isLong ? [1, 2, 3] : [1])
     const below = (limit: number): number => prng.below(limit);
     const now: Content = new Map();
     const nights = new Map<string, Content>();
-    let base: VolumeIndex | undefined;
+    let base: VolumeBackupIndex | undefined;
     let write = 0;
     const sent: number[] = [];
     for (let night = 0; night < (isLong ? 12 : 7); night += 1) {
@@ -58,7 +58,7 @@ for (const seed of isLong ? [1, 2, 3] : [1])
         const from = below(PAGES);
         for (let page = from; page < Math.min(PAGES, from + below(300)); page += 1) {
           const isErased = below(5) === 0;
-          const bytes = isErased ? new Uint8Array(PAGE_BYTES) : pageOf((write += 1));
+          const bytes = isErased ? new Uint8Array(BACKUP_PAGE_BYTES) : pageOf((write += 1));
           changed.set(page, bytes);
           if (isErased) now.delete(page);
           else now.set(page, bytes);
@@ -66,24 +66,26 @@ for (const seed of isLong ? [1, 2, 3] : [1])
       }
       const cutMs = Date.UTC(2026, 0, night + 1);
       const time = `2026010${night}`.slice(-8);
-      const about = { volume: 'v', cut: `backup-${cutMs}`, cutAt: '', bytes: PAGES * PAGE_BYTES };
+      const about = { volume: 'v', cut: `backup-${cutMs}`, cutAt: '', bytes: PAGES * BACKUP_PAGE_BYTES };
       const pieces = [...(base === undefined ? now : changed)];
       const given = { time, attempt: `${night}`, about, base };
       if (night % 3 === 1) {
-        async function* broken(): AsyncGenerator<Piece> {
+        async function* broken(): AsyncGenerator<BackupExtent> {
           yield* piecesOf(pieces.slice(0, pieces.length / 2));
           throw new Error('the network is gone');
         }
-        await t.throwsAsync(saveVolume(store, { ...given, pieces: broken() }), { message: 'the network is gone' });
+        await t.throwsAsync(uploadVolumeBackup(store, { ...given, pieces: broken() }), {
+          message: 'the network is gone',
+        });
       }
-      const { index, sentBytes } = await saveVolume(store, { ...given, pieces: piecesOf(pieces) });
-      t.is(index.usedBytes, now.size * PAGE_BYTES);
+      const { index, sentBytes } = await uploadVolumeBackup(store, { ...given, pieces: piecesOf(pieces) });
+      t.is(index.usedBytes, now.size * BACKUP_PAGE_BYTES);
       sent.push(sentBytes);
       base = index;
       nights.set(time, new Map(now));
       const kept = [...nights.keys()].slice(-4);
       for (const one of nights.keys()) if (!kept.includes(one)) nights.delete(one);
-      await removeOldVolume(store, { times: new Set(kept), isThere: true, nowMs: cutMs + 2 * 86_400_000 });
+      await pruneVolumeBackups(store, { times: new Set(kept), isThere: true, nowMs: cutMs + 2 * 86_400_000 });
       for (const [one, content] of nights) t.true(isSame(await restored(place, one), content), `night ${one}`);
     }
     t.is([...files.keys()].filter((name) => name.endsWith('.index')).length, 4);
@@ -94,7 +96,7 @@ for (const seed of isLong ? [1, 2, 3] : [1])
   });
 
 /**
- * The fixture was written by `saveVolume` of the first release with volume backups. It has two nightly backups, and the
+ * The fixture was written by `uploadVolumeBackup` of the first release with volume backups. It has two nightly backups, and the
  * second reuses a pack of the first.
  */
 test('volume backups written by the first release that had them still restore completely', async (t) => {

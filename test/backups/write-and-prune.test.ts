@@ -5,8 +5,8 @@ import { join } from 'node:path';
 import test from 'ava';
 import { createDisk } from '#src/drivers/disk/disk.ts';
 import { backupChunks } from '#src/backups/backup.ts';
-import { directoryTarget } from '#src/backups/directory-target.ts';
-import { backupName, keepBackup, surplus } from '#src/backups/write-and-prune.ts';
+import { createDirectoryBackupTarget } from '#src/backups/directory-target.ts';
+import { backupName, backupsToPrune, writeAndPruneBackups } from '#src/backups/write-and-prune.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 import { steadyAt } from '#test/support/clock-reading.ts';
 
@@ -24,7 +24,7 @@ const rules: [title: string, rule: { keep?: number; keepDays?: number }, gone: n
 ];
 for (const [title, rule, gone] of rules)
   test(`backup pruning follows the retention rule: ${title}`, (t) => {
-    const found = surplus([...names, 'notes.txt', daysAgo(90, 'another0')], daysAgo(0), {
+    const found = backupsToPrune([...names, 'notes.txt', daysAgo(90, 'another0')], daysAgo(0), {
       clusterId: CLUSTER,
       now: steadyAt(NOW_MS),
       ...rule,
@@ -37,19 +37,19 @@ for (const [title, rule, gone] of rules)
 
 test('pruning keeps the newest backup even if a clock that was set back makes it look too old', (t) => {
   const rule = { clusterId: CLUSTER, now: steadyAt(NOW_MS), keepDays: 1 };
-  t.deepEqual(surplus([daysAgo(50)], daysAgo(50), rule), []);
+  t.deepEqual(backupsToPrune([daysAgo(50)], daysAgo(50), rule), []);
 });
 
 test('a backup directory never holds a partial backup under its final name, and leftovers of interrupted writes are removed', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kt-backups-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
-  const target = directoryTarget(createDisk(directory), directory);
+  const target = createDirectoryBackupTarget(createDisk(directory), directory);
   writeFileSync(join(directory, `${daysAgo(1)}.partial`), 'half');
   writeFileSync(join(directory, 'other.partial'), 'of somebody else');
   const facts = { clusterId: CLUSTER, node: 'a', takenAtMs: 0, term: 1, voters: ['a'], keys: { clusterKey: '00' } };
   const chunks = () => backupChunks(createStore(), facts, () => Promise.resolve());
   const common = { target, settings: { keep: 2 }, clusterId: CLUSTER };
-  const kept = await keepBackup({ ...common, now: steadyAt(NOW_MS), chunks: chunks() });
+  const kept = await writeAndPruneBackups({ ...common, now: steadyAt(NOW_MS), chunks: chunks() });
   t.is(kept.place, join(directory, daysAgo(0)));
   t.deepEqual(readdirSync(directory), [daysAgo(0), 'other.partial']);
   t.is(statSync(kept.place).mode & 0o777, 0o600, 'it holds all Secrets');
@@ -58,13 +58,13 @@ test('a backup directory never holds a partial backup under its final name, and 
     yield* chunks();
     throw new Error('the store is gone');
   }
-  await t.throwsAsync(keepBackup({ ...common, now: steadyAt(NOW_MS + DAY_MS), chunks: ending() }), {
+  await t.throwsAsync(writeAndPruneBackups({ ...common, now: steadyAt(NOW_MS + DAY_MS), chunks: ending() }), {
     message: /store is gone/,
   });
   async function* cut(): AsyncGenerator<Uint8Array> {
     for await (const chunk of chunks()) if (chunk.length !== 65) yield chunk;
   }
-  await t.throwsAsync(keepBackup({ ...common, now: steadyAt(NOW_MS + DAY_MS), chunks: cut() }), {
+  await t.throwsAsync(writeAndPruneBackups({ ...common, now: steadyAt(NOW_MS + DAY_MS), chunks: cut() }), {
     code: 'BACKUP_BROKEN',
   });
   t.deepEqual(readdirSync(directory), [daysAgo(0), 'other.partial']);
@@ -72,11 +72,11 @@ test('a backup directory never holds a partial backup under its final name, and 
 
 test('a clock that has just jumped ahead prunes no backup by age', (t) => {
   const now = { nowMs: NOW_MS + 60 * DAY_MS, steadyMs: 20_000 };
-  t.deepEqual(surplus(names, daysAgo(-60), { clusterId: CLUSTER, now, keepDays: 50 }), []);
+  t.deepEqual(backupsToPrune(names, daysAgo(-60), { clusterId: CLUSTER, now, keepDays: 50 }), []);
 });
 
 test('backups dated in the future do not displace good ones, and have their own retention count', (t) => {
   const ahead = [-20, -21, -22, -23].map((days) => daysAgo(days));
   const rule = { clusterId: CLUSTER, now: steadyAt(NOW_MS), keep: 3 };
-  t.deepEqual(surplus([...names, ...ahead], daysAgo(0), rule), [daysAgo(-20), daysAgo(3), daysAgo(40)]);
+  t.deepEqual(backupsToPrune([...names, ...ahead], daysAgo(0), rule), [daysAgo(-20), daysAgo(3), daysAgo(40)]);
 });

@@ -1,6 +1,6 @@
 /** `kontiki backup schedule|list|now`: schedules backups, lists them, or creates one immediately. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Listed } from '#src/backups/restores.ts';
+import type { BackupListResponse } from '#src/backups/restores.ts';
 import { Fault } from '#src/base/fault.ts';
 import { tableOf } from '../help.ts';
 import { askNewer, bestFirst } from '../local/admin.ts';
@@ -38,7 +38,7 @@ const ask = async (layout: Layout, method: string): Promise<unknown> =>
   await askNewer(layout, readCluster(layout), { method, path: '/cluster/v1/backups', body: {}, timeoutMs: ANSWER_MS });
 
 async function list(layout: Layout, isJson: boolean): Promise<number> {
-  const { place, backups } = (await ask(layout, 'GET')) as Listed;
+  const { place, backups } = (await ask(layout, 'GET')) as BackupListResponse;
   if (isJson) console.log(JSON.stringify({ place, backups }, null, 2));
   else if (backups.length === 0) console.log(`there is no backup of this cluster in ${place}`);
   else {

@@ -5,8 +5,8 @@
 import { freemem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import type { OpenBackup } from '#src/backups/backup.ts';
-import { storeFrom } from '#src/backups/read-store.ts';
+import type { VerifiedBackup } from '#src/backups/backup.ts';
+import { loadStoreFromBackup } from '#src/backups/read-store.ts';
 import { rehearse, type RehearsalResult } from '#src/lab/sim/rehearsal.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Explanation } from '#src/node/health/why/read-objects.ts';
@@ -20,13 +20,13 @@ const MEMORY_BASE_BYTES = 300 * 1024 * 1024;
 const seconds = (ms: number): string => `${(ms / 1000).toFixed(1)} s`;
 
 export async function rehearseBackup(
-  backup: OpenBackup & { header: { clusterKey: string } },
+  backup: VerifiedBackup & { header: { clusterKey: string } },
   bytes: number,
   isJson: boolean,
 ): Promise<number> {
   requireMemory(bytes);
   const beganMs = performance.now();
-  const store = await storeFrom(backup.body());
+  const store = await loadStoreFromBackup(backup.body());
   const openedMs = performance.now() - beganMs;
   const failures: unknown[] = [];
   const note = (reason: unknown): void => void failures.push(reason);

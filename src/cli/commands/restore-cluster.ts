@@ -9,15 +9,19 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { backupKeyId } from '#src/backups/backup-key.ts';
 import { openBackup, type BackupHeader } from '#src/backups/backup.ts';
-import { firstWithVolumes, lastBackups, volumeTimeOf } from '#src/backups/choose-backup.ts';
-import { planClusterRestore, type ClusterPlan, type VolumeFate } from '#src/backups/cluster-restore-plan.ts';
-import type { ClusterOutcome, ClusterProgress } from '#src/backups/cluster-restore.ts';
-import { directoryTarget } from '#src/backups/directory-target.ts';
-import { storeFrom } from '#src/backups/read-store.ts';
-import { s3Target } from '#src/backups/s3-target.ts';
-import { openerOf } from '#src/backups/sealed-values.ts';
+import { backupVolumeTimestamp, chooseBackupWithVolumes, findLatestBackups } from '#src/backups/choose-backup.ts';
+import {
+  planClusterRestore,
+  type ClusterRestorePlan,
+  type VolumeRestoreOutcome,
+} from '#src/backups/cluster-restore-plan.ts';
+import type { ClusterRestoreProgress, ClusterRestoreResult } from '#src/backups/cluster-restore.ts';
+import { createDirectoryBackupTarget } from '#src/backups/directory-target.ts';
+import { loadStoreFromBackup } from '#src/backups/read-store.ts';
+import { createS3BackupTarget } from '#src/backups/s3-target.ts';
+import { createBackupDecryptor } from '#src/backups/sealed-values.ts';
 import type { BackupTarget } from '#src/backups/target.ts';
-import { findVolume } from '#src/backups/volume-work.ts';
+import { findVolumeBackupIndex } from '#src/backups/volume-work.ts';
 import { assert, Fault, isFault } from '#src/base/fault.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 import type { Store } from '#src/consensus/store/store.ts';
@@ -71,7 +75,7 @@ export const CLUSTER_FLAGS = {
   yes: { type: 'boolean', meaning: 'do not ask for confirmation' },
 } as const;
 
-interface Loaded extends ClusterPlan {
+interface Loaded extends ClusterRestorePlan {
   backup: string;
   header: BackupHeader;
   clusterKey: string;
@@ -141,9 +145,9 @@ const contentsOf = (directory: string): string[] =>
   );
 
 function targetOf({ place }: Source): BackupTarget {
-  if ('directory' in place) return directoryTarget(createDisk(place.directory), place.directory);
+  if ('directory' in place) return createDirectoryBackupTarget(createDisk(place.directory), place.directory);
   const credentials = { accessKeyId: place.id, secretAccessKey: place.secret, region: place.s3.region };
-  return s3Target({
+  return createS3BackupTarget({
     settings: place.s3,
     credentials,
     http: createHttp(),
@@ -172,14 +176,14 @@ async function loadBackup(source: Source, flags: Flags): Promise<Loaded> {
       const remedy = "--key names the file that 'kontiki secrets key FILE' wrote, or pki.json of one of its nodes";
       throw new Fault('BACKUP_KEY', `${backup} ${why}; ${remedy}`, 'never');
     }
-    const store = await storeFrom(body());
-    const stored = { place: target, clusterId: header.clusterId, time: volumeTimeOf(backup, header) };
+    const store = await loadStoreFromBackup(body());
+    const stored = { place: target, clusterId: header.clusterId, time: backupVolumeTimestamp(backup, header) };
     const node = name || header.node;
     const plan = await planClusterRestore({
       store,
-      open: openerOf(store, createCrypto(), clusterKey),
+      open: createBackupDecryptor(store, createCrypto(), clusterKey),
       backup,
-      find: async (id) => (await findVolume(stored, id))?.header,
+      find: async (id) => (await findVolumeBackupIndex(stored, id))?.header,
       node,
       uuid: () => random.uuid(),
       nowMs: Date.now(),
@@ -187,8 +191,9 @@ async function loadBackup(source: Source, flags: Flags): Promise<Loaded> {
     return { ...plan, backup, header, clusterKey, store, node };
   }
 
-  const names = source.backup === undefined ? await lastBackups(target, { keys, nowMs: Date.now() }) : [source.backup];
-  const { chosen, note } = await firstWithVolumes(names, load, await load(names[0]!));
+  const names =
+    source.backup === undefined ? await findLatestBackups(target, { keys, nowMs: Date.now() }) : [source.backup];
+  const { chosen, note } = await chooseBackupWithVolumes(names, load, await load(names[0]!));
   const others = names.filter((one) => one !== chosen.backup);
   if (note !== undefined) chosen.notes.push(note);
   else if (others.length > 0)
@@ -210,7 +215,7 @@ function describePlan(plan: Loaded, node: RestoredNode & { directory: string }):
   ];
 }
 
-function describeFate(one: VolumeFate): [string, string] {
+function describeFate(one: VolumeRestoreOutcome): [string, string] {
   if (one.fate === 'filled') return [sizeOf(one.content.usedBytes), `as it was at ${one.content.cutAt.slice(0, 19)}Z`];
   return [{ empty: 'empty', lost: 'NOT IN THE BACKUP', untouched: 'stays as it is' }[one.fate], one.why];
 }
@@ -232,18 +237,18 @@ async function prepare(directory: string, loaded: Loaded, node: RestoredNode): P
 }
 
 /** Shows the restore's progress until it finishes. Ctrl-C stops only this command; the node continues the restore. */
-async function follow(layout: Layout, { place }: Source): Promise<ClusterOutcome> {
+async function follow(layout: Layout, { place }: Source): Promise<ClusterRestoreResult> {
   const shape = readCluster(layout);
   // Use only this machine's node, because other nodes cannot read files on this machine.
   const own = { ...shape, nodes: shape.nodes.slice(0, 1) };
   const again = 'repeat the command to continue';
-  const ask = async (body: object): Promise<ClusterProgress> => {
+  const ask = async (body: object): Promise<ClusterRestoreProgress> => {
     const request = { method: 'POST', path: '/cluster/v1/restores/cluster', body, timeoutMs: ANSWER_MS };
     return (await askAny(layout, own, request).catch((error: unknown) => {
       throw isFault(error, 'CLI_NO_ANSWER')
         ? new Fault(error.code, `the node does not answer; ${again}`, 'later', error)
         : error;
-    })) as ClusterProgress;
+    })) as ClusterRestoreProgress;
   };
   console.log('');
   let printedCount = 0;
@@ -262,7 +267,7 @@ async function follow(layout: Layout, { place }: Source): Promise<ClusterOutcome
   }
 }
 
-function report({ restored, failed, lost, exposed, unready }: ClusterOutcome, directory: string): number {
+function report({ restored, failed, lost, exposed, unready }: ClusterRestoreResult, directory: string): number {
   const isWhole = failed.length + lost.length === 0;
   const hidden = unready.length - UNREADY_SHOWN_MAX;
   const volumes = `${restored} ${restored === 1 ? 'volume' : 'volumes'}`;

@@ -3,10 +3,10 @@
  * and then applies the changes.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Change } from '#src/backups/namespace.ts';
-import type { ClaimFate } from '#src/backups/restore-steps.ts';
-import type { Plan } from '#src/backups/restore.ts';
-import type { Planned, Progress, RestoreRequest } from '#src/backups/restores.ts';
+import type { RestoreChange } from '#src/backups/namespace.ts';
+import type { ClaimRestoreOutcome } from '#src/backups/restore-steps.ts';
+import type { RestorePlan } from '#src/backups/restore.ts';
+import type { PlannedRestoreResponse, RestoreProgress, RestoreRequest } from '#src/backups/restores.ts';
 import { Fault } from '#src/base/fault.ts';
 import { tableOf } from '../help.ts';
 import { layoutOf, readCluster, type Layout, type Shape } from '../local/layout.ts';
@@ -70,7 +70,7 @@ export async function restoreCommand(args: string[]): Promise<number> {
   // A backup in a local directory can be read only by the nodes on this machine.
   const isHere = request.place !== undefined && 'directory' in request.place;
   const asked = isHere && shape.partial === true ? { ...shape, nodes: shape.nodes.slice(0, 1) } : shape;
-  const planned = (await ask(layout, asked, '', request, PLAN_MS)) as Planned;
+  const planned = (await ask(layout, asked, '', request, PLAN_MS)) as PlannedRestoreResponse;
   const { plan } = planned;
   // A node of an earlier release ignores `undo` and `forget`, and plans a restore of its newest backup instead.
   if (local !== undefined && (plan.undoes ?? plan.forgets) === undefined)
@@ -113,7 +113,7 @@ function localOf(flags: Flags): Pick<RestoreRequest, 'undo' | 'forget'> | undefi
 const ask = async (layout: Layout, shape: Shape, path: string, body: object, timeoutMs = ANSWER_MS): Promise<unknown> =>
   await askNewer(layout, shape, { method: 'POST', path: `/cluster/v1/restores${path}`, body, timeoutMs });
 
-export function wordsOf({ plan, backup }: Pick<Planned, 'plan' | 'backup'>): string[] {
+export function wordsOf({ plan, backup }: Pick<PlannedRestoreResponse, 'plan' | 'backup'>): string[] {
   const { from, to, isNew, takenAt, changes, volumes, stopped, notes, undoes, forgets, savesAs, setAside = [] } = plan;
   if (forgets !== undefined) return forgetting(to, forgets);
   const where = to === from ? '' : ` as ${to}`;
@@ -141,7 +141,7 @@ export function wordsOf({ plan, backup }: Pick<Planned, 'plan' | 'backup'>): str
   return [...lines, ...notes.map((note) => `note: ${note}`)];
 }
 
-function forgetting(namespace: string, { saved, volumes }: NonNullable<Plan['forgets']>): string[] {
+function forgetting(namespace: string, { saved, volumes }: NonNullable<RestorePlan['forgets']>): string[] {
   if (saved.length + volumes.length === 0) return [`${namespace} has no saved state`];
   const rows = volumes.map(({ claim, volume, isDeleted }) => [
     claim,
@@ -157,7 +157,7 @@ function forgetting(namespace: string, { saved, volumes }: NonNullable<Plan['for
   ];
 }
 
-function linesOf(type: Change['type'], changes: readonly Change[]): string[] {
+function linesOf(type: RestoreChange['type'], changes: readonly RestoreChange[]): string[] {
   if (type === 'changed')
     return [
       'changed',
@@ -180,7 +180,7 @@ function linesOf(type: Change['type'], changes: readonly Change[]): string[] {
   return [type, ...words];
 }
 
-function fateOf({ fate, usedBytes, cutAt = '', why = '', volume, doubt }: ClaimFate): [string, string] {
+function fateOf({ fate, usedBytes, cutAt = '', why = '', volume, doubt }: ClaimRestoreOutcome): [string, string] {
   if (fate === 'filled') return [sizeOf(usedBytes), `as it was at ${cutAt.slice(0, 19)}Z`];
   if (fate === 'attached') return ['its own volume', `${volume}, ${doubt ?? 'with what is on it now'}`];
   if (fate === 'waiting') return ['PENDING', `it waits for the PersistentVolume ${volume}: ${why}`];
@@ -188,15 +188,20 @@ function fateOf({ fate, usedBytes, cutAt = '', why = '', volume, doubt }: ClaimF
 }
 
 /** Shows the restore's progress until it finishes. Ctrl-C stops only this command; the restore continues. */
-async function follow(layout: Layout, shape: Shape, { id, plan, backup }: Planned, isJson: boolean): Promise<number> {
-  let { steps, end, error } = (await ask(layout, shape, '', { run: id })) as Progress;
+async function follow(
+  layout: Layout,
+  shape: Shape,
+  { id, plan, backup }: PlannedRestoreResponse,
+  isJson: boolean,
+): Promise<number> {
+  let { steps, end, error } = (await ask(layout, shape, '', { run: id })) as RestoreProgress;
   let printedCount = 0;
   for (;;) {
     if (!isJson) for (const step of steps.slice(printedCount)) console.log(`  ${step}`);
     printedCount = steps.length;
     if (end !== undefined || error !== undefined) break;
     await sleep(LOOK_MS);
-    ({ steps, end, error } = (await ask(layout, shape, '/look', { id })) as Progress);
+    ({ steps, end, error } = (await ask(layout, shape, '/look', { id })) as RestoreProgress);
   }
   if (isJson) console.log(JSON.stringify({ backup, plan, ...end, error }, null, 2));
   if (end === undefined) {

@@ -2,7 +2,7 @@
  * `kontiki secrets`: shows and changes how Secrets are encrypted at rest. It rotates the key, adds other resources, and
  * purges data left in older forms.
  */
-import { backupKeyText } from '#src/backups/backup-key.ts';
+import { formatBackupKeyFile } from '#src/backups/backup-key.ts';
 import type { SealingReport } from '#src/server/registry/encryption/orders.ts';
 import { outputTo } from '#src/host/output-file.ts';
 import { isThere } from '#src/host/cluster-files.ts';
@@ -53,7 +53,7 @@ async function ask(layout: Layout, method: string, path: string, body: unknown =
 
 /** The text of the key file for backups of the running cluster. */
 export async function keyOfCluster(layout: Layout): Promise<string> {
-  return backupKeyText((await ask(layout, 'GET', `${PATH}/key`)) as { clusterId: string; clusterKey: string });
+  return formatBackupKeyFile((await ask(layout, 'GET', `${PATH}/key`)) as { clusterId: string; clusterKey: string });
 }
 
 async function writeKey(layout: Layout, file: string): Promise<number> {

@@ -10,11 +10,11 @@ import { keysAt } from '#src/cluster/own-key.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import { outputTo, type Write } from '#src/host/output-file.ts';
-import { backupKeyId, backupKeyText, readBackupKey } from '#src/backups/backup-key.ts';
-import { backupChunks, type OpenBackup, openBackup } from '#src/backups/backup.ts';
+import { backupKeyId, formatBackupKeyFile, readBackupKey } from '#src/backups/backup-key.ts';
+import { backupChunks, openBackup, type VerifiedBackup } from '#src/backups/backup.ts';
 import { isNodeName, NODE_NAME } from '#src/node/config.ts';
 import { committedIn, endOf, readLog, type ReadLog, storeOf } from '#src/node/stopped-node-data.ts';
-import { storeFrom } from '#src/backups/read-store.ts';
+import { loadStoreFromBackup } from '#src/backups/read-store.ts';
 import { bestFirst, leaderlessIn, readCredentials, reasonOf } from '../local/admin.ts';
 import { missingOf, openDirectory, PODS_OF_LOST } from '../local/data-directory.ts';
 import { type Layout, layoutOf, readCluster } from '../local/layout.ts';
@@ -192,7 +192,7 @@ async function saveOffline(directory: string, write: Write): Promise<string> {
           'but it may have been acknowledged; another node may have more, and a backup of the running cluster has every acknowledged write',
       );
     const { clusterKey } = keysAt(opened.keys, store);
-    return backupKeyText({ clusterId: opened.identity.clusterId, clusterKey });
+    return formatBackupKeyFile({ clusterId: opened.identity.clusterId, clusterKey });
   } finally {
     await opened.disk.unlock();
   }
@@ -209,7 +209,7 @@ function notWhole(path: string, why: string): Fault {
   return new Fault('CLI_NOT_WHOLE', `${path} is damaged or incomplete: ${why}; ${next}`, 'elsewhere');
 }
 
-async function opening<T>(file: string, use: (backup: OpenBackup, bytes: number) => Promise<T>): Promise<T> {
+async function opening<T>(file: string, use: (backup: VerifiedBackup, bytes: number) => Promise<T>): Promise<T> {
   if (!isThere(file)) throw new Fault('CLI_NO_FILE', `${file} does not exist`, 'never');
   const facts = statSync(file);
   if (facts.isDirectory())
@@ -232,7 +232,7 @@ async function opening<T>(file: string, use: (backup: OpenBackup, bytes: number)
 
 async function printSummary(file: string, isJson: boolean, name = file): Promise<void> {
   await opening(file, async ({ header, body }, bytes) => {
-    const store = await storeFrom(body());
+    const store = await loadStoreFromBackup(body());
     const keys = store.range({ from: '', to: '~~', ...FIRST_KEY }).count;
     const { clusterId, node, takenAtMs, revision, index, term, voters } = header;
     if (isJson) {
@@ -287,7 +287,7 @@ async function restore(args: string[]): Promise<number> {
   }
   return await opening(file, async ({ header, body }) => {
     const clusterKey = header.clusterKey ?? keyForBackup(file, header, textFlag(flags, 'key', ''));
-    const store = await storeFrom(body());
+    const store = await loadStoreFromBackup(body());
     const node = { name, host, port, peerPort, runtime: 'auto' } as const;
     const identity = await buildRestoredNode(directory, {
       store,

@@ -9,7 +9,7 @@ import {
   SETTINGS_NAMESPACE,
   whichCounts,
 } from '#src/client/cluster-settings.ts';
-import { type BackupRecord, STATUS_NAME } from '#src/backups/record.ts';
+import { BACKUP_STATUS_CONFIG_MAP, type BackupRecord } from '#src/backups/record.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 import { asTyped } from '../self.ts';
 import { askNode, readCredentials } from './admin.ts';
@@ -34,7 +34,7 @@ export async function scheduledBackups(layout: Layout, shape: Shape, node: strin
 export async function readBackupRecord(layout: Layout, shape: Shape, node: string): Promise<BackupRecord | undefined> {
   const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
   if (asked === undefined) return undefined;
-  const path = `/api/v1/namespaces/${SETTINGS_NAMESPACE}/configmaps/${STATUS_NAME}`;
+  const path = `/api/v1/namespaces/${SETTINGS_NAMESPACE}/configmaps/${BACKUP_STATUS_CONFIG_MAP}`;
   const found = await askNode(readCredentials(layout), asked, { method: 'GET', path, timeoutMs: ANSWER_MS_MAX });
   return (found as { data?: BackupRecord } | undefined)?.data;
 }

@@ -9,9 +9,9 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { backupChunks } from '#src/backups/backup.ts';
-import { keepBackup } from '#src/backups/write-and-prune.ts';
-import { encoded, signed } from '#src/backups/s3-signature.ts';
-import { s3Target } from '#src/backups/s3-target.ts';
+import { writeAndPruneBackups } from '#src/backups/write-and-prune.ts';
+import { encodeS3Component, signS3Request } from '#src/backups/s3-signature.ts';
+import { createS3BackupTarget } from '#src/backups/s3-target.ts';
 import type { BackupTarget } from '#src/backups/target.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 import { steadyAt } from '#test/support/clock-reading.ts';
@@ -59,7 +59,7 @@ const targetOf = ({
   virtualHost = false,
   fetch = (async (asked) => await http.fetch(asked)) as Fetch,
 } = {}): BackupTarget =>
-  s3Target({
+  createS3BackupTarget({
     settings: { endpoint: at, bucket, prefix: 'a/b/', region: 'us-east-1', virtualHost },
     credentials: { accessKeyId, secretAccessKey: 'S3RVER', region: 'us-east-1' },
     http: { fetch },
@@ -77,7 +77,7 @@ test.serial(
   async (t) => {
     const target = targetOf();
     const keep = (clusterId: string, day: number) =>
-      keepBackup({ target, settings: { keep: 2 }, clusterId, now: steadyAt(day * DAY_MS), chunks: chunks() });
+      writeAndPruneBackups({ target, settings: { keep: 2 }, clusterId, now: steadyAt(day * DAY_MS), chunks: chunks() });
     await keep('other000-1', 1);
     for (const day of [2, 3, 4]) t.is((await keep(CLUSTER, day)).trouble, undefined);
     t.deepEqual(await target.list(), [
@@ -215,14 +215,14 @@ for (const [path, query, more, signature] of EXAMPLES)
     const request = { method: 'GET', url, query, headers: more, body: new Uint8Array(), atMs: Date.UTC(2013, 4, 24) };
     const accessKeyId = 'AKIAIOSFODNN7EXAMPLE';
     const secretAccessKey = 'wJalrXUtnFEMI/K7MDENG/bPxRfiCYEXAMPLEKEY';
-    const { headers } = signed(request, { accessKeyId, secretAccessKey, region: 'us-east-1' }, (bytes) =>
+    const { headers } = signS3Request(request, { accessKeyId, secretAccessKey, region: 'us-east-1' }, (bytes) =>
       crypto.sha256(bytes),
     );
     t.true(headers['authorization']?.endsWith(`Signature=${signature}`));
   });
 
 test('S3 object names are percent-encoded as the signature requires', (t) => {
-  t.is(encoded("a b(c)*'!~-_.é/"), 'a%20b%28c%29%2A%27%21~-_.%C3%A9%2F');
+  t.is(encodeS3Component("a b(c)*'!~-_.é/"), 'a%20b%28c%29%2A%27%21~-_.%C3%A9%2F');
 });
 
 test('an S3 listing follows all pages, and fails if they never end or the continuation token is missing', async (t) => {

@@ -10,7 +10,7 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
 import { lockedKeys } from '#src/host/locked-keys.ts';
 import type { BackupHeader } from '#src/backups/backup.ts';
-import { backupKeyId, backupKeyText } from '#src/backups/backup-key.ts';
+import { backupKeyId, formatBackupKeyFile } from '#src/backups/backup-key.ts';
 
 const KEY = 'ab'.repeat(32);
 const header = { clusterId: 'c', keyId: backupKeyId(KEY) } as BackupHeader;
@@ -41,11 +41,11 @@ test.serial(
 
 test('saveBackupKey writes the key with mode 0600, accepts the same key again, and never overwrites a different one', async (t) => {
   const backup = join(directory, 'backup');
-  const path = await saveBackupKey(backup, backupKeyText({ clusterId: 'c', clusterKey: KEY }));
+  const path = await saveBackupKey(backup, formatBackupKeyFile({ clusterId: 'c', clusterKey: KEY }));
   t.is(statSync(path).mode & 0o777, 0o600);
-  t.is(await saveBackupKey(backup, backupKeyText({ clusterId: 'restored', clusterKey: KEY })), path);
+  t.is(await saveBackupKey(backup, formatBackupKeyFile({ clusterId: 'restored', clusterKey: KEY })), path);
   t.is(keyForBackup(backup, header, ''), KEY);
-  const other = backupKeyText({ clusterId: 'c', clusterKey: 'cd'.repeat(32) });
+  const other = formatBackupKeyFile({ clusterId: 'c', clusterKey: 'cd'.repeat(32) });
   await t.throwsAsync(saveBackupKey(backup, other), { code: 'CLI_FILE_EXISTS', message: /the backup is saved, but/ });
   t.is(keyForBackup(backup, header, ''), KEY);
 });

@@ -3,7 +3,7 @@
  * failed or was killed is started again. A restore has no cache and no watch, so the stale-state and missed-state
  * faults do not apply.
  */
-import { planForget, planRestore, planUndo, type Restore } from '#src/backups/restore.ts';
+import { planForgetSavedStates, planRestore, planRestoreUndo, type PreparedRestore } from '#src/backups/restore.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import { withTurns } from '#src/cli/sim/event-loop.ts';
@@ -107,12 +107,12 @@ const contentOf =
 function restorer(shared: Shared): Program {
   return ({ clientOf, clock, random }) => {
     const local = { client: clientOf('admin'), clock, to: 'shop' };
-    const plans: Record<(typeof TASKS)[number], () => Promise<Restore>> = {
+    const plans: Record<(typeof TASKS)[number], () => Promise<PreparedRestore>> = {
       restore: () => planRestore({ ...local, ...shared.saved, uuid: () => random.uuid() }),
       // A restore that is restarted after its last write counts as a second restore, and an undo without a number would
       // revert only that one.
-      undo: () => planUndo({ ...local, number: 1 }),
-      forget: () => planForget(local),
+      undo: () => planRestoreUndo({ ...local, number: 1 }),
+      forget: () => planForgetSavedStates(local),
     };
     const isDone = async (task: (typeof TASKS)[number]): Promise<boolean> => {
       try {

@@ -3,7 +3,7 @@ import test, { type ExecutionContext } from 'ava';
 import { readIdentity } from '#src/cluster/identity.ts';
 import { ApiClient } from '#src/lab/sim/api-client.ts';
 import { applyAlone } from '#src/node/rebuild.ts';
-import { storeFrom } from '#src/backups/read-store.ts';
+import { loadStoreFromBackup } from '#src/backups/read-store.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { createSimCluster } from '#src/lab/sim/cluster.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
@@ -86,7 +86,7 @@ let saved: Promise<Saved> | undefined;
 
 async function play(change: (store: Store, of: Saved['header']) => void): Promise<RehearsalResult> {
   const { chunks, header } = await (saved ??= save());
-  const store = await storeFrom(chunks);
+  const store = await loadStoreFromBackup(chunks);
   const given = { ...header };
   change(store, given);
   const options = { store, header: given, crypto: { ...made, ...SEALING }, settle: settled };

@@ -11,7 +11,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ValidationCauses } from '#src/api/validation/causes.ts';
 import { validatorsOfKind } from '#src/api/validation/rules.ts';
-import { restoring } from '#src/backups/restore-executor.ts';
+import { withRestoreValidation } from '#src/backups/restore-executor.ts';
 import { messageOf } from '#src/base/fault.ts';
 import { share, wrongValues } from '#test/kubernetes/requests/fields.ts';
 import { definition, KINDS, version } from '#test/kubernetes/requests/objects.ts';
@@ -22,7 +22,7 @@ import { core, DEPLOYMENTS, object, pod, PODS, refusal } from './admission/suppo
 
 const place = { namespace: 'default' };
 const RESTORER = { user: 'system:apiserver', groups: ['system:masters'] };
-const restorer = ({ registry }: Pick<ApiFixture, 'registry'>) => restoring(registry.clientFor(RESTORER));
+const restorer = ({ registry }: Pick<ApiFixture, 'registry'>) => withRestoreValidation(registry.clientFor(RESTORER));
 const merge = (body: object) => ({ type: 'merge', body }) as const;
 
 async function restoreChangeAndDelete(f: ApiFixture, kind: ApiKind, old: KubeObject): Promise<void> {
