@@ -5,7 +5,7 @@
  * Read next: machine.ts (the arguments of guards, actions and delays), docs/developers/laboratory.md.
  */
 import type { AnyStateMachine } from 'xstate';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { deploymentMachine } from './deployment/life.ts';
 import { jobMachine } from './job/life.ts';
@@ -119,7 +119,7 @@ function checked(
       try {
         answer = typeof own === 'function' ? run(() => own(situation) as unknown) : own;
       } catch (error) {
-        fail(`${path} threw: ${messageOf(error)}`);
+        fail(`${path} threw: ${errorMessageOf(error)}`);
       }
       return isValid(answer, name) ? answer : fail(`${path} returned ${textOf(answer)}; it must return ${wanted}`);
     };

@@ -23,7 +23,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { AUTOSCALERS, type ResourceRef } from '#src/api/resources.ts';
 import { parseLabelSelector } from '#src/api/selectors.ts';
 import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { objectKey } from '#src/client/object-copy.ts';
 import { createMetricReader } from './metric-readings.ts';
 
@@ -160,7 +160,7 @@ async function rescale(
     return undefined;
   } catch (error) {
     if (isFenced(error)) throw error;
-    return messageOf(error);
+    return errorMessageOf(error);
   }
 }
 
@@ -197,7 +197,7 @@ async function targetOf(
     const everywhere = isLocalClusterView(localClusterView(object)) && here > 0 ? { everywhere: replicas / here } : {};
     return { resource, replicas, present, selector, ...everywhere };
   } catch (error) {
-    return { error: messageOf(error) };
+    return { error: errorMessageOf(error) };
   }
 }
 

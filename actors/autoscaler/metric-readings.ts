@@ -8,7 +8,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { MetricIdentifier, MetricSpec } from '#src/api/objects/autoscaling-v2.ts';
 import { parseQuantity, quantityMilliValue } from '#src/api/quantity.ts';
 import { formatLabelSelector } from '#src/api/selectors.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { MetricReading } from './metrics.ts';
 import type { PodReading } from './replicas.ts';
 
@@ -119,7 +119,7 @@ export function createMetricReader(
     } catch (error) {
       const isResource = resource !== undefined || containerResource !== undefined;
       const from = isResource ? 'unable to fetch metrics from resource metrics API: ' : '';
-      return { error: `${from}${messageOf(error)}` };
+      return { error: `${from}${errorMessageOf(error)}` };
     }
   };
 }
@@ -138,7 +138,7 @@ async function valuesOf(
     try {
       answer = await context.readApi?.(api.group, version, path);
     } catch (error) {
-      throw new Error(`unable to fetch metrics from ${name} metrics API: ${messageOf(error)}`, { cause: error });
+      throw new Error(`unable to fetch metrics from ${name} metrics API: ${errorMessageOf(error)}`, { cause: error });
     }
     if (answer === undefined) continue;
     const { items } = answer as { items?: unknown };

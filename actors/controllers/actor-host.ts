@@ -13,7 +13,7 @@ import { type LifecycleEvent, planExecutorMachine, type WriteStatusIntent } from
 import type { ActorIntent, ActorObservation, IntentFailure, ReconcilePlan } from '#actors/plan.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -321,7 +321,7 @@ class Host<I extends ActorIntent> implements ActorHost {
       return;
     }
     const wasBackingOff = actor.state === 'backingOff';
-    const message = messageOf(error);
+    const message = errorMessageOf(error);
     // A conflict only means that the cache was stale. The next reconcile repairs it, so the operator needs no warning.
     const isStale = isApiError(error, 'Conflict') || isApiError(error, 'NotFound');
     this.#log[isStale ? 'debug' : 'warn']('an intent failed', { key, intent: intent.kind, error: message });

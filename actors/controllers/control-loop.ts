@@ -6,7 +6,7 @@
 import { isApiError, type StatusReason } from '#src/api/api-error.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { isFenced } from './actor-host.ts';
 import type { ControllerContext } from './context.ts';
 import { createWorkQueue } from './work-queue.ts';
@@ -78,7 +78,7 @@ export function createKeyedLoop(context: ControllerContext, parts: KeyedLoopOpti
   const refresh = (): void => {
     if (term === 0) return;
     queue.addAll(keys()).catch((error: unknown) => {
-      log.error('not everything could be looked at', { queue: name, error: messageOf(error) }, NOT_LISTED);
+      log.error('not everything could be looked at', { queue: name, error: errorMessageOf(error) }, NOT_LISTED);
     });
   };
   return {
@@ -120,7 +120,8 @@ export function createSweepLoop(
     clock,
     look: () => sweep(office),
     pauseMs: config.sweepMs,
-    failed: (error) => log.warn('a sweep failed; the next one tries again', { sweep: name, error: messageOf(error) }),
+    failed: (error) =>
+      log.warn('a sweep failed; the next one tries again', { sweep: name, error: errorMessageOf(error) }),
     log,
     problem: {
       part: `controller ${name}`,

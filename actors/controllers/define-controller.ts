@@ -12,7 +12,7 @@ import { localClusterView } from '#src/api/local-share.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { objectKey } from '#src/client/object-copy.ts';
-import { watchClock } from '#src/base/stored-time.ts';
+import { watchClockJumps } from '#src/base/stored-time.ts';
 import { type ActorHost, type ActorKind, createActorHost } from './actor-host.ts';
 import {
   buildStatusWrite,
@@ -99,7 +99,7 @@ function controllerOf<T extends KubeObject, Input, I extends ActorIntent>(
         return object && localClusterView(object);
       };
       const notes = createNotes(context, definition);
-      const readClock = watchClock(clock);
+      const readClock = watchClockJumps(clock);
       const host = createActorHost<I>({
         kind: {
           kind: definition.kind,

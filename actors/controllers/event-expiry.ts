@@ -2,7 +2,7 @@
 import type { Event } from '#src/api/objects/event.ts';
 import { EVENTS } from '#src/api/resources.ts';
 import { batchSizeOf, type Client, type Write } from '#src/client/client.ts';
-import { expiredBeforeMs, isInFuture, watchClock } from '#src/base/stored-time.ts';
+import { expiredBeforeMs, isInFuture, watchClockJumps } from '#src/base/stored-time.ts';
 import type { ControllerContext } from './context.ts';
 import { type ControlLoop, createSweepLoop } from './control-loop.ts';
 
@@ -36,7 +36,7 @@ interface Oldest {
  */
 export function expireEvents(context: ControllerContext): ControlLoop {
   const { client, clock, config } = context;
-  const readClock = watchClock(clock);
+  const readClock = watchClockJumps(clock);
   let oldest: Oldest = { events: [], throughMs: 0 };
   return createSweepLoop(context, 'events', async (term) => {
     const now = readClock();

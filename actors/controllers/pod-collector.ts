@@ -5,7 +5,7 @@
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { NODES } from '#src/api/resources.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { Write } from '#src/client/client.ts';
 import type { ControllerContext } from './context.ts';
@@ -62,7 +62,7 @@ export function collectPods(context: ControllerContext): ControlLoop {
     } catch (error) {
       context.log.scope('sweeps').info('the Pods of a node that is gone wait for the next sweep', {
         node: name,
-        error: messageOf(error),
+        error: errorMessageOf(error),
       });
     }
   }

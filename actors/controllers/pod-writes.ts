@@ -3,7 +3,7 @@ import { formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal, observedGenerationOf } from '#src/api/pod-state.ts';
 import { PODS } from '#src/api/resources.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Write } from '#src/client/client.ts';
 import type { IntentContext } from './acts.ts';
 
@@ -27,7 +27,7 @@ export async function createPodsAtOnce<T extends KubeObject>(
   for (const { metadata } of written)
     act.note({ type: 'Normal', reason: 'SuccessfulCreate', message: `Created pod: ${metadata?.name ?? ''}` });
   if (refusal === undefined) return;
-  act.note({ type: 'Warning', reason: 'FailedCreate', message: `Error creating: ${messageOf(refusal)}` });
+  act.note({ type: 'Warning', reason: 'FailedCreate', message: `Error creating: ${errorMessageOf(refusal)}` });
   throw refusal;
 }
 
@@ -42,7 +42,7 @@ export async function deletePods<T extends KubeObject>(
   for (const { metadata } of written)
     act.note({ type: 'Normal', reason: 'SuccessfulDelete', message: `Deleted pod: ${metadata?.name ?? ''}` });
   if (refusal === undefined) return;
-  act.note({ type: 'Warning', reason: 'FailedDelete', message: `Error deleting: ${messageOf(refusal)}` });
+  act.note({ type: 'Warning', reason: 'FailedDelete', message: `Error deleting: ${errorMessageOf(refusal)}` });
   throw refusal;
 }
 

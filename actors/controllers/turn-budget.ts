@@ -3,7 +3,7 @@
  * slice each, some thirty queues would delay consensus by 100 ms.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
-import { Slices } from '#src/base/slices.ts';
+import { TimeSlicer } from '#src/base/slices.ts';
 
 /**
  * Returns true if work may still begin in this event-loop turn. If not, `resume` is called in a later turn; waiting
@@ -21,7 +21,7 @@ export function eventLoopBudgetFor(clock: Clock): TurnBudget {
 }
 
 function createBudget(clock: Clock): TurnBudget {
-  const slice = new Slices(clock, Infinity);
+  const slice = new TimeSlicer(clock, Infinity);
   /** Whether work has begun in this turn. */
   let hasBegun = false;
   const waiting = new Set<() => void>();

@@ -6,8 +6,8 @@
 import { backoffMs } from '#src/base/backoff.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { Slices } from '#src/base/slices.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { TimeSlicer } from '#src/base/slices.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { eventLoopBudgetFor } from './turn-budget.ts';
@@ -161,9 +161,14 @@ export function createWorkQueue(setup: QueueSetup): WorkQueue {
     let delayMs = Math.min(Math.max(KEY_INTERVAL_MS, BUSY_WAVES * busyMs), KEY_INTERVAL_MS_MAX);
     if (error !== undefined) {
       meters.retried();
-      log.problems.failed(problem, messageOf(error), name);
+      log.problems.failed(problem, errorMessageOf(error), name);
       delayMs = backoffMs({ firstMs: KEY_RETRY_MIN_MS, maxMs: KEY_RETRY_MAX_MS }, key.failures);
-      log.warn('handling failed; trying again', { queue: setup.name, key: name, delayMs, error: messageOf(error) });
+      log.warn('handling failed; trying again', {
+        queue: setup.name,
+        key: name,
+        delayMs,
+        error: errorMessageOf(error),
+      });
     } else if (!isDirty) {
       keys.delete(name);
       return;
@@ -186,7 +191,7 @@ export function createWorkQueue(setup: QueueSetup): WorkQueue {
     add,
     async addAll(names) {
       const ofRun = run;
-      const slices = new Slices(clock, Infinity);
+      const slices = new TimeSlicer(clock, Infinity);
       for (const name of names) {
         add(name);
         if (slices.isOver(1)) await slices.next();

@@ -8,7 +8,7 @@ import { CONTROLLER_INDEX } from '#actors/controllers/informers.ts';
 import { CRON_JOBS, JOBS } from '#src/api/resources.ts';
 import { controllerReference, deepEqual, formatTime } from '#src/api/object.ts';
 import { type CronSchedule, parseCron } from '#src/api/cron.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 import type { PlanContext, PlannedEvent, ReconcilePlan } from '../plan.ts';
 import type { StateTable } from '../life.ts';
@@ -117,7 +117,7 @@ function scheduleOf({ spec }: CronJob): Schedule | { refusal: PlannedEvent } {
   } catch (error) {
     return refuse(
       'UnparseableSchedule',
-      `unparseable schedule: ${JSON.stringify(spec?.schedule)} : ${messageOf(error)}`,
+      `unparseable schedule: ${JSON.stringify(spec?.schedule)} : ${errorMessageOf(error)}`,
     );
   }
 }

@@ -9,7 +9,7 @@ import { controllerOf, controllerReference } from '#src/api/object.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
 import { DEPLOYMENTS, REPLICA_SETS } from '#src/api/resources.ts';
 import { REVISION_ANNOTATION } from '#src/api/well-known.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Write } from '#src/client/client.ts';
 import { type DeploymentInput, observeDeployment } from './facts.ts';
 import { type DeploymentIntent, deploymentMachine } from './life.ts';
@@ -85,7 +85,7 @@ export const deploymentController = defineMachineController<Deployment, Deployme
         // The existing ReplicaSet is either ours and not yet in the cache, or another owner's. The next plan finds out
         // which.
         if (isApiError(error, 'AlreadyExists')) return;
-        const message = `Failed to create new replica set "${name}": ${messageOf(error)}`;
+        const message = `Failed to create new replica set "${name}": ${errorMessageOf(error)}`;
         act.note({ type: 'Warning', reason: 'ReplicaSetCreateError', message });
         throw error;
       }

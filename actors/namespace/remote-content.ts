@@ -7,7 +7,7 @@ import type { ApiServiceObject } from '#actors/controllers/api-services.ts';
 import type { CallAggregatedApi, ControllerContext } from '#actors/controllers/context.ts';
 import { findCondition } from '#src/api/object.ts';
 import { resourceName } from '#src/api/resources.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { NamespaceSweep } from './namespace-content.ts';
 
 /**
@@ -56,7 +56,7 @@ export async function sweepRemoteContent(sweeping: RemoteSweeping): Promise<Omit
       for (const finalizer of items.flatMap((item) => item.metadata?.finalizers ?? []))
         swept.finalizers[finalizer] = (swept.finalizers[finalizer] ?? 0) + 1;
     } catch (error) {
-      failures.push(`${resourceName(remote)}: ${messageOf(error)}`);
+      failures.push(`${resourceName(remote)}: ${errorMessageOf(error)}`);
     }
   }
   return { ...swept, failures, undiscovered };

@@ -9,7 +9,7 @@ import type { Informers } from '#actors/controllers/informers.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { shortNodeGraceMs } from '#src/api/node-grace.ts';
 import { NODES } from '#src/api/resources.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -93,7 +93,8 @@ export function createNodeHeartbeatMonitor(setup: {
     look: runConfirmationRound,
     pauseMs: pauseMs(),
     log,
-    failed: (error: unknown) => log.debug('the silence of nodes is not confirmed yet', { error: messageOf(error) }),
+    failed: (error: unknown) =>
+      log.debug('the silence of nodes is not confirmed yet', { error: errorMessageOf(error) }),
     problem: {
       part: 'node-health',
       effect: 'Nodes that have failed stay Ready, and their Pods are not replaced.',

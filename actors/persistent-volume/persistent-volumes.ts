@@ -18,7 +18,7 @@ import { CSI_FINALIZER } from '#src/api/csi-volumes.ts';
 import type { PersistentVolume, PersistentVolumeClaim, VolumeAttachment } from '#src/api/objects/storage.ts';
 import { CSI_NODES, PERSISTENT_VOLUMES, VOLUME_ATTACHMENTS, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { LOCAL_PATH_DRIVER, LOCAL_PATH_NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Client } from '#src/client/client.ts';
 import { PERSISTENT_VOLUME_STATES } from './life.ts';
 import {
@@ -74,7 +74,7 @@ export const persistentVolumeController = defineController<
         const request = { volumeId: volumeHandle, secrets: await readCsiSecret(context, { name, namespace }) };
         await callDriver(context, { node, driver, method: 'DeleteVolume', request });
       } catch (error) {
-        note({ type: 'Warning', reason: 'VolumeFailedDelete', message: messageOf(error) });
+        note({ type: 'Warning', reason: 'VolumeFailedDelete', message: errorMessageOf(error) });
         throw error;
       }
       const finalizers = (object.metadata.finalizers ?? []).filter((one) => one !== CSI_FINALIZER);

@@ -10,7 +10,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import { batchSizeOf, type Write, type Client } from '#src/client/client.ts';
 import { createEventRecorder, type EventNote, type EventRecorder } from '#src/client/event-recorder.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { PodInfo } from './pod-info.ts';
 import { DEFAULT_PROFILE } from './profiles.ts';
 import { writeUntilOutcomeKnown, type LeaderWriteContext } from './sure-writes.ts';
@@ -81,14 +81,14 @@ export function createPodBinder(setup: { client: Client; clock: Clock; log: Log;
     try {
       const results = await client.batch([...writes], { term });
       const failed = results.find((result) => !result.ok);
-      if (failed?.ok === false) log.debug('a Pod could not be written', { error: messageOf(failed.error) });
+      if (failed?.ok === false) log.debug('a Pod could not be written', { error: errorMessageOf(failed.error) });
     } catch (error) {
-      log.debug('Pods could not be written', { error: messageOf(error) });
+      log.debug('Pods could not be written', { error: errorMessageOf(error) });
     }
   };
   const refused: PodBinder['refused'] = (binding, error, failed) => {
     if (!isApiError(error, 'NotFound'))
-      log.warn('a binding failed', { pod: binding.info.key, error: messageOf(error) }, NOT_BOUND);
+      log.warn('a binding failed', { pod: binding.info.key, error: errorMessageOf(error) }, NOT_BOUND);
     failed(binding);
   };
   /** Sends all open bindings, and removes those whose outcome is known from `open`. */
@@ -127,7 +127,7 @@ export function createPodBinder(setup: { client: Client; clock: Clock; log: Log;
         const pods = [...open].slice(0, 10).map(({ info }) => info.key);
         log.warn('nobody knows whether Pods were bound; their nodes keep the room until that is clear', {
           pods: pods.join(', '),
-          error: messageOf(error),
+          error: errorMessageOf(error),
         });
       };
       const write = (isInDoubt: boolean) => attempt(open, errand.term, isInDoubt, settle);

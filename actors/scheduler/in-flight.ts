@@ -3,7 +3,7 @@
  * that the next batches are large. It does not wait for batches with an unknown outcome ("in doubt"), which may take
  * minutes to resolve.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
@@ -34,7 +34,9 @@ export class InFlightBindings {
   send(work: (doubted: () => void) => Promise<void>): void {
     const doubt = Promise.withResolvers<void>();
     const ended: Promise<void> = work(doubt.resolve)
-      .catch((error: unknown) => this.#log.error('a batch of bindings failed', { error: messageOf(error) }, NOT_BOUND))
+      .catch((error: unknown) =>
+        this.#log.error('a batch of bindings failed', { error: errorMessageOf(error) }, NOT_BOUND),
+      )
       .finally(() => this.#open.delete(ended));
     this.#open.add(ended);
     const awaited: Promise<void> = Promise.race([ended, doubt.promise]).finally(() => this.#awaited.delete(awaited));

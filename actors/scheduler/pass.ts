@@ -3,7 +3,7 @@
  * batches.
  * Read next: placer.ts (makes the decisions).
  */
-import { Slices } from '#src/base/slices.ts';
+import { TimeSlicer } from '#src/base/slices.ts';
 import type { PodBinding } from './binder.ts';
 import { InFlightBindings } from './in-flight.ts';
 import {
@@ -95,7 +95,7 @@ export function createSchedulingPass(setup: SchedulingPassSetup): SchedulingPass
 /** Creates the function that yields to the event loop once scheduling has used up a time slice. */
 function createPauses({ clock, deciding }: SchedulingPassSetup): { begin: () => void; between: YieldIfDue } {
   const { search } = deciding;
-  const slice = new Slices(clock, Infinity);
+  const slice = new TimeSlicer(clock, Infinity);
   const begin = (): void => {
     search.asked = 0;
     slice.restart();

@@ -2,10 +2,10 @@
  * Makes the decisions for a batch of Pods. It uses the configured policy, and falls back to the built-in plugins if
  * there is none, if it fails, or if its decision cannot be carried out. The shadow policy receives the same Pods.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { Policies } from '#src/base/ports/policies.ts';
+import type { PolicyRunner } from '#src/base/ports/policies.ts';
 import type { SchedulerClusterWatch } from './cluster-watch.ts';
 import {
   schedulePodGroup,
@@ -68,7 +68,7 @@ export function createPodPlacer(setup: {
   deciding: Omit<SchedulingContext, 'budgets'>;
   clock: Clock;
   log: Log;
-  policies?: Policies | undefined;
+  policies?: PolicyRunner | undefined;
   files?: PolicyFiles | undefined;
   settings?: SchedulerSettings | undefined;
   /** Called when the policy for this scheduler name has changed. */
@@ -176,9 +176,11 @@ function refuseAfterError(
   error: unknown,
   { watch, log }: { watch: SchedulerClusterWatch; log: Log },
 ): SchedulingDecision[] {
-  log.warn('a Pod could not be placed', { pod: pods[0]?.key ?? '', error: messageOf(error) });
+  log.warn('a Pod could not be placed', { pod: pods[0]?.key ?? '', error: errorMessageOf(error) });
   for (const { key } of pods) watch.restore(key);
-  return pods.map(() => ({ refused: { message: `the scheduler failed on this Pod: ${messageOf(error)}`, by: [] } }));
+  return pods.map(() => ({
+    refused: { message: `the scheduler failed on this Pod: ${errorMessageOf(error)}`, by: [] },
+  }));
 }
 
 async function byDefault(

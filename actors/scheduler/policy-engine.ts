@@ -14,7 +14,7 @@ import type {
   StorageClass,
   VolumeAttachment,
 } from '#src/api/objects/storage.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { PolicyEngine } from '#src/base/ports/policies.ts';
 import { schedulePodGroup, type SchedulingDecision } from './decide.ts';
 import { type DeviceLists, DeviceTracker } from './devices/devices.ts';
@@ -115,7 +115,7 @@ export function createEngine(exported: unknown): PolicyEngine {
         try {
           return { decisions: schedulePodGroup({ ...group, pods: pods.map(buildPodInfo) }, asked, deciding) };
         } catch (error) {
-          return { error: messageOf(error) };
+          return { error: errorMessageOf(error) };
         }
       });
       // Discard the nominations, which were only tentative. The real ones arrive with the next request.

@@ -4,10 +4,10 @@
  */
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
 import { Backoff } from '#src/base/backoff.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { Policies, PolicyRun } from '#src/base/ports/policies.ts';
+import type { PolicyRunner, RunningPolicy } from '#src/base/ports/policies.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import {
   type ClusterChanges,
@@ -57,7 +57,7 @@ export interface PolicyStatus {
 export interface PolicySlotSetup {
   file: string;
   mode: 'live' | 'shadow';
-  policies: Policies;
+  policies: PolicyRunner;
   clock: Clock;
   log: Log;
   snapshot: SchedulerSnapshot;
@@ -73,7 +73,7 @@ export interface PolicySlotSetup {
 const NO_DEVICES = { claims: [], classes: [], slices: [] };
 
 interface Running {
-  run: PolicyRun;
+  run: RunningPolicy;
   schedulerName: string;
   follower: SnapshotFollower;
   hasStorage: boolean;
@@ -160,7 +160,7 @@ export class PolicySlot {
     this.#end();
     this.#backOff();
     this.#status = { ...this.#status, state: 'failed' };
-    this.report(messageOf(error));
+    this.report(errorMessageOf(error));
   }
 
   /** Sends the cluster's changes in chunks, until the rest is small enough to go with the next request. */
@@ -200,7 +200,7 @@ export class PolicySlot {
       if (round !== this.#round) return;
       // The running policy stays active.
       if (this.#running === undefined) this.#status = { ...this.#status, state: 'failed' };
-      if (this.#status.error !== messageOf(error)) this.report(messageOf(error));
+      if (this.#status.error !== errorMessageOf(error)) this.report(errorMessageOf(error));
     }
     // Send the changes periodically, so that they do not pile up for a policy that is seldom called.
     const running = this.#running;

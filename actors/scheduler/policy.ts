@@ -4,8 +4,8 @@
  */
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import { shown } from '#src/base/shape.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { formatUserValue } from '#src/base/shape.ts';
 import type { SchedulerPlugin, SchedulerProfile } from './framework.ts';
 import type { PodInfo } from './pod-info.ts';
 import { DEFAULT_PROFILE, PROFILES } from './profiles.ts';
@@ -72,7 +72,7 @@ const WEIGHT_MAX = 100;
 function wrong(where: string, value: unknown, want: string): Fault {
   // Suppress the rejection of this unused promise.
   if (value instanceof Promise) value.catch(() => undefined);
-  const actual = value === undefined ? 'missing' : shown(value);
+  const actual = value === undefined ? 'missing' : formatUserValue(value);
   return new Fault('POLICY_INVALID', `the policy's '${where}' is ${actual}; it must be ${want}`, 'never');
 }
 
@@ -151,7 +151,7 @@ function thrown(where: string, name: string, error: unknown): Fault {
   const at = place ? ` at ${place[1]}${place[2]}` : '';
   return new Fault(
     'POLICY_FAILED',
-    `the policy's '${where}' (${name}) threw${at}: ${messageOf(error)}`,
+    `the policy's '${where}' (${name}) threw${at}: ${errorMessageOf(error)}`,
     'never',
     error,
   );

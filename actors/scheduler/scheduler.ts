@@ -11,10 +11,10 @@ import { isPodTerminal } from '#src/api/pod-state.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
-import type { Policies } from '#src/base/ports/policies.ts';
+import type { PolicyRunner } from '#src/base/ports/policies.ts';
 import { createCache, type Cache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import { createPodBinder } from './binder.ts';
 import {
@@ -73,7 +73,7 @@ export interface SchedulerSetup {
   /** Returns the nodes with an in-sync copy of a replicated volume; undefined for other volumes. */
   wholeCopies?: SchedulerStorageView['wholeCopies'];
   /** The loader for configured policies; absent if only the built-in plugins are used. */
-  policies?: Policies | undefined;
+  policies?: PolicyRunner | undefined;
   /** The files of the settings `scheduler.policy` and `scheduler.shadow`. */
   files?: PolicyFiles | undefined;
   settings?: SchedulerSettings | undefined;
@@ -154,7 +154,7 @@ export function createScheduler(setup: SchedulerSetup): Scheduler {
       const thisRun = run;
       const work = term === 0 ? Promise.resolve() : pass.run(term, () => thisRun === run);
       void work
-        .catch((error: unknown) => log.error('a pass failed', { error: messageOf(error) }, PASS_FAILED))
+        .catch((error: unknown) => log.error('a pass failed', { error: errorMessageOf(error) }, PASS_FAILED))
         .finally(() => {
           isBusy = false;
           wake();

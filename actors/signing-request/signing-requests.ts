@@ -9,7 +9,7 @@ import { Fault } from '#src/base/fault.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { type Controller, defineController } from '#actors/controllers/define-controller.ts';
 import { SIGNING_REQUESTS } from '#src/api/resources.ts';
-import { expiryOf, readSigningRequest, type RequestedNames } from '#src/base/signing-request.ts';
+import { certificateExpiryMs, readSigningRequest, type RequestedNames } from '#src/base/signing-request.ts';
 import { untilExpiredMs } from '#src/base/stored-time.ts';
 import type { ClockedPlanContext, ReconcilePlan } from '../plan.ts';
 import type { StateTable } from '../life.ts';
@@ -156,7 +156,7 @@ function untilRemovalMs({ metadata, status }: CertificateSigningRequest, now: Cl
       ? after(metadata.creationTimestamp, PENDING_MS)
       : Number.POSITIVE_INFINITY;
   const expiryMs =
-    certificate === '' ? undefined : expiryOf(new TextDecoder().decode(Uint8Array.fromBase64(certificate)));
+    certificate === '' ? undefined : certificateExpiryMs(new TextDecoder().decode(Uint8Array.fromBase64(certificate)));
   const validMs = (expiryMs ?? Infinity) - (Date.parse(verdict.lastUpdateTime ?? '') || 0);
   return after(verdict.lastUpdateTime, Math.min(ANSWERED_MS, validMs));
 }

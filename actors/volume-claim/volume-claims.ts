@@ -28,7 +28,7 @@ import { parseQuantity, quantityWholeValue, compareQuantity } from '#src/api/qua
 import { claimDataSourceOf, SNAPSHOTS } from '#src/api/snapshots.ts';
 import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import type { Write } from '#src/client/client.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import {
   callDriver,
   watchCsiDrivers,
@@ -287,7 +287,7 @@ export const volumeClaimController = defineController<PersistentVolumeClaim, Vol
         recordEvent('Normal', 'ProvisioningSucceeded', `Successfully provisioned volume ${volume.metadata.name}`);
       } catch (error) {
         const name = storageClass.metadata.name ?? '';
-        const why = `failed to provision volume with StorageClass "${name}": ${messageOf(error)}`;
+        const why = `failed to provision volume with StorageClass "${name}": ${errorMessageOf(error)}`;
         if (!isApiError(error)) recordEvent('Warning', 'ProvisioningFailed', why);
         const chosen = object.metadata.annotations?.[SELECTED_NODE_ANNOTATION];
         const isTied =
@@ -325,7 +325,7 @@ export const volumeClaimController = defineController<PersistentVolumeClaim, Vol
         const grown: PersistentVolume = { ...volume, spec: { ...volume.spec, capacity } };
         await write([{ verb: 'update', resource: PERSISTENT_VOLUMES, object: grown }]);
       } catch (error) {
-        const message = `the volume cannot be made larger: ${messageOf(error)}`;
+        const message = `the volume cannot be made larger: ${errorMessageOf(error)}`;
         if (!isApiError(error)) note({ type: 'Warning', reason: 'VolumeResizeFailed', message });
         throw error;
       }

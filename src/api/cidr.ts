@@ -1,5 +1,5 @@
 /** Address ranges of IPv4 and IPv6. */
-import { ipv4Number, ipv6Number } from '#src/base/ip-numbers.ts';
+import { ipv4ToBigInt, ipv6ToBigInt } from '#src/base/ip-numbers.ts';
 import { isIpv4, isIpv6 } from './names.ts';
 
 export interface Cidr {
@@ -14,8 +14,8 @@ export function parseCidr(text: string): Cidr | undefined {
   const [address = '', prefixText, ...more] = text.split('/');
   if (more.length > 0 || prefixText === undefined || !/^(?:0|[1-9]\d{0,2})$/.test(prefixText)) return undefined;
   const prefix = Number(prefixText);
-  if (isIpv4(address)) return prefix > 32 ? undefined : { family: 4, address: ipv4Number(address), prefix };
-  if (isIpv6(address)) return prefix > 128 ? undefined : { family: 6, address: ipv6Number(address), prefix };
+  if (isIpv4(address)) return prefix > 32 ? undefined : { family: 4, address: ipv4ToBigInt(address), prefix };
+  if (isIpv6(address)) return prefix > 128 ? undefined : { family: 6, address: ipv6ToBigInt(address), prefix };
   return undefined;
 }
 

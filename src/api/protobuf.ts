@@ -7,7 +7,7 @@ import { decodeObject } from './decode.ts';
 import { requireTypeSchema, type FieldSchema, type TypeSchema } from './facts/facts.ts';
 import { typeNameOf } from './kinds.ts';
 import { timeFromUnix, ScalarProblem } from './scalars.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { ProtobufReader } from '#src/base/protobuf.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
 
@@ -46,7 +46,7 @@ export function decodeProtobuf(bytes: Uint8Array, fallback?: ExpectedBodyType): 
   } catch (error) {
     if (error instanceof ApiError) throw error;
     if (error instanceof ScalarProblem || error instanceof Fault) {
-      throw new ApiError(400, 'BadRequest', `the protobuf body cannot be decoded: ${messageOf(error)}`, {
+      throw new ApiError(400, 'BadRequest', `the protobuf body cannot be decoded: ${errorMessageOf(error)}`, {
         cause: error,
       });
     }

@@ -3,7 +3,14 @@
  * (as in metrics-server).
  */
 import { Fault } from '#src/base/fault.ts';
-import { isCount, isListOf, isShaped, isText, misfit, optional } from '#src/base/shape.ts';
+import {
+  findInvalidField,
+  isListOf,
+  isNonNegativeInteger,
+  isText,
+  matchesShape,
+  optionalCheck,
+} from '#src/base/shape.ts';
 import { formatGoDuration } from './human-duration.ts';
 import { formatTime, type KubeObject, type ObjectMeta } from './object.ts';
 import type { Pod } from './objects/pod.ts';
@@ -31,19 +38,19 @@ const PODS_MAX = 10_000;
 const CONTAINERS_MAX = 1000;
 const NAME_MAX = 253;
 
-const USAGE = { cpuNanos: isCount, memoryBytes: isCount };
+const USAGE = { cpuNanos: isNonNegativeInteger, memoryBytes: isNonNegativeInteger };
 const CONTAINER = { name: isText(NAME_MAX), ...USAGE };
-const POD = { uid: isText(NAME_MAX), containers: isListOf(isShaped(CONTAINER), CONTAINERS_MAX) };
+const POD = { uid: isText(NAME_MAX), containers: isListOf(matchesShape(CONTAINER), CONTAINERS_MAX) };
 const REPORT = {
-  atMs: isCount,
-  windowMs: isCount,
-  node: optional(isShaped(USAGE)),
-  pods: isListOf(isShaped(POD), PODS_MAX),
+  atMs: isNonNegativeInteger,
+  windowMs: isNonNegativeInteger,
+  node: optionalCheck(matchesShape(USAGE)),
+  pods: isListOf(matchesShape(POD), PODS_MAX),
 };
 
 /** Validates a usage report received from a node. @throws Fault USAGE_REPORT. */
 export function validateUsageReport(value: unknown): UsageReport {
-  const wrong = misfit(value, REPORT);
+  const wrong = findInvalidField(value, REPORT);
   if (wrong !== undefined) throw new Fault('USAGE_REPORT', `a report of usage has no good ${wrong}`, 'never');
   return value as UsageReport;
 }

@@ -10,7 +10,7 @@
 import { keysAt } from '#src/cluster/own-key.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { HttpResponse } from '#src/base/ports/http.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { createSha256, toHex } from '#src/base/sha256.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import { backupKeyId } from './backup-key.ts';
@@ -97,7 +97,7 @@ export async function sendBackup(
     }
   } catch (error) {
     // The store has a corrupt value. The file is left without its trailer, so reading it fails.
-    return abort(messageOf(error));
+    return abort(errorMessageOf(error));
   }
   response.end();
   return undefined;

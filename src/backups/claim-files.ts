@@ -4,7 +4,7 @@
  * call this.
  */
 import { LOCAL_PATH_DATA_DIRECTORY, LOCAL_PATH_HANDLE_PATTERN } from '#src/api/volume-binding.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { Archives, Volumes } from '#src/base/ports/volumes.ts';
 import {
@@ -40,7 +40,7 @@ export function serveClaimFileBackups(
   const serve = (stream: ByteStream, work: () => Promise<void>): void =>
     void work().then(
       () => stream.end(),
-      (error: unknown) => stream.cancel(messageOf(error)),
+      (error: unknown) => stream.cancel(errorMessageOf(error)),
     );
   peers.onStream(PACK, async (_from, id, stream) => {
     const path = await pathOf(id, true);
@@ -116,7 +116,7 @@ async function closing<T>(stream: ByteStream, work: () => Promise<T>): Promise<T
   try {
     return await work();
   } catch (error) {
-    stream.cancel(messageOf(error));
+    stream.cancel(errorMessageOf(error));
     throw error;
   }
 }

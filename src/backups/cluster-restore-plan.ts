@@ -20,7 +20,7 @@ import {
 import { HOSTNAME_LABEL } from '#src/api/well-known.ts';
 import { FIRST_KEY, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { isFault } from '#src/base/fault.ts';
-import type { Operation } from '#src/base/store/command.ts';
+import type { StoreOperation } from '#src/base/store/command.ts';
 import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
@@ -76,7 +76,7 @@ export interface ClusterRestorePlan extends BackupVolumePresence {
   volumes: VolumeRestoreOutcome[];
   notes: string[];
   /** The operations to apply to the store before the node's data directory is built from it. */
-  operations: Operation[];
+  operations: StoreOperation[];
 }
 
 export async function planClusterRestore(facts: ClusterRestoreInput): Promise<ClusterRestorePlan> {
@@ -114,7 +114,7 @@ export async function planClusterRestore(facts: ClusterRestoreInput): Promise<Cl
 }
 
 interface Part {
-  operations: Operation[];
+  operations: StoreOperation[];
   notes: string[];
 }
 
@@ -266,7 +266,7 @@ const userTaints = ({ spec }: Node): string[] =>
  * recreated.
  */
 function planPods(facts: ClusterRestoreInput): Part {
-  const operations: Operation[] = [];
+  const operations: StoreOperation[] = [];
   const stranded: string[] = [];
   for (const pod of listed<Pod>(facts, 'Pod')) {
     const { nodeName, ...spec } = pod.spec ?? { containers: [] };
@@ -309,9 +309,12 @@ function listed<T extends KubeObject>({ store, open }: ClusterRestoreInput, name
 const storeKeyOf = (kind: string, object: KubeObject): string =>
   objectKey(kindOf(kind), object.metadata?.namespace, nameOf(object));
 
-const remove = (kind: string, object: KubeObject): Operation => ({ type: 'delete', key: storeKeyOf(kind, object) });
+const remove = (kind: string, object: KubeObject): StoreOperation => ({
+  type: 'delete',
+  key: storeKeyOf(kind, object),
+});
 
-const put = (kind: string, object: KubeObject): Operation => ({
+const put = (kind: string, object: KubeObject): StoreOperation => ({
   type: 'put',
   key: storeKeyOf(kind, object),
   ...splitAroundRevision(object),

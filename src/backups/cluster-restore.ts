@@ -13,7 +13,7 @@ import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { NAMESPACES, NODES, PERSISTENT_VOLUMES, PODS } from '#src/api/resources.ts';
 import { AWAITS_RESTORE_ANNOTATION, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { found, type Client } from '#src/client/client.ts';
@@ -125,7 +125,7 @@ async function fillVolumes(options: ClusterRestoreOptions): Promise<Map<string, 
       await client.patch(PERSISTENT_VOLUMES, volume, { type: 'merge', body });
       progress.steps.push(`volume ${count}: ${claim} is ${from === undefined ? 'created empty' : 'filled'}`);
     } catch (error) {
-      errors.set(claim, messageOf(error));
+      errors.set(claim, errorMessageOf(error));
       progress.steps.push(`volume ${count}: ${claim} FAILED`);
     }
   }

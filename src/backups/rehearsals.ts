@@ -20,7 +20,7 @@ import {
   type ResourceRef,
 } from '#src/api/resources.ts';
 import { LOCAL_PATH_DRIVER } from '#src/api/volume-binding.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Dataplane } from '#src/base/ports/dataplane.ts';
@@ -131,7 +131,7 @@ export async function rehearseRestore(
       await remove();
     }
   }
-  return await tryOut().catch((error: unknown) => resultOf(false, messageOf(error)));
+  return await tryOut().catch((error: unknown) => resultOf(false, errorMessageOf(error)));
 }
 
 /** Returns the name of a node that does not enforce NetworkPolicies, if there is one. */

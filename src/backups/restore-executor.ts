@@ -9,7 +9,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { NAMESPACES, PERSISTENT_VOLUMES, PODS, type ResourceRef } from '#src/api/resources.ts';
 import { REPLICATED_VOLUME_DRIVER, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { found, type Client } from '#src/client/client.ts';
@@ -120,7 +120,7 @@ class Executor {
       for (const { to, claim } of this.#filled)
         await this.#drop(to.id, to.id).catch((left: unknown) =>
           this.#of.say(
-            `failed to delete the volume ${to.id}, which was filled for ${claim} and still takes space: ${messageOf(left)}`,
+            `failed to delete the volume ${to.id}, which was filled for ${claim} and still takes space: ${errorMessageOf(left)}`,
           ),
         );
       throw error;
@@ -227,7 +227,7 @@ class Executor {
   async #attempt(title: string, work: () => Promise<unknown>): Promise<void> {
     await work().catch((error: unknown) => {
       if (!this.#troubles.some((one) => one.startsWith(`${title}: `)))
-        this.#troubles.push(`${title}: ${messageOf(error)}`);
+        this.#troubles.push(`${title}: ${errorMessageOf(error)}`);
     });
   }
 
@@ -382,7 +382,8 @@ class Executor {
       if (isApiError(error, 'AlreadyExists'))
         return isPodItem(item) && item.owners.length > 0 ? undefined : await this.#update(item);
       const { spec } = object as { spec?: { ports?: { nodePort?: number }[] } };
-      if (kind.resource !== 'services' || !/allocated/.test(messageOf(error)) || spec?.ports === undefined) throw error;
+      if (kind.resource !== 'services' || !/allocated/.test(errorMessageOf(error)) || spec?.ports === undefined)
+        throw error;
       const free = { ...object, spec: { ...spec, ports: spec.ports.map(({ nodePort: _taken, ...port }) => port) } };
       await client.create(kind, free, { namespace });
       say(`${title} gets a new node port: the old one is in use`);

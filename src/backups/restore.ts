@@ -10,7 +10,7 @@ import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { PersistentVolume, StorageClass } from '#src/api/objects/storage.ts';
 import { NAMESPACES, NODES, PERSISTENT_VOLUMES, STORAGE_CLASSES } from '#src/api/resources.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { found, type Client } from '#src/client/client.ts';
 import { neededClusterScopedObjects, type NamespaceBackup } from './namespace-backup.ts';
@@ -358,7 +358,7 @@ async function immutableIn(steps: readonly RestoreStep[], { client, to }: Local)
             () => undefined,
             (why: unknown) => why,
           ));
-      if (isApiError(error, 'Invalid') && IMMUTABLE.test(messageOf(error))) titles.add(title);
+      if (isApiError(error, 'Invalid') && IMMUTABLE.test(errorMessageOf(error))) titles.add(title);
       if (!isApiError(error, 'Conflict')) break;
     }
   }

@@ -9,7 +9,7 @@
  */
 import type { Peers } from '#src/base/ports/peers.ts';
 import { nodeOf, presentMember } from '#src/cluster/member-names.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
@@ -255,7 +255,7 @@ export function createRestoreService(options: {
       replicated: options.replicated,
     }).then(
       (end) => (progress.end = end),
-      (error: unknown) => (progress.error = messageOf(error)),
+      (error: unknown) => (progress.error = errorMessageOf(error)),
     );
     return progress;
   }
@@ -298,7 +298,7 @@ export function createRestoreService(options: {
       });
       progress.end = { troubles, unready, ms: Math.round(clock.monotonicMs() - beganMs) };
     };
-    work().catch((error: unknown) => (progress.error = messageOf(error)));
+    work().catch((error: unknown) => (progress.error = errorMessageOf(error)));
     return progress;
   }
 

@@ -5,7 +5,7 @@
 import { backoffMs } from '#src/base/backoff.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { type S3Credentials, encodeS3Component, signS3Request } from './s3-signature.ts';
 import type { S3Settings } from './settings.ts';
 import { type BackupTarget, verifyWrittenBackup, backupAbsentFault } from './target.ts';
@@ -121,7 +121,7 @@ export function createS3BackupTarget(options: {
           return `<ETag>${etag}</ETag>${sum === undefined ? '' : `<ChecksumSHA256>${sum}</ChecksumSHA256>`}`;
         };
         const facts = await put().catch(async (error: unknown) => {
-          if (isSummed || number > 1 || !/content-md5|checksum/i.test(messageOf(error))) throw error;
+          if (isSummed || number > 1 || !/content-md5|checksum/i.test(errorMessageOf(error))) throw error;
           await drop();
           isSummed = true;
           uploadId = await begin(name);
@@ -196,7 +196,7 @@ export function createS3BackupTarget(options: {
         ? { 'x-amz-checksum-sha256': crypto.sha256(body).toBase64() }
         : {};
       await requestWithRetries({ method: 'PUT', name, headers, body }).catch(async (error: unknown) => {
-        if (isSummed || !/content-md5|checksum/i.test(messageOf(error))) throw error;
+        if (isSummed || !/content-md5|checksum/i.test(errorMessageOf(error))) throw error;
         isSummed = true;
         await requestWithRetries({
           method: 'PUT',
@@ -210,7 +210,7 @@ export function createS3BackupTarget(options: {
       const get = (range: string): Promise<HttpFetchResult> =>
         requestWithRetries({ method: 'GET', name, headers: { range } });
       const first = await get('bytes=0-0').catch((error: unknown) => {
-        throw /NoSuchKey|status 404/.test(messageOf(error)) ? backupAbsentFault(place, name) : error;
+        throw /NoSuchKey|status 404/.test(errorMessageOf(error)) ? backupAbsentFault(place, name) : error;
       });
       const size = Number(/\/(\d+)$/.exec(String(first.headers['content-range'] ?? ''))?.[1] ?? first.body.length);
       return { size, read: readerOf(size, get) };

@@ -16,7 +16,7 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { isRestoreRunning, RESTORE_REMEDY } from './cluster-restore-record.ts';
 import type { BackupCoverage } from './coverage.ts';
 import type { VolumeBackupSummary, WrittenBackup } from './write-and-prune.ts';
@@ -25,7 +25,7 @@ import { checkBackupSettings, type BackupSettings, readS3Credentials, BACKUP_NOW
 import { nextRehearsalNamespace, REHEARSAL_METHOD, type RestoreRehearsalResult } from './rehearsals.ts';
 import { BACKUP_WRITE_METHOD, type BackupWriteRequest } from './writer.ts';
 import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
-import { observe } from '#src/base/problems.ts';
+import { reportOrClearProblem } from '#src/base/problems.ts';
 import { isDueAgain, isInFuture } from '#src/base/stored-time.ts';
 
 const NOT_PRUNED: ProblemKind = {
@@ -207,7 +207,7 @@ export function createBackupSchedule(options: {
   }
 
   function failed(error: unknown): Pick<BackupRecord, 'error'> {
-    const message = messageOf(error).slice(0, ERROR_LENGTH_MAX);
+    const message = errorMessageOf(error).slice(0, ERROR_LENGTH_MAX);
     log.warn('no backup was written', { error: message });
     return { error: message };
   }
@@ -223,12 +223,12 @@ export function createBackupSchedule(options: {
       const member = presentMember(membership.status(), known.node ?? '');
       found = namespace === undefined || member === undefined ? {} : await tried(namespace, member);
     } catch (error) {
-      found = { rehearsalError: messageOf(error).slice(0, ERROR_LENGTH_MAX) };
+      found = { rehearsalError: errorMessageOf(error).slice(0, ERROR_LENGTH_MAX) };
     }
     isRehearsing = false;
     const rehearsal = rehearsalOf({ rehearsedAt: timeOf(clock.wallMs()), ...found });
     await amend(now, (before) => ({ ...before, ...rehearsal })).catch((error: unknown) =>
-      log.debug('failed to record the result of a rehearsal', { error: messageOf(error) }),
+      log.debug('failed to record the result of a rehearsal', { error: errorMessageOf(error) }),
     );
   }
 
@@ -273,15 +273,19 @@ export function createBackupSchedule(options: {
 
   function reportProblems({ error, trouble, goodAt }: BackupRecord): void {
     const isAhead = goodAt !== undefined && isInFuture(Date.parse(goodAt), clock.wallMs());
-    observe(log.problems, DATED_AHEAD, isAhead ? `the last backup is dated ${goodAt}, in the future` : undefined);
-    observe(log.problems, NOT_WRITTEN, error);
-    observe(log.problems, NOT_PRUNED, trouble);
+    reportOrClearProblem(
+      log.problems,
+      DATED_AHEAD,
+      isAhead ? `the last backup is dated ${goodAt}, in the future` : undefined,
+    );
+    reportOrClearProblem(log.problems, NOT_WRITTEN, error);
+    reportOrClearProblem(log.problems, NOT_PRUNED, trouble);
   }
 
   async function poll(now: number): Promise<void> {
     try {
       const isHeld = await isRestoreRunning(rereader);
-      observe(log.problems, HELD, isHeld ? 'the restore of the cluster has not finished' : undefined);
+      reportOrClearProblem(log.problems, HELD, isHeld ? 'the restore of the cluster has not finished' : undefined);
       if (isHeld) return;
       let known = await amend(now, (same) => same);
       const set = await wanted();
@@ -314,7 +318,8 @@ export function createBackupSchedule(options: {
       reportLast(known.goodAt === undefined ? set.sinceMs : Date.parse(known.goodAt));
       reportNext(known.error === undefined ? Date.parse(known.next ?? '') || 0 : 0);
     } catch (error) {
-      if (term === now) log.debug('failed to read the backup schedule', { error: messageOf(error) }, NOT_SCHEDULED);
+      if (term === now)
+        log.debug('failed to read the backup schedule', { error: errorMessageOf(error) }, NOT_SCHEDULED);
     }
   }
 

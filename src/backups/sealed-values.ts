@@ -2,11 +2,11 @@
 import { unhex } from '#src/cluster/join.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { Keyring } from '#src/server/registry/encryption/keyring.ts';
-import type { Key, Value } from '#src/base/store/command.ts';
+import type { StoredValue, StoreKey } from '#src/base/store/command.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import { isSealed, keyIdOf, openValue } from '#src/server/registry/encryption/sealed-value.ts';
 
-export type StoreValueDecryptor = (key: Key, value: Value) => Value;
+export type StoreValueDecryptor = (key: StoreKey, value: StoredValue) => StoredValue;
 export function createBackupDecryptor(store: Store, crypto: Crypto, clusterKey: string): StoreValueDecryptor {
   const keyring = new Keyring(crypto, () => [unhex(clusterKey)]);
   return (key, value) => {

@@ -1,8 +1,16 @@
 /** The settings of scheduled backups (docs/operations.md). Without them, backups are made only manually. Pure. */
 import { isTimeZone, nextCronTime } from '#src/api/cron-times.ts';
 import { parseCron } from '#src/api/cron.ts';
-import { messageOf } from '#src/base/fault.ts';
-import { isFlag, isShaped, isText, optional, requireFields, type Check, type Fields } from '#src/base/shape.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import {
+  isFlag,
+  matchesShape,
+  isText,
+  optionalCheck,
+  requireFields,
+  type ValueCheck,
+  type SettingsFields,
+} from '#src/base/shape.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import { SECRETS } from '#src/api/resources.ts';
@@ -52,48 +60,53 @@ export interface BackupSettings {
 }
 
 const TEXT = isText(4096);
-const NAME: Check = (value) => typeof value === 'string' && value !== '' && value.length <= 253;
-const isUrl: Check = (value) =>
+const NAME: ValueCheck = (value) => typeof value === 'string' && value !== '' && value.length <= 253;
+const isUrl: ValueCheck = (value) =>
   typeof value === 'string' && /^https?:\/\/[^/?#]+\/?$/.test(value) && URL.canParse(value);
-const isSecretKey = isShaped({ secret: NAME, key: NAME });
+const isSecretKey = matchesShape({ secret: NAME, key: NAME });
 const isWithin =
-  (max: number): Check =>
+  (max: number): ValueCheck =>
   (value) =>
     Number.isInteger(value) && Number(value) >= 1 && Number(value) <= max;
-const isSchedule: Check = (value) => typeof value === 'string' && wrongSchedule(value) === undefined;
+const isSchedule: ValueCheck = (value) => typeof value === 'string' && wrongSchedule(value) === undefined;
 const SECRET_WANTED = '{secret: NAME, key: KEY}, a Secret in kube-system, so that nobody reads it here';
 
-const TOP: Fields = {
+const TOP: SettingsFields = {
   schedule: [isSchedule, (value) => `five fields of cron such as '0 3 * * *', or @daily (${wrongSchedule(value)})`],
-  timeZone: [optional((value) => typeof value === 'string' && isTimeZone(value)), 'a time zone such as Europe/Berlin'],
-  node: [optional(NAME), 'the name of a node'],
+  timeZone: [
+    optionalCheck((value) => typeof value === 'string' && isTimeZone(value)),
+    'a time zone such as Europe/Berlin',
+  ],
+  node: [optionalCheck(NAME), 'the name of a node'],
   directory: [
-    optional((value) => TEXT(value) && /^\/(?!.*(^|\/)\.\.(\/|$))./.test(String(value))),
+    optionalCheck((value) => TEXT(value) && /^\/(?!.*(^|\/)\.\.(\/|$))./.test(String(value))),
     'a directory as an absolute path without ..',
   ],
-  s3: [optional(isShaped({})), 'endpoint, bucket, accessKeyId and secretAccessKey'],
-  keep: [optional(isWithin(KEEP_MAX)), `a number of backups from 1 to ${KEEP_MAX}`],
-  keepDays: [optional(isWithin(KEEP_DAYS_MAX)), `a number of days from 1 to ${KEEP_DAYS_MAX}`],
-  volumes: [optional(isFlag), 'true or false'],
+  s3: [optionalCheck(matchesShape({})), 'endpoint, bucket, accessKeyId and secretAccessKey'],
+  keep: [optionalCheck(isWithin(KEEP_MAX)), `a number of backups from 1 to ${KEEP_MAX}`],
+  keepDays: [optionalCheck(isWithin(KEEP_DAYS_MAX)), `a number of days from 1 to ${KEEP_DAYS_MAX}`],
+  volumes: [optionalCheck(isFlag), 'true or false'],
   rehearse: [
-    optional((value) => isFlag(value) || (Array.isArray(value) && value.length <= NAMESPACES_MAX && value.every(NAME))),
+    optionalCheck(
+      (value) => isFlag(value) || (Array.isArray(value) && value.length <= NAMESPACES_MAX && value.every(NAME)),
+    ),
     'true, false, or a list of namespaces',
   ],
 };
 
-const S3: Fields = {
+const S3: SettingsFields = {
   endpoint: [isUrl, 'https://HOST or https://HOST:PORT, without the bucket'],
   bucket: [(value) => typeof value === 'string' && /^[a-zA-Z0-9][\w.-]{1,253}$/.test(value), 'the name of a bucket'],
   prefix: [
-    optional((value) => typeof value === 'string' && /^[\w.\-/]{0,512}$/.test(value) && !value.startsWith('/')),
+    optionalCheck((value) => typeof value === 'string' && /^[\w.\-/]{0,512}$/.test(value) && !value.startsWith('/')),
     "letters, digits and any of '_.-/', not '/' first",
   ],
-  region: [optional(NAME), 'the name of a region'],
-  virtualHost: [optional(isFlag), 'true or false'],
+  region: [optionalCheck(NAME), 'the name of a region'],
+  virtualHost: [optionalCheck(isFlag), 'true or false'],
   accessKeyId: [isSecretKey, SECRET_WANTED, 'hidden'],
   secretAccessKey: [isSecretKey, SECRET_WANTED, 'hidden'],
   authority: [
-    optional((value) => typeof value === 'string' && value.includes('BEGIN CERTIFICATE')),
+    optionalCheck((value) => typeof value === 'string' && value.includes('BEGIN CERTIFICATE')),
     'a certificate in PEM',
   ],
 };
@@ -122,7 +135,7 @@ function wrongSchedule(value: unknown): string | undefined {
     const next = nextCronTime(parseCron(value), 0);
     return next === undefined ? 'that date never occurs' : undefined;
   } catch (error) {
-    return messageOf(error);
+    return errorMessageOf(error);
   }
 }
 

@@ -4,7 +4,7 @@
  * other nodes.
  * Read next: volumes.ts (the format), src/volumes/records/volume-content.ts (snapshots of a volume).
  */
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import { presentMember } from '#src/cluster/member-names.ts';
@@ -260,7 +260,7 @@ export function createVolumeBackupService(options: {
         if (snapshots === 0 || (claim !== undefined && !isRestorePlaceholderClaim(claim))) continue;
         await dropBackupSnapshots(id).catch((error: unknown) => {
           if (!isFault(error, 'VOLUME_UNKNOWN'))
-            trouble ??= `failed to delete a backup's snapshot of ${id}: ${messageOf(error)}`;
+            trouble ??= `failed to delete a backup's snapshot of ${id}: ${errorMessageOf(error)}`;
         });
       }
       const all = views.filter(
@@ -277,7 +277,7 @@ export function createVolumeBackupService(options: {
             const { id, at, bytes } = await able().snapshot(view.id, name);
             volumes.push({ ...view, snapshot: { name: id, at, bytes } });
           } catch (error) {
-            failed.push(`${view.claim}: ${messageOf(error)}`);
+            failed.push(`${view.claim}: ${errorMessageOf(error)}`);
           }
       };
       await Promise.all(Array.from({ length: CUTS_AT_ONCE }, work));
@@ -293,7 +293,7 @@ export function createVolumeBackupService(options: {
           saved.usedBytes += usedBytes;
           saved.sentBytes += sentBytes;
         } catch (error) {
-          saved.failed.push(`${claim}: ${messageOf(error)}`);
+          saved.failed.push(`${claim}: ${errorMessageOf(error)}`);
         }
       };
       const placeOf = (id: string): Pick<Task, 'folder' | 'key'> => ({
@@ -321,7 +321,7 @@ export function createVolumeBackupService(options: {
           uploadDirectory({ place, ...placeOf(directory.id), crypto, compression }, directory, time),
         );
       // The backup succeeds even if old data cannot be removed.
-      const trouble = await removeOld(place, new Set([...times, time])).catch(messageOf);
+      const trouble = await removeOld(place, new Set([...times, time])).catch(errorMessageOf);
       return { ...saved, ...(trouble !== undefined && { trouble }) };
     },
     createEmpty: async ({ node: _directory, ...to }) => await able().fill(to, ReadableStream.from<BackupExtent>([])),

@@ -11,7 +11,7 @@
  * older index.
  * Read next: volume-work.ts (which node uploads the data).
  */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { hmacSha256 } from './s3-signature.ts';
 import type { BackupFileStore } from './target.ts';
@@ -394,7 +394,7 @@ async function opened(store: VolumeBackupStore, name: string, bytes: Uint8Array)
     if (compression === undefined) throw new Error('this node has no compression');
     return await compression.unpack(content, INDEX_BYTES_MAX);
   } catch (error) {
-    const message = `${folder}/${name} cannot be read: ${messageOf(error)}; it is damaged, or has another key`;
+    const message = `${folder}/${name} cannot be read: ${errorMessageOf(error)}; it is damaged, or has another key`;
     throw new Fault('BACKUP_BROKEN', message, 'never', error);
   }
 }

@@ -1,5 +1,5 @@
 /** Writes one scheduled backup, and then removes those that are too many or too old. */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { expiredBeforeMs, isInFuture, type ClockReading } from '#src/base/stored-time.ts';
 import type { BackupSettings } from './settings.ts';
 import type { BackupTarget } from './target.ts';
@@ -72,9 +72,9 @@ export async function writeAndPruneBackups(options: {
   const { nowMs } = now;
   const name = backupName(clusterId, nowMs);
   // Remove leftovers first, since they may occupy the space that this backup needs.
-  const swept = await target.sweep((left) => backupTimeFromName(clusterId, left) !== undefined).catch(messageOf);
+  const swept = await target.sweep((left) => backupTimeFromName(clusterId, left) !== undefined).catch(errorMessageOf);
   const bytes = await target.write(name, chunks);
-  const removed = await removeOld().catch(messageOf);
+  const removed = await removeOld().catch(errorMessageOf);
   const trouble = removed ?? swept ?? undefined;
   return {
     place: backupLocationOf(target, name),

@@ -5,8 +5,8 @@ import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import { watchClock } from '#src/base/stored-time.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { watchClockJumps } from '#src/base/stored-time.ts';
 import {
   backupName,
   writeAndPruneBackups,
@@ -51,7 +51,7 @@ export function serveBackups(options: {
   /** The backup in progress. A new leader may request one while its predecessor's is still being written. */
   let running: Promise<WrittenBackup> | undefined;
   let lastMs = -Infinity;
-  const readClock = watchClock(clock);
+  const readClock = watchClockJumps(clock);
 
   function targetOf({ settings, credentials }: Pick<BackupWriteRequest, 'settings' | 'credentials'>): BackupTarget {
     const { directory, s3 } = settings;
@@ -90,7 +90,7 @@ export function serveBackups(options: {
     const failed = (error: unknown): BackupVolumeSnapshots => ({
       volumes: [],
       directories: [],
-      failed: [messageOf(error)],
+      failed: [errorMessageOf(error)],
     });
     const taken = settings.volumes === false ? undefined : await volumes?.takeSnapshots().catch(failed);
     const name = unfinishedMs === undefined ? undefined : backupName(clusterId, unfinishedMs);
@@ -108,7 +108,7 @@ export function serveBackups(options: {
     const bucket = settings.s3 && credentials && { s3: settings.s3, credentials };
     const saving = volumes!.save({ place: target, bucket, time: formatBackupTimestamp(kept.takenAtMs), taken, times });
     const none = { count: 0, usedBytes: 0, sentBytes: 0 };
-    const saved = await saving.catch((error): VolumeBackupSummary => ({ ...none, failed: [messageOf(error)] }));
+    const saved = await saving.catch((error): VolumeBackupSummary => ({ ...none, failed: [errorMessageOf(error)] }));
     const trouble = kept.trouble ?? saved.trouble;
     return { ...kept, isWithData, volumes: saved, ...(trouble !== undefined && { trouble }) };
   }

@@ -7,7 +7,7 @@ const AT_ONCE = 32;
  * The results of sending one request to many nodes. Unresponsive nodes delay the others by no more than the request's
  * timeout.
  */
-export interface Answered<T> {
+export interface FanOutResults<T> {
   answers: { node: string; answer: T }[];
   /** The nodes that did not respond, with their errors. */
   away: { node: string; error: unknown }[];
@@ -17,7 +17,10 @@ export interface Answered<T> {
  * Calls `ask`, which must have a timeout, for each node. Both result lists are in the order of `nodes`. It never
  * rejects.
  */
-export async function askEach<T>(nodes: readonly string[], ask: (node: string) => Promise<T>): Promise<Answered<T>> {
+export async function fanOut<T>(
+  nodes: readonly string[],
+  ask: (node: string) => Promise<T>,
+): Promise<FanOutResults<T>> {
   const outcomes = new Map<string, { answer: T } | { error: unknown }>();
   const waiting = [...nodes];
   const lane = async (): Promise<void> => {
@@ -29,7 +32,7 @@ export async function askEach<T>(nodes: readonly string[], ask: (node: string) =
       }
   };
   await Promise.all(Array.from({ length: Math.min(AT_ONCE, nodes.length) }, lane));
-  const result: Answered<T> = { answers: [], away: [] };
+  const result: FanOutResults<T> = { answers: [], away: [] };
   for (const node of nodes) {
     const one = outcomes.get(node)!;
     if ('answer' in one) result.answers.push({ node, answer: one.answer });

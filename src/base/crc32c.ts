@@ -51,7 +51,7 @@ export function crc32c(bytes: Uint8Array, previous = 0, part?: { from: number; t
  * differences by chance, so for some 100,000 bytes the result needs independent confirmation. Undefined if more than
  * one byte has changed.
  */
-export function wrongByte(length: number, difference: number): { at: number; bits: number } | undefined {
+export function locateCorruptByte(length: number, difference: number): { at: number; bits: number } | undefined {
   let state = difference | 0;
   for (let at = length - 1; at >= 0; at -= 1) {
     // Each step removes the effect of one later byte from the sum.

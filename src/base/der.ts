@@ -3,19 +3,19 @@
  * bytes.
  */
 
-export interface Element {
+export interface DerElement {
   readonly tag: number;
   readonly content: Uint8Array;
   /** The element's complete encoding, including its tag and length. */
   readonly whole: Uint8Array;
 }
 
-export const SEQUENCE = 0x30;
-export const SET = 0x31;
+export const DER_SEQUENCE_TAG = 0x30;
+export const DER_SET_TAG = 0x31;
 
 /** Splits bytes into DER elements. @throws RangeError if they are not valid DER. */
-export function elementsOf(bytes: Uint8Array): Element[] {
-  const elements: Element[] = [];
+export function parseDerElements(bytes: Uint8Array): DerElement[] {
+  const elements: DerElement[] = [];
   for (let at = 0; at < bytes.length;) {
     const tag = bytes[at] ?? 0;
     const first = bytes[at + 1];
@@ -33,11 +33,11 @@ export function elementsOf(bytes: Uint8Array): Element[] {
   return elements;
 }
 
-export function textOf(bytes: Uint8Array): string {
+export function decodeDerText(bytes: Uint8Array): string {
   return new TextDecoder().decode(bytes);
 }
 
 /** Compares an object identifier with its encoding in hex, which avoids parsing dotted numbers. */
-export function isSame(bytes: Uint8Array, hex: string): boolean {
+export function matchesOidHex(bytes: Uint8Array, hex: string): boolean {
   return bytes.toHex() === hex;
 }

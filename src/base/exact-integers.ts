@@ -23,7 +23,7 @@ Object.defineProperty(BigInt.prototype, 'toJSON', {
 });
 
 /** Parses an integer exactly if it fits int64, and otherwise as the nearest double, as Go does. */
-export function exactInteger(digits: string): number | bigint {
+export function parseExactInteger(digits: string): number | bigint {
   const value = Number(digits);
   if (Number.isSafeInteger(value)) return value === 0 ? 0 : value;
   // Skip BigInt for numbers that are too long for int64; it would only cost time.
@@ -53,7 +53,7 @@ export function parseExactJson(bytes: Uint8Array, without?: { from: number; to: 
 function exactMember(_key: string, value: unknown, context?: { source?: string }): unknown {
   const source = context?.source;
   const isLong = typeof value === 'number' && !Number.isSafeInteger(value) && source !== undefined;
-  return isLong && /^-?\d+$/.test(source) ? exactInteger(source) : value;
+  return isLong && /^-?\d+$/.test(source) ? parseExactInteger(source) : value;
 }
 
 /** Returns true if the text has a long run of digits, even inside a string. */

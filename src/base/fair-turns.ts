@@ -1,6 +1,6 @@
 /** Shares one slice of each turn of the event loop among callers whose work has an unknown cost, such as requests. */
 import type { Clock } from './ports/clock.ts';
-import { Slices } from './slices.ts';
+import { TimeSlicer } from './slices.ts';
 
 /**
  * Callers continue until the slice is over, and the rest wait for a later turn. Waiting callers are grouped by flow, and the flows are
@@ -17,7 +17,7 @@ export class FairTurns {
   #waiting = 0;
   #scheduled = 0;
   /** Undefined until the first caller of a turn. */
-  #slice: Slices | undefined;
+  #slice: TimeSlicer | undefined;
 
   constructor(clock: Clock, resumedPerTurnMax: number) {
     this.#clock = clock;
@@ -42,7 +42,7 @@ export class FairTurns {
 
   #hasTime(): boolean {
     if (this.#slice !== undefined) return !this.#slice.isOver(0);
-    this.#slice = new Slices(this.#clock, Infinity);
+    this.#slice = new TimeSlicer(this.#clock, Infinity);
     this.#clock.soon(() => (this.#slice = undefined));
     return true;
   }

@@ -21,9 +21,9 @@ export function isFault(error: unknown, code?: string): error is Fault {
 }
 
 /** The message of anything that was thrown. */
-export function messageOf(error: unknown): string {
+export function errorMessageOf(error: unknown): string {
   // Node reports a host whose addresses all failed as an AggregateError without a message.
-  if (error instanceof AggregateError && error.message === '') return error.errors.map(messageOf).join('; ');
+  if (error instanceof AggregateError && error.message === '') return error.errors.map(errorMessageOf).join('; ');
   return error instanceof Error ? error.message : String(error);
 }
 
@@ -57,6 +57,6 @@ function filled(message: string, values: Detail[]): string {
 }
 
 /** Throws for an unhandled case. Call it in the default branch of a switch over a closed union. */
-export function unreachable(value: never): never {
+export function assertUnreachable(value: never): never {
   throw new AssertionFailure(`unreachable value ${JSON.stringify(value)}`);
 }

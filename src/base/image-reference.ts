@@ -21,16 +21,16 @@ export interface ImageReference {
   version: string;
 }
 
-export const registryOf = (host: string): string => (HUB_HOSTS.has(host) ? DOCKER_HUB : host);
+export const canonicalRegistryHost = (host: string): string => (HUB_HOSTS.has(host) ? DOCKER_HUB : host);
 
 /**
  * Parses an image name into normalized parts, so that `nginx` and `index.docker.io/library/nginx` give the same result.
  */
-export function readImageReference(image: string): ImageReference {
+export function parseImageReference(image: string): ImageReference {
   const slash = image.indexOf('/');
   const first = image.slice(0, Math.max(0, slash));
   const hasHost = /[.:]/.test(first) || first === 'localhost' || first !== first.toLowerCase();
-  const registry = hasHost ? registryOf(first) : DOCKER_HUB;
+  const registry = hasHost ? canonicalRegistryHost(first) : DOCKER_HUB;
   const rest = hasHost ? image.slice(slash + 1) : image;
   const version = VERSION.exec(rest)?.[0] ?? '';
   const path = rest.slice(0, rest.length - version.length);
@@ -38,14 +38,14 @@ export function readImageReference(image: string): ImageReference {
 }
 
 /** Registry and path: what all versions of an image have in common. */
-export function repositoryOf(image: string): string {
-  const { registry, path } = readImageReference(image);
+export function imageRepositoryOf(image: string): string {
+  const { registry, path } = parseImageReference(image);
   return `${registry}/${path}`;
 }
 
 /** Returns the canonical image name: `app` becomes `docker.io/library/app:latest`. */
 export function fullImageName(image: string): string {
-  const { registry, path, version } = readImageReference(image);
+  const { registry, path, version } = parseImageReference(image);
   return `${registry}/${path}${version || ':latest'}`;
 }
 
@@ -79,7 +79,7 @@ export type RegistryFailure = keyof typeof PATTERNS;
  * Classifies a pull error; undefined for an unknown message. Words that are part of the name of `image` are ignored.
  */
 export function registryFailureOf(message: string, image?: string): RegistryFailure | undefined {
-  const path = image === undefined ? '' : readImageReference(image).path.replace(/^library\//, '');
+  const path = image === undefined ? '' : parseImageReference(image).path.replace(/^library\//, '');
   const text = PATTERNS.login.test(path) || PATTERNS.often.test(path) ? message.replaceAll(path, 'IMAGE') : message;
   return (Object.keys(PATTERNS) as RegistryFailure[]).find((kind) => PATTERNS[kind].test(text));
 }

@@ -1,16 +1,16 @@
 /** Converts IP addresses to numbers and back. */
 
 /** Converts an IPv4 address to a number. The text must be a valid address. */
-export function ipv4Number(text: string): bigint {
+export function ipv4ToBigInt(text: string): bigint {
   return text.split('.').reduce((number, part) => number * 256n + BigInt(part), 0n);
 }
 
-export function ipv6Number(text: string): bigint {
+export function ipv6ToBigInt(text: string): bigint {
   const lastColon = text.lastIndexOf(':');
   const tail = text.slice(lastColon + 1);
   let whole = text;
   if (tail.includes('.')) {
-    const number = ipv4Number(tail);
+    const number = ipv4ToBigInt(tail);
     whole = `${text.slice(0, lastColon + 1)}${(number >> 16n).toString(16)}:${(number & 0xffffn).toString(16)}`;
   }
   const [head = '', rest] = whole.split('::');

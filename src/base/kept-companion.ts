@@ -1,10 +1,10 @@
 /** Supervises a child process: when it exits, it is restarted with back-off. */
-import { messageOf } from './fault.ts';
+import { errorMessageOf } from './fault.ts';
 import { createLoop } from './loop.ts';
 import type { Clock, Timer } from './ports/clock.ts';
 import type { Log } from './ports/log.ts';
-import type { Companion, CompanionNeeds, Companions } from './ports/companions.ts';
-import type { Connection } from './ports/http.ts';
+import type { HelperProcess, HelperProcesses, HelperProcessOptions } from './ports/companions.ts';
+import type { AcceptedConnection } from './ports/http.ts';
 import type { ProblemKind } from './ports/problems.ts';
 import { createProblemReceiver, type ProblemMessage } from './problem-relay.ts';
 
@@ -13,7 +13,7 @@ const STEADY_MS = 60_000;
 /** A process is no longer reported as a problem once it has run this long, and twice as long as the previous one. */
 const RECOVERED_MS = 10_000;
 
-export interface KeptCompanion {
+export interface SupervisedChild {
   /** Starts the process after this delay. Does nothing if it is running or a start is scheduled. */
   start(inMs?: number): void;
   /** Starts the process at once, even if a later start is scheduled. */
@@ -21,7 +21,7 @@ export interface KeptCompanion {
   /** Asks the process to exit; see `Companion.end`. */
   stop(): void;
   /** Sends a message to the process. While no process runs, the message and its connection are dropped. */
-  send(message: object, connection?: Connection): void;
+  send(message: object, connection?: AcceptedConnection): void;
   /** The supervisor's state. `ended` means that the process has failed and waits for its restart. */
   readonly state: 'stopped' | 'waiting' | 'running' | 'ended';
 }
@@ -30,13 +30,13 @@ export interface KeptCompanion {
  * Creates a supervisor for a child process. When the process exits, it is restarted and gets all its configuration
  * again.
  */
-export function keepCompanion(options: {
-  companions: Companions;
+export function superviseChild(options: {
+  companions: HelperProcesses;
   clock: Clock;
   log: Log;
   /** The Kontiki subcommand that the child process runs. */
   command: string;
-  needs?: CompanionNeeds;
+  needs?: HelperProcessOptions;
   /** The process's name in the log, such as `the relay`. */
   what: string;
   /** The problem that is reported when the process keeps exiting. */
@@ -52,12 +52,12 @@ export function keepCompanion(options: {
   /** Receives all messages from the process except its problem reports, which go to the node's problem list. */
   message: (message: unknown) => void;
   ended?: (why: string) => void;
-}): KeptCompanion {
+}): SupervisedChild {
   const { companions, clock, log, command, needs, what, problem, retryMs, first } = options;
   const reported = createProblemReceiver(log.problems);
   let recovery: Timer | undefined;
-  let state: KeptCompanion['state'] = 'stopped';
-  let companion: Companion | undefined;
+  let state: SupervisedChild['state'] = 'stopped';
+  let companion: HelperProcess | undefined;
   /** Incremented by each stop, which may happen while the initial messages are awaited. */
   let stops = 0;
   /** The run time of the previous process. */
@@ -116,7 +116,7 @@ export function keepCompanion(options: {
     failed(error: unknown, inMs: number) {
       hasFailed = true;
       log.warn(`${what} ${state === 'ended' ? 'ended; it is started again' : 'does not start'}`, {
-        why: messageOf(error),
+        why: errorMessageOf(error),
         inMs,
       });
     },

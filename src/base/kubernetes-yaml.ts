@@ -4,7 +4,7 @@
  * numeric keys. The parser returns strings, and this file assigns their types. It also runs in browsers.
  */
 import { Document, isAlias, isMap, isScalar, isSeq, parseAllDocuments, visit, type Node } from 'yaml';
-import { exactInteger } from './exact-integers.ts';
+import { parseExactInteger } from './exact-integers.ts';
 import { JSON_DEPTH_MAX, JSON_DUPLICATES_MAX, type ParsedJson } from './strict-json.ts';
 
 /** Thrown for YAML that cannot be parsed. The caller decides how to report it. */
@@ -17,34 +17,34 @@ const ALIASED_NODES_MAX = 400_000;
 const ALIASED_NODES_FREE = 1000;
 const ALIASED_PART_MAX = 0.99;
 
-/** Options with which the parser leaves every scalar a string, as `readDocument` expects. */
-export const UNTYPED = { schema: 'failsafe', uniqueKeys: false, logLevel: 'silent' } as const;
+/** Options with which the parser leaves every scalar a string, as `readYamlDocument` expects. */
+export const UNTYPED_YAML_OPTIONS = { schema: 'failsafe', uniqueKeys: false, logLevel: 'silent' } as const;
 
-/** The value of a document that was parsed with `UNTYPED`. Integers above 2^53 are bigints. @throws YamlProblem. */
-export const readDocument = (document: Document.Parsed): ParsedJson => new Reader(document).read();
+/** The value of a document that was parsed with `UNTYPED_YAML_OPTIONS`. Integers above 2^53 are bigints. @throws YamlProblem. */
+export const readYamlDocument = (document: Document.Parsed): ParsedJson => new Reader(document).read();
 
 /** The value of each document in a text; null for an empty one. @throws YamlProblem. */
-export function readDocuments(text: string): unknown[] {
-  return [...parseAllDocuments(text, UNTYPED)].map((document) => {
+export function readYamlDocuments(text: string): unknown[] {
+  return [...parseAllDocuments(text, UNTYPED_YAML_OPTIONS)].map((document) => {
     const [error] = document.errors;
     if (error !== undefined) throw new YamlProblem(`yaml: ${error.message.split('\n')[0]?.replace(/:$/, '')}`);
-    return readDocument(document).value;
+    return readYamlDocument(document).value;
   });
 }
 
 /** Serializes a value as YAML that reads back unchanged. Strings such as `no`, `0400` and `1_000` are quoted. */
-export function writeDocument(value: unknown): string {
+export function writeYamlDocument(value: unknown): string {
   const document = new Document(value, { aliasDuplicateObjects: false });
   visit(document, {
     Scalar(_, scalar) {
-      if (typeof scalar.value === 'string' && !isPlainString(scalar.value)) scalar.type = 'QUOTE_DOUBLE';
+      if (typeof scalar.value === 'string' && !isPlainYamlString(scalar.value)) scalar.type = 'QUOTE_DOUBLE';
     },
   });
   return document.toString({ lineWidth: 0 });
 }
 
 /** Returns true if the text is still read as a string when it is written without quotes. */
-export function isPlainString(text: string): boolean {
+export function isPlainYamlString(text: string): boolean {
   try {
     return text !== '<<' && meaningOf(text) === text;
   } catch (error) {
@@ -54,7 +54,7 @@ export function isPlainString(text: string): boolean {
   }
 }
 
-export function isVoid(node: unknown): boolean {
+export function isEmptyYamlNode(node: unknown): boolean {
   return node === null || node === undefined || (isScalar(node) && isPlain(node) && node.source === '');
 }
 
@@ -112,17 +112,17 @@ class Reader {
   #anchors(): Map<string, unknown> {
     if (this.#known !== undefined) return this.#known;
     const known = new Map<string, unknown>();
-    const look = (node: unknown): void => {
+    const collectAnchors = (node: unknown): void => {
       const { anchor } = (node ?? {}) as { anchor?: string };
       if (anchor !== undefined) known.set(anchor, node);
-      if (isSeq(node)) for (const item of node.items) look(item);
+      if (isSeq(node)) for (const item of node.items) collectAnchors(item);
       else if (isMap(node))
         for (const { key, value } of node.items) {
-          look(key);
-          look(value);
+          collectAnchors(key);
+          collectAnchors(value);
         }
     };
-    look(this.#document.contents);
+    collectAnchors(this.#document.contents);
     this.#known = known;
     return known;
   }
@@ -225,7 +225,7 @@ function meaningOf(text: string): unknown {
     const [, sign = '', hex, binary, octal, decimal = '0'] = integer;
     const whole = hex ? `0x${hex}` : binary ? `0b${binary}` : octal ? `0o${octal}` : decimal;
     // A longer number cannot be an int64, and is read as a double, as in JSON.
-    if (whole.length <= 66) return exactInteger(`${sign === '-' ? '-' : ''}${BigInt(whole)}`);
+    if (whole.length <= 66) return parseExactInteger(`${sign === '-' ? '-' : ''}${BigInt(whole)}`);
   }
   if (!FLOAT.test(digits)) return text;
   const value = Number(digits);

@@ -3,7 +3,7 @@
  * rejected because they lead to programs of the machine or its cloud provider, which trust anyone who can reach them.
  * Pure; `src/drivers/trust.ts` applies the rule to host names.
  */
-import { ipv4Number, ipv6Number } from './ip-numbers.ts';
+import { ipv4ToBigInt, ipv6ToBigInt } from './ip-numbers.ts';
 
 const METADATA = 'the metadata address of a provider';
 const RANGES: readonly (readonly [first: string, prefix: number, what: string])[] = [
@@ -24,7 +24,7 @@ const RANGES: readonly (readonly [first: string, prefix: number, what: string])[
 const IPV4_IN_IPV6 = 0xffffn << 32n;
 
 /** Converts an address to a number. An IPv4 address gets that of `::ffff:ADDRESS`, which reaches the same host. */
-const numberOf = (ip: string): bigint => (ip.includes(':') ? ipv6Number(ip) : IPV4_IN_IPV6 | ipv4Number(ip));
+const numberOf = (ip: string): bigint => (ip.includes(':') ? ipv6ToBigInt(ip) : IPV4_IN_IPV6 | ipv4ToBigInt(ip));
 
 const LOCAL = RANGES.map(([first, prefix, what]) => {
   const hostBits = BigInt((first.includes(':') ? 128 : 32) - prefix);
@@ -32,7 +32,7 @@ const LOCAL = RANGES.map(([first, prefix, what]) => {
 });
 
 /** Returns why a valid IP address is local, such as "in the loopback range"; undefined if users may specify it. */
-export function localRangeOf(ip: string): string | undefined {
+export function localAddressRangeOf(ip: string): string | undefined {
   const address = numberOf(ip.replace(/%.*/, ''));
   return LOCAL.find(({ network, hostBits }) => address >> hostBits === network)?.what;
 }

@@ -1,9 +1,9 @@
 /** Forwards the log of a helper process to the log of its node. */
-import { logOf } from './log.ts';
+import { createLogFromWriter } from './log.ts';
 import type { Log, LogFields, LogLevel } from './ports/log.ts';
 import { createProblemSender, type ProblemMessage } from './problem-relay.ts';
 
-export interface LogMessage {
+export interface RelayedLogMessage {
   type: 'log';
   level: LogLevel;
   subsystem: string;
@@ -17,12 +17,12 @@ const RANKS: Record<LogLevel, number> = { debug: 0, info: 1, warn: 2, error: 3 }
  * Creates the log of a helper process, which sends its lines to the node. Lines below the level `least` are not sent.
  */
 export function createLogSender(
-  send: (message: LogMessage | ProblemMessage) => void,
+  send: (message: RelayedLogMessage | ProblemMessage) => void,
   { least, subsystem: first }: { least: LogLevel; subsystem: string },
 ): Log {
   const problems = createProblemSender(send);
   const scope = (subsystem: string): Log =>
-    logOf({
+    createLogFromWriter({
       scope,
       problems,
       write(level, message, fields) {
@@ -33,6 +33,6 @@ export function createLogSender(
 }
 
 /** Writes a line received from a helper process to the node's log. */
-export function writeRelayed(log: Log, { subsystem, level, message, fields }: LogMessage): void {
+export function writeRelayedLogLine(log: Log, { subsystem, level, message, fields }: RelayedLogMessage): void {
   log.scope(subsystem)[level](message, fields);
 }

@@ -2,7 +2,7 @@
 import type { Log, LogFields, LogLevel } from './ports/log.ts';
 import type { Problems } from './ports/problems.ts';
 
-export function logOf(parts: {
+export function createLogFromWriter(parts: {
   write: (level: LogLevel, message: string, fields: LogFields | undefined) => void;
   scope: Log['scope'];
   problems: Problems;

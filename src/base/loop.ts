@@ -4,12 +4,12 @@
  * `setInterval` instead.
  */
 import { backoffMs } from './backoff.ts';
-import { messageOf } from './fault.ts';
+import { errorMessageOf } from './fault.ts';
 import type { Clock, Timer } from './ports/clock.ts';
 import type { Log } from './ports/log.ts';
 import type { ProblemKind } from './ports/problems.ts';
 
-export interface Loop {
+export interface PeriodicLoop {
   /**
    * Starts the loop. The first round begins after `firstMs`, by default the usual pause; with 0 it begins at once. Does
    * nothing if the loop is running.
@@ -63,7 +63,7 @@ interface Infallible {
   failed?: undefined;
 }
 
-export function createLoop(options: LoopOptions): Loop {
+export function createLoop(options: LoopOptions): PeriodicLoop {
   const { clock, look, pauseMs, retryMs = pauseMs, retryMsMax = retryMs, failed, log, problem } = options;
   let state: 'stopped' | 'waiting' | 'looking' = 'stopped';
   let timer: Timer | undefined;
@@ -102,9 +102,9 @@ export function createLoop(options: LoopOptions): Loop {
       if (ofRun !== run) return;
       failures += 1;
       restMs = backoffMs({ firstMs: retryMs, maxMs: retryMsMax }, failures);
-      log?.problems.failed(problem, messageOf(error));
+      log?.problems.failed(problem, errorMessageOf(error));
       if (failed !== undefined) failed(error, restMs);
-      else if (failures === 1) log?.warn(`${problem.part} failed; retrying`, { error: messageOf(error) });
+      else if (failures === 1) log?.warn(`${problem.part} failed; retrying`, { error: errorMessageOf(error) });
     }
     if (ofRun === run) wait(Math.min(restMs, askedMs));
   }

@@ -5,25 +5,25 @@
  */
 
 /** The default limit on the series of one metric. kube-apiserver's largest histogram has a few thousand. */
-export const SERIES_MAX_DEFAULT = 2_000;
+export const METRIC_SERIES_MAX_DEFAULT = 2_000;
 /** The label value for series beyond the limit. */
 const OTHER = 'other';
 
-export type Labels = Readonly<Record<string, string>>;
+export type MetricLabels = Readonly<Record<string, string>>;
 
 export interface Metric {
   /** Adds `by` to the series. For a counter it must not be negative. */
-  add(labels: Labels, by?: number): void;
-  set(labels: Labels, value: number): void;
+  add(labels: MetricLabels, by?: number): void;
+  set(labels: MetricLabels, value: number): void;
   /** Records an observation; for histograms only. */
-  observe(labels: Labels, value: number): void;
-  value(labels: Labels): number;
+  observe(labels: MetricLabels, value: number): void;
+  value(labels: MetricLabels): number;
   /** Returns the series for these labels, looked up once. It is for callers that write the same series repeatedly. */
-  of(labels: Labels): MetricSeries;
+  of(labels: MetricLabels): MetricSeries;
   /**
    * Removes the series of deleted objects. Writes through handles that `of` returned for them are ignored from then on.
    */
-  remove(isGone: (labels: Labels) => boolean): void;
+  remove(isGone: (labels: MetricLabels) => boolean): void;
 }
 
 export interface MetricSeries {
@@ -48,25 +48,25 @@ export interface Metrics {
    * appended. `from` is the first index whose name the caller does not know. When a series is removed, all others get
    * new indexes, above those used before.
    */
-  figures(from: number): Figures;
+  figures(from: number): MetricSampleSnapshot;
   /**
    * Returns the changes since the last call, to be added to the metrics of another process. Gauges that `onCollect`
    * sets are included only after `collect`.
    */
-  counted(): Counted[];
+  counted(): MetricSeriesDelta[];
   /** Adds the changes that another process has reported. */
-  add(counted: readonly Counted[]): void;
+  add(counted: readonly MetricSeriesDelta[]): void;
 }
 
 /** The changes of one series. */
-export interface Counted extends Pick<Family, 'name' | 'help' | 'type' | 'labelNames' | 'bounds'> {
-  labels: Labels;
+export interface MetricSeriesDelta extends Pick<Family, 'name' | 'help' | 'type' | 'labelNames' | 'bounds'> {
+  labels: MetricLabels;
   value: number;
   count: number;
   buckets: number[] | undefined;
 }
 
-export interface Figures {
+export interface MetricSampleSnapshot {
   /** The index of the first value. When it changes, the caller must discard the names that it knows. */
   first: number;
   /** The sample names with their labels, as in the text format, for the indexes from `from` on. */
@@ -78,7 +78,7 @@ export interface Figures {
 }
 
 interface Series {
-  named: Labels;
+  named: MetricLabels;
   /** The labels in text format. */
   labels: string;
   value: number;
@@ -103,7 +103,7 @@ interface Places {
 }
 
 export function createMetrics(options: { seriesMax?: number } = {}): Metrics {
-  const seriesMax = options.seriesMax ?? SERIES_MAX_DEFAULT;
+  const seriesMax = options.seriesMax ?? METRIC_SERIES_MAX_DEFAULT;
   const families = new Map<string, Family>();
   const collectors: (() => void)[] = [];
   const places: Places = { first: 0, order: [] };
@@ -155,7 +155,7 @@ const KEY_SEPARATOR = '\u0000';
  * Finds or creates a series. Series are looked up many times per request, so the text of their labels is built only
  * once.
  */
-function seriesOf(family: Family, labels: Labels, seriesMax: number): Series {
+function seriesOf(family: Family, labels: MetricLabels, seriesMax: number): Series {
   let key = '';
   for (const name of family.labelNames) key += `${labels[name] ?? ''}${KEY_SEPARATOR}`;
   const known = family.series.get(key);
@@ -175,7 +175,7 @@ function seriesOf(family: Family, labels: Labels, seriesMax: number): Series {
 function changeOf(
   { family, series }: Places['order'][number],
   reported: WeakMap<Series, Pick<Series, 'value' | 'count' | 'buckets'>>,
-): Counted | undefined {
+): MetricSeriesDelta | undefined {
   const { value, count, buckets } = series;
   const before = reported.get(series) ?? { value: 0, count: 0, buckets: undefined };
   if (value === before.value && count === before.count) return undefined;
@@ -195,7 +195,7 @@ function changeOf(
 }
 
 function metricOf(family: Family, seriesMax: number): Metric {
-  const find = (labels: Labels): Series => seriesOf(family, labels, seriesMax);
+  const find = (labels: MetricLabels): Series => seriesOf(family, labels, seriesMax);
   return {
     add(labels, by = 1) {
       find(labels).value += by;
@@ -218,7 +218,7 @@ function metricOf(family: Family, seriesMax: number): Metric {
   };
 }
 
-function removeSeries({ series, places }: Family, isGone: (labels: Labels) => boolean): void {
+function removeSeries({ series, places }: Family, isGone: (labels: MetricLabels) => boolean): void {
   const gone = new Set<Series>();
   for (const [key, one] of series) {
     if (!isGone(one.named)) continue;
@@ -262,7 +262,7 @@ const MORE_THAN_BUCKETS = 3;
 
 const placesOf = ({ buckets }: Series): number => (buckets ? buckets.length + MORE_THAN_BUCKETS : 1);
 
-function figuresOf({ first, order }: Places, from: number): Figures {
+function figuresOf({ first, order }: Places, from: number): MetricSampleSnapshot {
   const sizes = order.map(({ series }) => placesOf(series));
   const values = new Float64Array(sizes.reduce((sum, size) => sum + size, 0));
   const names: string[] = [];

@@ -6,15 +6,15 @@
 const OWN = /^\s*(?:kontiki-door-|__Host-kontiki-)/i;
 
 /** Returns true if a `Cookie` pair or a `Set-Cookie` value is one of the dashboard's cookies. */
-export const isOwnCookie = (text: string): boolean => OWN.test(text);
+export const isDashboardCookie = (text: string): boolean => OWN.test(text);
 
 /** The headers of a request without the dashboard's cookies. */
-export function withoutOwnCookies<T extends Record<string, string>>(headers: T): T {
+export function withoutDashboardCookies<T extends Record<string, string>>(headers: T): T {
   const { cookie, ...others } = headers;
   if (cookie === undefined) return headers;
   // Repeated headers may have been joined with a comma.
   const kept = cookie
     .split(/;\s*|,\s*(?=kontiki-door-|__Host-kontiki-)/i)
-    .filter((pair) => pair !== '' && !isOwnCookie(pair));
+    .filter((pair) => pair !== '' && !isDashboardCookie(pair));
   return (kept.length === 0 ? others : { ...others, cookie: kept.join('; ') }) as T;
 }

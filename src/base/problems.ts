@@ -4,7 +4,7 @@
  * Read next: ports/problems.ts (the types), loop.ts (the main source), node/health/health.ts (where the list is
  * published).
  */
-import { messageOf } from './fault.ts';
+import { errorMessageOf } from './fault.ts';
 import type { Clock } from './ports/clock.ts';
 import type { Log } from './ports/log.ts';
 import type { Problem, ProblemKind, Problems } from './ports/problems.ts';
@@ -44,7 +44,7 @@ export function createProblems(clock: Pick<Clock, 'monotonicMs' | 'wallMs'>): Pr
       {
         part,
         sinceMs: Math.round(sinceWallMs),
-        cause: shown(key === '' ? cause : `${key}: ${cause}`) + more,
+        cause: sanitizeCause(key === '' ? cause : `${key}: ${cause}`) + more,
         effect,
         ...(remedy === undefined ? {} : { remedy }),
         ...(blocks === undefined ? {} : { blocks }),
@@ -85,7 +85,7 @@ const severityOf = ({ blocks }: Problem): number => (blocks === 'new-pods' ? 2 :
  * Shortens a cause to one line and strips credentials and query strings from URLs, because every user who can read
  * Nodes can see the cause.
  */
-function shown(cause: string): string {
+function sanitizeCause(cause: string): string {
   const line = cause
     .slice(0, 2 * CAUSE_LENGTH_MAX)
     .replaceAll(/[\s\p{Cc}]+/gu, ' ')
@@ -98,7 +98,12 @@ function shown(cause: string): string {
 /**
  * Records the result of a periodic check: reports `cause` as a problem, or clears the problem if `cause` is undefined.
  */
-export function observe(problems: Problems, kind: ProblemKind, cause: string | undefined, key?: string): void {
+export function reportOrClearProblem(
+  problems: Problems,
+  kind: ProblemKind,
+  cause: string | undefined,
+  key?: string,
+): void {
   if (cause === undefined) problems.ended(kind, key);
   else problems.failed(kind, cause, key);
 }
@@ -109,12 +114,12 @@ export function problemText({ part, cause, effect, remedy }: Problem): string {
 }
 
 /** Runs `work` and records a failure as the given problem instead of throwing, so that other work continues. */
-export async function attempt(log: Log, problem: ProblemKind, work: () => Promise<unknown>): Promise<void> {
+export async function runReportingProblem(log: Log, problem: ProblemKind, work: () => Promise<unknown>): Promise<void> {
   try {
     await work();
     log.problems.ended(problem);
   } catch (error) {
-    log.warn(`${problem.part} failed; retrying`, { error: messageOf(error) });
-    log.problems.failed(problem, messageOf(error));
+    log.warn(`${problem.part} failed; retrying`, { error: errorMessageOf(error) });
+    log.problems.failed(problem, errorMessageOf(error));
   }
 }

@@ -14,9 +14,9 @@ const FIND_STEPS_MAX = 1_000_000;
 const PROGRAM_SIZE_MAX = 100_000;
 
 /** The pattern is invalid, or the search would take too long. */
-export class RegexpProblem extends Error {}
+export class RegexpError extends Error {}
 
-export interface Match {
+export interface RegexpMatch {
   /** The start offset of the match, in UTF-16 code units. */
   readonly start: number;
   readonly end: number;
@@ -30,7 +30,7 @@ export interface Regexp {
    * Returns the leftmost match at or after `from`, choosing among alternatives as Perl does. @throws RegexpProblem when
    * it would take too long.
    */
-  find(text: string, from?: number): Match | undefined;
+  find(text: string, from?: number): RegexpMatch | undefined;
   /**
    * Matches at the beginning of the text. Returns the whole match, then its groups; a group that did not participate is ''.
    * @throws RegexpProblem as `test`.
@@ -42,9 +42,9 @@ export interface Regexp {
 export function compileRegexp(pattern: string): Regexp {
   const compiled = compile(pattern);
   const size = compiled.programSize();
-  if (size > PROGRAM_SIZE_MAX) throw new RegexpProblem('expression too large');
+  if (size > PROGRAM_SIZE_MAX) throw new RegexpError('expression too large');
   const bound = (length: number, stepsMax: number): void => {
-    if (length * size > stepsMax) throw new RegexpProblem('the search takes too long');
+    if (length * size > stepsMax) throw new RegexpError('the search takes too long');
   };
   return {
     pattern,
@@ -71,16 +71,16 @@ function compile(pattern: string): RE2JS {
     return RE2JS.compile(pattern);
   } catch (error) {
     if (!(error instanceof RE2JSException)) throw error;
-    throw new RegexpProblem(error.message.replace(/^error parsing regexp: /, '').replace(/: `[^]*`$/, ''));
+    throw new RegexpError(error.message.replace(/^error parsing regexp: /, '').replace(/: `[^]*`$/, ''));
   }
 }
 
 /** Returns undefined instead of throwing RegexpProblem. */
-export function tryRegexp(pattern: string): Regexp | undefined {
+export function tryCompileRegexp(pattern: string): Regexp | undefined {
   try {
     return compileRegexp(pattern);
   } catch (error) {
-    if (error instanceof RegexpProblem) return undefined;
+    if (error instanceof RegexpError) return undefined;
     throw error;
   }
 }

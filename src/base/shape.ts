@@ -4,31 +4,32 @@
  */
 import { isRecord } from './is-record.ts';
 
-export type Check = (value: unknown) => boolean;
-export type Shape = Readonly<Record<string, Check>>;
+export type ValueCheck = (value: unknown) => boolean;
+export type FieldChecks = Readonly<Record<string, ValueCheck>>;
 
-export const isFlag: Check = (value) => typeof value === 'boolean';
+export const isFlag: ValueCheck = (value) => typeof value === 'boolean';
 /** An exact integer that is not negative. */
-export const isCount: Check = (value) => typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
-export const isBytes: Check = (value) => value instanceof Uint8Array;
+export const isNonNegativeInteger: ValueCheck = (value) =>
+  typeof value === 'number' && Number.isSafeInteger(value) && value >= 0;
+export const isBytes: ValueCheck = (value) => value instanceof Uint8Array;
 
-export function isText(lengthMax: number): Check {
+export function isText(lengthMax: number): ValueCheck {
   return (value) => typeof value === 'string' && value.length <= lengthMax;
 }
 
-export function isOneOf(...values: readonly unknown[]): Check {
+export function oneOfCheck(...values: readonly unknown[]): ValueCheck {
   return (value) => values.includes(value);
 }
 
-export function optional(check: Check): Check {
+export function optionalCheck(check: ValueCheck): ValueCheck {
   return (value) => value === undefined || check(value);
 }
 
-export function isListOf(check: Check, lengthMax: number): Check {
+export function isListOf(check: ValueCheck, lengthMax: number): ValueCheck {
   return (value) => Array.isArray(value) && value.length <= lengthMax && value.every(check);
 }
 
-export function isMapOf(check: Check, sizeMax: number): Check {
+export function isMapOf(check: ValueCheck, sizeMax: number): ValueCheck {
   return (value) => {
     if (!isMapping(value)) return false;
     const values = Object.values(value);
@@ -36,15 +37,15 @@ export function isMapOf(check: Check, sizeMax: number): Check {
   };
 }
 
-export function isShaped(shape: Shape): Check {
-  return (value) => misfit(value, shape) === undefined;
+export function matchesShape(shape: FieldChecks): ValueCheck {
+  return (value) => findInvalidField(value, shape) === undefined;
 }
 
 /**
  * Returns the name of the first missing or invalid field, `(all)` if the value is not an object, or undefined if it is
  * valid.
  */
-export function misfit(value: unknown, shape: Shape): string | undefined {
+export function findInvalidField(value: unknown, shape: FieldChecks): string | undefined {
   if (!isMapping(value)) return '(all)';
   for (const field in shape) if (!shape[field]?.(value[field])) return field;
   return undefined;
@@ -58,8 +59,8 @@ function isMapping(value: unknown): value is Record<string, unknown> {
  * The fields of user-written settings. Each has a check and a description of valid values. `hidden`: a wrong value may be a
  * password, so it is not echoed.
  */
-export type Fields = Readonly<
-  Record<string, readonly [check: Check, want: string | ((value: unknown) => string), hidden?: 'hidden']>
+export type SettingsFields = Readonly<
+  Record<string, readonly [check: ValueCheck, want: string | ((value: unknown) => string), hidden?: 'hidden']>
 >;
 
 const GIVEN_CHARS_MAX = 200;
@@ -68,7 +69,7 @@ const GIVEN_CHARS_MAX = 200;
  * Validates user-written settings; `place` is the prefix of the field names in messages. @throws Error with the field,
  * its value and the valid values.
  */
-export function requireFields(place: string, value: unknown, fields: Fields): void {
+export function requireFields(place: string, value: unknown, fields: SettingsFields): void {
   const known = Object.keys(fields).join(', ');
   if (!isMapping(value))
     throw new Error(`${place === '' ? 'the settings' : `'${place}'`} must be a mapping with ${known}`);
@@ -80,11 +81,11 @@ export function requireFields(place: string, value: unknown, fields: Fields): vo
     const given = value[name];
     if (check(given)) continue;
     const wanted = typeof want === 'string' ? want : want(given);
-    throw wrongField(path + name, given, wanted, hidden);
+    throw invalidFieldError(path + name, given, wanted, hidden);
   }
 }
 
-export function wrongField(field: string, given: unknown, want: string, hidden?: 'hidden'): Error {
+export function invalidFieldError(field: string, given: unknown, want: string, hidden?: 'hidden'): Error {
   const shown = given === undefined ? 'missing' : JSON.stringify(given)?.slice(0, GIVEN_CHARS_MAX);
   return new Error(`'${field}' is ${hidden === undefined ? `${shown}; it must be` : 'not'} ${want}`);
 }
@@ -92,7 +93,7 @@ export function wrongField(field: string, given: unknown, want: string, hidden?:
 const CHARACTERS_MAX = 80;
 
 /** Formats any value from user code as a short text for a message, including values that JSON omits or alters. */
-export function shown(value: unknown): string {
+export function formatUserValue(value: unknown): string {
   if (typeof value === 'function') return 'a function';
   if (typeof value !== 'string' && (typeof value !== 'object' || value === null)) return String(value);
   try {

@@ -4,7 +4,7 @@
  * wait in a queue.
  */
 import type { Clock } from './ports/clock.ts';
-import { Slices } from './slices.ts';
+import { TimeSlicer } from './slices.ts';
 import { createTurnQueue } from './turns.ts';
 
 const SLICES_PER_TURN = 4;
@@ -12,11 +12,11 @@ const SLICES_PER_TURN = 4;
 const FIRST_SLICE_MS = 1;
 
 /** Resolves in a later turn of the event loop, for a few callers in each. The line is bounded by the requests that the API has admitted. */
-export const waitInLine = createTurnQueue(SLICES_PER_TURN);
+export const waitForSharedSlice = createTurnQueue(SLICES_PER_TURN);
 
-/** Slices that wait in line. After a wait by `waitInLine`, `restart` begins a whole slice. */
-export class SharedSlices extends Slices {
+/** Slices that wait in line. After a wait by `waitForSharedSlice`, `restart` begins a whole slice. */
+export class SharedTimeSlicer extends TimeSlicer {
   constructor(clock: Clock, unitsMax: number) {
-    super(clock, unitsMax, { firstMs: FIRST_SLICE_MS, wait: () => waitInLine(clock) });
+    super(clock, unitsMax, { firstMs: FIRST_SLICE_MS, wait: () => waitForSharedSlice(clock) });
   }
 }

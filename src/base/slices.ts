@@ -7,10 +7,10 @@ interface Clock {
 }
 
 /** Well below the limit of 20 ms for one turn, because several slices may run in the same turn (shared-slices.ts). */
-export const SLICE_MS = 4;
+export const TIME_SLICE_MS = 4;
 
 interface SliceOptions {
-  /** Default: SLICE_MS. A process that has no consensus to serve may take longer ones. */
+  /** Default: TIME_SLICE_MS. A process that has no consensus to serve may take longer ones. */
   lengthMs?: number;
   /** The length of the first slice, where it differs. */
   firstMs?: number;
@@ -23,7 +23,7 @@ interface SliceOptions {
  * of work. The unit limit ends a slice when the clock does not advance (virtual time); the time limit ends it when
  * pieces take longer than expected.
  */
-export class Slices {
+export class TimeSlicer {
   readonly #clock: Clock;
   readonly #unitsMax: number;
   readonly #options: SliceOptions | undefined;
@@ -35,7 +35,7 @@ export class Slices {
     this.#clock = clock;
     this.#unitsMax = unitsMax;
     this.#options = options;
-    this.#lengthMs = options?.firstMs ?? options?.lengthMs ?? SLICE_MS;
+    this.#lengthMs = options?.firstMs ?? options?.lengthMs ?? TIME_SLICE_MS;
     this.#beganMs = clock.monotonicMs();
   }
 
@@ -54,13 +54,13 @@ export class Slices {
   /** Starts a new slice after the caller has yielded to the event loop by other means. */
   restart(): void {
     this.#units = 0;
-    this.#lengthMs = this.#options?.lengthMs ?? SLICE_MS;
+    this.#lengthMs = this.#options?.lengthMs ?? TIME_SLICE_MS;
     this.#beganMs = this.#clock.monotonicMs();
   }
 }
 
 /** Runs an iterator to completion, yielding to the event loop between time slices. */
-export async function inSlices<T>(work: Iterator<unknown, T>, slices: Slices): Promise<T> {
+export async function runInTimeSlices<T>(work: Iterator<unknown, T>, slices: TimeSlicer): Promise<T> {
   for (;;) {
     const step = work.next();
     if (step.done === true) return step.value;
@@ -69,7 +69,7 @@ export async function inSlices<T>(work: Iterator<unknown, T>, slices: Slices): P
 }
 
 /** Runs an iterator to completion without yielding, for callers that cannot wait. */
-export function atOnce<T>(work: Iterator<unknown, T>): T {
+export function runToCompletion<T>(work: Iterator<unknown, T>): T {
   for (;;) {
     const step = work.next();
     if (step.done === true) return step.value;

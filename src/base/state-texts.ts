@@ -182,15 +182,15 @@ const spaced = (name: string): string => name.replaceAll(/(?<=[a-z])[A-Z]/g, (le
 /**
  * Returns the description of a state, or undefined if the tables have none. A kubelet reports the kind Pod as `pod`.
  */
-export const describedState = (kind: string, state: string): string | undefined =>
+export const findStateDescription = (kind: string, state: string): string | undefined =>
   STATES[kind === 'pod' ? 'Pod' : kind]?.[state] ?? COMMON[state];
 
 /**
  * Returns the description of a state. An unknown state, reported by a node of another release, is shown by its name.
  */
-export const stateText = (kind: string, state: string): string => describedState(kind, state) ?? spaced(state);
+export const stateText = (kind: string, state: string): string => findStateDescription(kind, state) ?? spaced(state);
 
-export const eventText = (event: string): string =>
+export const machineEventText = (event: string): string =>
   EVENTS[event] ?? event.replaceAll(/[._]/g, ' ').toLowerCase().replace(/\bpod/, 'Pod');
 
 /**
@@ -206,7 +206,7 @@ export function decisionText({ guards = [], actions = [] }: { guards?: string[];
  * Formats the state of one link in the output of `kontiki why`. The text is already readable, except that a leading
  * state machine state is replaced by its description.
  */
-export function linkStateText(link: { kind: string; state: string; actor?: { state: string } | undefined }): string {
+export function whyLinkStateText(link: { kind: string; state: string; actor?: { state: string } | undefined }): string {
   return link.state.replace(/^[^;,]+/, (first) =>
     first === link.actor?.state || STATES_OF_WHY.has(first) ? stateText(link.kind, first) : first,
   );
@@ -232,6 +232,6 @@ export function transitionText(
   const states = [from, to].filter((state) => state !== '');
   const change = states.map((state) => stateText(container === undefined ? kind : 'Container', state)).join(' → ');
   // Omit the reason if the result would be redundant, as in "failed to start (failed)".
-  const reason = cause ?? (own === 'FAILED' && change.includes('failed') ? '' : eventText(own));
+  const reason = cause ?? (own === 'FAILED' && change.includes('failed') ? '' : machineEventText(own));
   return `${container === undefined ? '' : `container ${container}: `}${change}${reason === '' ? '' : `  (${reason})`}`;
 }

@@ -4,7 +4,7 @@
  *
  * - A component stores when something happened and derives what is due. It never waits for a stored time in the future
  *   (`isDueAgain`).
- * - Code that deletes by age calls `expiredBeforeMs` with a reading from `watchClock`.
+ * - Code that deletes by age calls `expiredBeforeMs` with a reading from `watchClockJumps`.
  */
 import type { Clock } from './ports/clock.ts';
 
@@ -29,7 +29,7 @@ export const untilDueMs = (atMs: number, intervalMs: number, nowMs: number): num
   isDueAgain(atMs, intervalMs, nowMs) ? 0 : atMs + intervalMs - nowMs;
 
 /** After running this long without a jump, the wall clock is trusted, whatever time it shows. */
-export const CLOCK_TRUSTED_MS = 6 * 3_600_000;
+export const CLOCK_TRUSTED_AFTER_MS = 6 * 3_600_000;
 
 /** A wall-clock reading, with a measure of how far it can be trusted. */
 export interface ClockReading {
@@ -42,7 +42,7 @@ export interface ClockReading {
 }
 
 /** Returns a function that reads the clock. A jump counts from the reading that notices it, so rare readings err on the safe side. */
-export function watchClock(clock: Pick<Clock, 'monotonicMs' | 'wallMs'>): () => ClockReading {
+export function watchClockJumps(clock: Pick<Clock, 'monotonicMs' | 'wallMs'>): () => ClockReading {
   let sinceMs = clock.monotonicMs();
   let offsetMs = clock.wallMs() - sinceMs;
   return () => {
@@ -58,7 +58,7 @@ export function watchClock(clock: Pick<Clock, 'monotonicMs' | 'wallMs'>): () => 
  * Returns the cutoff for deletion by age: anything stored before it has been retained for `keptMs`. Returns -Infinity
  * while the clock is not trusted. Once the clock has been steady for `keptMs`, the result is right even if the clock is
  * wrong: newer timestamps come from the same clock, and anything earlier really is that old. For longer retention
- * times, the clock is trusted after CLOCK_TRUSTED_MS.
+ * times, the clock is trusted after CLOCK_TRUSTED_AFTER_MS.
  */
 export const expiredBeforeMs = (keptMs: number, now: ClockReading): number =>
   untilTrustedMs(keptMs, now) > 0 ? -Infinity : now.nowMs - keptMs;
@@ -71,8 +71,8 @@ export const untilExpiredMs = (atMs: number, keptMs: number, now: ClockReading):
  * Whether a stored expiry time, such as a certificate's, has passed on a trusted clock, so that it is safe to delete or
  * replace the expired item.
  */
-export const hasSurelyPassed = (endMs: number, { nowMs, steadyMs }: ClockReading): boolean =>
-  endMs <= nowMs && steadyMs >= CLOCK_TRUSTED_MS;
+export const hasSurelyExpired = (endMs: number, { nowMs, steadyMs }: ClockReading): boolean =>
+  endMs <= nowMs && steadyMs >= CLOCK_TRUSTED_AFTER_MS;
 
 const untilTrustedMs = (keptMs: number, { steadyMs }: ClockReading): number =>
-  Math.min(keptMs, CLOCK_TRUSTED_MS) - steadyMs;
+  Math.min(keptMs, CLOCK_TRUSTED_AFTER_MS) - steadyMs;

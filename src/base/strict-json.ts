@@ -2,8 +2,8 @@
  * Parses JSON by the rules of the API: duplicate keys are reported with their path, integers are exact (exact-integers.ts),
  * nesting is bounded, bytes must be UTF-8, and objects have no prototype, so that a key `__proto__` is only a key.
  */
-import { exactInteger } from './exact-integers.ts';
-import { Fault, messageOf } from './fault.ts';
+import { parseExactInteger } from './exact-integers.ts';
+import { errorMessageOf, Fault } from './fault.ts';
 
 export interface ParsedJson {
   /** The parsed value. Objects have a null prototype, and the last of several duplicate keys wins. */
@@ -29,7 +29,7 @@ function decodeUtf8(bytes: Uint8Array): string {
   try {
     return new TextDecoder('utf-8', { fatal: true }).decode(bytes);
   } catch (error) {
-    throw new Fault('JSON_UTF8', `the text is not valid UTF-8: ${messageOf(error)}`, 'never', error);
+    throw new Fault('JSON_UTF8', `the text is not valid UTF-8: ${errorMessageOf(error)}`, 'never', error);
   }
 }
 
@@ -234,7 +234,7 @@ class Scanner {
       throw new Fault('JSON_NUMBER_RANGE', `${where}: the number ${text} cannot be kept exactly`, 'never');
     }
     this.#at += text.length;
-    if (isInteger) return exactInteger(text);
+    if (isInteger) return parseExactInteger(text);
     return value === 0 ? 0 : value;
   }
 

@@ -55,11 +55,11 @@ function lineOfDamage(bytes: Uint8Array): number {
  * locales; undefined for other text. Only a trailing zero, which a decimal fraction does not need, makes a number
  * ambiguous, so `1.125` is not.
  */
-export function readingsOf(written: string): { decimal: number; grouped: number } | undefined {
+export function ambiguousNumberReadings(written: string): { decimal: number; grouped: number } | undefined {
   if (!/^[1-9]\d{0,2}\.\d\d0$/.test(written)) return undefined;
   return { decimal: Number(written), grouped: Number(written.replace('.', '')) };
 }
 
 /** Returns the end of an error message ("… is <result>") for an ambiguous number. */
-export const ambiguityOf = (written: string, unit = ''): string =>
+export const describeAmbiguousNumber = (written: string, unit = ''): string =>
   `${written}${unit}, which may mean ${written.replace('.', '')}${unit} or ${Number(written)}${unit}; write the one that you mean`;

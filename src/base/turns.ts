@@ -6,7 +6,7 @@ import type { Clock } from './ports/clock.ts';
  * A queue that limits how many waiting callers resume per event-loop turn, so that other work can run in between. The
  * order is first come, first served, so that the watches of one connection stay together and share its frames.
  */
-export class Turns {
+export class EventLoopTurnQueue {
   readonly #clock: Clock;
   readonly #perTurn: number;
   #waiting: (() => void)[] = [];

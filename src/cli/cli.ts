@@ -5,7 +5,7 @@
  * simulator and the laboratory are in sim/ and lab/.
  * Read next: usage.ts (flags), examples.ts, local/layout.ts, src/host/host.ts (runs a node).
  */
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { KeepCode } from '#src/host/compiled.ts';
 import { containerClusterOf } from './container/routing.ts';
 import { type CommandGroup, commandHelp, commandList, type Form, usageLine } from './help.ts';
@@ -508,7 +508,7 @@ export async function main(args: string[], keepCode?: KeepCode): Promise<number>
       console.error(asTyped(`kontiki ${name}: ${error.message} (${error.code})`));
       return error.code === 'CONFIG_INVALID' ? 2 : 1;
     }
-    console.error(`kontiki ${name}: ${messageOf(error)}`);
+    console.error(`kontiki ${name}: ${errorMessageOf(error)}`);
     if (error instanceof Error && process.env['KONTIKI_DEBUG']) console.error(error.stack);
     return 1;
   }

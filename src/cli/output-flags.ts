@@ -1,5 +1,5 @@
 /** Flags that name a command's output files. Each file is checked for writability before the work starts. */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { outputTo } from '#src/host/output-file.ts';
 import { type Flags, textFlag, UsageError } from './usage.ts';
 
@@ -25,7 +25,7 @@ export async function outputFlags(flags: Flags, names: readonly string[]): Promi
       continue;
     }
     const file = await outputTo(path).catch((error: unknown) => {
-      throw new UsageError(`--${flag} ${messageOf(error)}`);
+      throw new UsageError(`--${flag} ${errorMessageOf(error)}`);
     });
     const other = file.isPlain ? places.get(file.path) : undefined;
     if (other !== undefined) throw new UsageError(`--${other} and --${flag} name one file, ${path}; name two`);
@@ -47,7 +47,7 @@ export async function writeAll(
       await output.write(texts[flag]?.() ?? '');
     } catch (error) {
       isDone = false;
-      console.error(`--${flag}: ${messageOf(error)}`);
+      console.error(`--${flag}: ${errorMessageOf(error)}`);
     }
   }
   return isDone;

@@ -4,7 +4,7 @@
  */
 import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { ALL_ADDRESSES, isHost } from '#src/node/addresses.ts';
 import { defaultData, LOCAL_DATA, nodeData } from './machine/default-data.ts';
 
@@ -82,7 +82,7 @@ export function readFlags(args: string[], table: FlagTable, positionals: number 
     return { values: parsed.values as Flags['values'], positionals: parsed.positionals, table, given: flags };
   } catch (error) {
     // Strip the end of Node.js's message, whose advice about arguments that start with a dash does not apply here.
-    throw error instanceof UsageError ? error : new UsageError(messageOf(error).replace(/\. To specify [^]*/, ''));
+    throw error instanceof UsageError ? error : new UsageError(errorMessageOf(error).replace(/\. To specify [^]*/, ''));
   }
 }
 

@@ -12,7 +12,7 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import { RateLimiter } from '#src/base/rate-limiter.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { batchSizeOf, type Write, type Client } from './client.ts';
 
@@ -141,7 +141,7 @@ export function createEventRecorder(setup: EventRecorderSetup): EventRecorder {
       // Drop the batch: when the cluster is failing, Events are the first writes to give up.
       dropped += batch.length;
       for (const [key] of batch) remembered.delete(key);
-      log.debug('events were dropped', { count: batch.length, dropped, error: messageOf(error) });
+      log.debug('events were dropped', { count: batch.length, dropped, error: errorMessageOf(error) });
     }
   };
 

@@ -9,7 +9,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { backoffMs } from '#src/base/backoff.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
@@ -104,7 +104,7 @@ export function createInformer<T extends KubeObject>(setup: InformerSetup<T>): I
  */
 export function reportThrows({ log, resource: { resource } }: { log: Log; resource: ResourceRef }) {
   return (error: unknown): void => {
-    log.scope('informer').error('a change handler threw', { resource, error: messageOf(error) });
+    log.scope('informer').error('a change handler threw', { resource, error: errorMessageOf(error) });
   };
 }
 
@@ -342,7 +342,7 @@ class Reflector<T extends KubeObject> implements Informer<T> {
     this.#log[level]('list or watch failed; trying again', {
       resource: this.resource.resource,
       delayMs,
-      error: messageOf(error),
+      error: errorMessageOf(error),
     });
     this.#retry = this.#setup.clock.after(delayMs, () => this.#launch(run));
   }

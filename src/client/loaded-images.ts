@@ -8,9 +8,9 @@ import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
 import { LOADED_IMAGES_CONFIG_MAP } from '#src/api/well-known.ts';
 import { Fault } from '#src/base/fault.ts';
-import { fullImageName, readImageReference } from '#src/base/image-reference.ts';
+import { fullImageName, parseImageReference } from '#src/base/image-reference.ts';
 import type { ImageReceipt } from '#src/base/ports/runtime.ts';
-import { isShaped, isText, optional } from '#src/base/shape.ts';
+import { isText, matchesShape, optionalCheck } from '#src/base/shape.ts';
 import { type Client, found } from './client.ts';
 
 const KEY = 'images.json';
@@ -29,9 +29,9 @@ export interface LoadedImage extends ImageReceipt {
   namespace?: string;
 }
 
-const isLoadedImage = isShaped({
+const isLoadedImage = matchesShape({
   name: isText(1024),
-  namespace: optional(isText(63)),
+  namespace: optionalCheck(isText(63)),
   digest: isText(256),
   imageId: isText(256),
   loadedAt: isText(64),
@@ -43,7 +43,7 @@ const isLoadedImage = isShaped({
  * other namespaces run.
  */
 export function engineNameOf({ name, namespace }: Pick<LoadedImage, 'name' | 'namespace'>): string {
-  return namespace === undefined ? name : ownName(`${namespace}.namespace`, name, readImageReference(name).version);
+  return namespace === undefined ? name : ownName(`${namespace}.namespace`, name, parseImageReference(name).version);
 }
 
 /**
@@ -55,13 +55,13 @@ export function engineNameOfPinned(image: string): string {
 }
 
 function ownName(host: string, image: string, tag: string): string {
-  const { registry, path } = readImageReference(image);
+  const { registry, path } = parseImageReference(image);
   const from = registry.toLowerCase().replaceAll(/[[\]]/g, '0').replaceAll(/:+/g, '_');
   return `${host}${OWN_DOMAIN}/${from}/${path}${tag}`;
 }
 
 export const isOwnName = (image: string): boolean =>
-  readImageReference(image).registry.toLowerCase().endsWith(OWN_DOMAIN);
+  parseImageReference(image).registry.toLowerCase().endsWith(OWN_DOMAIN);
 
 /**
  * The loaded image that a Pod of this namespace gets for a name. The namespace's own image takes precedence over the

@@ -6,11 +6,11 @@
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import { Fault } from '#src/base/fault.ts';
-import { pemsIn } from '#src/base/pem.ts';
+import { splitPemBlocks } from '#src/base/pem.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import type { Operation, Proposer } from '#src/base/store/command.ts';
-import { type Reader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
-import { expiredBeforeMs, hasSurelyPassed, isDueAgain, watchClock } from '#src/base/stored-time.ts';
+import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
+import { type StoreReader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { expiredBeforeMs, hasSurelyExpired, isDueAgain, watchClockJumps } from '#src/base/stored-time.ts';
 import type { Keys } from './identity.ts';
 import { hashOf } from './join.ts';
 import { FIRST_NAMES } from './pki.ts';
@@ -114,7 +114,7 @@ export function accessIn(view: StoreView): Map<string, AccessRecord> {
 }
 
 /** Builds the store operation that records a certificate, for the transaction that creates a cluster. */
-export const putAccess = (fingerprint: string, record: AccessRecord): Operation =>
+export const putAccess = (fingerprint: string, record: AccessRecord): StoreOperation =>
   putRecord(ACCESS + fingerprint, record);
 
 const withdrawnIn = (view: StoreView): string[] =>
@@ -125,17 +125,17 @@ const withdrawnIn = (view: StoreView): string[] =>
 /** The maximum lifetime of a session that was started with a certificate. */
 const SESSIONS_MS = 86_400_000;
 
-const removal = (key: string): Operation => ({ type: 'deleteRange', from: key, to: `${key} `, limit: 1 });
+const removal = (key: string): StoreOperation => ({ type: 'deleteRange', from: key, to: `${key} `, limit: 1 });
 
 export function createAccess(options: {
   confirm: () => Promise<StoreView>;
   proposer: Proposer;
-  reader: Reader;
+  reader: StoreReader;
   clock: Clock;
 }): Access {
-  const readClock = watchClock(options.clock);
+  const readClock = watchClockJumps(options.clock);
   const { confirm, proposer, reader } = options;
-  const write = async (operations: Operation[]): Promise<void> =>
+  const write = async (operations: StoreOperation[]): Promise<void> =>
     void (await proposer.propose([{ conditions: [], operations }], { deadlineMs: DEADLINE_MS }));
 
   async function register(fingerprint: string, record: AccessRecord, nowMs: number): Promise<void> {
@@ -144,7 +144,7 @@ export function createAccess(options: {
     // would be accepted again.
     const now = { ...readClock(), nowMs };
     const isOver = ({ expiresMs = Infinity }: AccessRecord): boolean =>
-      known.size < ACCESS_MAX ? hasSurelyPassed(expiresMs, now) : expiresMs <= nowMs;
+      known.size < ACCESS_MAX ? hasSurelyExpired(expiresMs, now) : expiresMs <= nowMs;
     const expired = [...known].filter(([, one]) => isOver(one)).map(([one]) => one);
     if (known.size - expired.length >= ACCESS_MAX) {
       const message = `the cluster already has ${ACCESS_MAX} kubeconfigs; 'kontiki access list' shows them, and withdrawn ones count until they expire`;
@@ -271,8 +271,8 @@ export function isOutdated(
   { authorityPem, certificatePem }: Credentials,
 ): boolean {
   const { trust } = keys;
-  const known = pemsIn(authorityPem).map((pem) => hashOf(crypto, pem));
-  const [serving = '', ...others] = pemsIn(trust.serving).map((pem) => hashOf(crypto, pem));
+  const known = splitPemBlocks(authorityPem).map((pem) => hashOf(crypto, pem));
+  const [serving = '', ...others] = splitPemBlocks(trust.serving).map((pem) => hashOf(crypto, pem));
   // Leave a kubeconfig of another cluster alone; a user may have stored it there.
   if (!known.some((hash) => [serving, ...others, ...(trust.ended ?? [])].includes(hash))) return false;
   const { fingerprint, notAfterMs, issuerCommonName } = crypto.describeCertificate(certificatePem);

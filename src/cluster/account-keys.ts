@@ -2,17 +2,17 @@
  * The signing keys of ServiceAccount tokens. Every node verifies tokens with the public keys, and decrypts the private
  * key when it signs its first token. After a rotation, tokens signed by earlier keys are accepted until they expire.
  */
-import { pemsIn } from '#src/base/pem.ts';
-import type { Crypto, PublicKeyFacts } from '#src/base/ports/crypto.ts';
+import { splitPemBlocks } from '#src/base/pem.ts';
+import type { Crypto, PublicKeyInfo } from '#src/base/ports/crypto.ts';
 import type { Keys } from './identity.ts';
 import { openOwnTrust } from './own-key.ts';
 import type { Records } from './records.ts';
 
 export interface AccountKeys {
   /** The public half of the current signing key. */
-  readonly publicKey: PublicKeyFacts;
+  readonly publicKey: PublicKeyInfo;
   /** All keys whose tokens are accepted, starting with the current signing key. */
-  readonly publicKeys: readonly PublicKeyFacts[];
+  readonly publicKeys: readonly PublicKeyInfo[];
   /** Signs bytes with the current key. Faults: CLUSTER_UNFINISHED, SEAL_BROKEN. */
   sign(bytes: Uint8Array): Promise<Uint8Array>;
   verify(bytes: Uint8Array, signature: Uint8Array): Promise<boolean>;
@@ -26,12 +26,12 @@ export function createAccountKeys(options: {
   records: Pick<Records, 'sealedTrust' | 'access'>;
 }): AccountKeys {
   const { crypto, keys, records } = options;
-  let known: { text: string; pems: string[]; facts: PublicKeyFacts[] } | undefined;
+  let known: { text: string; pems: string[]; facts: PublicKeyInfo[] } | undefined;
   let secret: { publicPem: string; privatePem: Promise<string> } | undefined;
   const current = (): NonNullable<typeof known> => {
     const text = keys.trust.serviceAccount;
     if (known?.text === text) return known;
-    const pems = pemsIn(text);
+    const pems = splitPemBlocks(text);
     return (known = { text, pems, facts: pems.map((pem) => crypto.describePublicKey(pem)) });
   };
   const unseal = async (): Promise<string> => {

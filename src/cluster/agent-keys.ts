@@ -2,7 +2,7 @@
  * Renews the certificates of agents, which have none of the cluster's keys and cannot sign their own. A server issues a
  * new certificate when a third of its lifetime is left, or when the cluster's trust roots differ from the agent's.
  */
-import { pemsIn } from '#src/base/pem.ts';
+import { splitPemBlocks } from '#src/base/pem.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Keys } from './identity.ts';
 import { hashOf } from './join.ts';
@@ -65,7 +65,7 @@ export function reportOfAgent(
 ): CertificateReport {
   const renewMs = Math.round(endsMs - LIFE_MS * LEFT);
   return {
-    trusts: pemsIn(trust.peer).map((pem) => authorityName(crypto, pem)),
+    trusts: splitPemBlocks(trust.peer).map((pem) => authorityName(crypto, pem)),
     certificates: [{ use: 'peer', subject: member, authority, notAfterMs: endsMs, renewMs }],
   };
 }

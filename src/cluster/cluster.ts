@@ -6,7 +6,7 @@
  * Read next: pki.ts (which root signs what), join.ts (the token), records.ts, voters.ts.
  */
 import { pause } from '#src/base/loop.ts';
-import { pemsIn } from '#src/base/pem.ts';
+import { splitPemBlocks } from '#src/base/pem.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
@@ -37,7 +37,7 @@ import { openOwnTrust, openWithAny, withPresent } from './own-key.ts';
 import type { TokenTerms, TokenView } from './tokens.ts';
 import { answersNow } from './voters.ts';
 import type { Records } from './records.ts';
-import type { Operation, Transaction } from '#src/base/store/command.ts';
+import type { StoreOperation, Transaction } from '#src/base/store/command.ts';
 
 const CLUSTER_KEY_BYTES = 32;
 const NO_LEAF: Leaf = { certificatePem: '', privateKeyPem: '' };
@@ -119,7 +119,7 @@ function accessOf(
   crypto: Crypto,
   made: { certificatePem: string; trust: Trust },
   more: Partial<AccessRecord>,
-): Operation {
+): StoreOperation {
   const { fingerprint, record } = describeAccess(crypto, made);
   return putAccess(fingerprint, { ...record, ...more });
 }
@@ -129,7 +129,7 @@ function describeAccess(
   { certificatePem, trust }: { certificatePem: string; trust: Trust },
 ): { fingerprint: string; record: AccessRecord } {
   const { commonName, issuerCommonName, notAfterMs, fingerprint } = crypto.describeCertificate(certificatePem);
-  const servers = pemsIn(publicTrust(trust).serving).map((pem) => authorityName(crypto, pem));
+  const servers = splitPemBlocks(publicTrust(trust).serving).map((pem) => authorityName(crypto, pem));
   return { fingerprint, record: { name: commonName, expiresMs: notAfterMs, authority: issuerCommonName, servers } };
 }
 
@@ -139,7 +139,7 @@ export async function issueClusterAccess(
   random: Random,
   trust: Trust,
   more: Partial<AccessRecord> = {},
-): Promise<ClusterAccess & { tokenHash: string; record: Operation }> {
+): Promise<ClusterAccess & { tokenHash: string; record: StoreOperation }> {
   const secret = createSecret(random);
   const admin = await issueAdmin(crypto, trust);
   return {
@@ -284,7 +284,7 @@ export async function joinTokenOf(options: { crypto: Crypto; keys: Keys; records
  * Returns the serving CA that currently signs, which new join tokens refer to. Older tokens still find the previous CA
  * by its hash (routes.ts).
  */
-export const signingServing = ({ trust }: Keys): string => pemsIn(trust.serving)[0] ?? trust.serving;
+export const signingServing = ({ trust }: Keys): string => splitPemBlocks(trust.serving)[0] ?? trust.serving;
 
 /**
  * Returns the serving CA whose hash is in a joining node's token. For an unknown hash it returns the current CA, which
@@ -293,7 +293,7 @@ export const signingServing = ({ trust }: Keys): string => pemsIn(trust.serving)
 export function servingAuthorityOf(crypto: Crypto, keys: Keys, hash: string): string {
   const current = signingServing(keys);
   if (hash === '') return current;
-  const found = pemsIn(keys.trust.serving).find((pem) => hashOf(crypto, pem) === hash);
+  const found = splitPemBlocks(keys.trust.serving).find((pem) => hashOf(crypto, pem) === hash);
   if (found !== undefined || keys.trust.ended?.includes(hash) !== true) return found ?? current;
   throw new Fault(
     'CLUSTER_TOKEN_ENDED',

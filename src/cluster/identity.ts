@@ -9,7 +9,7 @@
  */
 import type { Disk } from '#src/base/ports/disk.ts';
 import { Fault } from '#src/base/fault.ts';
-import { writeWhole } from '#src/base/ports/whole-file.ts';
+import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
 import type { Leaf, PublicTrust } from './pki.ts';
 
 export interface Identity {
@@ -104,7 +104,7 @@ export async function readText(disk: Disk, path: string): Promise<string | undef
 }
 
 /** An alias under the name that earlier releases export. */
-export { writeWhole as writeText };
+export { writeFileAtomic as writeText };
 
 function parse<T>(path: string, text: string): T {
   try {
@@ -149,13 +149,13 @@ export async function readIdentity(
 }
 
 export async function writeKeys(disk: Disk, keys: Keys): Promise<void> {
-  await writeWhole(disk, KEYS, `${JSON.stringify(keys)}\n`);
+  await writeFileAtomic(disk, KEYS, `${JSON.stringify(keys)}\n`);
 }
 
 /** Writes the keys first, because an identity without keys would be a broken node. */
 export async function writeIdentity(disk: Disk, identity: Identity, keys: Keys): Promise<void> {
   await writeKeys(disk, keys);
-  await writeWhole(disk, IDENTITY, `${JSON.stringify(identity, null, 2)}\n`);
+  await writeFileAtomic(disk, IDENTITY, `${JSON.stringify(identity, null, 2)}\n`);
 }
 
 /** One process start on a data directory: its sequence number, and the starts before it. */
@@ -185,7 +185,7 @@ export async function countBoot(disk: Disk, run: string): Promise<Start> {
     );
   }
   const start = { boots: before + 1, runs: [...runs, shortRun(run)].slice(-RUNS_MAX) };
-  await writeWhole(disk, BOOTS, `${start.boots}\n${start.runs.join('\n')}\n`);
+  await writeFileAtomic(disk, BOOTS, `${start.boots}\n${start.runs.join('\n')}\n`);
   return start;
 }
 
@@ -203,12 +203,12 @@ export function followsOn(start: Start, seen: { boots: number; run: string | und
  * same time, and this directory lacks the promises (votes and acknowledged entries) that the other one made.
  */
 export async function markCopy(disk: Disk, why: string): Promise<void> {
-  await writeWhole(disk, COPY, `${why}\n`);
+  await writeFileAtomic(disk, COPY, `${why}\n`);
 }
 
 /** Marks the directory as incomplete until `endRebuild`. */
 export async function beginRebuild(disk: Disk): Promise<void> {
-  await writeWhole(disk, REBUILDING, 'a new life of the cluster is being written here\n');
+  await writeFileAtomic(disk, REBUILDING, 'a new life of the cluster is being written here\n');
 }
 
 export async function endRebuild(disk: Disk): Promise<void> {

@@ -2,7 +2,7 @@
  * Explains why a joining node could not reach the given address, and what to change. The underlying libraries know
  * neither which port was meant nor that a clock is wrong.
  */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 
 /** The default distance from a node's API port to its peer port. */
 const PEER_PORT_OFFSET = 1000;
@@ -23,7 +23,7 @@ const CAUSES: readonly [RegExp, string][] = [
 /** Creates the fault for a failed join request. Errors that may be temporary are marked as retryable. */
 export function unreachable(server: string, error: unknown): Fault {
   const cause = (error as { cause?: { code?: unknown } }).cause?.code;
-  const text = messageOf(error);
+  const text = errorMessageOf(error);
   if (PEER_PORT.test(text)) {
     const { hostname, port } = new URL(server);
     const own = `https://${hostname}:${Number(port) - PEER_PORT_OFFSET}`;

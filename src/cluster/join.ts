@@ -6,7 +6,7 @@
  * The joining node fetches the CA certificate over an unverified connection, checks it against the hash, and sends the
  * secret only over a connection that this CA verifies. The cluster stores the secret's hash.
  */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
@@ -249,7 +249,7 @@ export async function askWithToken(
   try {
     return JSON.parse(new TextDecoder().decode(answer.body)) as unknown;
   } catch (error) {
-    const message = `${server} answered the join with invalid JSON: ${messageOf(error)}`;
+    const message = `${server} answered the join with invalid JSON: ${errorMessageOf(error)}`;
     throw new Fault('CLUSTER_JOIN_REFUSED', message, 'never', error);
   }
 }

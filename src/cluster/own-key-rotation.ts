@@ -14,15 +14,15 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import { type Reader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { type StoreReader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import {
-  type Condition,
-  type Key,
-  type Operation,
-  OWN_KEY,
+  CLUSTER_KEY_RECORD,
   type Proposer,
+  type StoreKey,
+  type StoreOperation,
   type Transaction,
+  type TransactionCondition,
 } from '#src/base/store/command.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { hex, unhex } from './join.ts';
@@ -38,13 +38,13 @@ const KEY_BYTES = 32;
 
 /** Describes a group of store records, other than the trust roots, that have a field encrypted with the cluster key. */
 export interface SealedPlace {
-  prefix: Key;
+  prefix: StoreKey;
   /** The name of the encrypted field, whose value is hex. */
   field: string;
   /** Returns a record's encryption context. `name` is the part of the record's key after the prefix. */
   contextOf: (name: string) => string;
   /** The key of a guard record that is written whenever a record is added to this group. */
-  guard: Key;
+  guard: StoreKey;
 }
 
 export interface OwnKeyView {
@@ -74,7 +74,7 @@ export function createOwnKeyRotation(options: {
   log: Log;
   keys: OwnKeys;
   proposer: Proposer;
-  reader: Reader;
+  reader: StoreReader;
   records: Pick<Records, 'localReports'>;
   membership: Pick<Membership, 'status'>;
   places: readonly SealedPlace[];
@@ -107,7 +107,10 @@ export function createOwnKeyRotation(options: {
       const record = recordIn(view);
       if (record.next?.id !== id) return undefined;
       const changed = { ...record, next: { ...record.next, ...next } };
-      return { conditions: [unchanged(view, OWN_KEY)], operations: [putRecord(OWN_KEY, changed)] };
+      return {
+        conditions: [unchanged(view, CLUSTER_KEY_RECORD)],
+        operations: [putRecord(CLUSTER_KEY_RECORD, changed)],
+      };
     });
 
   const lacking = (id: string): string[] => {
@@ -133,11 +136,11 @@ export function createOwnKeyRotation(options: {
       const others = options.places.map((place) => resealed({ crypto, keys, next, view }, place));
       return {
         conditions: [
-          ...[OWN_KEY, TRUST_KEY].map((key) => unchanged(view, key)),
+          ...[CLUSTER_KEY_RECORD, TRUST_KEY].map((key) => unchanged(view, key)),
           ...others.flatMap(({ conditions }) => conditions),
         ],
         operations: [
-          putRecord(OWN_KEY, { id, madeMs: nowMs }),
+          putRecord(CLUSTER_KEY_RECORD, { id, madeMs: nowMs }),
           roots,
           ...others.flatMap(({ operations }) => operations),
         ],
@@ -146,7 +149,7 @@ export function createOwnKeyRotation(options: {
     if (isDone) log.info("the cluster key was replaced; 'kontiki secrets key FILE' writes it, for backups", { id });
   }
 
-  async function sealedRoots(view: StoreView, next: string, names: readonly TrustName[]): Promise<Operation> {
+  async function sealedRoots(view: StoreView, next: string, names: readonly TrustName[]): Promise<StoreOperation> {
     const { sealed } = getRecord<{ sealed: string }>(view, TRUST_KEY)!;
     let { trust } = await openWithAny(crypto, keys, sealed);
     for (const name of names)
@@ -162,7 +165,10 @@ export function createOwnKeyRotation(options: {
         if (record.next !== undefined)
           throw new Fault('CLUSTER_ROTATING', 'clusterKey is already being rotated', 'never');
         const next = { sinceMs: clock.wallMs(), id: '', members: [], roots: [...roots] };
-        return { conditions: [unchanged(view, OWN_KEY)], operations: [putRecord(OWN_KEY, { ...record, next })] };
+        return {
+          conditions: [unchanged(view, CLUSTER_KEY_RECORD)],
+          operations: [putRecord(CLUSTER_KEY_RECORD, { ...record, next })],
+        };
       });
     },
     async step() {
@@ -208,7 +214,7 @@ function bornMs(crypto: Crypto, trust: Trust): number | undefined {
 function resealed(
   { crypto, keys, next, view }: { crypto: Crypto; keys: OwnKeys; next: string; view: StoreView },
   { prefix, field, contextOf, guard }: SealedPlace,
-): { conditions: Condition[]; operations: Operation[] } {
+): { conditions: TransactionCondition[]; operations: StoreOperation[] } {
   const { items } = view.range({ from: prefix, to: `${prefix}~`, ...WHOLE_RANGE });
   const operations = items.map(({ key }) => {
     const { revision: _own, ...record } = getRecord<Record<string, unknown>>(view, key)!;

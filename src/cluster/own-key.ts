@@ -7,7 +7,7 @@
 import { isFault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
-import { OWN_KEY } from '#src/base/store/command.ts';
+import { CLUSTER_KEY_RECORD } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { OwnKeys } from './identity.ts';
 import { unhex } from './join.ts';
@@ -24,7 +24,7 @@ export const OWN_KEY_NAME = 'clusterKey';
 export type Rotated = TrustName | typeof OWN_KEY_NAME;
 export const ROTATED: readonly Rotated[] = [OWN_KEY_NAME, ...TRUST_NAMES];
 
-/** The store record at `OWN_KEY`. It is absent while the cluster still uses its first key. */
+/** The store record at `CLUSTER_KEY_RECORD`. It is absent while the cluster still uses its first key. */
 export interface OwnKeyRecord {
   /** The id of the key that encrypts everything in this state. Absent for the first key. */
   id?: string;
@@ -52,7 +52,8 @@ export const allKeys = ({ clusterKey, nextClusterKey, formerClusterKeys = [] }: 
   ...formerClusterKeys,
 ];
 
-export const ownKeyRecord = (view: StoreView): OwnKeyRecord | undefined => getRecord<OwnKeyRecord>(view, OWN_KEY);
+export const ownKeyRecord = (view: StoreView): OwnKeyRecord | undefined =>
+  getRecord<OwnKeyRecord>(view, CLUSTER_KEY_RECORD);
 
 /** Rearranges the keys to match a store state, so that `clusterKey` is the key that encrypts in that state. */
 export function keysAt<K extends OwnKeys>(keys: K, view: StoreView): K {

@@ -4,8 +4,8 @@
  * (node/certificates.ts).
  * Read next: rotation.ts (how a root is rotated).
  */
-import { joinPems, pemsIn } from '#src/base/pem.ts';
-import type { Authority, Crypto, KeyPair } from '#src/base/ports/crypto.ts';
+import { joinPems, splitPemBlocks } from '#src/base/pem.ts';
+import type { CertificateAuthority, Crypto, KeyPair } from '#src/base/ports/crypto.ts';
 
 const AUTHORITY_DAYS = 3650;
 /** The lifetime of a node's certificates, unless the setting certificates.lifeMinutes overrides it. */
@@ -46,14 +46,14 @@ export type Rotation<Pair> =
  * read only the first five fields.
  */
 export interface Trust {
-  peer: Authority;
-  client: Authority;
-  serving: Authority;
-  frontProxy: Authority;
+  peer: CertificateAuthority;
+  client: CertificateAuthority;
+  serving: CertificateAuthority;
+  frontProxy: CertificateAuthority;
   serviceAccount: KeyPair;
   /** The number of changes so far, which identifies the newer of two states. Absent means zero. */
   changes?: number;
-  rotations?: Partial<Record<Root, Rotation<Authority>>> & {
+  rotations?: Partial<Record<Root, Rotation<CertificateAuthority>>> & {
     serviceAccount?: Extract<Rotation<KeyPair>, { state: 'spreading' }>;
   };
   /** The public keys that signed earlier ServiceAccount tokens, newest first. */
@@ -131,7 +131,13 @@ export async function createTrust(crypto: Crypto): Promise<Trust> {
       }),
     ),
     crypto.generateKeyPair(),
-  ] as [Promise<Authority>, Promise<Authority>, Promise<Authority>, Promise<Authority>, Promise<KeyPair>]);
+  ] as [
+    Promise<CertificateAuthority>,
+    Promise<CertificateAuthority>,
+    Promise<CertificateAuthority>,
+    Promise<CertificateAuthority>,
+    Promise<KeyPair>,
+  ]);
   return { peer, client, serving, frontProxy, serviceAccount };
 }
 
@@ -142,7 +148,7 @@ export const madeMsOf = ({ notBeforeMs, notAfterMs }: { notBeforeMs: number; not
   Math.max(notBeforeMs, notAfterMs - AUTHORITY_DAYS * 86_400_000);
 
 /** Creates the successor of a root. Each root has a distinct name, so that a certificate shows which one signed it. */
-export async function createSuccessor(crypto: Crypto, trust: Trust, root: Root): Promise<Authority> {
+export async function createSuccessor(crypto: Crypto, trust: Trust, root: Root): Promise<CertificateAuthority> {
   const { commonName } = crypto.describeCertificate(trust[root].certificatePem);
   const number = Number(/-(\d+)$/.exec(commonName)?.[1] ?? 1) + 1;
   return await crypto.createAuthority({
@@ -154,7 +160,7 @@ export async function createSuccessor(crypto: Crypto, trust: Trust, root: Root):
 
 async function issue(
   crypto: Crypto,
-  authority: Authority,
+  authority: CertificateAuthority,
   subject: {
     commonName: string;
     organizations?: string[];
@@ -235,7 +241,7 @@ export async function issueServing(
  * CA accept it.
  */
 export function chained(trust: Trust, { certificatePem, privateKeyPem }: Leaf): Leaf {
-  const [own = certificatePem] = pemsIn(certificatePem);
+  const [own = certificatePem] = splitPemBlocks(certificatePem);
   const rotation = trust.rotations?.serving;
   const crossed = rotation?.state === 'signing' ? [rotation.crossed] : [];
   return { certificatePem: joinPems([own, ...crossed]), privateKeyPem };

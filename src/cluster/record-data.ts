@@ -15,7 +15,7 @@
  *   /kontiki/spent-tokens/…     user logins and sessions that ended early (registry/tokens/person.ts)
  *   /kontiki/signed-out/USER    when a user ended all sessions
  */
-import type { Condition, Operation, Transaction } from '#src/base/store/command.ts';
+import type { StoreOperation, Transaction, TransactionCondition } from '#src/base/store/command.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 
 export const CLUSTER_KEY = '/kontiki/cluster';
@@ -79,7 +79,7 @@ export interface Decision {
  * Builds the operation that writes a record as JSON. The store inserts the revision into every value, here as the
  * `revision` field.
  */
-export function putRecord(key: string, record: object): Operation {
+export function putRecord(key: string, record: object): StoreOperation {
   const text = JSON.stringify(record);
   const head = `${text.slice(0, -1)}${text === '{}' ? '' : ','}"revision":`;
   return { type: 'put', key, head: new TextEncoder().encode(head), tail: new TextEncoder().encode('}') };
@@ -91,7 +91,7 @@ export function getRecord<T>(view: StoreView, key: string): T | undefined {
 }
 
 /** Builds the operation that allows joins with the secret that has this hash. */
-export function putToken(hash: string): Operation {
+export function putToken(hash: string): StoreOperation {
   return putRecord(TOKENS + hash, {});
 }
 
@@ -102,7 +102,7 @@ export function bootstrapTransaction(options: {
   tokenHash: string;
   node: { name: string; record: NodeRecord };
   /** Additional records to write in the same transaction. */
-  others?: Operation[];
+  others?: StoreOperation[];
 }): Transaction {
   return {
     conditions: [{ type: 'absent', key: CLUSTER_KEY }],
@@ -118,7 +118,7 @@ export function bootstrapTransaction(options: {
 }
 
 /** Returns a transaction condition that holds if the key has not been written since this view. */
-export function unchanged(view: StoreView, key: string): Condition {
+export function unchanged(view: StoreView, key: string): TransactionCondition {
   const value = view.get(key);
   return value ? { type: 'modRevision', key, revision: value.modRevision } : { type: 'absent', key };
 }

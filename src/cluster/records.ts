@@ -3,9 +3,9 @@
  * joins from conflicting.
  * Read next: record-data.ts (keys and contents), admission.ts (names and Pod ranges of new nodes).
  */
-import { type Reader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { type StoreReader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
-import type { Operation, Proposer } from '#src/base/store/command.ts';
+import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createAccess, type Access } from './access.ts';
@@ -114,7 +114,7 @@ export interface Records {
   localBoots(member: string): { boots: number; run: string | undefined; isPast: boolean };
 }
 
-export function createRecords(options: { proposer: Proposer; reader: Reader; clock: Clock }): Records {
+export function createRecords(options: { proposer: Proposer; reader: StoreReader; clock: Clock }): Records {
   const confirm = (): Promise<StoreView> =>
     options.reader.confirm({ type: 'linearizable' }, { deadlineMs: DEADLINE_MS });
 
@@ -233,7 +233,7 @@ export function createRecords(options: { proposer: Proposer; reader: Reader; clo
       });
     },
     async hold(name, held) {
-      const operation: Operation = held
+      const operation: StoreOperation = held
         ? putRecord(HELD + name, {})
         : { type: 'deleteRange', from: HELD + name, to: `${HELD + name} `, limit: 1 };
       await options.proposer.propose([{ conditions: [], operations: [operation] }], { deadlineMs: DEADLINE_MS });
@@ -249,7 +249,7 @@ export function createRecords(options: { proposer: Proposer; reader: Reader; clo
 
 /** Implements the methods that read the local state without contacting other nodes. That state may be stale. */
 function localRecords(
-  reader: Reader,
+  reader: StoreReader,
 ): Pick<
   Records,
   | 'localDecisions'

@@ -7,7 +7,7 @@
  */
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { Fault } from '#src/base/fault.ts';
-import { hasSurelyPassed, isDueAgain, type ClockReading } from '#src/base/stored-time.ts';
+import { hasSurelyExpired, isDueAgain, type ClockReading } from '#src/base/stored-time.ts';
 import { hashOf } from './join.ts';
 import { madeMsOf, createSuccessor, ROOTS, type Root, type Trust, type TrustName } from './pki.ts';
 
@@ -157,7 +157,7 @@ export const renewalOfRoot = (root: { notBeforeMs: number; notAfterMs: number })
 function isOld(crypto: Crypto, trust: Trust, root: Root, now: RotationFacts): boolean {
   const certificate = crypto.describeCertificate(trust[root].certificatePem);
   const hasExpired = now.isSteadySinceStart === true && certificate.notAfterMs <= now.nowMs;
-  return hasExpired || hasSurelyPassed(renewalOfRoot(certificate), now);
+  return hasExpired || hasSurelyExpired(renewalOfRoot(certificate), now);
 }
 
 /** Whether any trust root or the ServiceAccount key is being rotated. */

@@ -4,12 +4,12 @@
  * Read next: rotation.ts (the steps).
  */
 import { createLoop } from '#src/base/loop.ts';
-import { pemsIn } from '#src/base/pem.ts';
+import { splitPemBlocks } from '#src/base/pem.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { isInUse } from './access.ts';
 import type { Keys } from './identity.ts';
 import { hex, unhex } from './join.ts';
@@ -30,7 +30,7 @@ import {
   type RotationFacts,
 } from './rotation.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import { type ClockReading, watchClock } from '#src/base/stored-time.ts';
+import { type ClockReading, watchClockJumps } from '#src/base/stored-time.ts';
 
 const NOT_ROTATED: ExpiringProblemKind = {
   part: 'trust-rotation',
@@ -104,7 +104,7 @@ export function createRotator(options: {
 
   const open = (sealed: string): Promise<Trust> => openOwnTrust(crypto, keys, sealed);
 
-  const watched = watchClock(clock);
+  const watched = watchClockJumps(clock);
   const startMs = clock.monotonicMs();
   const readClock = (): ClockReading & { isSteadySinceStart: boolean } => {
     const runningMs = clock.monotonicMs() - startMs;
@@ -179,7 +179,7 @@ export function createRotator(options: {
       if (role === 'leader') await ownKey.step();
       if (sealed !== undefined && !isQuiet) await step(sealed);
     } catch (error) {
-      log.debug('the trust roots are not replaced yet; trying again', { why: messageOf(error) }, NOT_ROTATED);
+      log.debug('the trust roots are not replaced yet; trying again', { why: errorMessageOf(error) }, NOT_ROTATED);
     }
   }
 
@@ -260,7 +260,7 @@ function rootView(crypto: Crypto, trust: Trust, name: TrustName, facts: Rotation
   const next = nextStep(crypto, trust, name, facts);
   const waitsFor = 'waitsFor' in next ? next.waitsFor : [];
   const state = trust.rotations?.[name]?.state ?? 'stable';
-  const pems = pemsIn(publicTrust(trust)[name]);
+  const pems = splitPemBlocks(publicTrust(trust)[name]);
   const isKey = name === 'serviceAccount';
   const [subject = '', ...others] = pems.map((pem) =>
     isKey ? crypto.describePublicKey(pem).keyId : authorityName(crypto, pem),

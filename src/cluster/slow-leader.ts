@@ -3,13 +3,13 @@
  * disk and for its round trip to a majority, whereas a slow follower delays nobody. A leader that is merely busy stays
  * and reports it, since its work would move with the leadership. The decision is pure; the loop runs on the leader.
  */
-import { askEach } from '#src/base/ask-each.ts';
+import { fanOut } from '#src/base/ask-each.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
-import { messageOf } from '#src/base/fault.ts';
-import { observe } from '#src/base/problems.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import { reportOrClearProblem } from '#src/base/problems.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { nodeOf } from './member-names.ts';
 import type { PaceMeter } from './pace-meter.ts';
@@ -125,7 +125,7 @@ export function createLeaderWatch(options: {
   async function look(): Promise<void> {
     const busy = busyCause();
     const culprit = busy && options.culprit?.();
-    observe(log.problems, BUSY, culprit === undefined ? busy : `${busy}; ${culprit}`);
+    reportOrClearProblem(log.problems, BUSY, culprit === undefined ? busy : `${busy}; ${culprit}`);
     if (clock.monotonicMs() < restsUntilMs) return;
     const isFull = options.isDiskFull?.() === true;
     const measured = withDiskTime(membership.status(), meter);
@@ -144,7 +144,7 @@ export function createLeaderWatch(options: {
     });
     try {
       // A member that does not respond is not considered as the next leader.
-      const { answers } = await askEach(fit, options.ask);
+      const { answers } = await fanOut(fit, options.ask);
       const best = betterVoter(
         leader,
         answers.map(({ answer }) => answer),
@@ -156,7 +156,7 @@ export function createLeaderWatch(options: {
       await options.note(reason);
     } catch (error) {
       log.info('leadership stays where it is, though the disk is full or slow, or the links are', {
-        why: messageOf(error),
+        why: errorMessageOf(error),
       });
     }
   }

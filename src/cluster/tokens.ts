@@ -5,9 +5,9 @@
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { Operation, Proposer } from '#src/base/store/command.ts';
+import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
-import { hasSurelyPassed, watchClock } from '#src/base/stored-time.ts';
+import { hasSurelyExpired, watchClockJumps } from '#src/base/stored-time.ts';
 import { ATTEMPTS_MAX, DEADLINE_MS, getRecord, putRecord, TOKENS, unchanged } from './record-data.ts';
 
 export const TOKENS_MAX = 100;
@@ -72,9 +72,9 @@ export interface Tokens {
 }
 
 export function createTokens(options: { confirm: () => Promise<StoreView>; proposer: Proposer; clock: Clock }): Tokens {
-  const readClock = watchClock(options.clock);
+  const readClock = watchClockJumps(options.clock);
   const { confirm, proposer } = options;
-  const write = async (operations: Operation[]): Promise<void> =>
+  const write = async (operations: StoreOperation[]): Promise<void> =>
     void (await proposer.propose([{ conditions: [], operations }], { deadlineMs: DEADLINE_MS }));
 
   return {
@@ -83,7 +83,7 @@ export function createTokens(options: { confirm: () => Promise<StoreView>; propo
       const known = tokensIn(await confirm());
       const now = { ...readClock(), nowMs };
       const expired = known.filter(({ record }) =>
-        known.length < TOKENS_MAX ? hasSurelyPassed(record.expiresMs ?? Infinity, now) : hasExpired(record, nowMs),
+        known.length < TOKENS_MAX ? hasSurelyExpired(record.expiresMs ?? Infinity, now) : hasExpired(record, nowMs),
       );
       const present = known.find((one) => one.hash === hash);
       if (present !== undefined) return viewOf(present);
@@ -150,7 +150,7 @@ const refused = (why: string): Fault =>
 const timeOf = (ms = 0): string => new Date(ms).toISOString().replace(/\.\d+Z$/, 'Z');
 const hasExpired = ({ expiresMs }: TokenRecord, nowMs: number): boolean =>
   expiresMs !== undefined && expiresMs <= nowMs;
-const removal = (hash: string): Operation => ({
+const removal = (hash: string): StoreOperation => ({
   type: 'deleteRange',
   from: TOKENS + hash,
   to: `${TOKENS + hash} `,

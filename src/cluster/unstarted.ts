@@ -3,7 +3,7 @@
  * name stays taken, so the leader removes it after a while. No other member is ever removed for being unresponsive
  * (docs/operations.md).
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -61,7 +61,11 @@ export function createUnstartedSweep(options: {
         log.info(reason);
         await records.note({ atMs: clock.wallMs(), reason });
       } catch (error) {
-        log.info('a member that never started was not removed yet', { member: id, why: messageOf(error) }, NOT_REMOVED);
+        log.info(
+          'a member that never started was not removed yet',
+          { member: id, why: errorMessageOf(error) },
+          NOT_REMOVED,
+        );
       }
     }
   }

@@ -7,7 +7,7 @@
  * neither lose acknowledged writes nor leave the cluster stuck halfway (Raft §6).
  */
 import { formatHumanDuration } from '#src/api/human-duration.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -294,7 +294,7 @@ export function createVoterManager(options: {
         log.info('voters changed', { voters: decision.voters.join(','), why: decision.reason });
         await options.note(decision.reason);
       } catch (error) {
-        log.info('voters not changed', { why: messageOf(error) }, VOTERS_STAY);
+        log.info('voters not changed', { why: errorMessageOf(error) }, VOTERS_STAY);
       }
     }
     const isWaited = status.voters.length < 3 || status.learners.some((id) => status.progress[id]?.caughtUp === false);

@@ -5,7 +5,7 @@
  *   GET /ui/api/chart?repository=NAME&chart=NAME&version=VERSION: the archive of one version
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { sha256 } from '#src/base/sha256.ts';
@@ -143,7 +143,7 @@ export function createCharts(of: { registry: Registry; http: Pick<Http, 'fetch'>
               }),
             };
           } catch (error) {
-            return { ...repository, versions: [], problem: messageOf(error) };
+            return { ...repository, versions: [], problem: errorMessageOf(error) };
           }
         }),
       );
@@ -158,7 +158,7 @@ export function createCharts(of: { registry: Registry; http: Pick<Http, 'fetch'>
       try {
         return await archiveFrom(repository, asked);
       } catch (error) {
-        throw isApiError(error) ? error : unavailable(`the repository ${repository.name}: ${messageOf(error)}`);
+        throw isApiError(error) ? error : unavailable(`the repository ${repository.name}: ${errorMessageOf(error)}`);
       } finally {
         archives -= 1;
       }

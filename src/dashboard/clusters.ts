@@ -10,7 +10,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import { SECRETS } from '#src/api/resources.ts';
 import { isRecord } from '#src/base/is-record.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Http, HttpHeaders, HttpOpenOptions, HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
 import { parseYaml } from '#src/server/apiserver/body.ts';
@@ -103,7 +103,11 @@ export function createClusters({ registry, http }: { registry: Registry; http: P
           ...(body !== undefined && { body }),
         })
         .catch((error: unknown) => {
-          throw new ApiError(503, 'ServiceUnavailable', `cluster ${asked.name} is not reached: ${messageOf(error)}`);
+          throw new ApiError(
+            503,
+            'ServiceUnavailable',
+            `cluster ${asked.name} is not reached: ${errorMessageOf(error)}`,
+          );
         });
       response.onClose(() => answer.cancel());
       response.head(answer.status, answeredHeaders(answer.headers));
@@ -115,7 +119,7 @@ export function createClusters({ registry, http }: { registry: Registry; http: P
         response.end();
       } catch (error) {
         // Aborting the connection is the only way to signal to the client that the response is incomplete.
-        response.abort(messageOf(error));
+        response.abort(errorMessageOf(error));
       }
     },
   };

@@ -26,7 +26,7 @@
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { PODS } from '#src/api/resources.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
@@ -248,7 +248,7 @@ function ofOwnPage(request: HttpRequest): HttpRequest {
 }
 
 const refusal = (error: unknown): Reply | undefined =>
-  isApiError(error) ? undefined : { status: 503, body: { message: messageOf(error) } };
+  isApiError(error) ? undefined : { status: 503, body: { message: errorMessageOf(error) } };
 
 /**
  * The security headers of the page: a browser may only run the page's own scripts and send requests to its own node.

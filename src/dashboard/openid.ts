@@ -9,7 +9,7 @@
  * other site can make the browser send.
  */
 import { ApiError } from '#src/api/api-error.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Http, HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
@@ -138,7 +138,7 @@ export function createOpenId(of: {
       const nonce = secret();
       const place = await places().then(
         ({ authorization_endpoint: found }) => found,
-        (error: unknown) => refuse(response, messageOf(error)),
+        (error: unknown) => refuse(response, errorMessageOf(error)),
       );
       if (place === undefined) return;
       const address = new URL(place);
@@ -162,7 +162,7 @@ export function createOpenId(of: {
         // The login goes into the URL fragment, which browsers never send to a server.
         redirect(response, `/ui/#login=${token}`, cookie('', 0));
       } catch (error) {
-        refuse(response, messageOf(error));
+        refuse(response, errorMessageOf(error));
       }
     },
   };

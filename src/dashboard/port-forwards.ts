@@ -20,10 +20,10 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Http, HttpRequest, HttpServer, HttpServerIdentity, HttpUpgrade } from '#src/base/ports/http.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { OWN_IDENTITY } from './lists.ts';
 import type { Door } from './answers.ts';
-import { isOwnCookie } from '#src/base/own-cookies.ts';
+import { isDashboardCookie } from '#src/base/own-cookies.ts';
 
 /** A forwarded port that is unused for this long is closed. */
 const UNUSED_MS = 30 * 60_000;
@@ -121,7 +121,7 @@ export function createDoors(of: {
       if (await isHttp(first)) return first;
       if (await isHttp(!first)) return !first;
     } catch (error) {
-      throw new ApiError(503, 'ServiceUnavailable', `port ${port} cannot be reached: ${messageOf(error)}`);
+      throw new ApiError(503, 'ServiceUnavailable', `port ${port} cannot be reached: ${errorMessageOf(error)}`);
     }
     throw new ApiError(400, 'BadRequest', `port ${port} does not speak HTTP; use kubectl port-forward`);
   }
@@ -156,7 +156,7 @@ export function createDoors(of: {
       const status = error instanceof ApiError ? error.status : 502;
       // The session has ended.
       if (status === 401) close(door);
-      return { status, body: `${messageOf(error)}\n` };
+      return { status, body: `${errorMessageOf(error)}\n` };
     };
     return [
       { method: 'GET', path: `${ENTRY}*`, needs: 'open', refusal, answer: (call) => enter(door, call) },
@@ -181,8 +181,8 @@ export function createDoors(of: {
     try {
       return { stream, answer: await askOver(stream, body === undefined ? asked : { ...asked, body }) };
     } catch (error) {
-      stream.cancel(messageOf(error));
-      throw new ApiError(503, 'ServiceUnavailable', `the Pod did not answer: ${messageOf(error)}`);
+      stream.cancel(errorMessageOf(error));
+      throw new ApiError(503, 'ServiceUnavailable', `the Pod did not answer: ${errorMessageOf(error)}`);
     }
   }
 
@@ -199,7 +199,7 @@ export function createDoors(of: {
       response.end();
     } catch (error) {
       // Aborting the connection is the only way to signal to the client that the response is incomplete.
-      response.abort(messageOf(error));
+      response.abort(errorMessageOf(error));
     }
     stream.cancel('the answer is whole');
   }
@@ -322,7 +322,7 @@ const cookiesIn = ({ headers }: HttpRequest): [name: string, value: string][] =>
  */
 function headersFor(request: HttpRequest): HeaderList {
   const named = (request.headers['connection'] ?? '').split(',').map((name) => name.trim().toLowerCase());
-  const cookies = cookiesIn(request).filter(([name]) => name !== '' && !isOwnCookie(name));
+  const cookies = cookiesIn(request).filter(([name]) => name !== '' && !isDashboardCookie(name));
   const kept = Object.entries(request.headers).filter(
     ([name]) => !name.startsWith(':') && name !== 'cookie' && ![...HOP_BY_HOP, ...named].includes(name),
   );
@@ -337,7 +337,7 @@ function headersFor(request: HttpRequest): HeaderList {
 
 function answerHeaders({ headers }: Answer): Record<string, string | string[]> {
   const kept = headers.filter(
-    ([name, value]) => !HOP_BY_HOP.includes(name) && !(name === 'set-cookie' && isOwnCookie(value)),
+    ([name, value]) => !HOP_BY_HOP.includes(name) && !(name === 'set-cookie' && isDashboardCookie(value)),
   );
   return Object.fromEntries(
     [...Map.groupBy(kept, ([name]) => name)].map(([name, all]) => {

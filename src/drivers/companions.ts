@@ -6,7 +6,7 @@ import { constants, setPriority } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { onChildEnd } from '#src/base/child-process.ts';
-import type { Companions } from '#src/base/ports/companions.ts';
+import type { HelperProcesses } from '#src/base/ports/companions.ts';
 
 /**
  * V8 flags that keep a helper process small: it has few long-lived objects, and idle memory still counts. Making V8
@@ -26,7 +26,7 @@ const SAID_CHARS_MAX = 500;
 /** The default time between asking a helper process to exit and killing it. */
 const END_MS_USUAL = 15_000;
 
-export function createCompanions({ directory }: { directory: string }): Companions {
+export function createCompanions({ directory }: { directory: string }): HelperProcesses {
   const main = fileURLToPath(new URL('../main.ts', import.meta.url));
   return {
     logFile: (name) => join(directory, `${name}.log`),

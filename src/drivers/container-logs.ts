@@ -25,7 +25,7 @@ import {
 import { dirname, join } from 'node:path';
 import type { ContainerLog, ContainerLogs } from '#src/base/ports/runtime.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import { quietClock } from './clock.ts';
 import { ROTATED } from '#src/base/rotate-log.js';
@@ -219,10 +219,10 @@ function createOnce(log: Log): (what: string, act: () => void) => void {
     } catch (error) {
       // Without root the machine's log directory is not writable, which is an expected limitation and not a failure.
       const isLimit = (error as NodeJS.ErrnoException).code === 'EACCES' && process.getuid?.() !== 0;
-      if (!isLimit) log.problems.failed(NOT_LINKED, `${what}: ${messageOf(error)}`);
+      if (!isLimit) log.problems.failed(NOT_LINKED, `${what}: ${errorMessageOf(error)}`);
       if (reported.has(what)) return;
       reported.add(what);
-      log.warn(what, { error: messageOf(error) });
+      log.warn(what, { error: errorMessageOf(error) });
     }
   };
 }

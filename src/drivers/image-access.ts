@@ -6,8 +6,8 @@
 import { createHmac, randomBytes } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import { fullImageName, repositoryOf } from '#src/base/image-reference.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { fullImageName, imageRepositoryOf } from '#src/base/image-reference.ts';
 import type { CredentialHolder, ImageVerification, RegistryCredentials } from '#src/base/ports/runtime.ts';
 
 /** The file with the access records, in the `runtime` folder of a node's data directory. */
@@ -91,9 +91,9 @@ const isAccepted = (known: readonly KnownLogin[], { digest, holder }: KnownLogin
   );
 
 const isAllowed = (image: string, allowlist: readonly string[] = []): boolean => {
-  const repository = repositoryOf(image);
+  const repository = imageRepositoryOf(image);
   return allowlist.some((entry) =>
-    entry.endsWith('/*') ? repository.startsWith(entry.slice(0, -1)) : repositoryOf(entry) === repository,
+    entry.endsWith('/*') ? repository.startsWith(entry.slice(0, -1)) : imageRepositoryOf(entry) === repository,
   );
 };
 
@@ -123,7 +123,7 @@ export function createImageAccess(
     try {
       save();
     } catch (error) {
-      throw new Fault('RUNTIME_IMAGE_PULL', `cannot write ${file}: ${messageOf(error)}`, 'later', error);
+      throw new Fault('RUNTIME_IMAGE_PULL', `cannot write ${file}: ${errorMessageOf(error)}`, 'later', error);
     }
   };
 
@@ -136,7 +136,7 @@ export function createImageAccess(
   };
 
   function add({ imageId, image }: PresentImage, login: RegistryCredentials | undefined): void {
-    const known = ((own.images[imageId] ??= {})[repositoryOf(image)] ??= { logins: [] });
+    const known = ((own.images[imageId] ??= {})[imageRepositoryOf(image)] ??= { logins: [] });
     // The node's own credentials apply to all of its Pods.
     if (login?.holder === undefined) known.isForAll = true;
     else {
@@ -157,7 +157,7 @@ export function createImageAccess(
       if (isBrought(present)) return true;
       if (policy === 'NeverVerifyAllowlistedImages' && isAllowed(present.image, allowlist)) return true;
       for (const notes of [own, ...others()]) {
-        const known = notes.images[present.imageId]?.[repositoryOf(present.image)];
+        const known = notes.images[present.imageId]?.[imageRepositoryOf(present.image)];
         if (known?.isForAll) return true;
         const login = known && logins.find((one) => isAccepted(known.logins, knownLogin(notes, one)));
         if (login?.holder !== undefined) add(present, login);

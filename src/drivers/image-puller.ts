@@ -2,7 +2,7 @@
  * Applies image pull policies, in the same way for all engines: who may use a present image, which credentials are
  * tried, and what is recorded.
  */
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { fullImageName, registryFailureOf } from '#src/base/image-reference.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type {
@@ -53,10 +53,14 @@ export function createImagePuller<Found extends EnsuredImage>(
         if (!isFault(error, 'RUNTIME_IMAGE_PULL')) throw error;
         failures.push(error);
         if (login !== undefined)
-          log.debug('a login does not get the image', { image, registry: login.registry, error: messageOf(error) });
+          log.debug('a login does not get the image', {
+            image,
+            registry: login.registry,
+            error: errorMessageOf(error),
+          });
       }
     }
-    throw failures.find((error) => registryFailureOf(messageOf(error), image) !== 'login') ?? failures[0];
+    throw failures.find((error) => registryFailureOf(errorMessageOf(error), image) !== 'login') ?? failures[0];
   }
 
   /**

@@ -13,7 +13,7 @@ import { dirname, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { onChildEnd } from '#src/base/child-process.ts';
 import type { LastingRelay, RelayedPort } from '#src/base/ports/relay.ts';
-import { HANDOVER_SOCKET, PROXY_FOLDER, socketName } from '#src/base/ports/socket-handover.ts';
+import { HANDOVER_SOCKET, INGRESS_PROXY_FOLDER, socketName } from '#src/base/ports/socket-handover.ts';
 import { setNiceness, SMALL_FLAGS } from './companions.ts';
 import { listenOn } from './http/listen.ts';
 import type { InheritedSide, StandInOrder } from './relay-stand-in.ts';
@@ -31,7 +31,7 @@ interface OpenPort extends RelayedPort {
 
 /** `directory` is the node's data directory. */
 export function createLastingRelay(directory: string): LastingRelay {
-  const handoverPath = resolve(directory, PROXY_FOLDER, HANDOVER_SOCKET);
+  const handoverPath = resolve(directory, INGRESS_PROXY_FOLDER, HANDOVER_SOCKET);
   return {
     async listen({ host, ports, targetsKnown }) {
       // If the handover fails, the ports are opened anew.

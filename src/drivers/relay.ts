@@ -1,6 +1,6 @@
 /** The Relay port over node:net. Read next: lasting-relay.ts (for ports that stay open while the node restarts). */
 import { connect, createServer, type Server, type Socket } from 'node:net';
-import type { Relay } from '#src/base/ports/relay.ts';
+import type { TcpRelay } from '#src/base/ports/relay.ts';
 import { listenOn } from './http/listen.ts';
 
 /** The timeout for connecting to a target. A running server responds within one round trip. */
@@ -34,7 +34,7 @@ export interface RelayServer {
   close(): void;
 }
 
-export function createRelay(): Relay {
+export function createRelay(): TcpRelay {
   return {
     async listen(place, targets) {
       const relay = createRelayServer(targets);

@@ -9,7 +9,7 @@ import { dirname, join, resolve } from 'node:path';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ImageVerification } from '#src/base/ports/runtime.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { HostPortRules } from './dataplane/host-port-rules.ts';
 import type { ContainerEngine } from './engines/pod-files.ts';
 import { createProcessRuntime } from './process/process.ts';
@@ -88,7 +88,7 @@ async function makeRuntime(
     } catch (error) {
       // A bug in this program must not be mistaken for a machine without an engine.
       if (choice.wanted === 'docker' || !isFault(error)) throw error;
-      log.info('containers are processes of this host', { because: messageOf(error) });
+      log.info('containers are processes of this host', { because: errorMessageOf(error) });
     }
   }
   const runtime = createProcessRuntime({
@@ -136,7 +136,7 @@ async function dockerRuntime(
     // The node's containers keep running in the engine, so the node waits for it and is not ready in the meantime.
     if (!isKept) throw error;
     log.warn('the containers of this node are with a Docker engine that does not answer; waiting for it', {
-      because: messageOf(error),
+      because: errorMessageOf(error),
     });
   }
   const data = resolve(directory);

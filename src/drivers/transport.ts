@@ -15,15 +15,15 @@ import {
 } from 'node:tls';
 import { WebSocket, WebSocketServer, type RawData } from 'ws';
 import type {
-  Guests,
-  Link,
+  GuestServers,
   LinkIdentity,
   LinkKind,
   LinkListener,
   LinkPeer,
   Transport,
+  TransportLink,
 } from '#src/base/ports/transport.ts';
-import { assert, Fault, messageOf } from '#src/base/fault.ts';
+import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
 import { gather } from './system/buffers.ts';
 
 const HANDSHAKE_TIMEOUT_MS = 5000;
@@ -78,7 +78,7 @@ function framed(payload: Uint8Array, side: 'client' | 'server'): Buffer {
   return frame;
 }
 
-function linkOf(socket: WebSocket, peer: LinkPeer, stream: TLSSocket, side: 'client' | 'server'): Link {
+function linkOf(socket: WebSocket, peer: LinkPeer, stream: TLSSocket, side: 'client' | 'server'): TransportLink {
   let handleFrame: ((frame: Uint8Array) => void) | undefined;
   let handleClose: ((reason: string) => void) | undefined;
   let handleDrain: (() => void) | undefined;
@@ -169,9 +169,9 @@ function dialContextOf(identity: LinkIdentity): SecureContext {
   return dialing.context;
 }
 
-const isOfGuests = ({ suffix }: Guests, serverName: string): boolean => serverName.endsWith(suffix);
+const isOfGuests = ({ suffix }: GuestServers, serverName: string): boolean => serverName.endsWith(suffix);
 
-function contextOf(guests: Guests): NonNullable<TlsOptions['SNICallback']> {
+function contextOf(guests: GuestServers): NonNullable<TlsOptions['SNICallback']> {
   return (serverName, done) => {
     if (!isOfGuests(guests, serverName)) {
       done(null);
@@ -182,7 +182,7 @@ function contextOf(guests: Guests): NonNullable<TlsOptions['SNICallback']> {
         if (identity === undefined) done(new Error(`there is no server ${serverName}`));
         else done(null, createSecureContext(secureOptions(identity)));
       },
-      (error: unknown) => done(error instanceof Error ? error : new Error(messageOf(error))),
+      (error: unknown) => done(error instanceof Error ? error : new Error(errorMessageOf(error))),
     );
   };
 }
@@ -257,15 +257,15 @@ function connectFault(address: string, error: NodeJS.ErrnoException): Fault {
     const advice = /not yet valid|expired/.test(error.message) ? '; check the clocks of both machines' : '';
     return new Fault(
       'NETWORK_CERTIFICATE',
-      `${address} and this node do not trust each other's certificates (${messageOf(error)})${advice}`,
+      `${address} and this node do not trust each other's certificates (${errorMessageOf(error)})${advice}`,
       'later',
       error,
     );
   }
-  return new Fault('NETWORK_UNREACHABLE', `${address}: ${messageOf(error)}`, 'later', error);
+  return new Fault('NETWORK_UNREACHABLE', `${address}: ${errorMessageOf(error)}`, 'later', error);
 }
 
-function connect(options: Parameters<Transport['connect']>[0]): Promise<Link> {
+function connect(options: Parameters<Transport['connect']>[0]): Promise<TransportLink> {
   const { identity, address } = options;
   return new Promise((resolve, reject) => {
     // ws passes these on to tls.connect; its types do not list them all.

@@ -6,7 +6,7 @@
 import { lookup, type LookupAddress } from 'node:dns';
 import { isIP, type LookupFunction } from 'node:net';
 import { checkServerIdentity, getCACertificates, setDefaultCACertificates, type ConnectionOptions } from 'node:tls';
-import { localRangeOf } from '#src/base/local-addresses.ts';
+import { localAddressRangeOf } from '#src/base/local-addresses.ts';
 
 export interface Trusted {
   /**
@@ -54,7 +54,7 @@ function trustMachine(): void {
  * resolved.
  */
 export function isLocalAddress(ip: string): boolean {
-  return isIP(ip) > 0 && localRangeOf(ip) !== undefined;
+  return isIP(ip) > 0 && localAddressRangeOf(ip) !== undefined;
 }
 
 /**

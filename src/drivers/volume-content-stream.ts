@@ -9,9 +9,9 @@
  */
 import { once } from 'node:events';
 import type { Duplex } from 'node:stream';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import { PIECE_BYTES_MAX, type Answerer } from '#src/base/ports/volume-network.ts';
-import type { Piece } from '#src/base/ports/volume-process.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { EXTENT_BYTES_MAX, type ContentRequestHandler } from '#src/base/ports/volume-network.ts';
+import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 
 const HEAD_BYTES = 12;
 const RESULT = -1;
@@ -31,8 +31,8 @@ const ALIVE = -3;
 export async function* ask(
   socket: Duplex,
   asked: object,
-  given?: AsyncIterable<Piece>,
-): AsyncGenerator<Piece, unknown, void> {
+  given?: AsyncIterable<VolumeExtent>,
+): AsyncGenerator<VolumeExtent, unknown, void> {
   stayAlive(socket);
   /** The error that stopped the request's pieces from being sent, which also closes the connection. */
   let failure: unknown;
@@ -54,9 +54,9 @@ export async function* ask(
 }
 
 /** Serves one content request. */
-export async function answer(socket: Duplex, answerer: Answerer): Promise<void> {
+export async function answer(socket: Duplex, answerer: ContentRequestHandler): Promise<void> {
   stayAlive(socket);
-  let pieces: ReturnType<Answerer> | undefined;
+  let pieces: ReturnType<ContentRequestHandler> | undefined;
   try {
     const frames = framesIn(socket);
     const first = await frames.next();
@@ -67,7 +67,7 @@ export async function answer(socket: Duplex, answerer: Answerer): Promise<void> 
     await send(socket, RESULT, jsonOf({ result: next.value }));
   } catch (error) {
     const { code, retry } = error instanceof Fault ? error : { code: 'VOLUME_FAILED', retry: 'later' };
-    await send(socket, FAULT, jsonOf({ code, retry, message: messageOf(error) })).catch(() => undefined);
+    await send(socket, FAULT, jsonOf({ code, retry, message: errorMessageOf(error) })).catch(() => undefined);
   } finally {
     await pieces?.return(undefined).catch(() => undefined);
     // Unread input is drained, because it would hide that the peer has closed the connection.
@@ -113,7 +113,7 @@ async function send(socket: Duplex, offset: number, bytes: Uint8Array): Promise<
 /** Yields the pieces from a stream of frames, and returns the final result. */
 async function* piecesIn(
   frames: AsyncGenerator<{ offset: number; bytes: Buffer }, void, void>,
-): AsyncGenerator<Piece, unknown, void> {
+): AsyncGenerator<VolumeExtent, unknown, void> {
   for (let next = await frames.next(); next.done !== true; next = await frames.next()) {
     const { offset, bytes } = next.value;
     if (offset === ALIVE) continue;
@@ -147,8 +147,12 @@ async function* framesIn(socket: Duplex): AsyncGenerator<{ offset: number; bytes
       while (have >= wanted) {
         const all = chunks.length === 1 ? chunks[0]! : Buffer.concat(chunks, have);
         const length = all.readUInt32LE(8);
-        if (length > PIECE_BYTES_MAX)
-          throw new Fault('VOLUME_FRAME', `a piece has ${length} bytes; at most ${PIECE_BYTES_MAX} are taken`, 'never');
+        if (length > EXTENT_BYTES_MAX)
+          throw new Fault(
+            'VOLUME_FRAME',
+            `a piece has ${length} bytes; at most ${EXTENT_BYTES_MAX} are taken`,
+            'never',
+          );
         wanted = HEAD_BYTES + length;
         chunks = [all];
         if (have < wanted) break;
@@ -161,7 +165,7 @@ async function* framesIn(socket: Duplex): AsyncGenerator<{ offset: number; bytes
     }
   } catch (error) {
     if (error instanceof Fault) throw error;
-    throw new Fault('VOLUME_LINK', `the connection ended: ${messageOf(error)}`, 'later', error);
+    throw new Fault('VOLUME_LINK', `the connection ended: ${errorMessageOf(error)}`, 'later', error);
   } finally {
     clearTimeout(silence);
   }

@@ -2,7 +2,13 @@
 import * as fs from 'node:fs';
 import * as files from 'node:fs/promises';
 import { promisify } from 'node:util';
-import type { FileFacts, OpenFile, OpenMode, SystemError, VolumeDisk } from '#src/base/ports/volume-disk.ts';
+import type {
+  OpenMode,
+  SystemError,
+  VolumeDisk,
+  VolumeFileHandle,
+  VolumeFileStat,
+} from '#src/base/ports/volume-disk.ts';
 import { loadFfi, type ForeignFunction } from './system/ffi.ts';
 
 const FILE_MODE = 0o600;
@@ -43,7 +49,7 @@ export const volumeDisk: VolumeDisk = {
   removeEmptyFolder: (path) => files.rmdir(path),
 };
 
-function factsOf({ size, blocks, mtimeMs, birthtimeMs, dev, ino }: fs.Stats): FileFacts {
+function factsOf({ size, blocks, mtimeMs, birthtimeMs, dev, ino }: fs.Stats): VolumeFileStat {
   return {
     bytes: size,
     usedBytes: blocks * BLOCK_BYTES,
@@ -64,7 +70,7 @@ let fallocate: ForeignFunction | false | undefined;
  */
 const CLOSED = 2 ** 31 - 1;
 
-class SystemFile implements OpenFile {
+class SystemFile implements VolumeFileHandle {
   #descriptor: number;
   /** The number of calls running in the thread pool. The descriptor stays open until they have finished. */
   #running = 0;
@@ -121,7 +127,7 @@ class SystemFile implements OpenFile {
     }
   }
 
-  async stat(): Promise<FileFacts> {
+  async stat(): Promise<VolumeFileStat> {
     return factsOf(await promisify(fs.fstat)(this.#descriptor));
   }
 

@@ -2,8 +2,8 @@
 import { chmod, rm } from 'node:fs/promises';
 import { createServer as createLocalServer, type Socket } from 'node:net';
 import { connect, createServer, type ConnectionOptions, type TLSSocket } from 'node:tls';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import type { Connection, Destination, VolumeNetwork } from '#src/base/ports/volume-network.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import type { VolumeConnection, VolumeNetwork, VolumePeerAddress } from '#src/base/ports/volume-network.ts';
 import { shortPath } from './plugins/socket-path.ts';
 import { answer, ask } from './volume-content-stream.ts';
 
@@ -78,7 +78,7 @@ export function createVolumeNetwork(protocol: string): VolumeNetwork {
   };
 }
 
-class SocketConnection implements Connection {
+class SocketConnection implements VolumeConnection {
   readonly #socket: Socket;
 
   constructor(socket: Socket) {
@@ -115,7 +115,7 @@ class SocketConnection implements Connection {
   }
 }
 
-function linkOf(socket: TLSSocket): Connection {
+function linkOf(socket: TLSSocket): VolumeConnection {
   socket.setNoDelay(true);
   socket.setTimeout(SILENT_MS, () => socket.destroy());
   return new SocketConnection(socket);
@@ -131,7 +131,7 @@ async function listenAt(path: string, accept: (socket: Socket) => void): Promise
 }
 
 /** Opens a connection for one content request. Faults: VOLUME_LINK. */
-async function dial(to: Destination): Promise<TLSSocket> {
+async function dial(to: VolumePeerAddress): Promise<TLSSocket> {
   const socket = connect({ ...optionsFor(to), ALPNProtocols: [PIECES], timeout: CONNECT_MS });
   try {
     await new Promise<void>((resolve, reject) => {
@@ -141,14 +141,14 @@ async function dial(to: Destination): Promise<TLSSocket> {
     if (socket.alpnProtocol !== PIECES) throw new Error('it runs an older release');
   } catch (error) {
     socket.destroy();
-    const message = `${to.node} cannot be asked for the content of volumes: ${messageOf(error)}`;
+    const message = `${to.node} cannot be asked for the content of volumes: ${errorMessageOf(error)}`;
     throw new Fault('VOLUME_LINK', message, 'later');
   }
   socket.setTimeout(0);
   return socket;
 }
 
-function optionsFor({ node, address, certificates }: Destination): ConnectionOptions {
+function optionsFor({ node, address, certificates }: VolumePeerAddress): ConnectionOptions {
   const at = address.lastIndexOf(':');
   return {
     ...certificates,

@@ -12,7 +12,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
-import type { Operation, Transaction } from '#src/base/store/command.ts';
+import type { StoreOperation, Transaction } from '#src/base/store/command.ts';
 import { addressOf, type Member } from './member.ts';
 import type { Others } from './own-records.ts';
 import type { AdmitAnswer, AdmitRequest } from './requests.ts';
@@ -226,7 +226,7 @@ export async function remove(options: Admitting, cluster: ClusterName): Promise<
 }
 
 /** An operation that deletes one key, whether or not it exists. */
-const removalOf = (key: string): Operation => ({ type: 'deleteRange', from: key, to: `${key}!`, limit: 1 });
+const removalOf = (key: string): StoreOperation => ({ type: 'deleteRange', from: key, to: `${key}!`, limit: 1 });
 
 /** The other members with their certificates and addresses, including removed ones, in the form that the links need. */
 export function othersIn(view: StoreView, self: string): Others {

@@ -12,13 +12,13 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Proposer } from '#src/base/store/command.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { openClusterDisk, type ClusterDisk } from './disk/cluster-disk.ts';
 import { openMember, type Member, type MemberOptions } from './member.ts';
 import { type Membership, DISK_PREFIX, othersOf } from './own-records.ts';
 import type { FederationTimes } from './settings.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import type { Reader } from '#src/base/store/view.ts';
+import type { StoreReader } from '#src/base/store/view.ts';
 
 const NOT_STARTED: ExpiringProblemKind = {
   part: 'federation',
@@ -47,7 +47,7 @@ export interface ClusterMemberOptions {
   ports: { clock: Clock; random: Random; log: Log };
   /** The cluster's own store. */
   proposer: Proposer;
-  reader: Reader;
+  reader: StoreReader;
   times: FederationTimes;
   /** This cluster's membership, from its own store; undefined if it is in no federation. */
   membership: () => Membership | undefined;
@@ -119,7 +119,7 @@ export class ClusterMember {
     } catch (error) {
       this.#log.warn(
         'the member of the federation did not start; trying again',
-        { why: messageOf(error) },
+        { why: errorMessageOf(error) },
         NOT_STARTED,
       );
       this.#later();

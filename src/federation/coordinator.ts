@@ -3,14 +3,14 @@
  * cluster's member, and handles requests from operators and joining clusters.
  * Read next: cluster-member.ts (the member's lifecycle), admission.ts (membership), links/connect.ts.
  */
-import type { Reader } from '#src/base/store/view.ts';
+import type { StoreReader } from '#src/base/store/view.ts';
 import { getRecord, putRecord, unchanged } from '#src/cluster/record-data.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Http } from '#src/base/ports/http.ts';
-import type { Link, LinkIdentity, LinkKind } from '#src/base/ports/transport.ts';
+import type { LinkIdentity, LinkKind, TransportLink } from '#src/base/ports/transport.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
-import type { Operation, Proposer } from '#src/base/store/command.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { admit, invite, remove } from './admission.ts';
 import { ClusterMember, type MemberLinks } from './cluster-member.ts';
 import { removalOf } from './disk/cluster-disk.ts';
@@ -62,7 +62,7 @@ export interface CoordinatorOptions {
   ports: Pick<Ports, 'clock' | 'random' | 'log' | 'crypto' | 'transport'> & { http: Http };
   /** The cluster's own store. */
   proposer: Proposer;
-  reader: Reader;
+  reader: StoreReader;
   clusterId: string;
   /** The cluster keys, in hex. Any of them decrypts the private keys in the store; the first one encrypts. */
   clusterKeys: () => readonly string[];
@@ -112,7 +112,7 @@ export class Coordinator {
   }
 
   /** Accepts a link if this node runs the cluster's member. */
-  take(link: Link, kind: LinkKind, serverName: string): boolean {
+  take(link: TransportLink, kind: LinkKind, serverName: string): boolean {
     const name = parseLinkName(serverName);
     if (this.#links === undefined || name === undefined) return false;
     this.#links.take(link, kind, name);
@@ -224,7 +224,7 @@ export class Coordinator {
     await this.#member.refresh();
   }
 
-  async #write(operations: Operation[]): Promise<void> {
+  async #write(operations: StoreOperation[]): Promise<void> {
     await this.#options.proposer.propose([{ conditions: [], operations }], { deadlineMs: DEADLINE_MS });
   }
 
@@ -331,7 +331,7 @@ export class Coordinator {
       } catch (error) {
         const advice = `'leave --force' leaves without the others, which then have to remove ${self.cluster}`;
         this.#leaves = undefined;
-        throw new Fault('FEDERATION_LEAVE', `${messageOf(error)}; ${advice}`, 'never', error);
+        throw new Fault('FEDERATION_LEAVE', `${errorMessageOf(error)}; ${advice}`, 'never', error);
       }
     }
     await this.#forget();

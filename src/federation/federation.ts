@@ -9,7 +9,7 @@
  */
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { Proposer } from '#src/base/store/command.ts';
-import type { Reader } from '#src/base/store/view.ts';
+import type { StoreReader } from '#src/base/store/view.ts';
 import type { ClusterView } from './own-records.ts';
 import type { ClusterName } from './shared-records.ts';
 
@@ -29,7 +29,7 @@ export interface Federation {
    */
   readonly proposer: Proposer;
   /** Reads the shared state. `reader.local().watch(…)` reports changes, as in the cluster's own store. */
-  readonly reader: Reader;
+  readonly reader: StoreReader;
   /** All clusters including this one, sorted by name. */
   members(): ClusterView[];
   /** The federation's Raft term if this cluster is the leader; undefined while another cluster leads. */

@@ -8,7 +8,7 @@
  * federation leader confirm a stale read. So heartbeat responses for reads, and a leader's read index responses, are
  * sent only after a linearizable read in the cluster has confirmed that no other process has taken over.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Message } from '#src/consensus/raft/types.ts';
@@ -41,7 +41,7 @@ export function fencedPeers(peers: Peers, isHeld: () => Promise<boolean>, log: L
       if (message.type === 'heartbeatReply') confirmed.set(to, { term: message.term, context: message.context });
       peers.send(to, RAFT_CHANNEL, message);
     } catch (error) {
-      log.debug('an answer to another cluster was not sent', { to, why: messageOf(error) });
+      log.debug('an answer to another cluster was not sent', { to, why: errorMessageOf(error) });
     } finally {
       waiting -= 1;
     }

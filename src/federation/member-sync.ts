@@ -8,7 +8,7 @@ import { putRecord, unchanged } from '#src/cluster/record-data.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { othersIn } from './admission.ts';
 import type { Member } from './member.ts';
 import type { Membership, Others } from './own-records.ts';
@@ -96,7 +96,7 @@ export function startMemberSync(options: MemberSyncOptions): () => void {
       try {
         await work(federation.reader.local());
       } catch (error) {
-        log.debug('a duty for the federation waits', { work: work.name, why: messageOf(error) }, DUTY_WAITS);
+        log.debug('a duty for the federation waits', { work: work.name, why: errorMessageOf(error) }, DUTY_WAITS);
       }
     }
   }

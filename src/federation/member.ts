@@ -8,7 +8,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import type { Reader } from '#src/base/store/view.ts';
+import type { StoreReader } from '#src/base/store/view.ts';
 import { createReplica, type Replica, type ReplicaOptions } from '#src/consensus/replica/replica.ts';
 import type { Federation } from './federation.ts';
 import { fencedPeers } from './fencing.ts';
@@ -185,7 +185,7 @@ function askedOf(payload: unknown): { path: string; body: unknown } {
  * that this process has not seen. Without the check, the stale process could return an outdated view as linearizable.
  * See fencing.ts for the same rule on messages to other clusters.
  */
-function fencedReader(reads: Pick<Reader, keyof Reader>, isHeld: () => Promise<boolean>): Reader {
+function fencedReader(reads: Pick<StoreReader, keyof StoreReader>, isHeld: () => Promise<boolean>): StoreReader {
   return {
     ageMs: () => reads.ageMs(),
     local: () => reads.local(),

@@ -10,7 +10,7 @@
 import { Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import type { Condition, Operation, Transaction } from '#src/base/store/command.ts';
+import type { StoreOperation, Transaction, TransactionCondition } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { getRecord } from '#src/cluster/record-data.ts';
 import type { ProposalMessage } from '#src/consensus/replica/received.ts';
@@ -54,12 +54,12 @@ export function ownershipViolation(from: ClusterName, transaction: Transaction, 
  * Whether a record has changed since the cluster read it. Such a transaction is let through, because the store will
  * reject it as a conflict and the cluster then recomputes it. Rejecting it here would fail the whole batch.
  */
-const hasConflict = (condition: Condition, view: StoreView): boolean =>
+const hasConflict = (condition: TransactionCondition, view: StoreView): boolean =>
   condition.type === 'modRevision' &&
   condition.revision <= view.revision &&
   view.get(condition.key)?.modRevision !== condition.revision;
 
-function violationOf(from: ClusterName, operation: Operation, view: StoreView): string | undefined {
+function violationOf(from: ClusterName, operation: StoreOperation, view: StoreView): string | undefined {
   if (operation.type !== 'put' && operation.type !== 'delete' && operation.type !== 'deleteRange') return undefined;
   const key = operation.type === 'deleteRange' ? operation.from : operation.key;
   // The only range that is allowed is that of a single key, which deletes the key whether or not it exists.
@@ -84,7 +84,7 @@ function violationOf(from: ClusterName, operation: Operation, view: StoreView): 
 
 const ofOther = (key: string, { home }: ObjectOwner): string => `${key} is an object of cluster ${home}`;
 
-function recordOf({ head, tail }: Extract<Operation, { type: 'put' }>): ObjectOwner | undefined {
+function recordOf({ head, tail }: Extract<StoreOperation, { type: 'put' }>): ObjectOwner | undefined {
   const decoder = new TextDecoder();
   try {
     return JSON.parse(`${decoder.decode(head)}0${decoder.decode(tail)}`) as ObjectOwner;

@@ -2,7 +2,7 @@
  * A witness: a member without a cluster, on an ordinary disk. Its vote breaks the tie when two clusters are partitioned. It
  * dials the clusters, so it needs no open port.
  */
-import { writeWhole } from '#src/base/ports/whole-file.ts';
+import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
 import { hex } from '#src/cluster/join.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Http } from '#src/base/ports/http.ts';
@@ -138,4 +138,5 @@ async function read(disk: Disk): Promise<StoredWitness | undefined> {
   }
 }
 
-const write = (disk: Disk, kept: StoredWitness): Promise<void> => writeWhole(disk, FILE, `${JSON.stringify(kept)}\n`);
+const write = (disk: Disk, kept: StoredWitness): Promise<void> =>
+  writeFileAtomic(disk, FILE, `${JSON.stringify(kept)}\n`);

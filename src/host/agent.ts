@@ -10,7 +10,7 @@ import { createLog } from '#src/drivers/log/log.ts';
 import { createRelay } from '#src/drivers/relay.ts';
 import { createAgent, type AgentNode } from '#src/node/agent/agent.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { writeClusterFile } from './cluster-files.ts';
 import { AGENT_STATUS, noteAddresses } from './last-addresses.ts';
 import { spareMemory } from './spare-memory.ts';
@@ -66,7 +66,7 @@ function keepStatus(data: string, node: AgentNode, log: Log): void {
       if (text !== written) await writeClusterFile(join(data, AGENT_STATUS), `${text}\n`);
       written = text;
     },
-    failed: (error) => log.warn('failed to save the status of this agent', { error: messageOf(error) }),
+    failed: (error) => log.warn('failed to save the status of this agent', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'status-file',

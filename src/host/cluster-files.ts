@@ -4,8 +4,8 @@
  */
 import { linkSync, statSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import { ASIDE, writeWhole } from '#src/base/ports/whole-file.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { TEMP_FILE_SUFFIX, writeFileAtomic } from '#src/base/ports/whole-file.ts';
 import { createDisk, makeDurably } from '#src/drivers/disk/disk.ts';
 import { ignoreDirectory } from './git-ignore.ts';
 
@@ -26,13 +26,13 @@ export function isThere(path: string): boolean {
     const { code } = error as NodeJS.ErrnoException;
     if (code === 'ENOENT' || code === 'ENOTDIR') return false;
     const remedy = 'use the user who started the cluster, or name another directory';
-    throw new Fault('CLI_FORBIDDEN', `${path} is not accessible: ${messageOf(error)}; ${remedy}`, 'never', error);
+    throw new Fault('CLI_FORBIDDEN', `${path} is not accessible: ${errorMessageOf(error)}; ${remedy}`, 'never', error);
   }
 }
 
 /** Atomically writes a file that only its owner can read. Its directory must exist. */
 export async function writeClusterFile(path: string, content: Uint8Array | string): Promise<void> {
-  await writeWhole(createDisk(dirname(path)), basename(path), content);
+  await writeFileAtomic(createDisk(dirname(path)), basename(path), content);
 }
 
 /**
@@ -41,8 +41,8 @@ export async function writeClusterFile(path: string, content: Uint8Array | strin
  */
 export async function writeNewClusterFile(path: string, text: string): Promise<boolean> {
   const disk = createDisk(dirname(path));
-  const draft = `${basename(path)}.${process.pid}${ASIDE}`;
-  await writeWhole(disk, draft, text);
+  const draft = `${basename(path)}.${process.pid}${TEMP_FILE_SUFFIX}`;
+  await writeFileAtomic(disk, draft, text);
   try {
     linkSync(`${dirname(path)}/${draft}`, path);
     return true;

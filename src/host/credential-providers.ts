@@ -11,8 +11,8 @@ import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { PullingAccount, RegistryLogins } from '#src/kubelet/config.ts';
 import { isForImage } from '#src/kubelet/pull-secrets.ts';
 import type { CredentialHolder, RegistryCredentials } from '#src/base/ports/runtime.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import { readImageReference } from '#src/base/image-reference.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { parseImageReference } from '#src/base/image-reference.ts';
 import { readYamlFile } from './user-files.ts';
 
 /** The timeout for a provider program, the same as in Kubernetes' kubelet. */
@@ -70,7 +70,7 @@ export function createCredentialProviders(data: string): RegistryLogins {
   const kept = new BoundedCache<string, { untilMs: number; answer: Answer }>({ bytesMax: 8 * MIB });
 
   async function ask(provider: Provider, image: string, asking: Asking | undefined): Promise<Answer> {
-    const { registry } = readImageReference(image);
+    const { registry } = parseImageReference(image);
     const keyOf = (what: string): string => JSON.stringify([provider.name, asking?.key, what]);
     for (const what of [image, registry, '']) {
       const found = kept.get(keyOf(what));
@@ -105,7 +105,7 @@ export function createCredentialProviders(data: string): RegistryLogins {
     if (!existsSync(file)) return [];
     const { providers } = (readYamlFile(file).document.toJS() ?? {}) as { providers?: Provider[] | null };
     const wanted = (providers ?? []).filter(({ matchImages }) => matchImages.some((one) => isForImage(one, image)));
-    const { registry, path, version } = readImageReference(image);
+    const { registry, path, version } = parseImageReference(image);
     const named = `${registry}/${path}${version}`;
     const answers = await Promise.allSettled(wanted.map((provider) => loginsBy(provider, named, account)));
     const logins = answers.flatMap((answer) => (answer.status === 'fulfilled' ? answer.value : []));
@@ -168,6 +168,6 @@ async function run(
   try {
     return JSON.parse(output) as Answer;
   } catch (error) {
-    throw failed(`its answer is not valid JSON (${messageOf(error)})`);
+    throw failed(`its answer is not valid JSON (${errorMessageOf(error)})`);
   }
 }

@@ -9,7 +9,7 @@ import { access, mkdir, mkdtemp, readdir, readFile, stat } from 'node:fs/promise
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { PageFiles } from '#src/dashboard/dashboard.ts';
 
 export const ROOT = fileURLToPath(new URL('../../', import.meta.url));
@@ -72,7 +72,7 @@ async function builtFolder(own: Map<string, string>): Promise<string> {
 async function built(folder: string): Promise<string> {
   await new Promise<void>((resolve, reject) => {
     execFile(process.execPath, [BUILDER, folder], { cwd: ROOT, timeout: BUILD_MS_MAX }, (error, _out, said) => {
-      const why = said.trim() || messageOf(error);
+      const why = said.trim() || errorMessageOf(error);
       if (error === null) resolve();
       else reject(new Fault('DASHBOARD_UNBUILT', `the dashboard could not be built: ${why}`, 'later', error));
     });

@@ -6,7 +6,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Transport } from '#src/base/ports/transport.ts';
@@ -52,7 +52,7 @@ export async function experimentFor(data: string, log: Log): Promise<ExperimentP
   try {
     tried = JSON.parse(given) as Tried;
   } catch (error) {
-    const message = `${EXPERIMENT} is not valid JSON (${messageOf(error)}); only 'kontiki lab' sets it, so remove it`;
+    const message = `${EXPERIMENT} is not valid JSON (${errorMessageOf(error)}); only 'kontiki lab' sets it, so remove it`;
     throw new Fault('CONFIG_INVALID', message, 'never', error);
   }
   log.warn('this node belongs to an experiment, and accepts injected faults');

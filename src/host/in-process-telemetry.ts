@@ -6,14 +6,14 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
-import type { Companions } from '#src/base/ports/companions.ts';
+import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { ToTelemetry } from '#src/telemetry/messages.ts';
-import { assert, messageOf } from '#src/base/fault.ts';
+import { assert, errorMessageOf } from '#src/base/fault.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createTelemetryProcess } from '#src/telemetry/process/process.ts';
 
 export interface Within {
-  companions: Companions;
+  companions: HelperProcesses;
   /** Call this for an uncaught exception. Returns false if telemetry did not cause it. */
   hasFailed: (error: unknown) => boolean;
 }
@@ -25,7 +25,7 @@ export function createWithin(directory: string): Within {
   return {
     hasFailed(error) {
       const end = owner.getStore();
-      end?.(messageOf(error));
+      end?.(errorMessageOf(error));
       return end !== undefined;
     },
     companions: {
@@ -44,7 +44,10 @@ export function createWithin(directory: string): Within {
           send: (message) => setImmediate(() => owner.exit(() => !isOver && on.message(message))),
         });
         const take = (message: object): void =>
-          owner.run(fail, () => void telemetry.take(message as ToTelemetry).catch((error) => fail(messageOf(error))));
+          owner.run(
+            fail,
+            () => void telemetry.take(message as ToTelemetry).catch((error) => fail(errorMessageOf(error))),
+          );
         function fail(why: string): void {
           if (isOver) return;
           isOver = true;

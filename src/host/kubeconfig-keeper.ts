@@ -4,7 +4,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
@@ -60,7 +60,7 @@ export function keepKubeconfig(options: {
     look,
     pauseMs: CHECK_MS,
     failed(error) {
-      const why = messageOf(error);
+      const why = errorMessageOf(error);
       if (why !== reported) log.warn('the kubeconfig of this node is not up to date', { why });
       reported = why;
     },

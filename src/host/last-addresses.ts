@@ -3,7 +3,7 @@
  * node, and so does its next start.
  */
 import { join } from 'node:path';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { ALL_ADDRESSES } from '#src/node/addresses.ts';
@@ -32,7 +32,7 @@ export async function noteAddresses(data: string, { api: { host, port }, peer }:
     await writeClusterFile(join(data, PEER_ADDRESS), `${peer.advertise}\n`);
     await writeClusterFile(join(data, API_ADDRESS), `${host === ALL_ADDRESSES ? '127.0.0.1' : host}:${port}\n`);
   } catch (error) {
-    log.warn('failed to save the address of this node for commands', { error: messageOf(error) }, NOT_NOTED);
+    log.warn('failed to save the address of this node for commands', { error: errorMessageOf(error) }, NOT_NOTED);
   }
 }
 

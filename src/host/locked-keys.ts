@@ -9,11 +9,11 @@
 import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { ASIDE, writeWhole } from '#src/base/ports/whole-file.ts';
+import { TEMP_FILE_SUFFIX, writeFileAtomic } from '#src/base/ports/whole-file.ts';
 import type { DataDirectory } from '#src/drivers/disk/disk.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 
 /** The files that are encrypted. `birth.json` exists only until a new cluster has its first objects. */
 const LOCKED = ['pki.json', 'birth.json'];
@@ -35,7 +35,11 @@ export function operatorKey(env: NodeJS.ProcessEnv = process.env): Uint8Array | 
   try {
     text = readFileSync(path, 'utf8').trim();
   } catch (error) {
-    throw new Fault('KEY_FILE', `the key of this machine cannot be read (${VARIABLE}): ${messageOf(error)}`, 'never');
+    throw new Fault(
+      'KEY_FILE',
+      `the key of this machine cannot be read (${VARIABLE}): ${errorMessageOf(error)}`,
+      'never',
+    );
   }
   if (text.length < KEY_CHARACTERS_MIN) {
     const remedy = "'head -c 32 /dev/urandom | base64' generates a strong one";
@@ -57,7 +61,7 @@ export function lockedKeys(
   crypto: Pick<Crypto, 'sealNow' | 'openNow'>,
   key = operatorKey(),
 ): DataDirectory {
-  const isOurs = (path: string): boolean => LOCKED.some((name) => path === name || path === name + ASIDE);
+  const isOurs = (path: string): boolean => LOCKED.some((name) => path === name || path === name + TEMP_FILE_SUFFIX);
   const open: Disk['open'] = async (path, options) => {
     const file = await disk.open(path, options);
     return isOurs(path) ? lockedFile(file, crypto, key) : file;
@@ -73,7 +77,7 @@ export function lockedKeys(
         const file = await disk.open(name);
         const bytes = await file.read(0, await file.size());
         await file.close();
-        if (!isLocked(bytes)) await writeWhole(locked, name, bytes);
+        if (!isLocked(bytes)) await writeFileAtomic(locked, name, bytes);
       }
     },
   };
@@ -107,7 +111,7 @@ function unlocked(
   }
 }
 
-/** Wraps a key file for encryption. These files are always written as a whole, by `writeWhole`. */
+/** Wraps a key file for encryption. These files are always written as a whole, by `writeFileAtomic`. */
 function lockedFile(
   file: DiskFile,
   crypto: Pick<Crypto, 'sealNow' | 'openNow'>,

@@ -5,7 +5,7 @@
 import { lookup } from 'node:dns/promises';
 import { readdirSync, readFileSync } from 'node:fs';
 import { arch, type NetworkInterfaceInfo, networkInterfaces, release } from 'node:os';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { loopLagSeconds } from '#src/drivers/clock.ts';
 import { ALL_ADDRESSES } from '#src/node/addresses.ts';
 import type { NodeConfig } from '#src/node/config.ts';
@@ -94,7 +94,7 @@ export async function hostIpOf({ api, peer }: NodeConfig): Promise<string> {
     return (await lookup(host, { family: 4 })).address;
   } catch (error) {
     const setting = isEverywhere ? 'peer.advertise' : 'api.host';
-    const message = `setting '${setting}' names "${host}", which has no IPv4 address here (${messageOf(error)})`;
+    const message = `setting '${setting}' names "${host}", which has no IPv4 address here (${errorMessageOf(error)})`;
     throw new Fault('CONFIG_INVALID', `${message}; correct it, or give the address itself`, 'never', error);
   }
 }

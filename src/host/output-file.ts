@@ -7,7 +7,7 @@
 import { closeSync, constants, openSync, rmSync, type Stats, writeSync } from 'node:fs';
 import { access, chmod, chown, copyFile, lstat, open, readlink, realpath, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { excludeFile } from './git-ignore.ts';
 
 /** The maximum number of symbolic links that are followed, as in Linux. */
@@ -140,7 +140,11 @@ export async function writeOutput(name: string, content: string, options?: Outpu
 
 function cannotWrite(name: string, error: unknown): Fault {
   if (error instanceof Fault) return error;
-  return new Fault('CLI_CANNOT_WRITE', `${name} cannot be written: ${messageOf(error)}; name another place`, 'never');
+  return new Fault(
+    'CLI_CANNOT_WRITE',
+    `${name} cannot be written: ${errorMessageOf(error)}; name another place`,
+    'never',
+  );
 }
 
 /**

@@ -1,7 +1,7 @@
 /** Loads modules with rules or policies that an experiment names, and checks rules before a Raft core uses them. */
 import { registerHooks, type ResolveHookSync } from 'node:module';
 import { pathToFileURL } from 'node:url';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { importUserModule, withModuleFormat } from '#src/drivers/user-modules.ts';
 import { type RaftRules, TODAYS_RULES } from '#src/consensus/raft/rules.ts';
 
@@ -41,7 +41,7 @@ export async function exportOf(path: string | undefined): Promise<unknown> {
       throw new Error(`it has no export '${name}'; there are ${Object.keys(module).join(', ')}`);
     return module[name];
   } catch (error) {
-    throw new Fault('LAB_RULES', `${path} cannot be imported: ${messageOf(error)}`, 'never', error);
+    throw new Fault('LAB_RULES', `${path} cannot be imported: ${errorMessageOf(error)}`, 'never', error);
   } finally {
     hooks?.deregister();
   }

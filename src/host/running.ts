@@ -5,7 +5,7 @@
 import { execFile } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { flushCompileCache } from 'node:module';
-import { type Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, type Fault, isFault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { END_PODS_MS, endingOf } from '#src/node/shutdown-steps.ts';
@@ -68,7 +68,7 @@ export async function runToEnd(
   // The start is not awaited, because a node that is waiting to join must also stop on a signal.
   running.node.start().then(started, (error: unknown) => {
     log.error(
-      `this node cannot start: ${messageOf(error)}${adviceFor(error)}`,
+      `this node cannot start: ${errorMessageOf(error)}${adviceFor(error)}`,
       isFault(error) ? { code: error.code } : {},
     );
     finished.resolve(isFault(error, 'CONFIG_INVALID') ? CONFIG_EXIT_CODE : 1);
@@ -119,7 +119,7 @@ function stopOnSignals({ node, log, beginStop, stopped }: Running, finish: (exit
       });
       finish(0);
     } catch (error) {
-      log.error('stopping failed', { error: messageOf(error) });
+      log.error('stopping failed', { error: errorMessageOf(error) });
       finish(1);
     }
   };

@@ -2,9 +2,9 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { isPair, isScalar, visit } from 'yaml';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import { readDocuments } from '#src/base/kubernetes-yaml.ts';
-import { ambiguityOf, decodeText, readingsOf } from '#src/base/text.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
+import { ambiguousNumberReadings, decodeText, describeAmbiguousNumber } from '#src/base/text.ts';
 import { parseOneDocument, type YamlDocument } from '#src/base/yaml-document.ts';
 
 /** Reads and decodes a text file. @throws File system errors, and EncodingError. */
@@ -23,7 +23,7 @@ export function readManifestFile(path: string): unknown {
   // The file is parsed once for its error messages, which name the line and the fix.
   readYamlFile(path);
   return structuredClone(
-    readDocuments(readTextFile(path).replaceAll(/\r\n?/g, '\n')).find((one) => one !== null) ?? null,
+    readYamlDocuments(readTextFile(path).replaceAll(/\r\n?/g, '\n')).find((one) => one !== null) ?? null,
   );
 }
 
@@ -45,7 +45,7 @@ export function readSettingsDocument(path: string, what = 'the settings file'): 
     parsed.document.toJS();
     return parsed;
   } catch (error) {
-    throw new Fault('CONFIG_INVALID', `${what} ${path} cannot be read: ${messageOf(error)}`, 'never', error);
+    throw new Fault('CONFIG_INVALID', `${what} ${path} cannot be read: ${errorMessageOf(error)}`, 'never', error);
   }
 }
 
@@ -55,9 +55,11 @@ export const readSettings = (path: string, what?: string): unknown => readSettin
 function refuseAmbiguousNumbers({ document, lines }: YamlDocument): void {
   visit(document, {
     Scalar(_key, { value, source = '', range }, path) {
-      if (typeof value !== 'number' || readingsOf(source) === undefined) return;
+      if (typeof value !== 'number' || ambiguousNumberReadings(source) === undefined) return;
       const field = path.flatMap((step) => (isPair(step) && isScalar(step.key) ? [String(step.key.value)] : []));
-      throw new Error(`line ${lines.linePos(range?.[0] ?? 0).line}: '${field.join('.')}' is ${ambiguityOf(source)}`);
+      throw new Error(
+        `line ${lines.linePos(range?.[0] ?? 0).line}: '${field.join('.')}' is ${describeAmbiguousNumber(source)}`,
+      );
     },
   });
 }

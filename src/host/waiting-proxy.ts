@@ -6,7 +6,7 @@
 import { readFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { HANDOVER_SOCKET, PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
+import { HANDOVER_SOCKET, INGRESS_PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
 import { holderPidOf } from '#src/drivers/disk/lock.ts';
 import { dismissOffer } from '#src/drivers/socket-handover.ts';
 import { signalUnlessGone, startTimeOf } from '#src/drivers/system/process-identity.ts';
@@ -22,9 +22,9 @@ const EXIT_POLL_MS = 10;
 
 /** To be called before the node locks its data directory. */
 export async function announceSuccessor(data: string): Promise<void> {
-  if (!isThere(join(data, PROXY_FOLDER, HANDOVER_SOCKET))) return;
+  if (!isThere(join(data, INGRESS_PROXY_FOLDER, HANDOVER_SOCKET))) return;
   // If the file cannot be written, the proxy exits and the ports are reopened.
-  await writeClusterFile(join(data, PROXY_FOLDER, SUCCESSOR_FILE), String(process.pid)).catch(() => undefined);
+  await writeClusterFile(join(data, INGRESS_PROXY_FOLDER, SUCCESSOR_FILE), String(process.pid)).catch(() => undefined);
 }
 
 /**
@@ -32,7 +32,7 @@ export async function announceSuccessor(data: string): Promise<void> {
  * log into the directory.
  */
 export async function dismissProxy(data: string): Promise<void> {
-  const pid = await dismissOffer(resolve(data, PROXY_FOLDER, HANDOVER_SOCKET));
+  const pid = await dismissOffer(resolve(data, INGRESS_PROXY_FOLDER, HANDOVER_SOCKET));
   const started = pid === undefined ? undefined : startTimeOf(pid);
   if (pid === undefined || started === undefined) return;
   const exitsWithin = async (ms: number): Promise<boolean> => {

@@ -4,7 +4,7 @@ import { cpus, freemem, totalmem } from 'node:os';
 import { join, resolve } from 'node:path';
 import { promisify } from 'node:util';
 import { zstdCompress, zstdDecompress } from 'node:zlib';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { ARCHIVES } from '#src/drivers/archives.ts';
 import { createClock } from '#src/drivers/clock.ts';
@@ -185,7 +185,7 @@ async function staticPodFiles(data: string): Promise<PodFile[]> {
       try {
         return { name, object: readManifestFile(join(directory, name)) };
       } catch (error) {
-        return { name, error: messageOf(error) };
+        return { name, error: errorMessageOf(error) };
       }
     }),
   );

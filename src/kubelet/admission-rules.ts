@@ -8,7 +8,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { qosClassOf } from '#src/api/pod-qos.ts';
 import { addResourceAmounts, nodeAllocatable, podRequests, type ResourceAmounts } from '#src/api/pod-requests.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { isCritical } from './preemption.ts';
 import { checkSysctls } from './spec/sandbox-spec.ts';
 import { isStatic } from './static-pods.ts';
@@ -54,7 +54,7 @@ function refusedSysctl(pod: Pod): Refusal | undefined {
     return undefined;
   } catch (error) {
     if (!isFault(error, 'KUBELET_SYSCTL')) throw error;
-    return { reason: 'SysctlForbidden', message: messageOf(error) };
+    return { reason: 'SysctlForbidden', message: errorMessageOf(error) };
   }
 }
 

@@ -8,7 +8,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { refusalOfPod, type Refusal } from './admission-rules.ts';
 import { allocatableOf, type KubeletConfig } from './config.ts';
 import type { Admit, Applicant, KubeletParts } from './parts.ts';
@@ -118,7 +118,7 @@ export async function isTaken({ admit, log }: KubeletParts, worker: PodSide & Ap
     if (refusal.isHeld) worker.reports.event('Warning', refusal.reason, refusal.message);
     else worker.ending.reject(refusal.reason, refusal.message);
   } catch (error) {
-    log.debug('a pod is not admitted yet', { pod: worker.pod.metadata.name, error: messageOf(error) });
+    log.debug('a pod is not admitted yet', { pod: worker.pod.metadata.name, error: errorMessageOf(error) });
   }
   return false;
 }

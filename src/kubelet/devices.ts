@@ -9,11 +9,11 @@ import type { Container } from '#src/api/objects/container.ts';
 import type { ResourceClaim } from '#src/api/objects/devices.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { RESOURCE_CLAIMS } from '#src/api/resources.ts';
-import { createSequences } from '#src/base/in-sequence.ts';
+import { createKeyedSerializer } from '#src/base/in-sequence.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
 import type { Client } from '#src/client/client.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { DevicePlugins } from './device-plugins/device-plugins.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
@@ -71,7 +71,7 @@ export function createDeviceDrivers(options: {
    * Calls for one claim run in sequence. The last departing Pod must not unprepare it under an arriving one, and of two
    * Pods that leave together exactly one must count as the last.
    */
-  const inSequence = createSequences();
+  const inSequence = createKeyedSerializer();
 
   const pluginOf = (driver: string): { plugin: PluginInfo; plugins: Plugins } => {
     const plugin = drivers.get(driver);
@@ -149,7 +149,9 @@ export function createDeviceDrivers(options: {
         .then((notes) => {
           sweep(new Set(notes.map(({ podUid }) => podUid)).difference(podUids));
         })
-        .catch((error: unknown) => log.warn('devices in use are not known', { error: messageOf(error) }, NOT_RELEASED));
+        .catch((error: unknown) =>
+          log.warn('devices in use are not known', { error: errorMessageOf(error) }, NOT_RELEASED),
+        );
     },
   };
 }
@@ -212,7 +214,7 @@ export function createSweeper(options: {
       running.add(podUid);
       takeBack(podUid)
         .catch((error: unknown) => {
-          const why = messageOf(error);
+          const why = errorMessageOf(error);
           if (reported.get(podUid) !== why) log.warn(`${failure}; trying again`, { pod: podUid, error: why });
           reported.set(podUid, why);
           log.problems.failed(NOT_RELEASED, `${failure}: ${why}`, podUid);

@@ -2,7 +2,7 @@
  * The values of the kubelet's metrics pages without the text format, for the metrics history, which reads them often.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { Figures } from '#src/base/metrics.ts';
+import type { MetricSampleSnapshot } from '#src/base/metrics.ts';
 import type { KubeletMetrics } from './metrics/kubelet-metrics.ts';
 import { presentMetrics, type PresentValues } from './metrics/node-text.ts';
 import type { MeasuredNode } from './stats/measurements.ts';
@@ -19,9 +19,9 @@ export interface ReportedFigures {
    * The values of /metrics: `own` holds the counters since startup, and `present` the current gauges, whose positions
    * change.
    */
-  own: Figures;
-  present: Figures;
-  probes: Figures;
+  own: MetricSampleSnapshot;
+  present: MetricSampleSnapshot;
+  probes: MetricSampleSnapshot;
   /** The values of /metrics/cadvisor. Its Pods contain only the fields from which labels are built. */
   node: MeasuredNode;
 }

@@ -5,7 +5,7 @@
  * Owns: this node's copy of the list, its receipts, and every change of a loaded image's name in the engine.
  */
 import { isApiError } from '#src/api/api-error.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -156,7 +156,7 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
         return await fetchFrom(node, image);
       } catch (error) {
         if (isFault(error, 'RUNTIME_IMAGE_PULL')) throw error;
-        if (!isFault(error, 'KUBELET_NO_IMAGE')) why = `from ${node}: ${messageOf(error)}`;
+        if (!isFault(error, 'KUBELET_NO_IMAGE')) why = `from ${node}: ${errorMessageOf(error)}`;
       }
     }
     throw new Fault(

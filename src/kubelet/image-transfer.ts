@@ -4,11 +4,11 @@
  * Owns: the stream `kubelet.image.save`, and the authorization of requests on it.
  */
 import type { SubjectAccessReview } from '#src/api/objects/access.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import { fullImageName, repositoryOf } from '#src/base/image-reference.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { fullImageName, imageRepositoryOf } from '#src/base/image-reference.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { CredentialHolder, ListedImage, Runtime } from '#src/base/ports/runtime.ts';
-import { isOneOf, isShaped, isText, misfit, optional } from '#src/base/shape.ts';
+import { findInvalidField, isText, matchesShape, oneOfCheck, optionalCheck } from '#src/base/shape.ts';
 import type { Client } from '#src/client/client.ts';
 import { engineNameOfPinned } from '#src/client/loaded-images.ts';
 
@@ -28,16 +28,16 @@ export interface WantedImage {
 }
 
 const HOLDER = {
-  kind: isOneOf('Secret', 'ServiceAccount'),
+  kind: oneOfCheck('Secret', 'ServiceAccount'),
   namespace: isText(63),
   name: isText(253),
   uid: isText(128),
 };
 const WANTED = {
   image: isText(1024),
-  digest: optional(isText(256)),
-  id: optional(isText(256)),
-  for: optional((value) => value === 'all' || isShaped(HOLDER)(value)),
+  digest: optionalCheck(isText(256)),
+  id: optionalCheck(isText(256)),
+  for: optionalCheck((value) => value === 'all' || matchesShape(HOLDER)(value)),
 };
 
 /**
@@ -51,7 +51,7 @@ export function findImage(images: readonly ListedImage[], image: string): (Liste
   const named = images.find(({ id, names }) => id === image || names.some((one) => fullImageName(one) === fullName));
   if (named !== undefined || !isPinned) return named && { ...named, name };
   const isSame = (one: string): boolean =>
-    one.split('@')[1] === image.split('@')[1] && repositoryOf(one) === repositoryOf(image);
+    one.split('@')[1] === image.split('@')[1] && imageRepositoryOf(one) === imageRepositoryOf(image);
   const pulled = images.find(({ digests = [] }) => digests.some(isSame));
   return pulled && { ...pulled, name: image };
 }
@@ -85,7 +85,7 @@ export async function withArchive<T>(
     return taken;
   } catch (error) {
     // The stream is cancelled, because the other node and its engine would otherwise wait forever.
-    stream.cancel(messageOf(error));
+    stream.cancel(errorMessageOf(error));
     throw error;
   }
 }
@@ -118,13 +118,14 @@ async function idToGive(
 export function offerImages(peers: Peers, runtime: Runtime, client: Pick<Client, 'create'>): void {
   /** Validates a request header. Faults: KUBELET_IMAGE. */
   function wantedIn(header: unknown): WantedImage {
-    if (misfit(header, WANTED) !== undefined) throw new Fault('KUBELET_IMAGE', 'an image has a name', 'never');
+    if (findInvalidField(header, WANTED) !== undefined)
+      throw new Fault('KUBELET_IMAGE', 'an image has a name', 'never');
     return header as WantedImage;
   }
 
   async function save(wanted: WantedImage, stream: ByteStream): Promise<void> {
     const id = await idToGive(runtime, peers.self, wanted);
-    void give(runtime, id, stream).catch((error: unknown) => stream.cancel(messageOf(error)));
+    void give(runtime, id, stream).catch((error: unknown) => stream.cancel(errorMessageOf(error)));
   }
 
   peers.onStream('kubelet.image.save', async (_from, header, stream) => await save(wantedIn(header), stream));
@@ -148,7 +149,7 @@ export function offerImages(peers: Peers, runtime: Runtime, client: Pick<Client,
         await stream.write(new TextEncoder().encode(JSON.stringify(images)));
         stream.end();
       } catch (error) {
-        stream.cancel(messageOf(error));
+        stream.cancel(errorMessageOf(error));
       }
     })();
     return await Promise.resolve();

@@ -4,8 +4,8 @@
  * Read next: loaded-images.ts (the cluster's list), image-installer.ts (how a node follows it), image-transfer.ts (the
  * streams).
  */
-import { askEach } from '#src/base/ask-each.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { fanOut } from '#src/base/ask-each.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { fullImageName, registryFailureOf } from '#src/base/image-reference.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -110,14 +110,14 @@ export function createImageExchange(options: {
   }
 
   const list = sharedCall(async (): Promise<NodeImages[]> => {
-    const { answers, away } = await askEach([peers.self, ...connected()], async (node) =>
+    const { answers, away } = await fanOut([peers.self, ...connected()], async (node) =>
       node === peers.self
         ? await runtime.listImages()
         : ((await peers.request(node, 'kubelet.images', null, { timeoutMs: LIST_MS })) as ListedImage[]),
     );
     return [
       ...answers.map(({ node, answer }) => ({ node, images: answer })),
-      ...away.map(({ node, error }) => ({ node, images: [], error: messageOf(error) })),
+      ...away.map(({ node, error }) => ({ node, images: [], error: errorMessageOf(error) })),
     ];
   });
 
@@ -141,7 +141,7 @@ export function createImageExchange(options: {
         if (node === peers.self) return await agreeOn(image);
         return (await peers.request(node, 'kubelet.image.resolve', image, { timeoutMs: 2 * LIST_MS })) as Agreed | null;
       } catch (error) {
-        log.debug('a node does not resolve an image', { image, node, error: messageOf(error) });
+        log.debug('a node does not resolve an image', { image, node, error: errorMessageOf(error) });
       }
     }
     return null;
@@ -167,9 +167,9 @@ export function createImageExchange(options: {
 
   async function askOthers(method: string, name: string, timeoutMs: number): Promise<Delivery[]> {
     const nodes = connected();
-    const { answers, away } = await askEach(nodes, (node) => peers.request(node, method, name, { timeoutMs }));
+    const { answers, away } = await fanOut(nodes, (node) => peers.request(node, method, name, { timeoutMs }));
     const whyOf = (error: unknown): string =>
-      isFault(error, 'WIRE_NO_METHOD') ? 'it runs an earlier release; upgrade it' : messageOf(error);
+      isFault(error, 'WIRE_NO_METHOD') ? 'it runs an earlier release; upgrade it' : errorMessageOf(error);
     return [
       ...answers.map(({ node, answer }): Delivery => ({ node, result: answer as Delivery['result'] })),
       ...away.map(({ node, error }): Delivery => ({ node, result: 'failed', why: whyOf(error) })),
@@ -230,7 +230,7 @@ export function createImageExchange(options: {
       });
       const own = await removeHere(name).then(
         (result): Delivery => ({ node: peers.self, result }),
-        (error: unknown): Delivery => ({ node: peers.self, result: 'failed', why: messageOf(error) }),
+        (error: unknown): Delivery => ({ node: peers.self, result: 'failed', why: errorMessageOf(error) }),
       );
       const deliveries = [own, ...(await askOthers('kubelet.image.remove', name, REMOVE_MS))];
       if (isListed || deliveries.some(({ result }) => result === 'removed' || result === 'failed')) return deliveries;
@@ -255,7 +255,7 @@ export function createImageExchange(options: {
             return { node, name };
           } catch (error) {
             if (!isFault(error, 'KUBELET_NO_IMAGE'))
-              log.debug('a node does not give an image', { image, node, error: messageOf(error) });
+              log.debug('a node does not give an image', { image, node, error: errorMessageOf(error) });
           }
         }
       }

@@ -9,7 +9,7 @@
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -359,7 +359,7 @@ class NodeKubelet implements Kubelet {
     this.#sync
       .start()
       .catch((error: unknown) =>
-        this.#options.log.error('the kubelet could not start', { error: messageOf(error) }, NOT_STARTED),
+        this.#options.log.error('the kubelet could not start', { error: errorMessageOf(error) }, NOT_STARTED),
       );
   }
 

@@ -4,7 +4,7 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { SandboxState } from '#src/base/ports/runtime.ts';
 import type { KubeletParts } from './parts.ts';
@@ -51,7 +51,7 @@ export class Leftovers {
       const holders = [...seen.sandboxes, ...seen.containers].map(({ podUid }) => podUid);
       this.#sweepVolumes(new Set([...explained, ...holders])).catch((error: unknown) => {
         this.#hasSweptVolumes = false;
-        log.warn('volumes of deleted pods stay', { error: messageOf(error) }, LEFTOVERS);
+        log.warn('volumes of deleted pods stay', { error: errorMessageOf(error) }, LEFTOVERS);
       });
     }
     for (const sandbox of [...seen.sandboxes, ...lostSandboxes(seen)]) {
@@ -60,7 +60,7 @@ export class Leftovers {
       this.#removeSandbox(sandbox, seen)
         .then(removed)
         .catch((error: unknown) =>
-          log.warn('a sandbox stays', { sandbox: sandbox.id, error: messageOf(error) }, LEFTOVERS),
+          log.warn('a sandbox stays', { sandbox: sandbox.id, error: errorMessageOf(error) }, LEFTOVERS),
         )
         .finally(() => this.#removing.delete(sandbox.id));
     }

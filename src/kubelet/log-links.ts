@@ -1,11 +1,11 @@
 /** Keeps the links through which log collectors find the logs of this node's containers. */
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { ContainerLog, ContainerLogs, ContainerState } from '#src/base/ports/runtime.ts';
+import type { ContainerLog, ContainerLogs, RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import type { RuntimeView } from './runtime-view.ts';
 
 export interface LogLinks {
   /** Links a container's log as soon as it has started, since its first lines often matter most. */
-  started(container: ContainerState): void;
+  started(container: RuntimeContainerState): void;
   looked(seen: Pick<RuntimeView, 'takenAtMs' | 'containers'>): void;
   /** Removes all links, when the containers of this node are permanently removed. */
   clear(): void;
@@ -13,7 +13,7 @@ export interface LogLinks {
 
 export function createLogLinks({ logs, clock }: { logs: ContainerLogs | undefined; clock: Clock }): LogLinks {
   const known = new Map<string, { log: ContainerLog; sinceMs: number }>();
-  const note = (state: ContainerState): void => {
+  const note = (state: RuntimeContainerState): void => {
     const log = logOf(state);
     if (log !== undefined) known.set(state.id, { log, sinceMs: known.get(state.id)?.sinceMs ?? clock.monotonicMs() });
   };
@@ -38,7 +38,7 @@ export function createLogLinks({ logs, clock }: { logs: ContainerLogs | undefine
 }
 
 /** The log of a container; undefined if its Pod is not known. */
-function logOf({ id, podUid, name, attempt, labels, logPath }: ContainerState): ContainerLog | undefined {
+function logOf({ id, podUid, name, attempt, labels, logPath }: RuntimeContainerState): ContainerLog | undefined {
   const podNamespace = labels['io.kubernetes.pod.namespace'];
   const podName = labels['io.kubernetes.pod.name'];
   if (podNamespace === undefined || podName === undefined) return undefined;

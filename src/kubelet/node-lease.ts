@@ -7,8 +7,8 @@ import { shortNodeGraceMs } from '#src/api/node-grace.ts';
 import { formatMicroTime } from '#src/api/object.ts';
 import type { Lease } from '#src/api/objects/namespace.ts';
 import { LEASES } from '#src/api/resources.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import { createLoop, type Loop } from '#src/base/loop.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Client } from '#src/client/client.ts';
@@ -24,7 +24,7 @@ const RETRY_SHARE_MAX = 1 / 4;
 /** The number of attempts for the last renewal before a stop, which may conflict with one in progress. */
 const LAST_ATTEMPTS_MAX = 3;
 
-export interface LeaseLoop extends Loop {
+export interface LeaseLoop extends PeriodicLoop {
   /**
    * Renews the Lease with the full grace period, because this process is about to stop and the next one needs time to
    * start.
@@ -74,7 +74,7 @@ export function createLeaseLoop(options: {
       options.renewed();
       return pauseOf({ ...config, leaseRenewMs: intervalMs }, clock.wallMs());
     },
-    failed: (error: unknown) => log.debug('the Lease waits for the API', { error: messageOf(error) }),
+    failed: (error: unknown) => log.debug('the Lease waits for the API', { error: errorMessageOf(error) }),
     problem: {
       part: 'node-status',
       effect: 'The node will count as not ready, and its Pods will be replaced.',

@@ -5,13 +5,13 @@
 import { isApiError } from '#src/api/api-error.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import type { Runtime, RuntimeInfo } from '#src/base/ports/runtime.ts';
-import { observe } from '#src/base/problems.ts';
+import { reportOrClearProblem } from '#src/base/problems.ts';
 import type { Client } from '#src/client/client.ts';
 import { rereading } from '#src/client/rereading.ts';
 import type { KubeletConfig } from './config.ts';
@@ -107,7 +107,7 @@ export function createNodeKeeper(options: NodeKeeperOptions): NodeKeeper {
       // The Lease is started only now, so that a node whose status was never accepted sends no heartbeats.
       if (!isStopped) lease.start(0);
     },
-    failed: (error) => log.debug('the node status waits for the API', { error: messageOf(error) }),
+    failed: (error) => log.debug('the node status waits for the API', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'node-status',
@@ -189,12 +189,12 @@ async function findFacts(options: NodeKeeperOptions, engine: EngineFacts): Promi
   const { runtime, config, clock, log } = options;
   let notReady = await runtime.ping(PING_TIMEOUT_MS).then(
     () => undefined,
-    (error: unknown) => `container runtime is down: ${messageOf(error)}`,
+    (error: unknown) => `container runtime is down: ${errorMessageOf(error)}`,
   );
-  observe(log.problems, RUNTIME_DOWN, notReady);
+  reportOrClearProblem(log.problems, RUNTIME_DOWN, notReady);
   options.engineChecked(notReady === undefined);
   const pressures = options.pressures();
-  observe(log.problems, PRESSURE, pressures.map(({ message }) => message).join('; ') || undefined);
+  reportOrClearProblem(log.problems, PRESSURE, pressures.map(({ message }) => message).join('; ') || undefined);
   if (notReady === undefined || engine.info === undefined) engine.info = await runtime.info();
   if (notReady === undefined) engine.images = await options.images.list();
   if (options.isGoingDown()) notReady = 'node is shutting down';

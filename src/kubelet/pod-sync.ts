@@ -8,8 +8,8 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { PODS } from '#src/api/resources.ts';
-import { messageOf } from '#src/base/fault.ts';
-import { createLoop, type Loop, pause } from '#src/base/loop.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import { createLoop, pause, type PeriodicLoop } from '#src/base/loop.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { Informer } from '#src/client/informer.ts';
 import type { Leftovers } from './leftovers.ts';
@@ -66,7 +66,7 @@ export class PodSync {
   /** True once the addresses of the sandboxes that kept running have been taken over. */
   #hasAddresses = false;
   readonly #addressesKnown = Promise.withResolvers<void>();
-  readonly #loop: Loop;
+  readonly #loop: PeriodicLoop;
   #isLooking = false;
   #unsubscribe: (() => void) | undefined;
   /** The uids of Pods that wait for other Pods to terminate before they start. */
@@ -83,7 +83,7 @@ export class PodSync {
         this.#isLooking = true;
         await this.#lookOnce().finally(() => (this.#isLooking = false));
       },
-      failed: (error) => log.warn('the runtime does not answer; looking again', { error: messageOf(error) }),
+      failed: (error) => log.warn('the runtime does not answer; looking again', { error: errorMessageOf(error) }),
       log,
       problem: {
         part: 'container-runtime',
@@ -252,7 +252,7 @@ export class PodSync {
     kubelet.metrics
       .pod('create', () => worker.activate())
       .catch((error: unknown) =>
-        kubelet.log.error('a pod could not be taken up', { pod: name, error: messageOf(error) }, POD_FAILED),
+        kubelet.log.error('a pod could not be taken up', { pod: name, error: errorMessageOf(error) }, POD_FAILED),
       );
   }
 
@@ -266,7 +266,7 @@ export class PodSync {
         await staticPods.read;
         this.#isProven = true;
       } catch (error) {
-        kubelet.log.debug('no confirmed list of this node yet', { error: messageOf(error) });
+        kubelet.log.debug('no confirmed list of this node yet', { error: errorMessageOf(error) });
         await pause(kubelet.clock, RESYNC_RETRY_MS);
       }
     }

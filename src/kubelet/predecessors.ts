@@ -6,14 +6,14 @@
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodActive } from '#src/api/pod-state.ts';
 import { volumeClaimNamesOf } from '#src/api/volume-binding.ts';
-import type { ContainerState } from '#src/base/ports/runtime.ts';
+import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import type { RuntimeView } from './runtime-view.ts';
 
 export interface Others {
   /** The Pods that no longer exist in the API, but have not terminated on this node. */
   left: Pod[];
   /** The containers of unknown Pods, which were deleted while the node was down. */
-  strangers: ContainerState[];
+  strangers: RuntimeContainerState[];
 }
 
 /** Finds the deleted Pods that may still be running. `listed` holds the uids of the Pods in the API. */

@@ -1,7 +1,7 @@
 /** Finds the credentials for one image in a Pod's imagePullSecrets. Pure. */
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { readImageReference, registryOf } from '#src/base/image-reference.ts';
+import { canonicalRegistryHost, parseImageReference } from '#src/base/image-reference.ts';
 import type { RegistryCredentials } from '#src/base/ports/runtime.ts';
 import { decodeBase64, type References } from './spec/environment.ts';
 
@@ -68,8 +68,8 @@ export function isForImage(key: string, image: string): boolean {
     .replace(/^([^/]+)\/v\d(?=\/|$)/, '$1')
     .replace(/\/+$/, '')
     .split('/');
-  const wanted = readImageReference(image);
-  const pattern = registryOf(host).split('.');
+  const wanted = parseImageReference(image);
+  const pattern = canonicalRegistryHost(host).split('.');
   const parts = wanted.registry.split('.');
   const isHost = pattern.length === parts.length && pattern.every((part, index) => isLike(parts[index] ?? '', part));
   return isHost && `${wanted.path}${wanted.version}/`.startsWith(path.join('/'));

@@ -4,7 +4,7 @@
  */
 import type { ServiceAccount } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { PRESENT_IMAGE_NOTE } from '#src/base/image-reference.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { EnsuredImage, RegistryCredentials } from '#src/base/ports/runtime.ts';
@@ -184,7 +184,7 @@ async function loginsOf(kubelet: KubeletParts, { pod, image, event }: ImageWish)
   try {
     return (await config.logins?.(image, account)) ?? [];
   } catch (error) {
-    log.warn('a login is missing', { error: messageOf(error) }, NO_LOGIN);
+    log.warn('a login is missing', { error: errorMessageOf(error) }, NO_LOGIN);
     return [];
   }
 }

@@ -1,12 +1,12 @@
 /** The sandboxes and containers that the runtime has for this node, at one moment. */
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { ContainerState, Runtime, SandboxState } from '#src/base/ports/runtime.ts';
+import type { Runtime, RuntimeContainerState, SandboxState } from '#src/base/ports/runtime.ts';
 
 export interface RuntimeView {
   /** When the listing began, in monotonic ms. Anything that a worker has learned since is newer than the listing. */
   takenAtMs: number;
   sandboxes: SandboxState[];
-  containers: ContainerState[];
+  containers: RuntimeContainerState[];
 }
 
 export async function lookAtRuntime(

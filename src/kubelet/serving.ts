@@ -12,8 +12,8 @@ import { createUsageMeter, serveUsage } from './stats/usage.ts';
 import { createStats, type StatsOptions } from './stats/stats.ts';
 import type { Workers } from './workers.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import { isText, misfit } from '#src/base/shape.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { findInvalidField, isText } from '#src/base/shape.ts';
 import type { DialedConnection, Runtime, ExecSession } from '#src/base/ports/runtime.ts';
 import type { PodWorker } from './pod/pod-worker.ts';
 import { checkedHeader, type DialHeader, isSize, type ExecHeader, type LogHeader } from './streams/headers.ts';
@@ -122,7 +122,7 @@ export function serveNodePaths(options: {
   settings?: () => object;
 }): void {
   options.peers.onRequest('kubelet.path', async (_from, payload): Promise<NodePathAnswer> => {
-    if (misfit(payload, PATH) !== undefined) throw new Fault('KUBELET_PATH', 'a path is a string', 'never');
+    if (findInvalidField(payload, PATH) !== undefined) throw new Fault('KUBELET_PATH', 'a path is a string', 'never');
     const { path } = payload as { path: string };
     if (path === '/healthz' || path.startsWith('/healthz/')) return text(200, 'ok');
     if (path === '/pods' || path === '/pods/') return podList(options.pods());
@@ -228,7 +228,7 @@ async function copyOut(stream: ByteStream, connection: DialedConnection, done: {
     done.heard = true;
     stream.end();
   } catch (error) {
-    stream.cancel(messageOf(error));
+    stream.cancel(errorMessageOf(error));
   }
 }
 
@@ -329,7 +329,7 @@ async function pump(stream: ByteStream, work: () => Promise<void>): Promise<void
     await work();
     stream.end();
   } catch (error) {
-    stream.cancel(messageOf(error));
+    stream.cancel(errorMessageOf(error));
   }
 }
 
@@ -360,7 +360,7 @@ async function runSession(stream: ByteStream, session: ExecSession, attach: bool
     status = {
       metadata: {},
       status: 'Failure',
-      message: `error executing command in container: ${messageOf(error)}`,
+      message: `error executing command in container: ${errorMessageOf(error)}`,
       reason: 'InternalError',
       code: 500,
     };

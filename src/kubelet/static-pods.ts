@@ -14,10 +14,10 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Client } from '#src/client/client.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { createSha256, toHex } from '#src/base/sha256.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import { observe } from '#src/base/problems.ts';
+import { reportOrClearProblem } from '#src/base/problems.ts';
 
 const WRONG_FILE: ProblemKind = {
   part: 'static-pods',
@@ -86,7 +86,7 @@ export function staticPodOf(object: unknown, nodeName: string): Pod | string {
     const [cause] = validateCreate(kind, pod);
     return cause ? `${cause.field}: ${cause.message}` : pod;
   } catch (error) {
-    return messageOf(error);
+    return errorMessageOf(error);
   }
 }
 
@@ -123,7 +123,7 @@ export function createStaticPods(options: StaticPodOptions): StaticPods {
     if (problems.length > 0 && problems.join('\n') !== reported)
       log.warn('static pods cannot be read', { problems: problems.join('; ') });
     reported = problems.join('\n');
-    observe(log.problems, WRONG_FILE, problems.length === 0 ? undefined : problems.join('; '));
+    reportOrClearProblem(log.problems, WRONG_FILE, problems.length === 0 ? undefined : problems.join('; '));
     const uids = (pods: Map<string, Pod>): string => [...pods.values()].map(({ metadata }) => metadata.uid).join();
     const isNew = uids(next) !== uids(known);
     known = next;
@@ -136,7 +136,7 @@ export function createStaticPods(options: StaticPodOptions): StaticPods {
     clock,
     look: () => files && look(files),
     pauseMs: POLL_MS,
-    failed: (error) => log.warn('static pods cannot be read', { error: messageOf(error) }),
+    failed: (error) => log.warn('static pods cannot be read', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'static-pods',
@@ -188,7 +188,7 @@ function createMirrors({ client, clock, log, stored }: StaticPodOptions): Mirror
    */
   function reportLater(error: unknown): void {
     if (!isApiError(error, 'AlreadyExists'))
-      log.debug('the mirror of a static pod waits for the API', { error: messageOf(error) });
+      log.debug('the mirror of a static pod waits for the API', { error: errorMessageOf(error) });
   }
 
   async function create(pod: Pod): Promise<void> {

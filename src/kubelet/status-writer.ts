@@ -6,7 +6,7 @@
 import { isApiError } from '#src/api/api-error.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { PODS } from '#src/api/resources.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Client, Write } from '#src/client/client.ts';
@@ -82,14 +82,14 @@ export function createStatusWriter(options: { client: Client; clock: Clock; log:
           isApiError(result.error, 'Invalid')
         ) {
           if (!result.ok && !isApiError(result.error, 'NotFound'))
-            log.debug('a status was not taken', { pod: pod?.metadata.name, error: messageOf(result.error) });
+            log.debug('a status was not taken', { pod: pod?.metadata.name, error: errorMessageOf(result.error) });
           continue;
         }
         retry(pod);
         delayMs = RETRY_MS;
       }
     } catch (error) {
-      log.debug('statuses wait for the API', { count: wave.length, error: messageOf(error) });
+      log.debug('statuses wait for the API', { count: wave.length, error: errorMessageOf(error) });
       for (const pod of wave) retry(pod);
       delayMs = RETRY_MS;
     }

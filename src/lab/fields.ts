@@ -4,7 +4,7 @@
  */
 import { isMap, isScalar, isSeq, type LineCounter, type Node, type Pair, type YAMLMap } from 'yaml';
 import { Fault } from '#src/base/fault.ts';
-import { ambiguityOf, readingsOf } from '#src/base/text.ts';
+import { ambiguousNumberReadings, describeAmbiguousNumber } from '#src/base/text.ts';
 import { parseOneDocument } from '#src/base/yaml-document.ts';
 
 /** The maximum size of a file. */
@@ -181,8 +181,8 @@ export class Field {
     if (!this.isGiven) return fallback;
     const value: unknown = isScalar(this.node) ? this.node.value : undefined;
     const written = isScalar(this.node) && typeof value === 'number' ? (this.node.source ?? '') : '';
-    if ((readingsOf(written)?.grouped ?? Infinity) <= max) {
-      this.fail(`is ${ambiguityOf(written)}`);
+    if ((ambiguousNumberReadings(written)?.grouped ?? Infinity) <= max) {
+      this.fail(`is ${describeAmbiguousNumber(written)}`);
       return fallback;
     }
     if (typeof value === 'number' && value >= min && value <= max && (!whole || Number.isInteger(value))) return value;
@@ -197,8 +197,8 @@ export class Field {
     const found = /^(\d+(?:\.\d+)?) ?(us|ms|s|m|h)$/.exec(String(value));
     const [, written = '', unit = ''] = found ?? [];
     // Check only us and ms for an ambiguous separator, because seconds are often written with three decimals: 1.500s.
-    if (['us', 'ms'].includes(unit) && readingsOf(written) !== undefined) {
-      this.fail(`is ${ambiguityOf(written, unit)}`);
+    if (['us', 'ms'].includes(unit) && ambiguousNumberReadings(written) !== undefined) {
+      this.fail(`is ${describeAmbiguousNumber(written, unit)}`);
       return fallbackMs;
     }
     const ms = value === 0 ? 0 : found === null ? NaN : Number(found[1]) * (MS[found[2] ?? ''] ?? NaN);

@@ -12,7 +12,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointHints, EndpointSlice, Service, ServicePort } from '#src/api/objects/service.ts';
 import { cidrBaseAddress } from '#src/api/second-family.ts';
 import { isDnsServedByNodes, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
-import type { PolicyRule } from '#src/base/ports/dataplane.ts';
+import type { DataplanePolicyRule } from '#src/base/ports/dataplane.ts';
 import { machineOf } from './node-facts.ts';
 import { waysFrom, WHY_TUNNELLED } from './pod-paths.ts';
 import { connectedPods, type Direction, directionsOf, nameOf, podPolicies, selects } from './policy-rules.ts';
@@ -263,7 +263,7 @@ function judge(facts: FlowFacts, direction: Direction, subject: Pod, other: Rece
   return { passes: false, text: `NetworkPolicy ${names} has no rule for it (${side})`, isRuled: true };
 }
 
-function letsThrough({ peers, ports }: PolicyRule, { ip, port, protocol }: Receiver): boolean {
+function letsThrough({ peers, ports }: DataplanePolicyRule, { ip, port, protocol }: Receiver): boolean {
   const address = parseCidr(`${ip}/${ip.includes(':') ? 128 : 32}`);
   const isIn = (cidr: string): boolean => {
     const range = parseCidr(cidr);

@@ -16,7 +16,7 @@
  * Read next: node/health/machines-probe.ts (runs the rounds), drivers/dataplane/crossing.ts (the packets).
  */
 import type { Node } from '#src/api/objects/node.ts';
-import type { Crossing, PodRoute } from '#src/base/ports/dataplane.ts';
+import type { PodRoute, RouteTestResult } from '#src/base/ports/dataplane.ts';
 import { machineOf } from './node-facts.ts';
 
 export const UNREACHED = 'kontiki/unreached';
@@ -78,7 +78,7 @@ export type PathVerdict = 'passed' | 'pending' | 'change' | 'failed' | 'unconfir
 
 export function judgePath(
   before: PathHistory | undefined,
-  { way, crossing, nowMs }: { way: Way; crossing: Pick<Crossing, 'echo' | 'otherWay'>; nowMs: number },
+  { way, crossing, nowMs }: { way: Way; crossing: Pick<RouteTestResult, 'echo' | 'otherWay'>; nowMs: number },
 ): { history: PathHistory; verdict: PathVerdict } {
   const isTunnelled = way.isTunnelled === true;
   const isSameWay = before?.isTunnelled === isTunnelled;

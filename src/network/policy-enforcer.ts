@@ -14,7 +14,7 @@ import { ipv6AddressFor } from '#src/api/second-family.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { Dataplane, PodAttachment, PodPolicy } from '#src/base/ports/dataplane.ts';
+import type { Dataplane, PodAttachment, PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
 import type { NodeCache } from '#src/client/cache.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { createApplier } from './applier.ts';
@@ -56,7 +56,7 @@ export function createPodNetwork(options: {
   const synced = (): Promise<unknown> => Promise.all(all.map((one) => one.synced()));
   const given = new Map<string, string>();
   /** The desired rules; undefined when one of their inputs has changed and they must be recomputed. */
-  let wanted: readonly PodPolicy[] | undefined;
+  let wanted: readonly PodNetworkPolicy[] | undefined;
 
   const applier = createApplier({
     clock,
@@ -132,7 +132,7 @@ export function createPodNetwork(options: {
 function rulesFor(
   { policies, pods, namespaces }: { policies: NetworkPolicy[]; pods: Informer<NetworkPod>; namespaces: Namespace[] },
   own: { given: ReadonlyMap<string, string>; nodeName: string; secondPods: string | undefined },
-): PodPolicy[] {
+): PodNetworkPolicy[] {
   const { given, nodeName, secondPods } = own;
   // Without a policy there is no need to look at the Pods.
   if (policies.length === 0) return [];

@@ -11,7 +11,7 @@ import type { NetworkPolicy, NetworkPolicyPeer, NetworkPolicyPort } from '#src/a
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
 import { MIRROR_POD_ANNOTATION } from '#src/api/well-known.ts';
-import type { PodPolicy, PolicyPort, PolicyRule } from '#src/base/ports/dataplane.ts';
+import type { DataplanePolicyRule, PodNetworkPolicy, PolicyPort } from '#src/base/ports/dataplane.ts';
 
 export type Direction = 'ingress' | 'egress';
 
@@ -59,12 +59,12 @@ export function connectedPods(
 }
 
 /** The rules of each Pod in `own`; Pods that no policy selects are left out. */
-export function podPolicies(facts: PolicyFacts, own: readonly Connected[]): PodPolicy[] {
+export function podPolicies(facts: PolicyFacts, own: readonly Connected[]): PodNetworkPolicy[] {
   const policies = facts.policies.map((policy) => compile(policy, facts));
   return own
     .map(({ ip, pod }) => {
       const mine = policies.filter((policy) => policy.selects(pod));
-      const of = (direction: Direction): readonly PolicyRule[] | undefined => {
+      const of = (direction: Direction): readonly DataplanePolicyRule[] | undefined => {
         const parts = mine.flatMap((policy) => policy[direction]?.(pod) ?? []);
         return mine.some((policy) => policy[direction]) ? shared(parts) : undefined;
       };
@@ -77,7 +77,7 @@ export function podPolicies(facts: PolicyFacts, own: readonly Connected[]): PodP
 }
 
 /** Returns the same list for the same rules. Pods of one policy then share it, and the driver processes it once. */
-function shared(parts: readonly (readonly PolicyRule[])[]): readonly PolicyRule[] {
+function shared(parts: readonly (readonly DataplanePolicyRule[])[]): readonly DataplanePolicyRule[] {
   const [only] = parts;
   return parts.length === 1 && only ? only : parts.flat();
 }
@@ -85,8 +85,8 @@ function shared(parts: readonly (readonly PolicyRule[])[]): readonly PolicyRule[
 interface Compiled {
   selects: (pod: NetworkPod) => boolean;
   /** Returns the ingress rules for a Pod. Absent if the policy does not cover this direction. */
-  ingress?: (pod: NetworkPod) => (readonly PolicyRule[])[];
-  egress?: (pod: NetworkPod) => (readonly PolicyRule[])[];
+  ingress?: (pod: NetworkPod) => (readonly DataplanePolicyRule[])[];
+  egress?: (pod: NetworkPod) => (readonly DataplanePolicyRule[])[];
 }
 
 export const nameOf = ({ metadata }: NetworkPolicy): string => `${metadata.namespace}/${metadata.name}`;
@@ -121,7 +121,7 @@ function compile(policy: NetworkPolicy, facts: PolicyFacts): Compiled {
       peers: peersOf(from, { namespace, facts }),
     }));
     const isNamed = rules.some(({ ports }) => ports.some(({ port }) => typeof port === 'string'));
-    const ofPod = (pod: NetworkPod | undefined): PolicyRule[] =>
+    const ofPod = (pod: NetworkPod | undefined): DataplanePolicyRule[] =>
       rules.flatMap(({ ports, peers }) => ruleOf(name, peers?.value, ports, pod));
     // A named port refers to the receiving Pod and may have a different number in each, so such rules cannot be shared
     // between Pods.
@@ -141,7 +141,7 @@ function compile(policy: NetworkPolicy, facts: PolicyFacts): Compiled {
 
 interface Peers {
   pods: Connected[];
-  value: NonNullable<PolicyRule['peers']>;
+  value: NonNullable<DataplanePolicyRule['peers']>;
 }
 
 /** Resolves the peers of a rule. Undefined means all peers. */
@@ -198,10 +198,10 @@ function blockOf(
  */
 function ruleOf(
   policy: string,
-  peers: PolicyRule['peers'],
+  peers: DataplanePolicyRule['peers'],
   ports: readonly NetworkPolicyPort[],
   pod: NetworkPod | undefined,
-): PolicyRule[] {
+): DataplanePolicyRule[] {
   const numbers = ports.flatMap((port) => portOf(port, pod));
   if (ports.length > 0 && numbers.length === 0) return [];
   return [{ policy, ...(peers ? { peers } : {}), ...(ports.length > 0 ? { ports: numbers } : {}) }];
@@ -216,7 +216,7 @@ function egressRules(
   peers: Peers | undefined,
   ports: readonly NetworkPolicyPort[],
   facts: PolicyFacts,
-): PolicyRule[] {
+): DataplanePolicyRule[] {
   const named = ports.filter(({ port }) => typeof port === 'string');
   const numbered = ports.filter(({ port }) => typeof port !== 'string');
   const rules = ports.length === 0 || numbered.length > 0 ? ruleOf(policy, peers?.value, numbered, undefined) : [];

@@ -12,15 +12,15 @@ import type { NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
-import type { Carrier, Dataplane } from '#src/base/ports/dataplane.ts';
+import type { Dataplane, RemotePodDialer } from '#src/base/ports/dataplane.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import { inSlices, Slices } from '#src/base/slices.ts';
+import { runInTimeSlices, TimeSlicer } from '#src/base/slices.ts';
 import { createCache, type NodeCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { byService } from '#src/client/indices.ts';
@@ -64,7 +64,7 @@ interface ProxyOptions {
   dataplane: Dataplane;
   nodeName: string;
   /** Relays connections for a data plane that has no routes to other machines. */
-  carrier?: Carrier;
+  carrier?: RemotePodDialer;
   /** The address pool for load balancers, if there is one. */
   balancerAddresses?: readonly string[];
   /**
@@ -188,7 +188,7 @@ export function createProxy(options: ProxyOptions): Proxy {
     start() {
       for (const copy of [services, slices, nodes, policies]) copy.start();
       own().catch((error: unknown) => {
-        if (!isStopped) log.error('the data plane cannot be owned', { error: messageOf(error) }, NOT_OWNED);
+        if (!isStopped) log.error('the data plane cannot be owned', { error: errorMessageOf(error) }, NOT_OWNED);
       });
     },
     hasBegun: () => isSynced && (!dataplane.owns() || rules.hasTried()),
@@ -243,9 +243,9 @@ function createServiceRules(options: ProxyOptions, copies: Copies): Applier & { 
       hasChanged = false;
       const all = copies.slices.list();
       const host = hostNodesOf(copies.nodes.list(), nodeName);
-      const pauses = new Slices(clock, SERVICES_PER_SLICE);
-      const wanted = await inSlices(rulesFor.steps(copies.services.list(), all, host), pauses);
-      const ofPods = isCarried ? await inSlices(podPorts.steps(all, host), pauses) : [];
+      const pauses = new TimeSlicer(clock, SERVICES_PER_SLICE);
+      const wanted = await runInTimeSlices(rulesFor.steps(copies.services.list(), all, host), pauses);
+      const ofPods = isCarried ? await runInTimeSlices(podPorts.steps(all, host), pauses) : [];
       if (!dataplane.owns()) return;
       await dataplane
         .applyServices(

@@ -3,10 +3,10 @@ import { outermostCidrs, specialIpRangeOf } from '#src/api/cidr.ts';
 import { isDnsServedByNodes } from '#src/api/well-known.ts';
 import { isIpv4, isIpv6, portNumberErrors } from '#src/api/names.ts';
 import type { Endpoint, EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { formatIpv6, ipv6Number } from '#src/base/ip-numbers.ts';
+import { formatIpv6, ipv6ToBigInt } from '#src/base/ip-numbers.ts';
 import { byService } from '#src/client/indices.ts';
-import { atOnce } from '#src/base/slices.ts';
-import type { HealthCheck, ServiceEndpoint, ServicePort } from '#src/base/ports/dataplane.ts';
+import { runToCompletion } from '#src/base/slices.ts';
+import type { DataplaneServicePort, LoadBalancerHealthCheck, ServiceEndpoint } from '#src/base/ports/dataplane.ts';
 
 /** The label that assigns a Service to another proxy instead of the cluster's own. kube-proxy honors this label too. */
 const OTHER_PROXY_LABEL = 'service.kubernetes.io/service-proxy-name';
@@ -42,7 +42,7 @@ const isOf = (family: Family): ((ip: string) => boolean) => (family === 'IPv6' ?
  * detected.
  */
 const ofFamily = (ips: readonly string[], family: Family): string[] =>
-  ips.filter(isOf(family)).map((ip) => (family === 'IPv6' ? formatIpv6(ipv6Number(ip)) : ip));
+  ips.filter(isOf(family)).map((ip) => (family === 'IPv6' ? formatIpv6(ipv6ToBigInt(ip)) : ip));
 
 function clusterIpsOf({ spec }: Service, family: Family): string[] {
   return ofFamily(spec?.clusterIPs ?? [spec?.clusterIP ?? ''], family);
@@ -111,13 +111,13 @@ function awayOf({ nodeName, targetRef }: Endpoint, host: readonly HostNode[]): S
  * Returns the ports of Pods on other machines, each as a separate Service at the Pod's address. A data plane without
  * routes needs them so that headless Services and Pod addresses work.
  */
-export function podPorts(slices: readonly EndpointSlice[], host: readonly HostNode[]): ServicePort[] {
-  return atOnce(createPodPorts().steps(slices, host));
+export function podPorts(slices: readonly EndpointSlice[], host: readonly HostNode[]): DataplaneServicePort[] {
+  return runToCompletion(createPodPorts().steps(slices, host));
 }
 
 export interface PodPorts {
   /** Computes the ports one EndpointSlice at a time, so that the caller can do other work in between. */
-  steps(slices: readonly EndpointSlice[], host: readonly HostNode[]): Generator<undefined, ServicePort[]>;
+  steps(slices: readonly EndpointSlice[], host: readonly HostNode[]): Generator<undefined, DataplaneServicePort[]>;
 }
 
 /**
@@ -125,7 +125,7 @@ export interface PodPorts {
  * and yield the same rule objects.
  */
 export function createPodPorts(): PodPorts {
-  let known = new WeakMap<EndpointSlice, ServicePort[]>();
+  let known = new WeakMap<EndpointSlice, DataplaneServicePort[]>();
   let hostBefore = '';
   return {
     *steps(slices, host) {
@@ -133,7 +133,7 @@ export function createPodPorts(): PodPorts {
       if (hostText !== hostBefore) known = new WeakMap();
       hostBefore = hostText;
       const mine = known;
-      const found = new Map<string, ServicePort>();
+      const found = new Map<string, DataplaneServicePort>();
       for (const slice of slices) {
         let ports = mine.get(slice);
         if (ports === undefined) mine.set(slice, (ports = portsOfPods(slice, host)));
@@ -146,7 +146,7 @@ export function createPodPorts(): PodPorts {
   };
 }
 
-function portsOfPods(slice: EndpointSlice, host: readonly HostNode[]): ServicePort[] {
+function portsOfPods(slice: EndpointSlice, host: readonly HostNode[]): DataplaneServicePort[] {
   return (slice.ports ?? []).flatMap(({ name = '', port, protocol = 'TCP' }) => {
     if (port === undefined || protocol !== 'TCP') return [];
     return candidatesOf([slice], { portName: name, protocol, host }).flatMap(({ endpoint: { ip, away } }) => {
@@ -199,7 +199,7 @@ function localOf(
   candidates: Candidate[],
   host: readonly HostNode[],
   family: Family,
-): NonNullable<ServicePort['internal']> {
+): NonNullable<DataplaneServicePort['internal']> {
   const rangeOf = (node: HostNode): string | undefined => (family === 'IPv6' ? node.secondPodCidr : node.podCidr);
   const on = (nodes: readonly HostNode[]): ServiceEndpoint[] =>
     choose(candidates.filter(({ endpoint }) => nodes.some(({ name }) => name === endpoint.node)));
@@ -212,7 +212,10 @@ function localOf(
   };
 }
 
-function externalOf({ spec, status }: Service, family: Family): Pick<ServicePort, 'externalIps' | 'restricted'> {
+function externalOf(
+  { spec, status }: Service,
+  family: Family,
+): Pick<DataplaneServicePort, 'externalIps' | 'restricted'> {
   // With ipMode Proxy the load balancer forwards to the node port, and packets for its address must reach the load
   // balancer itself.
   const ingress = (status?.loadBalancer?.ingress ?? []).filter(({ ipMode }) => ipMode !== 'Proxy');
@@ -240,7 +243,7 @@ type Slices = readonly EndpointSlice[];
 const NONE: Slices = [];
 
 /** The rules of one Service, one for each port and family; headless and ExternalName Services have none. */
-function rulesOf(service: Service, slices: Slices, host: readonly HostNode[]): ServicePort[] {
+function rulesOf(service: Service, slices: Slices, host: readonly HostNode[]): DataplaneServicePort[] {
   return (['IPv4', 'IPv6'] as const).flatMap((family) => familyRules(service, slices, { host, family }));
 }
 
@@ -248,7 +251,7 @@ function familyRules(
   service: Service,
   slices: Slices,
   { host, family }: { host: readonly HostNode[]; family: Family },
-): ServicePort[] {
+): DataplaneServicePort[] {
   const clusterIps = clusterIpsOf(service, family);
   const isOthers = service.metadata.labels?.[OTHER_PROXY_LABEL] !== undefined;
   if (clusterIps.length === 0 || isOthers || isDnsServedByNodes(service, slices)) return [];
@@ -256,11 +259,11 @@ function familyRules(
   const name = `${service.metadata.namespace}/${service.metadata.name}`;
   const affinitySeconds = spec?.sessionAffinityConfig?.clientIP?.timeoutSeconds;
   return (spec?.ports ?? []).map((port) => {
-    const protocol = (port.protocol ?? 'TCP') as ServicePort['protocol'];
+    const protocol = (port.protocol ?? 'TCP') as DataplaneServicePort['protocol'];
     const candidates = candidatesOf(slices, { portName: port.name ?? '', protocol, host, family });
     const isLocal = spec?.internalTrafficPolicy === 'Local' || spec?.externalTrafficPolicy === 'Local';
     const local = isLocal ? localOf(candidates, host, family) : undefined;
-    const rule: ServicePort = {
+    const rule: DataplaneServicePort = {
       id: `${name}:${port.name ?? port.port}`,
       protocol,
       clusterIps,
@@ -282,12 +285,12 @@ function familyRules(
 type Facts = [services: readonly Service[], slices: Slices, host?: readonly HostNode[]];
 
 export interface Rules {
-  (...facts: Facts): ServicePort[];
+  (...facts: Facts): DataplaneServicePort[];
   /**
    * Computes the rules one Service at a time, so that the caller can do other work in between. A run that is abandoned
    * changes nothing.
    */
-  steps: (...facts: Facts) => Generator<undefined, ServicePort[]>;
+  steps: (...facts: Facts) => Generator<undefined, DataplaneServicePort[]>;
 }
 
 /** Up to this many differences are processed one by one. */
@@ -310,7 +313,7 @@ const nameOf = ({ metadata }: Service): string => `${metadata.namespace}/${metad
 interface Known {
   service: Service;
   slices: Slices;
-  rules: ServicePort[];
+  rules: DataplaneServicePort[];
 }
 
 /**
@@ -366,18 +369,18 @@ export function createRules(): Rules {
     return next;
   }
 
-  function* steps(...facts: Facts): Generator<undefined, ServicePort[]> {
+  function* steps(...facts: Facts): Generator<undefined, DataplaneServicePort[]> {
     const [services, slices, host = []] = facts;
     const hostText = JSON.stringify(host);
     const isOfHost = hostText === before.host;
     if (!isOfHost || !update(services, slices, host)) known = yield* renew(isOfHost ? known : new Map(), facts);
     before = { services, slices, host: hostText };
-    const all: ServicePort[] = [];
+    const all: DataplaneServicePort[] = [];
     for (const { rules } of known.values()) for (const rule of rules) all.push(rule);
     return all;
   }
 
-  return Object.assign((...facts: Facts) => atOnce(steps(...facts)), { steps });
+  return Object.assign((...facts: Facts) => runToCompletion(steps(...facts)), { steps });
 }
 
 /** Computes the rules of all Services once, without caching, sorted by id. */
@@ -385,7 +388,7 @@ export function serviceRules(
   services: Service[],
   slices: EndpointSlice[],
   host: readonly HostNode[] = [],
-): ServicePort[] {
+): DataplaneServicePort[] {
   return createRules()(services, slices, host).toSorted((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0));
 }
 
@@ -394,7 +397,7 @@ export function healthChecks(
   services: readonly Service[],
   slicesOf: (service: Service) => readonly EndpointSlice[],
   host: ReadonlySet<string>,
-): HealthCheck[] {
+): LoadBalancerHealthCheck[] {
   return services.flatMap((service) => {
     const { metadata, spec } = service;
     const port = metadata.labels?.[OTHER_PROXY_LABEL] === undefined ? (spec?.healthCheckNodePort ?? 0) : 0;

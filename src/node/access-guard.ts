@@ -4,7 +4,7 @@
  * each kubeconfig's certificate is used.
  * Read next: open-sessions.ts.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Http, HttpClientIdentity, HttpServer, HttpServerIdentity } from '#src/base/ports/http.ts';
@@ -72,7 +72,7 @@ export function createAccessGuard(options: {
     seen.set(fingerprint, nowMs);
     access.used(fingerprint, { name, expiresMs }, nowMs).catch((error: unknown) => {
       seen.delete(fingerprint);
-      log.debug('failed to record the use of a kubeconfig', { name, why: messageOf(error) });
+      log.debug('failed to record the use of a kubeconfig', { name, why: errorMessageOf(error) });
     });
   }
 

@@ -3,7 +3,7 @@
  * The CLI has already read the files they refer to. Pure.
  */
 import { isRecord } from '#src/base/is-record.ts';
-import { WEB_ALGORITHMS, type WebAlgorithm } from '#src/base/ports/web-keys.ts';
+import { JWT_SIGNING_ALGORITHMS, type JwtSigningAlgorithm } from '#src/base/ports/web-keys.ts';
 import type { ReviewServer, OidcSettings, OutsideSettings } from '#src/server/registry/config.ts';
 
 type Fail = (field: string, value: unknown, want: string) => never;
@@ -43,9 +43,10 @@ function oidcOf(input: unknown, read: Reader, fail: Fail): OidcSettings {
   const requiredClaims = read.fields(given['requiredClaims'] ?? {}, `${at}.requiredClaims`);
   for (const [name, value] of Object.entries(requiredClaims)) read.text(value, `${at}.requiredClaims.${name}`, 'text');
   const algorithms = given['signingAlgorithms'] ?? ['RS256'];
-  const isKnown = (one: unknown): one is WebAlgorithm => WEB_ALGORITHMS.includes(one as WebAlgorithm);
+  const isKnown = (one: unknown): one is JwtSigningAlgorithm =>
+    JWT_SIGNING_ALGORITHMS.includes(one as JwtSigningAlgorithm);
   if (!Array.isArray(algorithms) || algorithms.length === 0 || !algorithms.every(isKnown))
-    return fail(`${at}.signingAlgorithms`, algorithms, `a list of ${WEB_ALGORITHMS.join(', ')}`);
+    return fail(`${at}.signingAlgorithms`, algorithms, `a list of ${JWT_SIGNING_ALGORITHMS.join(', ')}`);
   const { scopes } = given;
   const isScope = (one: unknown): boolean => typeof one === 'string' && /^[\x21\x23-\x5b\x5d-\x7e]+$/.test(one);
   if (scopes !== undefined && !(Array.isArray(scopes) && scopes.includes('openid') && scopes.every(isScope)))

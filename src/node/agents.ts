@@ -4,7 +4,7 @@
  */
 import { parseNodeProblems, truncateNodeProblems } from '#src/api/node-problems.ts';
 import { deepEqual } from '#src/api/object.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -12,7 +12,14 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { PeerState } from '#src/base/ports/peers.ts';
 import type { Problem } from '#src/base/ports/problems.ts';
-import { isCount, isListOf, isShaped, isText, misfit, optional } from '#src/base/shape.ts';
+import {
+  findInvalidField,
+  isListOf,
+  isNonNegativeInteger,
+  isText,
+  matchesShape,
+  optionalCheck,
+} from '#src/base/shape.ts';
 import { renewedKeys, reportOfAgent } from '#src/cluster/agent-keys.ts';
 import type { Keys } from '#src/cluster/identity.ts';
 import { checkPeerAddress } from '#src/cluster/join.ts';
@@ -127,7 +134,7 @@ export function createAgentDoor(options: {
     try {
       await records.report(name, current);
     } catch (error) {
-      log.debug('failed to record the certificate of an agent; retrying', { agent: name, why: messageOf(error) });
+      log.debug('failed to record the certificate of an agent; retrying', { agent: name, why: errorMessageOf(error) });
     } finally {
       noting.delete(member);
     }
@@ -180,7 +187,7 @@ export function createAgentDoor(options: {
     clock,
     look,
     pauseMs: LOOK_MS,
-    failed: (error) => log.warn('failed to list the agents', { error: messageOf(error) }),
+    failed: (error) => log.warn('failed to list the agents', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'agents',
@@ -214,16 +221,16 @@ const REPORT = {
   apiAddress: TEXT,
   zone: TEXT,
   version: TEXT,
-  boots: isCount,
+  boots: isNonNegativeInteger,
   runs: isListOf(TEXT, 1024),
-  unready: optional(isText(4096)),
-  keys: isShaped({ endsMs: (value) => typeof value === 'number', authority: TEXT, trustHash: TEXT }),
+  unready: optionalCheck(isText(4096)),
+  keys: matchesShape({ endsMs: (value) => typeof value === 'number', authority: TEXT, trustHash: TEXT }),
 };
 
 /** Validates an agent's report. Faults: AGENT_REPORT, CLUSTER_ADDRESS. */
 function checkedReport(payload: unknown): AgentReport {
   const report = (payload ?? {}) as Partial<AgentReport>;
-  if (misfit(payload, REPORT) !== undefined)
+  if (findInvalidField(payload, REPORT) !== undefined)
     throw new Fault(
       'AGENT_REPORT',
       'the report of an agent is malformed; upgrade both nodes to the same release',

@@ -16,7 +16,7 @@ import type { Client } from '#src/client/client.ts';
 import { ENDPOINT_SLICES, ENDPOINTS, NODES } from '#src/api/resources.ts';
 import { SERVICE_NAME_LABEL, SKIP_MIRROR_LABEL } from '#src/api/well-known.ts';
 import type { Informer } from '#src/client/informer.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 
 const NAMESPACE = 'default';
 const NAME = 'kubernetes';
@@ -177,7 +177,8 @@ export function createApiEndpointsKeeper(options: {
       const term = options.term();
       if (term !== undefined) await look(term);
     },
-    failed: (error) => log.debug('failed to update the endpoints of the API; retrying', { error: messageOf(error) }),
+    failed: (error) =>
+      log.debug('failed to update the endpoints of the API; retrying', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'api-endpoints',

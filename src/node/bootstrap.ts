@@ -1,10 +1,10 @@
 /** Gives a node its identity: from its data directory, from the bootstrap of a new cluster, or by joining one. */
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import { writeWhole } from '#src/base/ports/whole-file.ts';
+import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
 import { chooseRanges, routesHiddenBy } from '#src/cluster/address-ranges.ts';
 import { bootstrapCluster, type ClusterAccess, type NewCluster } from '#src/cluster/cluster.ts';
 import {
@@ -147,7 +147,7 @@ async function bootstrap({
     ranges,
   });
   // The cluster's initial data is kept in a file until the store has it, so that a crash in between loses nothing.
-  await writeWhole(ports.disk, 'birth.json', `${JSON.stringify(encodeNewCluster(newCluster))}\n`);
+  await writeFileAtomic(ports.disk, 'birth.json', `${JSON.stringify(encodeNewCluster(newCluster))}\n`);
   await writeIdentity(ports.disk, newCluster.identity, newCluster.keys);
   ports.log.info('a new cluster', {
     cluster: newCluster.identity.clusterId,
@@ -210,9 +210,13 @@ export async function writeClusterAccess(
   server?: string,
 ): Promise<void> {
   if (server !== undefined)
-    await writeWhole(disk, 'kubeconfig', kubeconfigText({ ...admin, defaultServer: `https://${server}`, nodes: [] }));
-  await writeWhole(disk, JOIN_TOKEN, `${joinToken}\n`);
-  await writeWhole(disk, 'admin.json', `${JSON.stringify(admin)}\n`);
+    await writeFileAtomic(
+      disk,
+      'kubeconfig',
+      kubeconfigText({ ...admin, defaultServer: `https://${server}`, nodes: [] }),
+    );
+  await writeFileAtomic(disk, JOIN_TOKEN, `${joinToken}\n`);
+  await writeFileAtomic(disk, 'admin.json', `${JSON.stringify(admin)}\n`);
 }
 
 /**
@@ -244,7 +248,7 @@ async function incarnationOf(ports: Pick<Ports, 'disk' | 'random'>): Promise<str
     }
   }
   const incarnation = ports.random.uuid();
-  await writeWhole(ports.disk, JOINING, `${incarnation}\n`);
+  await writeFileAtomic(ports.disk, JOINING, `${incarnation}\n`);
   return incarnation;
 }
 
@@ -274,7 +278,7 @@ async function joinAgain(
       await removeLog({ disk, directory: CONSENSUS_DIRECTORY });
     return own;
   } catch (error) {
-    log.info('this node resumes its interrupted join', { why: messageOf(error) });
+    log.info('this node resumes its interrupted join', { why: errorMessageOf(error) });
     return { ...known, newCluster: undefined };
   }
 }
@@ -325,7 +329,7 @@ async function join(
       if (!mayRetry)
         throw new Fault(
           'CLUSTER_JOIN',
-          `node '${config.name}' cannot join through ${at.server}: ${messageOf(error)}`,
+          `node '${config.name}' cannot join through ${at.server}: ${errorMessageOf(error)}`,
           'never',
           error,
         );
@@ -333,7 +337,7 @@ async function join(
       // for minutes.
       ports.log[attempt === 1 ? 'info' : 'debug']('cannot join yet; retrying', {
         server: at.server,
-        error: messageOf(error),
+        error: errorMessageOf(error),
       });
       await pause(ports.clock, JOIN_RETRY_MS);
     }

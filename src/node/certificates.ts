@@ -5,8 +5,8 @@
  * which roots it trusts and uses (cluster/rotation.ts).
  */
 import { parseCidr } from '#src/api/cidr.ts';
-import { pemsIn } from '#src/base/pem.ts';
-import { writeWhole } from '#src/base/ports/whole-file.ts';
+import { splitPemBlocks } from '#src/base/pem.ts';
+import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
 import { signingServing } from '#src/cluster/cluster.ts';
 import { JOIN_TOKEN, readText, writeKeys, type Keys } from '#src/cluster/identity.ts';
 import { withAuthority } from '#src/cluster/join.ts';
@@ -15,7 +15,7 @@ import type { Records } from '#src/cluster/records.ts';
 import { keyIdOf } from '#src/cluster/own-key.ts';
 import { authorityName, type CertificateReport } from '#src/cluster/rotation.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { apiHostOf } from './config.ts';
 import type { NodeAddresses } from './network-address.ts';
 import { DAY_MS, factsOf, isDue, issueDue, lifeMsOf, openOwn, type Own, renewalOf } from './own-certificates.ts';
@@ -45,7 +45,7 @@ async function keepJoinToken({ ports: { disk, crypto }, own: { keys } }: Own): P
   const token = await readText(disk, JOIN_TOKEN);
   if (token === undefined) return;
   const next = withAuthority(crypto, token.trim(), signingServing(keys));
-  if (next !== token.trim()) await writeWhole(disk, JOIN_TOKEN, `${next}\n`);
+  if (next !== token.trim()) await writeFileAtomic(disk, JOIN_TOKEN, `${next}\n`);
 }
 
 export interface NodeCertificates {
@@ -137,10 +137,10 @@ export function createNodeCertificates(
   /** Reports this node's certificates to the cluster, unless the cluster's record is up to date. */
   async function report(): Promise<void> {
     const { trust } = keys;
-    const roots = [trust.peer, trust.client, trust.serving, trust.frontProxy].flatMap(pemsIn);
+    const roots = [trust.peer, trust.client, trust.serving, trust.frontProxy].flatMap(splitPemBlocks);
     const trusts = [
       ...roots.map((pem) => authorityName(crypto, pem)),
-      ...pemsIn(trust.serviceAccount).map((pem) => crypto.describePublicKey(pem).keyId),
+      ...splitPemBlocks(trust.serviceAccount).map((pem) => crypto.describePublicKey(pem).keyId),
     ];
     const nextKey = keys.nextClusterKey === undefined ? {} : { nextKey: keyIdOf(keys.nextClusterKey) };
     const current: CertificateReport = { trusts, certificates: [facts.peer, facts.serving], ...nextKey };
@@ -180,7 +180,7 @@ export function createNodeCertificates(
     retryMs: RETRY_MS,
     failed(error) {
       if (isAnyDue()) failures += 1;
-      const why = messageOf(error);
+      const why = errorMessageOf(error);
       log[isAnyDue() && why !== lastWarning ? 'warn' : 'debug']('the certificates of this node are not up to date', {
         why,
       });
@@ -215,7 +215,7 @@ export function createNodeCertificates(
     },
     onRenewal: (apply) => void appliers.push(apply),
     async frontProxy() {
-      const signedBy = pemsIn(keys.trust.frontProxy)[0] ?? '';
+      const signedBy = splitPemBlocks(keys.trust.frontProxy)[0] ?? '';
       if (frontProxy?.signedBy === signedBy && clock.wallMs() < frontProxy.renewMs) return frontProxy.leaf;
       const sealed = keys.sealedTrust ?? records.localTrust();
       if (sealed === undefined) throw new Error('the trust roots are not in the store yet');

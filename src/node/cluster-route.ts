@@ -3,7 +3,7 @@
  * codes.
  */
 import { ApiError } from '#src/api/api-error.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { HttpRequest } from '#src/base/ports/http.ts';
 import type { Need, Reply, Route } from '#src/server/apiserver/route.ts';
 
@@ -32,7 +32,7 @@ export async function jsonOf(request: HttpRequest): Promise<unknown> {
 
 function refusal(error: unknown): Reply | undefined {
   if (error instanceof ApiError) return undefined;
-  if (!isFault(error)) return { status: 500, body: { message: messageOf(error) } };
+  if (!isFault(error)) return { status: 500, body: { message: errorMessageOf(error) } };
   const conflicts = ['CLUSTER_NAME_TAKEN', 'REPLICA_VERSION'];
   let status = error.retry === 'never' ? 400 : 503;
   if (error.code === 'CLUSTER_TOKEN') status = 401;

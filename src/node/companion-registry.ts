@@ -4,7 +4,7 @@
 import { Fault } from '#src/base/fault.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { Proposer } from '#src/base/store/command.ts';
-import type { Reader } from '#src/base/store/view.ts';
+import type { StoreReader } from '#src/base/store/view.ts';
 import type { Identity, Keys } from '#src/cluster/identity.ts';
 import { unhex } from '#src/cluster/join.ts';
 import { allKeys, keysAt } from '#src/cluster/own-key.ts';
@@ -54,7 +54,7 @@ export function companionRegistryOf(
   options: RegistrySettings & {
     ports: Pick<Ports, 'clock' | 'random' | 'log' | 'crypto' | 'http' | 'webKeys'>;
     keys: Keys;
-    reader: Reader;
+    reader: StoreReader;
     /**
      * The connection to the server for writes. Its proposer receives plaintext values, which the server encrypts. If
      * absent, this process only reads stored objects.

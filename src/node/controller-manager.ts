@@ -12,7 +12,7 @@ import {
 import { createScheduler, type PolicyReport, type SchedulerSetup } from '#actors/scheduler/scheduler.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
-import type { Reader, StoreView } from '#src/base/store/view.ts';
+import type { StoreReader, StoreView } from '#src/base/store/view.ts';
 import type { Cache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { createWritePacer } from '#src/client/paced-writes.ts';
@@ -38,7 +38,7 @@ export interface ControllerManagerSetup
   clientOf: (user: string) => Client;
   cache: Cache;
   /** Reads the records of replicated volumes, which are not API objects. */
-  reader: Pick<Reader, 'local'>;
+  reader: Pick<StoreReader, 'local'>;
   services: ServerServices;
   /** Returns the total busy time of the server's thread. Set only if the controllers run outside that thread. */
   serverBusyMs?: () => number;

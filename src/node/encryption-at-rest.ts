@@ -2,12 +2,12 @@
  * A node's work for encryption at rest, which src/server/registry/encryption/encryption.ts implements: the leader re-encrypts objects,
  * and each node removes logs and snapshots with older versions.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
-import { writeWhole } from '#src/base/ports/whole-file.ts';
+import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { Sealing } from '#src/server/registry/encryption/encryption.ts';
 
@@ -40,7 +40,7 @@ export function createSealingWork(options: {
     const wanted = sealing.cleanIndex();
     cleaned ??= await readCleaned(disk);
     if (wanted <= cleaned || !(await replica.state.purge())) return;
-    await writeWhole(disk, CLEANED, `${wanted}\n`);
+    await writeFileAtomic(disk, CLEANED, `${wanted}\n`);
     cleaned = wanted;
     log.info('older logs and snapshots are removed from this disk', { index: wanted });
   }
@@ -49,7 +49,7 @@ export function createSealingWork(options: {
     clock,
     look,
     pauseMs: LOOK_MS,
-    failed: (error) => log.warn('older logs are not removed yet', { why: messageOf(error) }),
+    failed: (error) => log.warn('older logs are not removed yet', { why: errorMessageOf(error) }),
     log,
     problem: {
       part: 'encryption',

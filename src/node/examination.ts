@@ -2,8 +2,8 @@
  * Serves `kontiki doctor`: GET /cluster/v1/examination on any node, which queries all other members over the peer
  * links. With `?own` the node reports only on itself, which is used for a member that the others cannot reach.
  */
-import { askEach } from '#src/base/ask-each.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { fanOut } from '#src/base/ask-each.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { clockFinding, type Finding, type Neighbour } from '#src/cluster/findings.ts';
 import { nodeOf } from '#src/cluster/member-names.ts';
@@ -52,7 +52,7 @@ export function createExamination(options: {
     return {
       check: 'answers',
       level: 'error',
-      measured: `${nodeOf(wire.self)} gets no answer from it: ${messageOf(error)}`,
+      measured: `${nodeOf(wire.self)} gets no answer from it: ${errorMessageOf(error)}`,
       effect: 'it does not count as a voter, and its Pods are replaced',
       remedy: `start it, or see what 'kontiki doctor' says on that machine; if it runs and its ports can be reached, large packets are lost on the way: try 'ping -M do -s 1472 ${hostOf(member)}', and see 'packets to' in docs/reference/checks.md`,
     };
@@ -69,7 +69,7 @@ export function createExamination(options: {
     async all() {
       const { self } = status().replica;
       const others = membersIn(status()).filter((id) => id !== self);
-      const [{ nodes }, { answers, away }] = await Promise.all([own(), askEach(others, ask)]);
+      const [{ nodes }, { answers, away }] = await Promise.all([own(), fanOut(others, ask)]);
       for (const { node, answer } of answers) nodes[nodeOf(node)] = answer;
       for (const { node, error } of away) nodes[nodeOf(node)] = [silenceOf(node, error)];
       return { nodes };

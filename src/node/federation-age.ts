@@ -7,8 +7,8 @@ import { isApiError } from '#src/api/api-error.ts';
 import { type ConditionLike, findCondition, formatTime, type KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { BINDING_CURRENT_CONDITION } from '#src/api/well-known.ts';
-import { messageOf } from '#src/base/fault.ts';
-import { createLoop, type Loop } from '#src/base/loop.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Client } from '#src/client/client.ts';
 import { createEventRecorder, type EventRecorder, type EventRecorderSetup } from '#src/client/event-recorder.ts';
 import type { Federation, FederationWork } from '#src/federation/federation.ts';
@@ -48,7 +48,7 @@ class Age {
   readonly #federation: Federation;
   readonly #recorder: EventRecorder;
   readonly #beganMs: number;
-  readonly #loop: Loop;
+  readonly #loop: PeriodicLoop;
   /** Initially true, because an earlier leader may have left conditions on bindings. */
   #mayBeReported = true;
 
@@ -62,7 +62,7 @@ class Age {
       look: () => this.#look(),
       pauseMs: LOOK_MS,
       failed: (error) =>
-        options.log.debug('failed to mark the status of other clusters as stale', { why: messageOf(error) }),
+        options.log.debug('failed to mark the status of other clusters as stale', { why: errorMessageOf(error) }),
       log: options.log,
       problem: {
         part: 'federation',

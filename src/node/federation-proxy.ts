@@ -27,7 +27,7 @@ import { issueAdmin } from '#src/cluster/pki.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { anyVisitorOf, visitorOf, visitorsGroupOf } from '#src/federation/identities.ts';
 import { reachOf } from '#src/federation/workloads/acceptance.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { parseTarget } from '#src/server/apiserver/request-path.ts';
 import { apiAddressOf } from './config.ts';
 import type { Ground } from './shared-parts.ts';
@@ -72,7 +72,7 @@ export class FederationProxy implements FarClusters {
       // The stream is accepted before its outcome is known.
       void this.#judge(federation, from, request).then(
         (identity) => this.#serve(stream, request, identity),
-        (error: unknown) => refuseFar(stream, messageOf(error)).catch(() => undefined),
+        (error: unknown) => refuseFar(stream, errorMessageOf(error)).catch(() => undefined),
       );
       await Promise.resolve();
     });
@@ -103,7 +103,7 @@ export class FederationProxy implements FarClusters {
     try {
       await answerFar(stream, request, { ...(await this.#api()), identity });
     } catch (error) {
-      stream.cancel(messageOf(error));
+      stream.cancel(errorMessageOf(error));
     }
   }
 
@@ -183,8 +183,8 @@ function join(one: ByteStream, other: ByteStream): void {
       for (let part = await from.read(); part !== undefined; part = await from.read()) await to.write(part);
       to.end();
     } catch (error) {
-      from.cancel(messageOf(error));
-      to.cancel(messageOf(error));
+      from.cancel(errorMessageOf(error));
+      to.cancel(errorMessageOf(error));
     }
   };
   void copy(one, other);

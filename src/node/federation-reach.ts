@@ -7,7 +7,7 @@ import { findCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { ENDPOINT_SLICES, NAMESPACES, NETWORK_POLICIES, NODES, PODS, SERVICES } from '#src/api/resources.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { RELAY_ANNOTATION } from '#src/federation/services/relay-keeper.ts';
@@ -71,7 +71,7 @@ async function reach(federation: Federation, asked: AskedPort, { table }: ReachO
         const verdict = (await federation.ask(cluster, PATH, asked, { timeoutMs: TIMEOUT_MS })) as Verdict;
         return { cluster, relays, ...verdict };
       } catch (error) {
-        return refused(`cluster ${cluster} does not answer: ${messageOf(error)}`);
+        return refused(`cluster ${cluster} does not answer: ${errorMessageOf(error)}`);
       }
     }),
   );

@@ -3,7 +3,7 @@
  * When the cluster has left its federation, the leader also removes the marks and objects that the federation created
  * in it.
  */
-import { createLoop, type Loop } from '#src/base/loop.ts';
+import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { NODES } from '#src/api/resources.ts';
 import type { StoreView } from '#src/base/store/view.ts';
@@ -14,8 +14,8 @@ import { endedMembership, selfOf, type SelfRecord } from '#src/federation/own-re
 import { RELAY_ANNOTATION, RelaySupervisor } from '#src/federation/services/relay-keeper.ts';
 import type { RelayTable } from '#src/federation/services/relay-table.ts';
 import { cleanUpAfterLeaving } from '#src/federation/workloads/cluster-objects.ts';
-import { messageOf } from '#src/base/fault.ts';
-import type { Operation } from '#src/base/store/command.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import type { StoreOperation } from '#src/base/store/command.ts';
 import type { Ground } from './shared-parts.ts';
 
 const TABLE_KEY = '/kontiki/federation/relay';
@@ -36,7 +36,7 @@ const isAny = (host: string): boolean => host === '0.0.0.0' || host === '::';
 export class ServicesPart {
   readonly #ground: Ground;
   readonly #keeper: RelaySupervisor | undefined;
-  readonly #loop: Loop;
+  readonly #loop: PeriodicLoop;
   #seen = '';
   #term: number | undefined;
   #unsubscribe: (() => void) | undefined;
@@ -92,7 +92,7 @@ export class ServicesPart {
     const view = reads.local();
     const self = this.#membershipIn(view);
     if (self === undefined || (table === undefined && view.get(TABLE_KEY) === undefined)) return;
-    const operation: Operation =
+    const operation: StoreOperation =
       table === undefined
         ? { type: 'delete', key: TABLE_KEY }
         : putRecord(TABLE_KEY, { table, bond: membershipText(self) } satisfies TableRecord);
@@ -133,7 +133,7 @@ export class ServicesPart {
     } catch (error) {
       options.ports.log
         .scope('federation')
-        .warn('failed to clean up after leaving the federation', { why: messageOf(error) });
+        .warn('failed to clean up after leaving the federation', { why: errorMessageOf(error) });
     } finally {
       this.#isLeaving = false;
     }

@@ -19,10 +19,10 @@ import { allKeys, keysAt } from '#src/cluster/own-key.ts';
 import type { Federation, FederationWork } from '#src/federation/federation.ts';
 import { visitorOf, visitorsGroupOf } from '#src/federation/identities.ts';
 import { SELF_KEY } from '#src/federation/own-records.ts';
-import { createLoop, type Loop } from '#src/base/loop.ts';
-import type { Guests, Link, LinkKind } from '#src/base/ports/transport.ts';
+import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
+import type { GuestServers, LinkKind, TransportLink } from '#src/base/ports/transport.ts';
 import { apiOf } from '#src/network/node-facts.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { FarFlow, AskedPort } from './federation-reach.ts';
 import type { FederationProxy } from './federation-proxy.ts';
 import type { ServicesPart } from './federation-services.ts';
@@ -47,7 +47,7 @@ export type Allied<T> = T & { federation: FederationPart };
 
 export class FederationPart {
   /** Links from other clusters arrive at the nodes' peer port. */
-  readonly guests: Guests = {
+  readonly guests: GuestServers = {
     suffix: SUFFIX,
     identityFor: async (serverName) => await (await this.#coordinator())?.identityFor(serverName),
     accept: (link, kind, serverName) => void this.#accept(link, kind, serverName),
@@ -62,7 +62,7 @@ export class FederationPart {
   #reach: ((asked: AskedPort) => Promise<FarFlow[]>) | undefined;
   #services: Promise<ServicesPart> | undefined;
   #proxy: Promise<FederationProxy> | undefined;
-  #looking: Loop | undefined;
+  #looking: PeriodicLoop | undefined;
 
   /** The federation, while this node leads its cluster. */
   get current(): Federation | undefined {
@@ -224,7 +224,7 @@ export class FederationPart {
     return await decisions[what](writer, this.#federation, body);
   }
 
-  async #accept(link: Link, kind: LinkKind, serverName: string): Promise<void> {
+  async #accept(link: TransportLink, kind: LinkKind, serverName: string): Promise<void> {
     try {
       if ((await this.#coordinator())?.take(link, kind, serverName) === true) return;
       const { replica, wire } = this.#ground!;
@@ -235,7 +235,7 @@ export class FederationPart {
       const { relay } = await import('#src/federation/links/relay.ts');
       relay(link, stream);
     } catch (error) {
-      link.close(messageOf(error));
+      link.close(errorMessageOf(error));
     }
   }
 

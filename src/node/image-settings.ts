@@ -3,7 +3,7 @@
  * node. Pure.
  */
 import { isRecord } from '#src/base/is-record.ts';
-import { readImageReference } from '#src/base/image-reference.ts';
+import { parseImageReference } from '#src/base/image-reference.ts';
 import type { ImageVerification } from '#src/base/ports/runtime.ts';
 import { wrongImageName } from '#src/kubelet/image-name.ts';
 
@@ -13,7 +13,7 @@ const ENTRIES = 'a list of images without tag, or with /* at the end: registry.e
 const isEntry = (value: unknown): boolean =>
   typeof value === 'string' &&
   wrongImageName(value.replace(/\/\*$/, '/x')) === undefined &&
-  readImageReference(value).version === '';
+  parseImageReference(value).version === '';
 
 /** Parses the setting. `fail` reports an invalid field. */
 export function imageVerificationOf(

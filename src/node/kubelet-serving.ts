@@ -2,7 +2,7 @@
  * The kubelet's own HTTP server. It listens on the node's address, which its certificate covers, and its port is
  * published in the Node's status.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
@@ -39,7 +39,7 @@ export function startKubeletServer(options: {
     else if (got !== undefined) kubelet.servedAt(got);
   };
   start().catch((error: unknown) =>
-    ports.log.warn('the kubelet has no HTTP server of its own', { error: messageOf(error) }, NO_SERVER),
+    ports.log.warn('the kubelet has no HTTP server of its own', { error: errorMessageOf(error) }, NO_SERVER),
   );
 }
 

@@ -3,7 +3,7 @@
  * lacks.
  */
 import type { KubeObject } from '#src/api/object.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -111,7 +111,7 @@ export function createFirstObjects(
       if (leading() !== undefined) omitted.start();
       giving.stop();
     },
-    failed: (error) => log.warn('failed to create the default objects; retrying', { error: messageOf(error) }),
+    failed: (error) => log.warn('failed to create the default objects; retrying', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'default-objects',
@@ -127,7 +127,7 @@ export function createFirstObjects(
       if (!isBootstrapped) return;
       publish(term).catch((error: unknown) => {
         if (leading() !== term) return;
-        log.warn('failed to publish the trust roots; retrying', { error: messageOf(error) });
+        log.warn('failed to publish the trust roots; retrying', { error: errorMessageOf(error) });
         giving.start();
       });
     },

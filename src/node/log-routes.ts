@@ -13,7 +13,7 @@ import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpResponse } from '#src/base/ports/http.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { assert, messageOf } from '#src/base/fault.ts';
+import { assert, errorMessageOf } from '#src/base/fault.ts';
 import {
   lineEntries,
   type LogEntry,
@@ -157,7 +157,7 @@ export function createLogRoutes(options: { registry: Registry; telemetry: Teleme
       });
     } catch (error) {
       // The response head has already been sent, so the response can only be aborted.
-      response.abort(messageOf(error));
+      response.abort(errorMessageOf(error));
     }
   }
 

@@ -8,7 +8,7 @@
  *   queries
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { consulting } from '#src/server/apiserver/consult.ts';
 import { thePath, type Call, type Permissions, type Reply, type Route } from '#src/server/apiserver/route.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
@@ -130,6 +130,6 @@ function refusal(error: unknown): Reply | undefined {
   if (isApiError(error)) return undefined;
   return {
     status: isFault(error) ? 503 : 500,
-    body: { status: 'error', errorType: 'unavailable', error: messageOf(error) },
+    body: { status: 'error', errorType: 'unavailable', error: errorMessageOf(error) },
   };
 }

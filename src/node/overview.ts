@@ -3,8 +3,8 @@
  * that moment, so that a member that has just failed is not counted. If there is no leader, the receiving node does the
  * same and reports its own view.
  */
-import { askEach } from '#src/base/ask-each.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { fanOut } from '#src/base/ask-each.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { type Statement, survivalNow, type Trouble, troublesOf } from '#src/cluster/survival.ts';
 import { LIVE_MS } from '#src/cluster/voters.ts';
@@ -83,7 +83,7 @@ export function createOverview(options: {
     const own = status();
     const { self, voters, votersOutgoing, learners } = own.replica;
     const others = [...new Set([...voters, ...votersOutgoing, ...learners])].filter((id) => id !== self);
-    const { answers, away } = await askEach(others, (id) => askStatus(wire, id));
+    const { answers, away } = await fanOut(others, (id) => askStatus(wire, id));
     const nodes = [own, ...answers.map(({ answer }) => answer)];
     const silent: Record<string, string> = {};
     const older: string[] = [];
@@ -91,7 +91,7 @@ export function createOverview(options: {
     for (const { node: id, error } of away) {
       const isSilent = SILENCE.some((code) => isFault(error, code));
       if (isFault(error, UNKNOWN)) older.push(id);
-      silent[id] = isSilent ? `${self} does not reach it` : messageOf(error);
+      silent[id] = isSilent ? `${self} does not reach it` : errorMessageOf(error);
       if (isSilent) lost.push(id);
     }
     // This node may have lost leadership in the meantime.

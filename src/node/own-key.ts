@@ -3,10 +3,10 @@
  * server over the peer links. Agents and removed members are rejected. A server that was down during the rotation
  * requests it in the same way; until then its old key decrypts everything that it needs.
  */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { OWN_KEY } from '#src/base/store/command.ts';
-import type { Reader } from '#src/base/store/view.ts';
+import { CLUSTER_KEY_RECORD } from '#src/base/store/command.ts';
+import type { StoreReader } from '#src/base/store/view.ts';
 import type { OwnKeys } from '#src/cluster/identity.ts';
 import type { SealedPlace } from '#src/cluster/own-key-rotation.ts';
 import { allKeys, keyIdOf, keysAt, ownKeyRecord } from '#src/cluster/own-key.ts';
@@ -33,7 +33,7 @@ export type FollowOwnKey = () => Promise<boolean>;
 
 export function followOwnKey(options: {
   keys: OwnKeys;
-  reader: Pick<Reader, 'local'>;
+  reader: Pick<StoreReader, 'local'>;
   membership: Pick<Membership, 'status'>;
   wire: Pick<Wire, 'onRequest' | 'request'>;
   log: Log;
@@ -69,7 +69,7 @@ export function followOwnKey(options: {
         const { key } = (await wire.request(member, METHOD, { id }, { timeoutMs: TIMEOUT_MS })) as { key: string };
         if (keyIdOf(key) === id) return key;
       } catch (error) {
-        log.debug("this member does not give the cluster's key", { member, why: messageOf(error) });
+        log.debug("this member does not give the cluster's key", { member, why: errorMessageOf(error) });
       }
     }
     return undefined;
@@ -95,7 +95,7 @@ export function followOwnKey(options: {
   }
 
   return async () => {
-    const record = reader.local().get(OWN_KEY);
+    const record = reader.local().get(CLUSTER_KEY_RECORD);
     const present = keys.clusterKey;
     if (record !== followed && (await follow())) followed = record;
     const isChanged = keys.clusterKey !== present || keys.nextClusterKey !== nextKey;

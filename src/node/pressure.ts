@@ -7,7 +7,7 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import { observe } from '#src/base/problems.ts';
+import { reportOrClearProblem } from '#src/base/problems.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { nodeOf } from '#src/cluster/member-names.ts';
 import { listNodes } from '#src/cluster/record-data.ts';
@@ -84,8 +84,8 @@ export function createPressureWatch(options: {
     const leads = membership.status().role === 'leader';
     const busy = busyCause();
     const culprit = busy === undefined || leads ? undefined : options.culprit();
-    observe(problems, BUSY_SERVER, culprit && `${busy}; ${culprit}`);
-    observe(
+    reportOrClearProblem(problems, BUSY_SERVER, culprit && `${busy}; ${culprit}`);
+    reportOrClearProblem(
       problems,
       ELECTIONS,
       leads ? electionsCause(options.lostLeaders(), clock.monotonicMs(), options.culprit) : undefined,
@@ -93,8 +93,8 @@ export function createPressureWatch(options: {
     const limit = leads && store.storedBytes >= QUOTA_BYTES_MIN * WARNING_PART ? storeLimitOf(store) : undefined;
     const part = limit === undefined ? 0 : store.storedBytes / limit.quotaBytes;
     const cause = limit !== undefined && part >= WARNING_PART ? await storeCause(limit) : undefined;
-    observe(problems, STORE_FILLS, part < FULL_PART ? cause : undefined);
-    observe(problems, STORE_FULL, part < FULL_PART ? undefined : cause);
+    reportOrClearProblem(problems, STORE_FILLS, part < FULL_PART ? cause : undefined);
+    reportOrClearProblem(problems, STORE_FULL, part < FULL_PART ? undefined : cause);
     if (leads) await forgetFormerServers();
     if (leads && mayHaveRaisedReserve) await resetRaisedReserves();
     mayHaveRaisedReserve = !leads || limit !== undefined;

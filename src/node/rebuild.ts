@@ -25,7 +25,7 @@ import { encodeConfiguration } from '#src/consensus/raft/configuration.ts';
 import type { Configuration } from '#src/consensus/raft/types.ts';
 import { Fault } from '#src/base/fault.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
-import { OWN_KEY, type Operation } from '#src/base/store/command.ts';
+import { CLUSTER_KEY_RECORD, type StoreOperation } from '#src/base/store/command.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import { openWal } from '#src/consensus/wal/wal.ts';
 import { writeClusterAccess } from './bootstrap.ts';
@@ -138,17 +138,19 @@ export async function rebuild(options: RebuildOptions): Promise<Identity> {
 }
 
 /** Cancels a pending cluster key rotation, because only the old cluster's servers have the next key. */
-function settledOwnKey(store: Store): Operation[] {
+function settledOwnKey(store: Store): StoreOperation[] {
   const { id, madeMs, next } = ownKeyRecord(store) ?? {};
   if (next === undefined) return [];
-  return [id === undefined ? { type: 'delete', key: OWN_KEY } : putRecord(OWN_KEY, { id, madeMs })];
+  return [
+    id === undefined ? { type: 'delete', key: CLUSTER_KEY_RECORD } : putRecord(CLUSTER_KEY_RECORD, { id, madeMs }),
+  ];
 }
 
 /**
  * Marks the agents as expected to return. The log depends on no promise of theirs, so they rejoin by themselves, each
  * with its name and range (agent/servers.ts).
  */
-const awaitedAgents = (store: Store, self: string): Operation[] =>
+const awaitedAgents = (store: Store, self: string): StoreOperation[] =>
   [...listNodes(store)]
     .filter(([name, { role, left }]) => role === 'agent' && left !== true && name !== self)
     .map(([name, record]) => {
@@ -170,7 +172,7 @@ function freePodIndex(store: Store): number {
 }
 
 /** Applies operations without consensus, since no other node has this store. Each call needs its own session. */
-export function applyAlone(store: Store, term: number, operations: Operation[], session = 'rebuild'): void {
+export function applyAlone(store: Store, term: number, operations: StoreOperation[], session = 'rebuild'): void {
   const commands = [
     encodeCommand({ version: 1, type: 'openSession', session }),
     encodeCommand({

@@ -2,7 +2,7 @@
  * A starting process registers with its cluster: it reports its directory's start counter and its address, and learns if it
  * must exit because it was removed or is an older copy of a disk (docs/developers/raft-traps.md A3.12).
  */
-import { type Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, type Fault, isFault } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -74,7 +74,7 @@ export function createRegistration(options: RegistrationOptions): Registration {
         log.info('sent the new address of this node to the leader', { through: peer.name });
         return;
       } catch (error) {
-        log.debug('failed to send the new address', { through: peer.name, why: messageOf(error) });
+        log.debug('failed to send the new address', { through: peer.name, why: errorMessageOf(error) });
       }
     }
   }
@@ -124,7 +124,7 @@ export function createRegistration(options: RegistrationOptions): Registration {
       if (isFault(error, 'CLUSTER_OLD_COPY') || isFault(error, 'CLUSTER_NAME_TAKEN')) {
         loop.stop();
         options.onFatal(error);
-      } else log.debug('not registered yet', { why: messageOf(error) });
+      } else log.debug('not registered yet', { why: errorMessageOf(error) });
     },
     log,
     problem: {

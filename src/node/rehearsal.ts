@@ -14,7 +14,7 @@ import { getRecord, putRecord, TRUST_KEY } from '#src/cluster/record-data.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { objectRange } from '#src/server/registry/keys.ts';
 import { objectOf } from '#src/server/registry/raw.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { toHex } from '#src/base/sha256.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import { applyAlone } from './rebuild.ts';
@@ -90,7 +90,7 @@ function* objectsIn(
       for (const { field, message } of validateCreate(kind, object)) note(`${field}: ${message}`);
       yield object;
     } catch (error) {
-      note(messageOf(error));
+      note(errorMessageOf(error));
     }
   }
 }
@@ -144,7 +144,12 @@ export async function replaceTrust(options: {
   try {
     await openTrust(real, unhex(clusterKey), unhex(record.sealed));
   } catch (error) {
-    throw new Fault('REHEARSAL_KEY', `the key does not decrypt the trust roots: ${messageOf(error)}`, 'never', error);
+    throw new Fault(
+      'REHEARSAL_KEY',
+      `the key does not decrypt the trust roots: ${errorMessageOf(error)}`,
+      'never',
+      error,
+    );
   }
   const sealed = toHex(await sealTrust(simulated, unhex(clusterKey), await createTrust(simulated)));
   const hooks = BUILT_IN_KINDS.filter(({ resource }) => WEBHOOKS.includes(resource)).map((kind) =>

@@ -17,7 +17,7 @@ import { pause } from '#src/base/loop.ts';
 import type { HttpResponse } from '#src/base/ports/http.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import type { Rotator } from '#src/cluster/rotator.ts';
 import { createCertificateRoutes } from './certificate-routes.ts';
@@ -189,7 +189,7 @@ function createReach(options: {
     const target = { type: 'tcp', host: place.slice(0, at), port: Number(place.slice(at + 1)) } as const;
     return await ports.prober.probe(target, DIAL_MS).then(
       () => ({}),
-      (error: unknown) => ({ trouble: messageOf(error) }),
+      (error: unknown) => ({ trouble: errorMessageOf(error) }),
     );
   };
 }

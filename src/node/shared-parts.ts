@@ -5,7 +5,7 @@
 import { type FetchNodeUsage, type UsageReport, validateUsageReport } from '#src/api/usage.ts';
 import { checkBackupSettings } from '#src/backups/settings.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { type Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, type Fault } from '#src/base/fault.ts';
 import { createMetrics, type Metrics } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -264,7 +264,7 @@ function createNodeMeasure({ peers, clock, log }: { peers: Peers; clock: Clock; 
     try {
       return validateUsageReport(await peers.request(node, 'kubelet.usage', {}, { timeoutMs: ANSWER_TIMEOUT_MS }));
     } catch (error) {
-      log.debug('failed to get the resource usage of a node', { node, error: messageOf(error) });
+      log.debug('failed to get the resource usage of a node', { node, error: errorMessageOf(error) });
       return undefined;
     }
   }

@@ -2,7 +2,7 @@
  * Shuts a node down step by step. Each step has a timeout, so that one that hangs (a disk, a host program) does not block the
  * others; at level `debug` the log says how long each took.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
@@ -34,7 +34,7 @@ export function endingOf({ clock, log }: { clock: Clock; log: Log }): EndStep {
     const beganMs = clock.monotonicMs();
     const late = Promise.withResolvers<'late'>();
     const timer = clock.after(withinMs, () => late.resolve('late'));
-    const done = end().catch((error: unknown) => log.warn(`could not ${what}`, { error: messageOf(error) }));
+    const done = end().catch((error: unknown) => log.warn(`could not ${what}`, { error: errorMessageOf(error) }));
     const outcome = await Promise.race([done, late.promise]);
     timer.cancel();
     const tookMs = Math.round(clock.monotonicMs() - beganMs);

@@ -2,7 +2,7 @@
  * Reads the data directory of a stopped node: its identity, its log, and the state that results from the log. A damaged
  * log is read as far as it is intact, because it may be the last copy and reading it affects no vote.
  */
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import { createSha256, toHex } from '#src/base/sha256.ts';
 import type { Identity, Keys } from '#src/cluster/identity.ts';
@@ -129,7 +129,7 @@ export async function storeOf(left: Leftover, log: ReadLog, upTo = Infinity): Pr
       if (!isFault(error, 'WAL_CORRUPT') && !isFault(error, 'DISK_NOT_FOUND')) throw error;
       throw new Fault(
         'WAL_CORRUPT',
-        `the state up to index ${log.snapshot.meta.index} is lost: ${messageOf(error)}`,
+        `the state up to index ${log.snapshot.meta.index} is lost: ${errorMessageOf(error)}`,
         'never',
         error,
       );

@@ -3,7 +3,7 @@
  * reads. This is for tools and benchmarks; an administrator decides who gets a certificate for it (POST
  * /cluster/v1/client-certificate).
  */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { TransactionResult } from '#src/base/store/command.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import { checkTransactions } from '#src/consensus/store/codec.ts';
@@ -63,7 +63,7 @@ function checkedProposal(client: string, payload: unknown): ClientProposal {
   try {
     operations = checkTransactions(body, count);
   } catch (error) {
-    throw malformed(client, messageOf(error));
+    throw malformed(client, errorMessageOf(error));
   }
   if (operations > CLIENT_OPERATIONS_MAX)
     throw malformed(

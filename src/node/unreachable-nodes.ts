@@ -7,8 +7,8 @@ import { isApiError } from '#src/api/api-error.ts';
 import { findCondition, formatTime, isConditionTrue, withCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
-import { askEach } from '#src/base/ask-each.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { fanOut } from '#src/base/ask-each.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -63,7 +63,7 @@ export function createSilenceWatch(options: {
   async function unheardBy(suspects: readonly string[]): Promise<string[]> {
     const { self, voters } = membership.status();
     const asked = voters.filter((id) => id !== self && !suspects.includes(id));
-    const { answers } = await askEach(asked, (id) => wire.request(id, METHOD, null, { timeoutMs: ANSWER_MS }));
+    const { answers } = await fanOut(asked, (id) => wire.request(id, METHOD, null, { timeoutMs: ANSWER_MS }));
     const views = answers.flatMap(({ answer }) => (Array.isArray(answer) ? [new Set<unknown>(answer)] : []));
     if (voters.includes(self)) views.push(heardNow(wire));
     return suspects.filter((id) => isMajority(views.filter((view) => !view.has(id)).length, voters));
@@ -122,7 +122,7 @@ export function createSilenceWatch(options: {
     look,
     pauseMs: LOOK_MS,
     // The member may have no Node object yet, or this node may no longer be the leader.
-    failed: (error) => log.debug('failed to check which nodes answer; retrying', { error: messageOf(error) }),
+    failed: (error) => log.debug('failed to check which nodes answer; retrying', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'failover',

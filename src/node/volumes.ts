@@ -23,13 +23,13 @@ import {
 import { ZONE_LABEL } from '#src/api/well-known.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import { observe } from '#src/base/problems.ts';
+import { reportOrClearProblem } from '#src/base/problems.ts';
 import { createEventRecorder } from '#src/client/event-recorder.ts';
 import { nodeOf, presentMember } from '#src/cluster/member-names.ts';
 import type { CopiesNow } from '#src/dashboard/storage/answer.ts';
 import type { Keys } from '#src/cluster/identity.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import { isText, misfit, optional } from '#src/base/shape.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { findInvalidField, isText, optionalCheck } from '#src/base/shape.ts';
 import { createProcessClient, type ProcessClient } from '#src/volumes/records/process-client.ts';
 import { createVolumeContent, type VolumeContent } from '#src/volumes/records/volume-content.ts';
 import { createVolumesController } from '#src/volumes/records/controller.ts';
@@ -55,11 +55,11 @@ const COPIES_DIFFER: ProblemKind = {
 const NAME = isText(512);
 const ORDER = {
   claim: NAME,
-  add: optional(NAME),
-  remove: optional(NAME),
-  use: optional(NAME),
-  discard: optional(NAME),
-  verify: optional(NAME),
+  add: optionalCheck(NAME),
+  remove: optionalCheck(NAME),
+  use: optionalCheck(NAME),
+  discard: optionalCheck(NAME),
+  verify: optionalCheck(NAME),
 };
 /** A node reports on a changed record within this time. */
 const REPORT_MS = 750;
@@ -282,7 +282,7 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
     if (isWanted(state)) exportClaimMetrics();
     for (const record of state.records) {
       const nodes = mismatchOf(record)?.nodes.join(' and ');
-      observe(log.problems, COPIES_DIFFER, nodes && `its copies on ${nodes} differ`, record.id);
+      reportOrClearProblem(log.problems, COPIES_DIFFER, nodes && `its copies on ${nodes} differ`, record.id);
     }
     // After a restore nodes may have volumes without records.
     if (cluster.mark() === undefined) return;
@@ -340,7 +340,7 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
     clock,
     look: mend,
     pauseMs: MEND_MS,
-    failed: (error) => log.debug('failed to repair the copies of volumes', { error: messageOf(error) }),
+    failed: (error) => log.debug('failed to repair the copies of volumes', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'volume-repair',
@@ -371,7 +371,7 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
       return record && copiesNow(record);
     },
     async order(asked) {
-      const wrong = misfit(asked, ORDER);
+      const wrong = findInvalidField(asked, ORDER);
       if (wrong !== undefined) throw new Fault('VOLUME_COPIES', `${wrong} must be a name`, 'never');
       const { claim, add, remove, use, discard, verify, force } = asked as Order;
       if ([add, remove, use, discard, verify].filter((node) => node !== undefined).length !== 1)

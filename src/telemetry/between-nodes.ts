@@ -3,9 +3,9 @@
  * A response is either bytes or a JSON value.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
-import { isCount, isOneOf, isText, misfit } from '#src/base/shape.ts';
+import { findInvalidField, isNonNegativeInteger, isText, oneOfCheck } from '#src/base/shape.ts';
 
 const METHOD = 'telemetry.ask';
 /** The method for requests from agents to servers. It is the only telemetry method that servers serve to agents. */
@@ -17,8 +17,8 @@ const TIMEOUT_MS_MAX = 10 * 60_000;
 /** The kinds of responses, encoded in the first byte. */
 const KINDS = { bytes: 1, json: 2, fault: 3 } as const;
 
-const ASKED = { question: isText(100), timeoutMs: isCount };
-const FAULT = { code: isText(100), message: isText(10_000), retry: isOneOf('never', 'later', 'elsewhere') };
+const ASKED = { question: isText(100), timeoutMs: isNonNegativeInteger };
+const FAULT = { code: isText(100), message: isText(10_000), retry: oneOfCheck('never', 'later', 'elsewhere') };
 
 export type Ask = (question: string, body: unknown, options: { timeoutMs: number }) => Promise<unknown>;
 
@@ -31,7 +31,7 @@ export const serveAgents = (peers: Peers, answer: (from: string, question: strin
 
 function serve(peers: Peers, method: string, ask: (from: string, ...asked: Parameters<Ask>) => Promise<unknown>): void {
   peers.onStream(method, (from, header, stream) => {
-    const wrong = misfit(header, ASKED);
+    const wrong = findInvalidField(header, ASKED);
     if (wrong !== undefined) throw new Fault('TELEMETRY_QUESTION', `a question without a proper '${wrong}'`, 'never');
     const { question, body, timeoutMs } = header as { question: string; body: unknown; timeoutMs: number };
     const answer = ask(from, question, body, { timeoutMs: Math.min(timeoutMs, TIMEOUT_MS_MAX) });
@@ -41,7 +41,7 @@ function serve(peers: Peers, method: string, ask: (from: string, ...asked: Param
         await stream.write(bytes);
         stream.end();
       })
-      .catch((error: unknown) => stream.cancel(messageOf(error)));
+      .catch((error: unknown) => stream.cancel(errorMessageOf(error)));
     return Promise.resolve();
   });
 }
@@ -97,7 +97,7 @@ async function askBy(method: string, { peers, clock }: Asking, node: string, ask
       throw new Fault(KEEPS_NONE, 'it runs an older release, and keeps no telemetry', 'never', error);
     // The message is reworded because users think in terms of nodes, not links.
     if (isFault(error, 'WIRE_UNREACHABLE') && !isLate)
-      throw new Fault(error.code, `it cannot be reached (${messageOf(error.cause ?? error)})`, error.retry, error);
+      throw new Fault(error.code, `it cannot be reached (${errorMessageOf(error.cause ?? error)})`, error.retry, error);
     if (!isLate) throw error;
     throw new Fault('TELEMETRY_TIMEOUT', `${node} did not answer within ${asked.timeoutMs / 1000} s`, 'later', error);
   } finally {
@@ -140,7 +140,7 @@ const packed = (answer: unknown): Uint8Array =>
 
 function packedFault(error: unknown): Uint8Array {
   const { code, retry } = isFault(error) ? error : { code: 'TELEMETRY_FAILED', retry: 'later' };
-  return marked(KINDS.fault, jsonOf({ code, message: messageOf(error).slice(0, 10_000), retry }));
+  return marked(KINDS.fault, jsonOf({ code, message: errorMessageOf(error).slice(0, 10_000), retry }));
 }
 
 function unpacked(bytes: Uint8Array): unknown {
@@ -148,7 +148,7 @@ function unpacked(bytes: Uint8Array): unknown {
   if (bytes[0] === KINDS.bytes) return content;
   const value = JSON.parse(new TextDecoder().decode(content)) as unknown;
   if (bytes[0] === KINDS.json) return value;
-  if (misfit(value, FAULT) !== undefined)
+  if (findInvalidField(value, FAULT) !== undefined)
     throw new Fault('TELEMETRY_FAILED', 'another node gave an answer that this one cannot read', 'elsewhere');
   const { code, message, retry } = value as { code: string; message: string; retry: Fault['retry'] };
   throw new Fault(code, message, retry);

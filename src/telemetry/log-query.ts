@@ -4,7 +4,7 @@
  */
 import { ApiError } from '#src/api/api-error.ts';
 import { parseLabelSelector } from '#src/api/selectors.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { LogFilter } from './log-questions.ts';
 import { patternOf } from './pattern.ts';
 
@@ -77,7 +77,7 @@ function checked(act: () => unknown): void {
   try {
     act();
   } catch (error) {
-    throw wrong(messageOf(error));
+    throw wrong(errorMessageOf(error));
   }
 }
 

@@ -10,7 +10,7 @@ import type { Service } from '#src/api/objects/service.ts';
 import { formatQuantity } from '#src/api/quantity.ts';
 import { PODS, SERVICES } from '#src/api/resources.ts';
 import { formatLabels } from '#src/api/selectors.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
 import { seriesQuery, sumQuery, type SumQuestion } from './metric-questions.ts';
@@ -209,7 +209,7 @@ const notFound = (what: string): ApiError =>
   new ApiError(404, 'NotFound', `the server could not find the metric ${what}`);
 
 function unavailable(error: unknown): never {
-  throw new ApiError(503, 'ServiceUnavailable', `the metrics history: ${messageOf(error)}`, { cause: error });
+  throw new ApiError(503, 'ServiceUnavailable', `the metrics history: ${errorMessageOf(error)}`, { cause: error });
 }
 
 /** Formats a value as a quantity, rounded to the thousandths that autoscalers use. */

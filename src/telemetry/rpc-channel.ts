@@ -3,7 +3,7 @@
  * Read next: process/parts.ts (the requests that the process handles).
  */
 import { PendingCalls } from '#src/base/pending-calls.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 
 /** The maximum number of requests that may await a response at once. */
@@ -54,7 +54,7 @@ export function createDialogue(options: {
       send({ type: 'answer', id, answer: await answerOf(questions(), question)(body) });
     } catch (error) {
       const { code, retry } = isFault(error) ? error : { code: 'TELEMETRY_FAILED', retry: 'later' as const };
-      send({ type: 'fault', id, code, message: messageOf(error), retry });
+      send({ type: 'fault', id, code, message: errorMessageOf(error), retry });
     }
   }
 

@@ -1,9 +1,9 @@
 /** Keeps the telemetry process of this node running. A process that dies is started again; data that it had not yet written is lost. */
 import { Fault } from '#src/base/fault.ts';
-import { keepCompanion } from '#src/base/kept-companion.ts';
+import { superviseChild } from '#src/base/kept-companion.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { Companions } from '#src/base/ports/companions.ts';
+import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { ProblemMessage } from '#src/base/problem-relay.ts';
 import { createDialogue, type Questions } from './rpc-channel.ts';
 import type { FromTelemetry, ToTelemetry } from './messages.ts';
@@ -28,7 +28,7 @@ interface Runner {
 }
 
 export function createRunner(options: {
-  companions: Companions;
+  companions: HelperProcesses;
   clock: Clock;
   log: Log;
   /** The node's role. If absent, the node is a server. */
@@ -53,7 +53,7 @@ export function createRunner(options: {
     else dialogue.take(message);
   }
 
-  const companion = keepCompanion({
+  const companion = superviseChild({
     companions,
     clock,
     log,

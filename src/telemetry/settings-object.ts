@@ -7,13 +7,13 @@ import {
   isFlag,
   isListOf,
   isMapOf,
-  isShaped,
+  matchesShape,
   isText,
-  optional,
+  optionalCheck,
   requireFields,
-  wrongField,
-  type Check,
-  type Fields,
+  invalidFieldError,
+  type ValueCheck,
+  type SettingsFields,
 } from '#src/base/shape.ts';
 
 /** A literal value, or a reference to a key of a Secret in the same namespace. */
@@ -79,45 +79,46 @@ export interface TelemetryObject {
 
 const TEXT = isText(4096);
 const LABELS = isMapOf(TEXT, 100);
-const HIDDEN: Check = (value) => TEXT(value) || isShaped({ secret: TEXT, key: TEXT })(value);
-const isUrl: Check = (value) => typeof value === 'string' && /^https?:\/\/[^/]/.test(value) && URL.canParse(value);
-const isServer: Check = (value) => typeof value === 'string' && /^smtps?:\/\/[^/]/.test(value) && URL.canParse(value);
-const isAuthority: Check = (value) =>
+const HIDDEN: ValueCheck = (value) => TEXT(value) || matchesShape({ secret: TEXT, key: TEXT })(value);
+const isUrl: ValueCheck = (value) => typeof value === 'string' && /^https?:\/\/[^/]/.test(value) && URL.canParse(value);
+const isServer: ValueCheck = (value) =>
+  typeof value === 'string' && /^smtps?:\/\/[^/]/.test(value) && URL.canParse(value);
+const isAuthority: ValueCheck = (value) =>
   typeof value === 'string' ? value.includes('-----BEGIN CERTIFICATE') : HIDDEN(value);
 
 const OR_SECRET = 'or {secret: NAME, key: KEY}';
 /** Field checks that the log settings also use. */
-export const URL_FIELD: Fields[string] = [isUrl, 'a URL that begins with http:// or https://'];
-export const PASSWORD: Fields[string] = [optional(HIDDEN), `a text, ${OR_SECRET}`, 'hidden'];
-const TOP: Fields = {
-  externalLabels: [optional(LABELS), 'a mapping of names to texts'],
-  externalUrl: [optional(isUrl), URL_FIELD[1]],
-  ownRules: [optional(isFlag), 'true or false'],
-  alerts: [optional(isListOf(() => true, 50)), 'a list of at most 50 receivers'],
-  rules: [optional(isListOf(isShaped({}), 500)), 'a list of at most 500 groups of rules'],
-  remoteWrite: [optional(isListOf(() => true, 10)), 'a list of at most 10 stores'],
+export const URL_FIELD: SettingsFields[string] = [isUrl, 'a URL that begins with http:// or https://'];
+export const PASSWORD: SettingsFields[string] = [optionalCheck(HIDDEN), `a text, ${OR_SECRET}`, 'hidden'];
+const TOP: SettingsFields = {
+  externalLabels: [optionalCheck(LABELS), 'a mapping of names to texts'],
+  externalUrl: [optionalCheck(isUrl), URL_FIELD[1]],
+  ownRules: [optionalCheck(isFlag), 'true or false'],
+  alerts: [optionalCheck(isListOf(() => true, 50)), 'a list of at most 50 receivers'],
+  rules: [optionalCheck(isListOf(matchesShape({}), 500)), 'a list of at most 500 groups of rules'],
+  remoteWrite: [optionalCheck(isListOf(() => true, 10)), 'a list of at most 10 stores'],
 };
-export const SERVER: Fields = {
-  headers: [optional(isMapOf(HIDDEN, 50)), `a mapping of names to texts, ${OR_SECRET}`, 'hidden'],
-  ca: [optional(isAuthority), `a certificate in PEM, ${OR_SECRET}`],
+export const SERVER: SettingsFields = {
+  headers: [optionalCheck(isMapOf(HIDDEN, 50)), `a mapping of names to texts, ${OR_SECRET}`, 'hidden'],
+  ca: [optionalCheck(isAuthority), `a certificate in PEM, ${OR_SECRET}`],
 };
-const MATCH: Fields = { match: [optional(LABELS), 'a mapping of names to texts'] };
-const RECEIVERS: Record<string, Fields> = {
+const MATCH: SettingsFields = { match: [optionalCheck(LABELS), 'a mapping of names to texts'] };
+const RECEIVERS: Record<string, SettingsFields> = {
   webhook: { webhook: URL_FIELD, ...SERVER, ...MATCH },
   alertmanager: { alertmanager: URL_FIELD, ...SERVER, ...MATCH },
   mail: {
     mail: [isListOf(TEXT, 50), 'a list of addresses'],
     from: [TEXT, 'an address'],
     server: [isServer, 'smtp://HOST:PORT, or smtps://HOST:PORT'],
-    user: [optional(TEXT), 'a text'],
+    user: [optionalCheck(TEXT), 'a text'],
     password: PASSWORD,
     ca: SERVER['ca']!,
     ...MATCH,
   },
 };
-const REMOTE: Fields = {
+const REMOTE: SettingsFields = {
   url: URL_FIELD,
-  keep: [optional(TEXT), 'a regular expression for names of metrics'],
+  keep: [optionalCheck(TEXT), 'a regular expression for names of metrics'],
   ...SERVER,
 };
 
@@ -126,8 +127,8 @@ export function checkSettings(value: unknown): TelemetryObject {
   requireFields('', value, TOP);
   const settings = value as TelemetryObject;
   for (const [i, item] of (settings.alerts ?? []).entries()) {
-    const fields = Object.entries(RECEIVERS).find(([kind]) => isShaped({})(item) && kind in item)?.[1];
-    if (fields === undefined) throw wrongField(`alerts[${i}]`, item, 'with webhook, alertmanager or mail');
+    const fields = Object.entries(RECEIVERS).find(([kind]) => matchesShape({})(item) && kind in item)?.[1];
+    if (fields === undefined) throw invalidFieldError(`alerts[${i}]`, item, 'with webhook, alertmanager or mail');
     requireFields(`alerts[${i}]`, item, fields);
   }
   for (const [i, item] of (settings.remoteWrite ?? []).entries()) requireFields(`remoteWrite[${i}]`, item, REMOTE);
@@ -157,7 +158,7 @@ export function secretNamesIn(value: unknown): string[] {
   const found = new Set<string>();
   const look = (one: unknown): void => {
     if (typeof one !== 'object' || one === null) return;
-    if (isShaped({ secret: TEXT, key: TEXT })(one)) found.add((one as { secret: string }).secret);
+    if (matchesShape({ secret: TEXT, key: TEXT })(one)) found.add((one as { secret: string }).secret);
     else for (const inner of Object.values(one)) look(inner);
   };
   look(value);
@@ -167,7 +168,7 @@ export function secretNamesIn(value: unknown): string[] {
 /** Returns the settings with the values of Secrets filled in. @throws Error that names a missing one. */
 export function revealed<T>(value: T, secrets: (name: string, key: string) => string | undefined): T {
   if (typeof value !== 'object' || value === null) return value;
-  if (isShaped({ secret: TEXT, key: TEXT })(value)) {
+  if (matchesShape({ secret: TEXT, key: TEXT })(value)) {
     const { secret, key } = value as unknown as { secret: string; key: string };
     const found = secrets(secret, key);
     if (found === undefined)

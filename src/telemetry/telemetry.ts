@@ -7,11 +7,11 @@
  * Never: sockets or files, except in process/ and the subsystems that it hosts.
  * Read next: process/parts.ts (the requests that the process handles), between-nodes.ts.
  */
-import { askEach } from '#src/base/ask-each.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { fanOut } from '#src/base/ask-each.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { Companions } from '#src/base/ports/companions.ts';
+import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { type Ask, askOther, KEEPS_NONE, serveOthers } from './between-nodes.ts';
 import type { Questions } from './rpc-channel.ts';
@@ -50,7 +50,7 @@ export interface Telemetry {
 }
 
 export interface TelemetryOptions {
-  companions: Companions;
+  companions: HelperProcesses;
   clock: Clock;
   log: Log;
   /** The connections to other nodes, by their names. */
@@ -90,7 +90,7 @@ export function createTelemetry(options: TelemetryOptions): Telemetry {
   async function askThese(nodes: readonly string[], asked: Parameters<typeof askOther>[2]): Promise<Answers> {
     const { question, body, timeoutMs } = asked;
     const keeping = options.nodes();
-    const { answers, away } = await askEach(nodes, async (node) => {
+    const { answers, away } = await fanOut(nodes, async (node) => {
       if (node === nodeName) return await runner.ask(question, body, { timeoutMs });
       if (keeping.includes(node)) return await askOther({ peers, clock }, node, asked);
       throw new Fault(KEEPS_NONE, 'the cluster has no node of this name', 'never');
@@ -98,7 +98,7 @@ export function createTelemetry(options: TelemetryOptions): Telemetry {
     const refused = away.map(({ node, error }) => {
       const keepsNone = isFault(error, KEEPS_NONE);
       const isOlder = isFault(error, 'TELEMETRY_QUESTION');
-      return { node, why: messageOf(error), ...(keepsNone && { keepsNone }), ...(isOlder && { isOlder }) };
+      return { node, why: errorMessageOf(error), ...(keepsNone && { keepsNone }), ...(isOlder && { isOlder }) };
     });
     return { answers, away: refused };
   }

@@ -11,7 +11,7 @@ import { planClusterRestore, type ClusterRestorePlan } from '#src/backups/cluste
 import { isRestoreRunning, readClusterRestore, RESTORING_TAINT } from '#src/backups/cluster-restore-record.ts';
 import { runClusterRestore, type ClusterRestoreResult } from '#src/backups/cluster-restore.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { Operation } from '#src/base/store/command.ts';
+import type { StoreOperation } from '#src/base/store/command.ts';
 import { putRecord } from '#src/cluster/record-data.ts';
 import type { VolumeView } from '#src/volumes/record.ts';
 import { recordsIn } from '#src/volumes/records/records.ts';
@@ -20,7 +20,7 @@ import { claimText, podSpecText, RestoreWorld } from './restore-world.ts';
 const CONTENT = { cutAt: '2026-01-01T00:00:00Z', bytes: 2 ** 30, usedBytes: 5 };
 const CLAIMS = ['data', 'broken', 'unsaved', 'files', 'plain', 'cache'];
 
-const propose = async ({ plane }: RestoreWorld, operations: Operation[]): Promise<unknown> =>
+const propose = async ({ plane }: RestoreWorld, operations: StoreOperation[]): Promise<unknown> =>
   await plane.run(plane.replica.proposer.propose([{ conditions: [], operations }], { deadlineMs: 1000 }));
 
 /** Simulates a lost cluster whose backup has the content of `data` and `files`, and a damaged index for `broken`. */

@@ -1,11 +1,11 @@
 import test from 'ava';
-import { askEach } from '#src/base/ask-each.ts';
+import { fanOut } from '#src/base/ask-each.ts';
 import { drained } from '../support/virtual.ts';
 
 test('askEach queries each node once, at most 32 at a time, and returns the responses in node order', async (t) => {
   const nodes = Array.from({ length: 70 }, (_, at) => `n${at}`);
   const asked: { node: string; answer: PromiseWithResolvers<number> }[] = [];
-  const all = askEach(nodes, (node) => {
+  const all = fanOut(nodes, (node) => {
     const answer = Promise.withResolvers<number>();
     asked.push({ node, answer });
     return answer.promise;

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { crc32c, wrongByte } from '#src/base/crc32c.ts';
+import { crc32c, locateCorruptByte } from '#src/base/crc32c.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);
@@ -42,7 +42,11 @@ test('wrongByte locates a single corrupted byte at any position from the differe
     [4998, 0x41],
     [4999, 2],
   ] as const)
-    t.deepEqual(wrongByte(bytes.length, before ^ crc32c(bytes.with(at, bytes[at]! ^ bits), 7)), { at, bits });
-  t.is(wrongByte(bytes.length, 0), undefined);
-  t.is(wrongByte(bytes.length, before ^ crc32c(bytes.with(10, 0).with(400, 0), 7)), undefined, 'two are not found');
+    t.deepEqual(locateCorruptByte(bytes.length, before ^ crc32c(bytes.with(at, bytes[at]! ^ bits), 7)), { at, bits });
+  t.is(locateCorruptByte(bytes.length, 0), undefined);
+  t.is(
+    locateCorruptByte(bytes.length, before ^ crc32c(bytes.with(10, 0).with(400, 0), 7)),
+    undefined,
+    'two are not found',
+  );
 });

@@ -1,12 +1,14 @@
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
-import { exactInteger, parseExactJson } from '#src/base/exact-integers.ts';
+import { parseExactInteger, parseExactJson } from '#src/base/exact-integers.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 test('every int64 survives a JSON round trip exactly, at any position in the document', (t) => {
-  const integers = fc.bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n }).map((value) => exactInteger(String(value)));
+  const integers = fc
+    .bigInt({ min: -(2n ** 63n), max: 2n ** 63n - 1n })
+    .map((value) => parseExactInteger(String(value)));
   const values = fc.letrec((tie) => ({
     any: fc.oneof(
       { depthSize: 'small' },
@@ -28,8 +30,8 @@ test('every int64 survives a JSON round trip exactly, at any position in the doc
 });
 
 test('an integer beyond int64 becomes the nearest double, as in Go, and a numeric string stays a string', (t) => {
-  t.is(exactInteger('9223372036854775807'), 9223372036854775807n as never);
-  t.is(exactInteger('9223372036854775808'), 2 ** 63);
-  t.is(exactInteger('-0'), 0);
+  t.is(parseExactInteger('9223372036854775807'), 9223372036854775807n as never);
+  t.is(parseExactInteger('9223372036854775808'), 2 ** 63);
+  t.is(parseExactInteger('-0'), 0);
   t.deepEqual(parseExactJson(bytes('{"a":"3546343826724305833","b":1.5}')), { a: '3546343826724305833', b: 1.5 });
 });

@@ -1,7 +1,7 @@
 /** Callers share the time of a turn, on the real event loop with a clock that only their work advances. */
 import test from 'ava';
 import { FairTurns } from '#src/base/fair-turns.ts';
-import { SLICE_MS } from '#src/base/slices.ts';
+import { TIME_SLICE_MS } from '#src/base/slices.ts';
 import { createClock } from '#src/drivers/clock.ts';
 
 /** All callers arrive in one turn, one after the other. Returns their flows, grouped by the turn in which they worked. */
@@ -26,14 +26,14 @@ async function play(flows: string[], workMs: number, perTurn: number): Promise<s
 }
 
 test('callers that fit into one slice do not wait', async (t) => {
-  t.deepEqual(await play(['a', 'a', 'b', 'a'], SLICE_MS / 4, 1), ['aaba']);
+  t.deepEqual(await play(['a', 'a', 'b', 'a'], TIME_SLICE_MS / 4, 1), ['aaba']);
 });
 
 test('a flood gets one slice in each turn, and another flow overtakes it', async (t) => {
   const flood = Array.from({ length: 7 }, () => 'a');
-  t.deepEqual(await play([...flood, 'b'], SLICE_MS / 2, 8), ['aa', 'ab', 'aa', 'aa']);
+  t.deepEqual(await play([...flood, 'b'], TIME_SLICE_MS / 2, 8), ['aa', 'ab', 'aa', 'aa']);
 });
 
 test('no more than the given number of waiting callers continue in one turn', async (t) => {
-  t.deepEqual(await play(['a', 'a', 'a', 'a'], SLICE_MS / 2, 1), ['aa', 'a', 'a']);
+  t.deepEqual(await play(['a', 'a', 'a', 'a'], TIME_SLICE_MS / 2, 1), ['aa', 'a', 'a']);
 });

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { fullImageName, readImageReference, repositoryOf } from '#src/base/image-reference.ts';
+import { fullImageName, imageRepositoryOf, parseImageReference } from '#src/base/image-reference.ts';
 
 for (const [image, registry, path, version] of [
   ['nginx', 'docker.io', 'library/nginx', ''],
@@ -12,7 +12,7 @@ for (const [image, registry, path, version] of [
   ['', 'docker.io', 'library/', ''],
 ] as const)
   test(`readImageReference splits '${image}' into registry, path and version`, (t) => {
-    t.deepEqual(readImageReference(image), { registry, path, version });
-    t.is(repositoryOf(image), `${registry}/${path}`);
+    t.deepEqual(parseImageReference(image), { registry, path, version });
+    t.is(imageRepositoryOf(image), `${registry}/${path}`);
     t.is(fullImageName(image), `${registry}/${path}${version || ':latest'}`);
   });

@@ -1,6 +1,6 @@
 import test from 'ava';
-import { keepCompanion } from '#src/base/kept-companion.ts';
-import type { Companions } from '#src/base/ports/companions.ts';
+import { superviseChild } from '#src/base/kept-companion.ts';
+import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import { byHand } from '../support/hand-clock.ts';
 import { memoryLog } from '../support/memory-log.ts';
 import { drained } from '../support/virtual.ts';
@@ -12,7 +12,7 @@ const DOWN = { part: 'relay', effect: 'Nothing is relayed.' };
 test('a supervised child process that exits is restarted with a growing backoff, and is sent its messages again', async (t) => {
   const { clock, move } = byHand();
   const starts: { atMs: number; told: object[]; die: () => void; isEnded: boolean }[] = [];
-  const companions: Companions = {
+  const companions: HelperProcesses = {
     logFile: (name) => name,
     folder: (name) => name,
     start(_command, on) {
@@ -22,7 +22,7 @@ test('a supervised child process that exits is restarted with a growing backoff,
     },
   };
   let hasFirst = true;
-  const kept = keepCompanion({
+  const kept = superviseChild({
     companions,
     clock,
     log: memoryLog(),
@@ -77,7 +77,7 @@ function dying(life: { ms: number }) {
   const { clock, move } = byHand();
   const log = memoryLog(clock);
   const inside: Problems[] = [];
-  const kept = keepCompanion({
+  const kept = superviseChild({
     clock,
     log,
     command: 'relay',

@@ -1,9 +1,9 @@
 /**
- * Tests `localRangeOf`, the pure function that classifies user-supplied addresses as loopback, link-local, multicast or
+ * Tests `localAddressRangeOf`, the pure function that classifies user-supplied addresses as loopback, link-local, multicast or
  * metadata addresses.
  */
 import test from 'ava';
-import { localRangeOf } from '#src/base/local-addresses.ts';
+import { localAddressRangeOf } from '#src/base/local-addresses.ts';
 
 for (const [what, addresses] of [
   ['unspecified', '0.0.0.0 0.1.2.3 :: ::ffff:0.0.0.0'],
@@ -18,5 +18,5 @@ for (const [what, addresses] of [
   ],
 ] as const)
   test(`${addresses}: ${what ?? 'allowed'}`, (t) => {
-    for (const ip of addresses.split(' ')) t.is(localRangeOf(ip), what, ip);
+    for (const ip of addresses.split(' ')) t.is(localAddressRangeOf(ip), what, ip);
   });

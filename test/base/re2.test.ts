@@ -1,6 +1,6 @@
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
-import { compileRegexp, tryRegexp } from '#src/base/re2.ts';
+import { compileRegexp, tryCompileRegexp } from '#src/base/re2.ts';
 
 /** Each row has a pattern, a text and the expected match, or undefined for no match. */
 const cases: [string, string, string | undefined][] = [
@@ -62,14 +62,14 @@ for (const pattern of [
   '\\pQ',
   '(?P<a',
 ]) {
-  test(`the RE2 compiler rejects the pattern ${pattern}`, (t) => t.is(tryRegexp(pattern), undefined));
+  test(`the RE2 compiler rejects the pattern ${pattern}`, (t) => t.is(tryCompileRegexp(pattern), undefined));
 }
 
 test('RE2 runs patterns with catastrophic backtracking in linear time, and rejects oversized ones', (t) => {
   t.false(compileRegexp('^(a+)+$').test(`${'a'.repeat(20_000)}!`));
   t.false(compileRegexp('(x+x+)+y').test('x'.repeat(10_000)));
   t.throws(() => compileRegexp('a{1000}'.repeat(4)).test('a'.repeat(100_000)), { message: /too long/ });
-  t.is(tryRegexp('(a{1000}){1000}'), undefined);
+  t.is(tryCompileRegexp('(a{1000}){1000}'), undefined);
 });
 
 test("RE2 agrees with JavaScript's RegExp on patterns that both support", (t) => {

@@ -1,7 +1,7 @@
 import { setImmediate as settled } from 'node:timers/promises';
 import test from 'ava';
-import { SharedSlices } from '#src/base/shared-slices.ts';
-import { inSlices, SLICE_MS, Slices } from '#src/base/slices.ts';
+import { SharedTimeSlicer } from '#src/base/shared-slices.ts';
+import { runInTimeSlices, TIME_SLICE_MS, TimeSlicer } from '#src/base/slices.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 function setUp() {
@@ -17,10 +17,10 @@ function setUp() {
 
 test('a slice is over after its units or its time, and the next one has both again', (t) => {
   const { clock, move } = setUp();
-  const slices = new Slices(clock, 10);
+  const slices = new TimeSlicer(clock, 10);
   t.deepEqual([slices.isOver(9), slices.isOver(1)], [false, true]);
   slices.restart();
-  move(SLICE_MS - 1);
+  move(TIME_SLICE_MS - 1);
   t.false(slices.isOver(1));
   move(1);
   t.true(slices.isOver(1));
@@ -28,7 +28,7 @@ test('a slice is over after its units or its time, and the next one has both aga
 
 test('slices may have another length', (t) => {
   const { clock, move } = setUp();
-  const slices = new Slices(clock, Infinity, { lengthMs: 15 });
+  const slices = new TimeSlicer(clock, Infinity, { lengthMs: 15 });
   for (const _ of ['first', 'second']) {
     move(14);
     t.false(slices.isOver(1));
@@ -45,7 +45,7 @@ test('inSlices does one slice of the work in each turn, and returns its result',
     while ((steps += 1) < 8) yield;
     return 'done';
   }
-  const result = inSlices(work(), new Slices(clock, 3));
+  const result = runInTimeSlices(work(), new TimeSlicer(clock, 3));
   t.is(steps, 3);
   await turn();
   t.is(steps, 6);
@@ -55,18 +55,18 @@ test('inSlices does one slice of the work in each turn, and returns its result',
 
 test('shared slices begin with a short one, and later ones are whole', (t) => {
   const { clock, move } = setUp();
-  const slices = new SharedSlices(clock, Infinity);
+  const slices = new SharedTimeSlicer(clock, Infinity);
   move(1);
   t.true(slices.isOver(1));
   slices.restart();
-  move(SLICE_MS - 1);
+  move(TIME_SLICE_MS - 1);
   t.false(slices.isOver(1));
 });
 
 test('of many shared slices on one thread, four continue in each turn', async (t) => {
   const { clock, turn } = setUp();
   let continued = 0;
-  for (let i = 0; i < 10; i += 1) void new SharedSlices(clock, 1).next().then(() => (continued += 1));
+  for (let i = 0; i < 10; i += 1) void new SharedTimeSlicer(clock, 1).next().then(() => (continued += 1));
   for (const expected of [4, 8, 10]) {
     await turn();
     t.is(continued, expected);

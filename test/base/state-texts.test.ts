@@ -1,6 +1,6 @@
 /** Tests the user-facing descriptions of the state machines' states. */
 import test from 'ava';
-import { decisionText, describedState, linkStateText, transitionText } from '#src/base/state-texts.ts';
+import { decisionText, findStateDescription, transitionText, whyLinkStateText } from '#src/base/state-texts.ts';
 import { livesOfPage } from '#src/dashboard/lifecycle-charts.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
@@ -15,7 +15,7 @@ test('every state of every controller, of a Pod and of a container has a descrip
   controllers.close();
   t.true(states.length > 100);
   t.deepEqual(
-    states.filter(({ kind, name }) => (describedState(kind, name)?.length ?? Infinity) > 27),
+    states.filter(({ kind, name }) => (findStateDescription(kind, name)?.length ?? Infinity) > 27),
     [],
   );
 });
@@ -36,9 +36,9 @@ test("transitionText uses the descriptions of the object's kind, and names the c
 
 test('linkStateText replaces only the machine state name in an explanation with its description', (t) => {
   const state = 'settled; 1 Pod was evicted';
-  t.is(linkStateText({ kind: 'ReplicaSet', state }), 'all Pods created; 1 Pod was evicted');
-  t.is(linkStateText({ kind: 'Job', state: 'waiting', actor: { state: 'waiting' } }), 'back-off after a failure');
-  t.is(linkStateText({ kind: 'Job', state: 'waiting' }), 'waiting');
+  t.is(whyLinkStateText({ kind: 'ReplicaSet', state }), 'all Pods created; 1 Pod was evicted');
+  t.is(whyLinkStateText({ kind: 'Job', state: 'waiting', actor: { state: 'waiting' } }), 'back-off after a failure');
+  t.is(whyLinkStateText({ kind: 'Job', state: 'waiting' }), 'waiting');
 });
 
 test("transitionText uses a transition's lifecycle state, and decisionText shows the guard and action names", (t) => {

@@ -1,6 +1,12 @@
 /** Tests the rules for stored timestamps against a clock that jumps at random. */
 import test from 'ava';
-import { CLOCK_SKEW_MS, CLOCK_TRUSTED_MS, expiredBeforeMs, untilDueMs, watchClock } from '#src/base/stored-time.ts';
+import {
+  CLOCK_SKEW_MS,
+  CLOCK_TRUSTED_AFTER_MS,
+  expiredBeforeMs,
+  untilDueMs,
+  watchClockJumps,
+} from '#src/base/stored-time.ts';
 import fc from '#test/support/fast-check.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
@@ -13,14 +19,14 @@ const steps = fc.array(
   }),
   { maxLength: 30, size: 'max' },
 );
-const intervals = fc.integer({ min: 0, max: CLOCK_TRUSTED_MS / MINUTE_MS }).map((minutes) => minutes * MINUTE_MS);
+const intervals = fc.integer({ min: 0, max: CLOCK_TRUSTED_AFTER_MS / MINUTE_MS }).map((minutes) => minutes * MINUTE_MS);
 
 test('expiredBeforeMs never expires a stored time before it is really that old, however the clock jumps', (t) => {
   let expiredCount = 0;
   fc.assert(
     fc.property(steps, intervals, (all, keptMs) => {
       const { clock, move, jump } = byHand();
-      const read = watchClock(clock);
+      const read = watchClockJumps(clock);
       const stored: { atMs: number; realMs: number }[] = [];
       for (const { minutes, jumpHours } of all) {
         stored.push({ atMs: clock.wallMs(), realMs: clock.monotonicMs() });
@@ -39,9 +45,9 @@ test('expiredBeforeMs never expires a stored time before it is really that old, 
 
 test('expiredBeforeMs trusts a long age only after the clock has been steady for six hours, also after startup', (t) => {
   const { clock, move, jump } = byHand();
-  const read = watchClock(clock);
+  const read = watchClockJumps(clock);
   const keptMs = 30 * 86_400_000;
-  move(CLOCK_TRUSTED_MS - 1);
+  move(CLOCK_TRUSTED_AFTER_MS - 1);
   t.is(expiredBeforeMs(keptMs, read()), -Infinity);
   move(1);
   t.is(expiredBeforeMs(keptMs, read()), clock.wallMs() - keptMs);

@@ -2,11 +2,11 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import test from 'ava';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { Turns } from '#src/base/turns.ts';
+import { EventLoopTurnQueue } from '#src/base/turns.ts';
 
 const PER_TURN = 4;
 
-function byTurns(): { turns: Turns; turn: () => void } {
+function byTurns(): { turns: EventLoopTurnQueue; turn: () => void } {
   const soon: (() => void)[] = [];
   const clock: Clock = {
     monotonicMs: () => 0,
@@ -15,7 +15,7 @@ function byTurns(): { turns: Turns; turn: () => void } {
     soon: (fire) => void soon.push(fire),
     endOfTurn: (fire) => fire(),
   };
-  return { turns: new Turns(clock, PER_TURN), turn: () => soon.splice(0).forEach((fire) => fire()) };
+  return { turns: new EventLoopTurnQueue(clock, PER_TURN), turn: () => soon.splice(0).forEach((fire) => fire()) };
 }
 
 test('Turns runs a limited number of callbacks per event-loop turn, in arrival order', (t) => {

@@ -15,7 +15,7 @@ import type { Lease } from '#src/api/objects/namespace.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { NOT_READY_TAINT, UNREACHABLE_TAINT } from '#src/api/well-known.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { AGENT_STATUS } from '#src/host/last-addresses.ts';
 import type { AgentStatus } from '#src/node/agent/agent.ts';
 import type { NodeStatus } from '#src/node/node.ts';
@@ -65,7 +65,7 @@ async function until(what: string, pauseMs: number, look: () => Promise<boolean>
     try {
       if (await look()) return;
     } catch (error) {
-      failure = `: ${messageOf(error)}`;
+      failure = `: ${errorMessageOf(error)}`;
     }
   }
   throw new Error(`not within ${STEP_MS_MAX / 1000} s: ${what}${failure}\n${first.logTail()}`);
@@ -279,6 +279,6 @@ try {
   console.log(isHeld ? 'PASS' : 'MISSED');
   process.exit(isHeld ? 0 : 1);
 } catch (error) {
-  console.error(messageOf(error));
+  console.error(errorMessageOf(error));
   process.exit(1);
 }

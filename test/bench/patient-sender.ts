@@ -3,7 +3,7 @@
  * servers.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { Http1Connection, type Tls } from './http1.ts';
 
 const RETRY_MS = 500;
@@ -47,7 +47,7 @@ export function patientSender(
         try {
           return await once(method, path, body === undefined ? '' : JSON.stringify(body));
         } catch (error) {
-          const why = messageOf(error);
+          const why = errorMessageOf(error);
           if (DONE.test(why)) return;
           if (attempt === ATTEMPTS_MAX || REFUSED.test(why))
             throw new Error(`${method} ${path}: ${why}`, { cause: error });

@@ -12,7 +12,7 @@ import { isOfRange } from '#src/drivers/dataplane/family.ts';
 import { ServiceTable } from '#src/drivers/dataplane/service-table.ts';
 import { createPodPorts, podPorts, serviceRules } from '#src/network/service-rules.ts';
 import { byNamespace } from '#src/client/indices.ts';
-import { atOnce, inSlices, Slices } from '#src/base/slices.ts';
+import { runInTimeSlices, runToCompletion, TimeSlicer } from '#src/base/slices.ts';
 import { median, row, titles } from './load.ts';
 
 const ROUNDS = 9;
@@ -70,7 +70,7 @@ async function longestSlice(work: Iterator<unknown>): Promise<number> {
       fire();
     });
   };
-  await inSlices(work, new Slices({ monotonicMs: () => clock.monotonicMs(), soon }, Infinity));
+  await runInTimeSlices(work, new TimeSlicer({ monotonicMs: () => clock.monotonicMs(), soon }, Infinity));
   note();
   return longestMs;
 }
@@ -86,9 +86,12 @@ async function table(services: Service[], slices: EndpointSlice[]): Promise<[num
 
 function carried(slices: EndpointSlice[]): [number, number] {
   const ports = createPodPorts();
-  atOnce(ports.steps(slices, HOST));
+  runToCompletion(ports.steps(slices, HOST));
   const changed = Array.from({ length: ROUNDS }, (_, round) => slices.with(round, slice(round)));
-  return [medianOf(() => podPorts(slices, HOST)), medianOf((round) => atOnce(ports.steps(changed[round]!, HOST)))];
+  return [
+    medianOf(() => podPorts(slices, HOST)),
+    medianOf((round) => runToCompletion(ports.steps(changed[round]!, HOST))),
+  ];
 }
 
 /** Measures finding a Service's Pods in one namespace that has ten Pods per Service. */

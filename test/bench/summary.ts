@@ -18,7 +18,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { commitOf } from '#src/host/commit.ts';
 import { hasPrometheus, startPrometheus, type Prometheus } from '#test/telemetry/promql-server.ts';
@@ -552,7 +552,7 @@ class Run {
 
   #fail({ lines }: { lines: readonly Line[] }, error: unknown): void {
     // The last line of a command's output has the error.
-    const why = messageOf(error).trim().split('\n').at(-1) ?? '';
+    const why = errorMessageOf(error).trim().split('\n').at(-1) ?? '';
     this.#note(lines, [], why);
     console.error(`${lines.map(({ name }) => name).join('; ')}: ${String(error)}`);
     process.exitCode = 1;

@@ -1,6 +1,6 @@
 /** Tests the errors for a data directory whose identity files are unreadable. */
 import test from 'ava';
-import { writeWhole } from '#src/base/ports/whole-file.ts';
+import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
 import { countBoot, readIdentity } from '#src/cluster/identity.ts';
 import { createLab } from '#test/support/wal-lab.ts';
 
@@ -10,7 +10,7 @@ test('the error for unreadable identity files never suggests removing the direct
     ['identity.json', '{"nodeName'],
   ] as const) {
     const { disk, run } = createLab();
-    await run(writeWhole(disk, file, text));
+    await run(writeFileAtomic(disk, file, text));
     const reading = file === 'boots' ? countBoot(disk, 'run') : readIdentity(disk, 'n1');
     const { message } = (await t.throwsAsync(run<unknown>(reading), { code: 'CLUSTER_IDENTITY_BROKEN' })) ?? {};
     t.notRegex(message ?? '', /remove the directory/);

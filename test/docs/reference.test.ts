@@ -1,7 +1,7 @@
 /** Checks that the hand-written pages in docs/reference/ list what the code has, and nothing else. */
 import { readdirSync, readFileSync } from 'node:fs';
 import test from 'ava';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { NODE_TESTS } from '#src/cli/check/node-tests.ts';
 import { WORLDS } from '#src/cli/sim/worlds.ts';
 import { TODAYS_RULES } from '#src/consensus/raft/rules.ts';
@@ -42,7 +42,7 @@ function settingsAt(path: readonly string[]): string[] {
     parseNodeConfig({ ...BASE, ...unknown });
     return [];
   } catch (error) {
-    return /unknownSetting' is 1; .*known settings here: (.*)/.exec(messageOf(error))?.[1]?.split(', ') ?? [];
+    return /unknownSetting' is 1; .*known settings here: (.*)/.exec(errorMessageOf(error))?.[1]?.split(', ') ?? [];
   }
 }
 

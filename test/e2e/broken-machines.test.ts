@@ -9,7 +9,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { createSequences } from '#src/base/in-sequence.ts';
+import { createKeyedSerializer } from '#src/base/in-sequence.ts';
 import { problemText } from '#src/base/problems.ts';
 import { readProblemsFile } from '#src/host/problems-file.ts';
 import { hasEngine } from '#test/support/engine.ts';
@@ -23,7 +23,7 @@ import { BREAKAGES, relayEngine, type Breakage, type Machine } from './breakages
 const AT_ONCE = 7;
 const MINUTE_MS = 60_000;
 const canRun = canMakeNetns() && kubectlPath !== undefined && hasEngine();
-const inSequence = createSequences();
+const inSequence = createKeyedSerializer();
 let lanes = 0;
 const turn = canRun ? takeTurn() : undefined;
 test.after.always(async () => await (await turn)?.release());

@@ -2,7 +2,7 @@
  * Follows docs/first-week.md and the procedures of docs/repair.md word for word, on three machines with a real systemd as process 1.
  * Read next: installed-steps.ts.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { needs } from '#test/support/needs.ts';
 import { whyNoSystemdMachines } from '#test/support/systemd-machines.ts';
 import { Site } from './installed-site.ts';
@@ -26,7 +26,7 @@ needs(missing ?? 'machines with systemd', missing === undefined)(
           await site.write();
         }
       } catch (error) {
-        throw new Error(`${step.title}: ${messageOf(error)}\n${await site.journals()}`, { cause: error });
+        throw new Error(`${step.title}: ${errorMessageOf(error)}\n${await site.journals()}`, { cause: error });
       }
       t.log(`${step.title} (${Math.round((performance.now() - beganMs) / 1000)} s)`);
     }

@@ -13,7 +13,7 @@ import { createLinkAuthority, issueLinkCredentials, type LinkCredentials } from 
 import { formatLinkName, parseLinkName, SUFFIX } from '#src/federation/links/names.ts';
 import { linkOver, relay } from '#src/federation/links/relay.ts';
 import type { Others } from '#src/federation/own-records.ts';
-import type { Link, LinkKind } from '#src/base/ports/transport.ts';
+import type { LinkKind, TransportLink } from '#src/base/ports/transport.ts';
 import { openToSelf } from '#src/consensus/wire/wire.ts';
 import { eventually } from '#test/support/lab.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -58,7 +58,7 @@ async function open(t: ExecutionContext, of: Side, term: number): Promise<Cluste
 async function listen(
   t: ExecutionContext,
   of: Side,
-  via = (link: Link, pass: (link: Link) => void): void => pass(link),
+  via = (link: TransportLink, pass: (link: TransportLink) => void): void => pass(link),
 ): Promise<string> {
   const listener = await transport.listen({
     host: '127.0.0.1',
@@ -72,7 +72,7 @@ async function listen(
         const other = of.others[parseLinkName(serverName)?.member ?? ''];
         return Promise.resolve(other && { ...of.credentials, authorityPem: other.certificatePem });
       },
-      accept: (link: Link, kind: LinkKind, serverName: string) =>
+      accept: (link: TransportLink, kind: LinkKind, serverName: string) =>
         via(link, (passed) => of.links?.take(passed, kind, parseLinkName(serverName)!)),
     },
   });
@@ -167,7 +167,7 @@ test('a federation link is rejected if its certificate is not the pinned one', a
   introduce(a, c);
   await open(t, a, 1);
   const identity = { ...c.credentials, authorityPem: a.certificatePem };
-  const connect = (member: string): Promise<Link> =>
+  const connect = (member: string): Promise<TransportLink> =>
     transport.connect({
       address,
       kind: 'peer',

@@ -6,7 +6,7 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import { putRecord } from '#src/cluster/record-data.ts';
 import { PROPOSE_METHOD } from '#src/consensus/replica/writes/leader-batch.ts';
 import { encodeItem } from '#src/consensus/store/codec.ts';
-import type { Operation } from '#src/base/store/command.ts';
+import type { StoreOperation } from '#src/base/store/command.ts';
 import { ownedPeers, ownershipViolation } from '#src/federation/ownership.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
@@ -15,10 +15,10 @@ const WEB = 'objects/apps/Deployment/shop/web';
 const replica = memoryReplica();
 replica.apply([{ conditions: [], operations: [putRecord(WEB, { home: 'a', replicas: 3 })] }]);
 const view = replica.reader.local();
-const refusal = (operation: Operation): string | undefined =>
+const refusal = (operation: StoreOperation): string | undefined =>
   ownershipViolation('b', { conditions: [], operations: [operation] }, view);
 
-const ALLOWED: [string, Operation][] = [
+const ALLOWED: [string, StoreOperation][] = [
   ['what it tells of itself', putRecord('members/b', {})],
   ['its exports', putRecord('exports/b/shop/web', {})],
   ['its share', { type: 'delete', key: `shares/b/${WEB}` }],
@@ -27,7 +27,7 @@ const ALLOWED: [string, Operation][] = [
   ['which of its wishes are there', putRecord(WEB, { home: 'a', replicas: 3, edits: [{}], heard: { b: 'x' } })],
   ['an invitation', putRecord('invites/x', {})],
 ];
-const REFUSED: [string, Operation, RegExp][] = [
+const REFUSED: [string, StoreOperation, RegExp][] = [
   ['the record of another', putRecord('members/a', {}), /written by cluster a/],
   ['a range of them', { type: 'deleteRange', from: 'members/', to: 'members0', limit: 9 }, /not all its own/],
   ['all', { type: 'deleteRange', from: 'a', to: 'z', limit: 9 }, /not all its own/],
@@ -75,7 +75,7 @@ test("the federation leader rejects a proposal that writes another cluster's rec
   });
   const taken: unknown[] = [];
   peers.onRequest(PROPOSE_METHOD, async (_from, payload) => await Promise.resolve(taken.push(payload)));
-  const propose = (operation: Operation): Promise<unknown> => {
+  const propose = (operation: StoreOperation): Promise<unknown> => {
     const item = encodeItem({ session: 's', sequence: 1, transactions: [{ conditions: [], operations: [operation] }] });
     return handlers.get(PROPOSE_METHOD)!('b.2', { items: [item] });
   };

@@ -5,7 +5,7 @@ import https from 'node:https';
 import { createInterface } from 'node:readline';
 import { WebSocket } from 'ws';
 import { parse } from 'yaml';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 
 const REQUEST_TIMEOUT_MS = 30_000;
 
@@ -72,7 +72,7 @@ export function connect(kubeconfig: string): SocketConnection {
         const text = Buffer.concat((await response.toArray()) as Buffer[]).toString();
         return { code: response.statusCode ?? 0, body: text.startsWith('{') ? JSON.parse(text) : { message: text } };
       } catch (error) {
-        return { code: 0, body: { message: messageOf(error) } };
+        return { code: 0, body: { message: errorMessageOf(error) } };
       }
     },
     async *lines(path) {

@@ -10,7 +10,7 @@ import { createDisk } from '#src/drivers/disk/disk.ts';
 import { withFaultyDisk } from '#src/drivers/experiment/faulty-disk.ts';
 import { FELT, type Lease, Leases, LEASES } from '#src/drivers/experiment/leases.ts';
 import { withFaultyLinks } from '#src/drivers/experiment/links.ts';
-import type { Link, Transport } from '#src/base/ports/transport.ts';
+import type { Transport, TransportLink } from '#src/base/ports/transport.ts';
 import { isFault } from '#src/base/fault.ts';
 
 const DEADLINE_MS = 20_000;
@@ -53,7 +53,7 @@ test('frames sent over a cut link arrive in order once the cut ends', async (t) 
     send: (frame: Uint8Array) => void arrived.push(frame[0] ?? 0),
     bufferedBytes: () => 0,
     close: () => undefined,
-  } as unknown as Link;
+  } as unknown as TransportLink;
   const network = withFaultyLinks({ connect: () => Promise.resolve(link) } as unknown as Transport, leases);
   const options = { address: 'x', kind: 'peer', frameBytesMax: 1, timeoutMs: 1 } as unknown as Parameters<
     Transport['connect']

@@ -5,7 +5,7 @@ import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { createSimDataplane, createSimDataplaneHost } from '#src/lab/sim/dataplane.ts';
 import { createPodNetwork } from '#src/network/policy-enforcer.ts';
-import type { Dataplane, PodPolicy } from '#src/base/ports/dataplane.ts';
+import type { Dataplane, PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
 import { createCache } from '#src/client/cache.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { objectsFixture } from '#test/support/objects-fixture.ts';
@@ -19,7 +19,7 @@ test("NetworkPolicy rules are applied before a Pod is connected, even before the
   const seen: string[] = [];
   const dataplane: Dataplane = {
     ...createSimDataplane(createSimDataplaneHost()),
-    applyPolicies(policies: readonly PodPolicy[]) {
+    applyPolicies(policies: readonly PodNetworkPolicy[]) {
       seen.push(`rules for ${policies.map(({ ip }) => ip).join()}`);
       return Promise.resolve();
     },

@@ -4,7 +4,7 @@ import type { NetworkPolicy, NetworkPolicySpec } from '#src/api/objects/networki
 import type { Pod } from '#src/api/objects/pod.ts';
 import { policyRuleset } from '#src/drivers/dataplane/network-policy-nftables.ts';
 import { connectedPods, podPolicies, type PolicyFacts } from '#src/network/policy-rules.ts';
-import type { PodPolicy } from '#src/base/ports/dataplane.ts';
+import type { PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
 
 function pod(name: string, ip: string, options: { namespace?: string; port?: number } = {}): Pod {
   const { namespace = 'default', port = 8080 } = options;
@@ -27,7 +27,7 @@ function policy(spec: NetworkPolicySpec, name = 'p'): NetworkPolicy {
 }
 
 /** Returns the computed policy of the Pod `web` in the namespace default. */
-function ofWeb(...specs: NetworkPolicySpec[]): PodPolicy | undefined {
+function ofWeb(...specs: NetworkPolicySpec[]): PodNetworkPolicy | undefined {
   const facts: PolicyFacts = {
     policies: specs.map((spec, i) => policy(spec, `p${i}`)),
     namespaces,

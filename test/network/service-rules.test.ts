@@ -2,10 +2,10 @@
 import test from 'ava';
 import type { Endpoint, EndpointSlice, Service, ServiceSpec, ServiceStatus } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
-import type { ServicePort } from '#src/base/ports/dataplane.ts';
+import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
 import { createPodPorts, createRules, podPorts, serviceRules } from '#src/network/service-rules.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
-import { atOnce } from '#src/base/slices.ts';
+import { runToCompletion } from '#src/base/slices.ts';
 
 const HOST = [
   { name: 'n1', podCidr: '10.1.0.0/24', zone: 'z' },
@@ -22,7 +22,7 @@ function rules(
   endpoints: Omit<Endpoint, 'addresses'>[],
   status: ServiceStatus = {},
   protocol = 'TCP',
-): ServicePort | undefined {
+): DataplaneServicePort | undefined {
   const service: Service = {
     metadata: { namespace: 'default', name: 'web' },
     spec: { clusterIP: '10.2.0.9', ports: [{ port: 80 }], ...spec },
@@ -183,7 +183,8 @@ test('podPorts follows changes to the Pods of other machines, and reuses the ent
     })),
   });
   const follow = createPodPorts();
-  const at = (slices: EndpointSlice[], host = HOST): ServicePort[] => atOnce(follow.steps(slices, host));
+  const at = (slices: EndpointSlice[], host = HOST): DataplaneServicePort[] =>
+    runToCompletion(follow.steps(slices, host));
   const first = slice('a', '1', '2');
   const second = slice('b', '2', '3');
   const before = at([first, second]);

@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { ClientHandler } from '#src/consensus/wire/client-links.ts';
 import { encodeTransactions } from '#src/consensus/store/codec.ts';
-import type { Operation, Transaction } from '#src/base/store/command.ts';
+import type { StoreOperation, Transaction } from '#src/base/store/command.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { CLIENT_GET, CLIENT_OPERATIONS_MAX, CLIENT_PROPOSE, openClientDoor } from '#src/node/store-clients.ts';
 import { Cluster, create, put } from '#test/consensus/replica/cluster.ts';
@@ -18,7 +18,7 @@ async function door(): Promise<{ cluster: Cluster; ask: (method: string, payload
   return { cluster, ask };
 }
 
-const only = (...operations: Operation[]): Transaction => ({ conditions: [], operations });
+const only = (...operations: StoreOperation[]): Transaction => ({ conditions: [], operations });
 
 test('a store client can propose transactions and read keys', async (t) => {
   const { ask } = await door();

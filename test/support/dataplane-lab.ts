@@ -15,7 +15,7 @@ import { findProgram, run } from '#src/drivers/system/commands.ts';
 import { createHostPorts } from '#src/drivers/host-ports/host-ports.ts';
 import { hostPortRuleset } from '#src/drivers/dataplane/host-port-rules.ts';
 import { removeNodeNetwork } from '#src/drivers/dataplane/leftovers.ts';
-import type { NodeNetwork, ServiceEndpoint, ServicePort } from '#src/base/ports/dataplane.ts';
+import type { DataplaneServicePort, NodeNetwork, ServiceEndpoint } from '#src/base/ports/dataplane.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 
 const quiet = createLog({ write: () => undefined });
@@ -84,7 +84,7 @@ async function askNobody(host: string, pid: number): Promise<string> {
 /**
  * Returns what happens to a connection to a Service when a reply arrives for which the kernel has no conntrack entry.
  */
-async function stray(service: ServicePort, from: number, to: number): Promise<string> {
+async function stray(service: DataplaneServicePort, from: number, to: number): Promise<string> {
   const conntrack = findProgram('conntrack');
   if (conntrack === undefined) return 'quiet';
   const strict = (isStrict: boolean): void =>
@@ -128,7 +128,7 @@ type Many = (url: string, pid?: number) => Promise<string[]>;
  * Returns which Pod answers at the Service's ClusterIP: at first, with more endpoints, without that Pod, and with it
  * again. `pods` is the prefix of the Pods' addresses.
  */
-async function affinity(service: ServicePort, many: Many, pid: number, pods = '10.210.0.'): Promise<string[]> {
+async function affinity(service: DataplaneServicePort, many: Many, pid: number, pods = '10.210.0.'): Promise<string[]> {
   const [clusterIp = ''] = service.clusterIps;
   const url = `http://${clusterIp.includes(':') ? `[${clusterIp}]` : clusterIp}/`;
   const sticky = { ...service, sessionAffinity: true, affinitySeconds: 600 };
@@ -155,7 +155,7 @@ const BALANCER = '198.51.100.50';
 
 /** Probes the traffic policy Local and external addresses, from a Pod in 10.210.0.0/25 and from an outside client. */
 async function policies(
-  service: ServicePort,
+  service: DataplaneServicePort,
   many: Many,
   pid: number,
   other: number,
@@ -173,7 +173,7 @@ async function policies(
   await run(inside[0], [inside[1], ip, 'address', 'add', '198.51.100.7/24', 'dev', 'eth0']);
   await run(inside[0], [inside[1], ip, 'link', 'set', 'eth0', 'up']);
   await run(inside[0], [inside[1], ip, 'route', 'add', 'default', 'via', '198.51.100.1']);
-  const local: ServicePort = {
+  const local: DataplaneServicePort = {
     ...service,
     externalIps: ['192.0.2.99', '192.0.2.98', BALANCER],
     restricted: { ips: ['192.0.2.98'], ranges: ['203.0.113.0/24', '10.210.0.0/16'] },
@@ -340,7 +340,7 @@ async function sharedMachine(outside: number): Promise<Record<string, string>> {
  * Probes which traffic is allowed with NetworkPolicies on both Pods. Traffic from the host and from a Pod to itself is
  * always allowed.
  */
-async function networkPolicies(service: ServicePort, a: number, b: number): Promise<Record<string, string>> {
+async function networkPolicies(service: DataplaneServicePort, a: number, b: number): Promise<Record<string, string>> {
   const direct = (ip: string): string => `http://${ip}:8080/`;
   const blocked = (url: string, pid: number): Promise<string> => ask(url, pid, 1, 700);
   await dataplane.applyServices([{ ...service, endpoints: [{ ip: '10.210.0.3', port: 8080 }] }]);
@@ -382,7 +382,7 @@ async function networkPolicies(service: ServicePort, a: number, b: number): Prom
 }
 
 /** Returns which Pod answers one UDP socket before and after its endpoint is replaced. */
-async function udpReplaced(service: ServicePort, first: string, second: string): Promise<string[]> {
+async function udpReplaced(service: DataplaneServicePort, first: string, second: string): Promise<string[]> {
   const udp = { ...service, id: 'default/udp:dns', protocol: 'UDP' as const };
   const client = createSocket(service.family === 6 ? 'udp6' : 'udp4');
   const askOnce = async (): Promise<string> => {
@@ -399,7 +399,12 @@ async function udpReplaced(service: ServicePort, first: string, second: string):
 }
 
 /** Probes the same network with IPv6, which is enabled while the Pods are running. */
-async function secondFamily(service: ServicePort, many: Many, a: number, b: number): Promise<Record<string, unknown>> {
+async function secondFamily(
+  service: DataplaneServicePort,
+  many: Many,
+  a: number,
+  b: number,
+): Promise<Record<string, unknown>> {
   const ipv6 = {
     podCidr: 'fd00:1::/120',
     nodeIp: 'fd00:1::1',
@@ -471,7 +476,7 @@ async function heard(from: number, by: number): Promise<string> {
  * Returns which backend a Pod reaches at a Service whose address another cluster on this host also uses, and at a node
  * port of that cluster. Then returns which backend the host reaches once that cluster is gone.
  */
-async function besideAnother(service: ServicePort, many: Many, pid: number): Promise<string[]> {
+async function besideAnother(service: DataplaneServicePort, many: Many, pid: number): Promise<string[]> {
   const other = (await createDataplane({ log: quiet })).dataplane;
   const pods = { podCidr: '10.212.0.0/24', nodeIp: '10.212.0.1', clusterPodCidr: '10.212.0.0/16' };
   await other.prepareNode({ ...network, ...pods, clusterId: 'lab00003' });

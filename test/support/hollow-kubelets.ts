@@ -8,7 +8,7 @@ import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { Pod, PodStatus } from '#src/api/objects/pod.ts';
 import { LEASES, PODS } from '#src/api/resources.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { Proposer, Operation, Transaction } from '#src/base/store/command.ts';
+import type { Proposer, StoreOperation, Transaction } from '#src/base/store/command.ts';
 import { decodeValue, splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { objectKey } from '#src/server/registry/keys.ts';
 import { assert } from '#src/base/fault.ts';
@@ -25,7 +25,7 @@ const POD = kindOf(PODS);
 const LEASE = kindOf(LEASES);
 
 /** Computes the write for an object, or returns undefined if the object has been replaced in the meantime. */
-type Change = (object: KubeObject) => Operation | undefined;
+type Change = (object: KubeObject) => StoreOperation | undefined;
 
 export class HollowKubelets {
   /** The number of Pods that are running and not being deleted. */
@@ -144,7 +144,7 @@ function isRunning(pod: Pod | undefined): boolean {
   return pod?.status?.phase === 'Running' && pod.metadata.deletionTimestamp === undefined;
 }
 
-function put(key: string, object: KubeObject & { spec?: object; status?: object }): Operation {
+function put(key: string, object: KubeObject & { spec?: object; status?: object }): StoreOperation {
   return { type: 'put', key, ...splitAroundRevision(object) };
 }
 

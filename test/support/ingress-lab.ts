@@ -12,7 +12,7 @@ import { createIngress } from '#src/network/ingress/ingress.ts';
 import type { ToProxy } from '#src/network/ingress/messages.ts';
 import { exchange, nothingHeld, tableIn } from '#src/network/ingress/parts.ts';
 import type { Route, Table } from '#src/network/ingress/route.ts';
-import type { Companions } from '#src/base/ports/companions.ts';
+import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
@@ -150,7 +150,7 @@ export async function ingressLab(pool: string[] = []) {
    */
   async function addNode(name: string, address: string, term?: number) {
     let lead: (term: number | undefined) => void = () => undefined;
-    const companions: Companions = {
+    const companions: HelperProcesses = {
       logFile: (file) => file,
       folder: (name) => name,
       start(_, on) {

@@ -1,7 +1,7 @@
 /** A log that keeps its lines in memory, for tests that read or ignore them. */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log, LogFields, LogLevel } from '#src/base/ports/log.ts';
-import { logOf } from '#src/base/log.ts';
+import { createLogFromWriter } from '#src/base/log.ts';
 import { createProblems } from '#src/base/problems.ts';
 
 export interface MemoryLog extends Log {
@@ -15,7 +15,7 @@ export function memoryLog(
   const lines: MemoryLog['lines'] = [];
   const log: MemoryLog = {
     lines,
-    ...logOf({
+    ...createLogFromWriter({
       write: (level, message, fields) => void lines.push({ level, message, fields }),
       scope: () => log,
       problems: createProblems(clock),

@@ -1,14 +1,14 @@
 /** A single in-memory replica without consensus: every proposal is applied at once, and every read is confirmed. */
-import type { Command, Proposer, Transaction, TransactionResult } from '#src/base/store/command.ts';
+import type { Proposer, StoreCommand, Transaction, TransactionResult } from '#src/base/store/command.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { Reader } from '#src/base/store/view.ts';
+import type { StoreReader } from '#src/base/store/view.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { createStore, type Store } from '#src/consensus/store/store.ts';
 
 export interface MemoryReplica {
   store: Store;
   proposer: Proposer;
-  reader: Reader;
+  reader: StoreReader;
   /** Sets the term of all later entries. */
   setTerm(term: number): void;
   /** Sets how long ago a quorum confirmed the state; undefined means never. */
@@ -39,7 +39,7 @@ export function memoryReplica({ keepsLog = true }: { keepsLog?: boolean } = {}):
   let interference: (() => Promise<unknown>) | undefined;
   const limits = { transactionsMax: Number.POSITIVE_INFINITY };
   const counts = { confirmed: 0, proposed: 0 };
-  const run = (command: Command): ReturnType<Store['apply']> => {
+  const run = (command: StoreCommand): ReturnType<Store['apply']> => {
     index += 1;
     const entry = { index, term, data: encodeCommand(command) };
     if (keepsLog) log.push(entry);
@@ -66,7 +66,7 @@ export function memoryReplica({ keepsLog = true }: { keepsLog?: boolean } = {}):
     },
   };
   let ageMs: number | undefined = 0;
-  const reader: Reader = {
+  const reader: StoreReader = {
     ageMs: () => ageMs,
     local: () => stale ?? store,
     confirm: async (freshness) => {

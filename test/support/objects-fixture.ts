@@ -16,7 +16,7 @@ import { commit, commitAll } from '#src/server/registry/commit.ts';
 import { listConverted, readConverted, watchConverted } from '#src/server/registry/conversion.ts';
 import { requireKind, type ServedKinds } from '#src/server/registry/served-kinds.ts';
 import type { RegistryCore } from '#src/server/registry/core.ts';
-import { Turns } from '#src/base/turns.ts';
+import { EventLoopTurnQueue } from '#src/base/turns.ts';
 import { WATCHES_A_TURN } from '#src/server/registry/watch.ts';
 import { inProcessClient } from '#src/server/registry/in-process-client.ts';
 import { objectKey } from '#src/server/registry/keys.ts';
@@ -59,7 +59,7 @@ export function objectsFixture(): ObjectsFixture {
   const random = createSimRandom(createPrng(1));
   const replica = memoryReplica();
   const { proposer, reader } = replica;
-  const parts = { decoded: new DecodedCache(), kinds: BUILT_IN, turns: new Turns(clock, WATCHES_A_TURN) };
+  const parts = { decoded: new DecodedCache(), kinds: BUILT_IN, turns: new EventLoopTurnQueue(clock, WATCHES_A_TURN) };
   const storeQuota = new StoreQuota({ clock, reader });
   const core = { storeQuota, clock, log, random, proposer, reader, ...parts } as unknown as RegistryCore;
   const run = async <T>(promise: Promise<T>): Promise<T> => await settle(world, promise);

@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { watchClock } from '#src/base/stored-time.ts';
+import { watchClockJumps } from '#src/base/stored-time.ts';
 import { openHistory } from '#src/telemetry/logs/store/history.ts';
 import { openObjects } from '#src/telemetry/objects/objects.ts';
 import { openSeriesStore } from '#src/telemetry/series/store.ts';
@@ -26,7 +26,7 @@ function machine(t: ExecutionContext) {
   t.teardown(() => rmSync(directory, { recursive: true }));
   const hand = byHand();
   hand.jump(Math.floor(Date.now() / DAY_MS) * DAY_MS);
-  const now = watchClock(hand.clock);
+  const now = watchClockJumps(hand.clock);
   hand.move(DAY_MS);
   return { ...hand, directory, now };
 }

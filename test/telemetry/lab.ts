@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
-import type { Companions } from '#src/base/ports/companions.ts';
+import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { ToTelemetry } from '#src/telemetry/messages.ts';
@@ -40,7 +40,7 @@ export function telemetryLab(
     t.teardown(() => rmSync(directory, { recursive: true, force: true }));
     let starts = 0;
     let kill = (): void => undefined;
-    const companions: Companions = {
+    const companions: HelperProcesses = {
       logFile: (name) => name,
       folder: (name) => name,
       start(_command, on) {

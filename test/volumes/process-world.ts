@@ -17,7 +17,7 @@ import { createPluginCalls } from '#src/drivers/plugins/calls.ts';
 import { createVolumeProcess } from '#src/drivers/volume-process.ts';
 import type { VolumeState } from '#src/volumes/process/control.ts';
 import { cleanUp, mountPoints } from '#src/volumes/process/device.ts';
-import type { Certificates } from '#src/base/ports/volume-network.ts';
+import type { VolumeTlsCredentials } from '#src/base/ports/volume-network.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { createProcessClient } from '#src/volumes/records/process-client.ts';
 import { createVolumeContent, type VolumeContent } from '#src/volumes/records/volume-content.ts';
@@ -249,10 +249,10 @@ export class VolumeNode {
 }
 
 /** Returns certificates for the given nodes, keyed by node name. */
-export async function certificatesOf(...names: string[]): Promise<Map<string, Certificates>> {
+export async function certificatesOf(...names: string[]): Promise<Map<string, VolumeTlsCredentials>> {
   const crypto = createCrypto();
   const authority = await crypto.createAuthority({ commonName: 'peers', validityDays: 1 });
-  const all = new Map<string, Certificates>();
+  const all = new Map<string, VolumeTlsCredentials>();
   for (const commonName of names) {
     const { publicKeyPem, privateKeyPem } = await crypto.generateKeyPair();
     const about = {
@@ -272,7 +272,7 @@ export class VolumeWorld {
   /** The temporary directory. Its name lets `reap` find the process that owns its mounts and devices. */
   readonly directory = mkdtempSync(join(tmpdir(), `${PREFIX}${process.pid}-`));
   readonly records = new Map<string, VolumeRecord>();
-  readonly certificates = new Map<string, Certificates>();
+  readonly certificates = new Map<string, VolumeTlsCredentials>();
   readonly nodes: VolumeNode[] = [];
   cluster = 'cluster';
   #revision = 100;

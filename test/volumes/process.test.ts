@@ -24,7 +24,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { connect, createServer } from 'node:tls';
 import { promisify } from 'node:util';
-import type { Piece } from '#src/base/ports/volume-process.ts';
+import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { endVolumeProcess } from '#src/drivers/volume-process.ts';
 import { cleanUp, trim } from '#src/volumes/process/device.ts';
 import { CopyFiles, reuse } from '#src/volumes/process/copy-files.ts';
@@ -448,7 +448,7 @@ real('a snapshot keeps its content while the volume changes, and new volumes can
     writeFileSync(join(path, 'b'), 'three');
     await sync(join(path, 'b'));
 
-    const sizeOf = async (content: AsyncIterable<Piece>): Promise<number> => {
+    const sizeOf = async (content: AsyncIterable<VolumeExtent>): Promise<number> => {
       let size = 0;
       for await (const piece of content) size += piece.bytes.length;
       return size;

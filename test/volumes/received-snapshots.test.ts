@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
-import type { Piece } from '#src/base/ports/volume-process.ts';
+import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { volumeDisk } from '#src/drivers/volume-disk.ts';
 import { ReceivedSnapshots } from '#src/volumes/process/received-snapshots.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
@@ -33,7 +33,7 @@ async function open(t: ExecutionContext) {
   return { folder, snapshots, receive };
 }
 
-async function applied(to: string, content: AsyncIterable<Piece>): Promise<string> {
+async function applied(to: string, content: AsyncIterable<VolumeExtent>): Promise<string> {
   const image = Buffer.concat(to.split('').map(regionOf));
   for await (const { offset, bytes } of content) image.set(bytes, offset);
   return [0, 1, 2, 3].map((region) => String.fromCharCode(image[region * MB + 5]! || 46)).join('');

@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
-import { FileError } from '#src/base/ports/home-file-system.ts';
+import { ErrnoError } from '#src/base/ports/home-file-system.ts';
 import { GRACE_MS, Home, SESSION_MS } from '#src/volumes/shared/home.ts';
 import { END, LockTable, type Lock } from '#src/volumes/shared/locks.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
@@ -138,7 +138,7 @@ function createHome(
     files: {
       answer({ operation, unique }) {
         done.push(`${operation} ${unique}`);
-        if (operation === OP.STATFS) throw new FileError(ERRNO.EIO);
+        if (operation === OP.STATFS) throw new ErrnoError(ERRNO.EIO);
         return Buffer.alloc(200);
       },
       retain: (node, count) => done.push(`retain ${node} ${count}`),

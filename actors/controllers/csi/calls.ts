@@ -28,7 +28,7 @@ import {
   REPLICATED_VOLUME_DRIVER,
 } from '#src/api/volume-binding.ts';
 import { SERVER_NODE_LABEL } from '#src/api/well-known.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { ControllerContext } from '../context.ts';
 import type { Informers } from '../informers.ts';
 import { type CsiSidecar, isLeftToSidecar, watchCsiSidecars } from './sidecars.ts';
@@ -136,7 +136,7 @@ export function isOwnAttachment({ metadata: { name = '', finalizers = [] } }: Vo
 
 /** Returns true if the driver has no capacity in the requested topology, by its gRPC status. */
 export function isResourceExhausted(error: unknown): boolean {
-  return messageOf(error).includes('rpc error: code = RESOURCE_EXHAUSTED');
+  return errorMessageOf(error).includes('rpc error: code = RESOURCE_EXHAUSTED');
 }
 
 export async function readCsiSecret(

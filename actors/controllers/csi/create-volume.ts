@@ -20,7 +20,7 @@ import {
   SELECTED_NODE_ANNOTATION,
 } from '#src/api/volume-binding.ts';
 import { PROVISIONED_BY_ANNOTATION } from '#src/api/well-known.ts';
-import { SCRATCH_VOLUME } from '#src/base/ports/volumes.ts';
+import { SCRATCH_VOLUME_PREFIX } from '#src/base/ports/volumes.ts';
 import type { ControllerContext } from '../context.ts';
 import { callDriver, readCsiSecret, capabilityOnNode } from './calls.ts';
 import { resolveVolumeContentSource } from './content-source.ts';
@@ -52,7 +52,7 @@ export async function provisionCsiVolume(
   const driver = storageClass.provisioner;
   // The volume's name is derived from the claim's uid, so that the driver recognises a retry.
   const isScratch = driver === REPLICATED_VOLUME_DRIVER && annotations?.[SCRATCH_ANNOTATION] === 'true';
-  const volumeName = `${isScratch ? SCRATCH_VOLUME : 'pvc-'}${uid}`;
+  const volumeName = `${isScratch ? SCRATCH_VOLUME_PREFIX : 'pvc-'}${uid}`;
   const parameters = storageClass.parameters ?? {};
   const given = (key: string): string | undefined => parameters[`${PREFIX}${key}`];
   const secretRef = (purpose: string): SecretReference | undefined => {

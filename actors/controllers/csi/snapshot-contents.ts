@@ -23,8 +23,8 @@ import {
 import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import { backoffMs } from '#src/base/backoff.ts';
-import { exactInteger } from '#src/base/exact-integers.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { parseExactInteger } from '#src/base/exact-integers.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { ControllerContext } from '../context.ts';
 import { findStoredObject } from '../find-stored.ts';
 import { callDriver, chooseCsiDriverNode, readCsiSecret } from './calls.ts';
@@ -194,7 +194,7 @@ async function callDriverForContent(
   } catch (error) {
     if (isApiError(error)) throw error;
     const [reason, message] = isEnding
-      ? ['SnapshotDeleteError', `Failed to delete snapshot: ${messageOf(error)}`]
+      ? ['SnapshotDeleteError', `Failed to delete snapshot: ${errorMessageOf(error)}`]
       : ['SnapshotCreationFailed', failureOf(content, error)];
     const subject = { ...content, apiVersion: `${SNAPSHOT_GROUP}/v1`, kind: 'VolumeSnapshotContent' };
     duty.context.recorder('csi-snapshotter').record(subject, { type: 'Warning', reason, message });
@@ -211,8 +211,8 @@ async function callDriverForContent(
 function failureOf({ spec }: VolumeSnapshotContent, error: unknown): string {
   const { volumeHandle, snapshotHandle } = spec.source;
   return volumeHandle === undefined
-    ? `Failed to check and update snapshot content: failed to get the snapshot ${snapshotHandle}: ${messageOf(error)}`
-    : `Failed to check and update snapshot content: failed to take snapshot of the volume ${volumeHandle}: ${messageOf(error)}`;
+    ? `Failed to check and update snapshot content: failed to get the snapshot ${snapshotHandle}: ${errorMessageOf(error)}`
+    : `Failed to check and update snapshot content: failed to take snapshot of the volume ${volumeHandle}: ${errorMessageOf(error)}`;
 }
 
 /** Creates or looks up the snapshot in the driver, and returns true if it is ready. */
@@ -226,7 +226,7 @@ async function takeSnapshot(duty: SnapshotStepContext, content: VolumeSnapshotCo
   const { seconds, nanos } = found.creationTime ?? { seconds: Math.floor(context.clock.wallMs() / 1000), nanos: 0 };
   const status = {
     snapshotHandle: found.snapshotId,
-    creationTime: exactInteger(String(BigInt(seconds) * 1_000_000_000n + BigInt(nanos))),
+    creationTime: parseExactInteger(String(BigInt(seconds) * 1_000_000_000n + BigInt(nanos))),
     readyToUse: found.readyToUse,
     restoreSize: found.sizeBytes,
     error: null,
@@ -266,7 +266,7 @@ async function create(duty: SnapshotStepContext, content: VolumeSnapshotContent,
 
 /** Returns true for a final gRPC error, after which the driver is no longer working on the request. */
 const isRefusal = (error: unknown): boolean =>
-  /rpc error: code = (?!ABORTED|CANCELLED|DEADLINE_EXCEEDED|UNAVAILABLE)/.test(messageOf(error));
+  /rpc error: code = (?!ABORTED|CANCELLED|DEADLINE_EXCEEDED|UNAVAILABLE)/.test(errorMessageOf(error));
 
 /** Looks up an existing snapshot in the driver. A driver that cannot list snapshots is assumed to have it. */
 async function find(

@@ -6,7 +6,7 @@ import type { ResourceClaim } from '#src/api/objects/devices.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Write, Client } from '#src/client/client.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { PodBinding } from '../binder.ts';
 import type { PodInfo } from '../pod-info.ts';
 import { writeUntilOutcomeKnown, type LeaderWriteContext } from '../sure-writes.ts';
@@ -79,7 +79,7 @@ export function createClaimWriter(setup: {
     const onDoubt = (error: unknown): void =>
       log.warn('nobody knows whether devices were put on record; their Pods wait until that is clear', {
         claims: [...users.keys()].slice(0, 10).join(', '),
-        error: messageOf(error),
+        error: errorMessageOf(error),
       });
     const attempt = async (isInDoubt: boolean): Promise<Map<PodInfo, Error>> => {
       const refused = await writeClaims(users, errand.term);
@@ -115,7 +115,7 @@ export function createClaimWriter(setup: {
   };
 }
 
-const refusal = (key: string, error: unknown): Error => new Error(`resourceclaim ${key}: ${messageOf(error)}`);
+const refusal = (key: string, error: unknown): Error => new Error(`resourceclaim ${key}: ${errorMessageOf(error)}`);
 
 /**
  * Builds the writes that add the protection finalizer to claims that lack it, so that they are not deleted while Pods

@@ -11,7 +11,7 @@
  *   if (!outcome.ok) return outcome.error.message; // also if the budget is spent: outcome.error.kind === 'budget'
  *   outcome.value; outcome.cost;                   // a CelValue (celToJson converts it) and the units spent
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { CelExpr } from './ast.ts';
 import { typeCheckCelExpression } from './check.ts';
 import { CelFailure } from './failure.ts';
@@ -89,7 +89,7 @@ export function compileCel(expression: string, options: CelCompileOptions): CelC
     expr = parseCelExpression(expression);
   } catch (error) {
     const at = error instanceof CelSyntaxProblem ? error.at : 0;
-    return { ok: false, errors: [errorAt(expression, at, messageOf(error))] };
+    return { ok: false, errors: [errorAt(expression, at, errorMessageOf(error))] };
   }
   const isStruct = options.isStruct ?? (() => false);
   const checked = typeCheckCelExpression(expr, {
@@ -136,7 +136,7 @@ function evaluate(
     return { ok: true, value: run(frame), cost: frame.cost };
   } catch (error) {
     // Other errors, such as a stack overflow, are bugs in the interpreter, but no expression may crash the server.
-    const failure = error instanceof CelFailure ? error : new CelFailure(`internal error: ${messageOf(error)}`);
+    const failure = error instanceof CelFailure ? error : new CelFailure(`internal error: ${errorMessageOf(error)}`);
     const place = errorAt(expression, failure.at ?? 0, failure.message);
     return { ok: false, error: { ...place, kind: failure.kind }, cost: frame.cost };
   }

@@ -1,5 +1,5 @@
 /** Converts between JSON and CEL values. Objects are wrapped, not copied, so that unread members cost nothing. */
-import { exactInteger } from '#src/base/exact-integers.ts';
+import { parseExactInteger } from '#src/base/exact-integers.ts';
 import { CelFailure } from './failure.ts';
 import type { CelCallContext } from './library.ts';
 import type { CelObjectType, CelType } from './types.ts';
@@ -14,7 +14,7 @@ import {
   type CelValue,
 } from './values.ts';
 import { formatCelDuration, formatCelTimestamp, parseCelDuration, parseCelTimestamp } from './time.ts';
-import { compileRegexp, RegexpProblem, type Regexp } from '#src/base/re2.ts';
+import { compileRegexp, RegexpError, type Regexp } from '#src/base/re2.ts';
 
 type Json = Record<string, unknown>;
 
@@ -131,9 +131,9 @@ class ObjectMap extends CelMap {
 /** The JSON form of a value. @throws CelFailure for a value without one (types, library values, unusual keys). */
 export function celToJson(value: CelValue): unknown {
   if (value === null || typeof value === 'string' || typeof value === 'boolean') return value;
-  if (typeof value === 'bigint') return exactInteger(String(value));
+  if (typeof value === 'bigint') return parseExactInteger(String(value));
   if (typeof value === 'number') return Number.isFinite(value) ? value : String(value);
-  if (value instanceof CelUint) return exactInteger(String(value.value));
+  if (value instanceof CelUint) return parseExactInteger(String(value.value));
   if (Array.isArray(value)) return value.map((item: CelValue) => celToJson(item));
   if (value instanceof Uint8Array) return btoa(Array.from(value, (byte) => String.fromCharCode(byte)).join(''));
   if (value instanceof CelDuration) return formatCelDuration(value);
@@ -157,7 +157,7 @@ function guarded<T>(pattern: string, use: (regexp: Regexp) => T): T {
   try {
     return use(compileRegexp(pattern));
   } catch (error) {
-    if (!(error instanceof RegexpProblem)) throw error;
+    if (!(error instanceof RegexpError)) throw error;
     throw new CelFailure(`error parsing regexp: ${error.message}: \`${pattern}\``);
   }
 }

@@ -2,7 +2,7 @@
  * Finds errors in the constants of a CEL expression. Kubernetes rejects them at compile time; otherwise they would only
  * surface during evaluation.
  */
-import { tryRegexp } from '#src/base/re2.ts';
+import { tryCompileRegexp } from '#src/base/re2.ts';
 import { type CelExpr, celExprChildren } from './ast.ts';
 import { parseCelExpression } from './parser.ts';
 import { tryParseDurationNanos } from './time.ts';
@@ -34,6 +34,6 @@ function problemOf(expr: CelExpr): string | undefined {
   if (expr.op !== 'call' || last?.op !== 'const' || typeof last.value !== 'string') return undefined;
   const isWrong =
     (expr.name === 'duration' && tryParseDurationNanos(last.value) === undefined) ||
-    (expr.name === 'matches' && tryRegexp(last.value) === undefined);
+    (expr.name === 'matches' && tryCompileRegexp(last.value) === undefined);
   return isWrong ? `invalid ${expr.name} argument ${JSON.stringify(last.value)}` : undefined;
 }

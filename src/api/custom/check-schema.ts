@@ -2,7 +2,7 @@
 import { deepCopy } from '#src/api/object.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { isRecord } from '#src/base/is-record.ts';
-import { tryRegexp } from '#src/base/re2.ts';
+import { tryCompileRegexp } from '#src/base/re2.ts';
 import { validateAgainstSchema } from './check-value.ts';
 import { SchemaPatternCache } from './patterns.ts';
 import { pruneUnknownFields } from './prune.ts';
@@ -262,7 +262,7 @@ function checkLimits({ causes, path }: Here, schema: JsonSchema): void {
       'uniqueItems cannot be set to true since the runtime complexity becomes quadratic',
     );
   }
-  if (schema.pattern !== undefined && tryRegexp(schema.pattern) === undefined) {
+  if (schema.pattern !== undefined && tryCompileRegexp(schema.pattern) === undefined) {
     causes.invalid(`${path}.pattern`, schema.pattern, 'must be a valid regular expression');
   }
   const raw = schema as Record<string, unknown>;

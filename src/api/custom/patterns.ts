@@ -1,5 +1,5 @@
 /** The `pattern` of a schema: a Go regular expression, which may match anywhere in the text unless it has anchors. */
-import { type Regexp, RegexpProblem, tryRegexp } from '#src/base/re2.ts';
+import { type Regexp, RegexpError, tryCompileRegexp } from '#src/base/re2.ts';
 
 /** Caches the compiled regular expressions of a schema's `pattern` keywords. */
 export class SchemaPatternCache {
@@ -7,11 +7,11 @@ export class SchemaPatternCache {
 
   /** A search that would take too long counts as no match. */
   matches(pattern: string, text: string): boolean {
-    if (!this.#compiled.has(pattern)) this.#compiled.set(pattern, tryRegexp(pattern));
+    if (!this.#compiled.has(pattern)) this.#compiled.set(pattern, tryCompileRegexp(pattern));
     try {
       return this.#compiled.get(pattern)?.test(text) ?? false;
     } catch (error) {
-      if (error instanceof RegexpProblem) return false;
+      if (error instanceof RegexpError) return false;
       throw error;
     }
   }

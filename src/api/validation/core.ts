@@ -2,7 +2,7 @@
  * Validation rules for ConfigMaps, Secrets, Nodes, Leases and Events. Source: Kubernetes 1.36
  * pkg/apis/{core,coordination}/validation.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
 import { deepEqual } from '../object.ts';
 import { configMapKeyErrors, labelValueErrors, qualifiedNameErrors } from '../names.ts';
@@ -98,7 +98,7 @@ function validateJsonObject(causes: ValidationCauses, field: string, base64: str
     const type = Array.isArray(value) ? 'array' : typeof value === 'boolean' ? 'bool' : typeof value;
     if (type !== 'object') problem = `json: cannot unmarshal ${type} into Go value of type map[string]interface {}`;
   } catch (error) {
-    problem = messageOf(error);
+    problem = errorMessageOf(error);
   }
   if (problem !== undefined) causes.invalid(field, REDACTED_SECRET_TEXT, problem);
 }

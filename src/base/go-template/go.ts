@@ -4,101 +4,106 @@
  */
 import { compileRegexp } from '#src/base/re2.ts';
 import {
-  contentOf,
-  floatText,
-  isList,
-  isMap,
-  isTruthy,
-  numberOf,
-  printed,
+  formatGoFloat,
+  formatTemplateValue,
+  isTemplateList,
+  isTemplateMap,
+  isTemplateTruthy,
+  padExponent,
   TemplateProblem,
-  twoDigits,
-  type Value,
+  type TemplateValue,
+  templateValueToNumber,
+  unwrapGoCollection,
 } from './values.ts';
 
 /** One sample in the result of a template's `query`. */
-export interface Found {
+export interface TemplateQuerySample {
   labels: Readonly<Record<string, string>>;
   value: number;
 }
 
 /** The context that functions get in addition to their arguments. */
-export interface Surroundings {
+export interface TemplateContext {
   nowMs: number;
   /** The external URL of Prometheus; '' if it is not set. */
   externalUrl: string;
-  query: (text: string) => readonly Found[];
+  query: (text: string) => readonly TemplateQuerySample[];
   /** Runs a named template that `define` has declared. */
-  run: (name: string, data: Value) => string;
+  run: (name: string, data: TemplateValue) => string;
 }
 
-export type Call = (around: Surroundings, ...values: Value[]) => Value;
-export type Functions = Readonly<Record<string, Call>>;
+export type TemplateFunction = (around: TemplateContext, ...values: TemplateValue[]) => TemplateValue;
+export type TemplateFunctions = Readonly<Record<string, TemplateFunction>>;
 
 /** Go's built-in template functions. `and` and `or` are implemented elsewhere, because they short-circuit. */
-export const GO: Functions = {
+export const GO_STANDARD_FUNCTIONS: TemplateFunctions = {
   // Go puts a space between two values if neither is a string.
   print: (_, ...values) =>
     values
       .map(
         (value, i) =>
-          (i > 0 && ![value, values[i - 1]].some((one) => typeof one === 'string') ? ' ' : '') + printed(value),
+          (i > 0 && ![value, values[i - 1]].some((one) => typeof one === 'string') ? ' ' : '') +
+          formatTemplateValue(value),
       )
       .join(''),
-  println: (_, ...values) => `${values.map((value) => printed(value)).join(' ')}\n`,
-  printf: (_, format, ...values) => sprintf(printed(format), values),
-  urlquery: (_, ...values) => queryEscaped(values.map((value) => printed(value)).join('')),
+  println: (_, ...values) => `${values.map((value) => formatTemplateValue(value)).join(' ')}\n`,
+  printf: (_, format, ...values) => sprintf(formatTemplateValue(format), values),
+  urlquery: (_, ...values) => goQueryEscape(values.map((value) => formatTemplateValue(value)).join('')),
   html: (_, ...values) =>
-    values.map((value) => printed(value).replaceAll(/[&<>"']/g, (one) => HTML[one] ?? one)).join(''),
+    values.map((value) => formatTemplateValue(value).replaceAll(/[&<>"']/g, (one) => HTML[one] ?? one)).join(''),
   len: (_, value) => {
-    const content = contentOf(value);
+    const content = unwrapGoCollection(value);
     if (typeof content === 'string') return BigInt(bytesOf(content).length);
-    if (isList(content)) return BigInt(content.length);
-    if (isMap(content)) return BigInt(Object.keys(content).length);
-    throw new TemplateProblem(`${printed(value)} has no length`);
+    if (isTemplateList(content)) return BigInt(content.length);
+    if (isTemplateMap(content)) return BigInt(Object.keys(content).length);
+    throw new TemplateProblem(`${formatTemplateValue(value)} has no length`);
   },
   index: (_, value, ...keys) => keys.reduce((one, key) => itemOf(one, key), value),
   slice: (_, value, from = 0n, to) => {
     const begin = Number(from);
     const end = to === undefined ? undefined : Number(to);
-    return typeof value === 'string' ? value.slice(begin, end) : listOf(value).slice(begin, end);
+    return typeof value === 'string' ? value.slice(begin, end) : requireTemplateList(value).slice(begin, end);
   },
-  not: (_, value) => !isTruthy(value),
-  eq: (_, first, ...others) => others.some((other) => compared(first, other) === 0),
-  ne: (_, a, b) => compared(a, b) !== 0,
-  lt: (_, a, b) => compared(a, b) < 0,
-  le: (_, a, b) => compared(a, b) <= 0,
-  gt: (_, a, b) => compared(a, b) > 0,
-  ge: (_, a, b) => compared(a, b) >= 0,
+  not: (_, value) => !isTemplateTruthy(value),
+  eq: (_, first, ...others) => others.some((other) => compareTemplateValues(first, other) === 0),
+  ne: (_, a, b) => compareTemplateValues(a, b) !== 0,
+  lt: (_, a, b) => compareTemplateValues(a, b) < 0,
+  le: (_, a, b) => compareTemplateValues(a, b) <= 0,
+  gt: (_, a, b) => compareTemplateValues(a, b) > 0,
+  ge: (_, a, b) => compareTemplateValues(a, b) >= 0,
 };
 
 const bytesOf = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 /** Compares two numbers or two strings. Unlike Go, it allows comparing an int with a float. */
-export function compared(a: Value, b: Value): number {
+export function compareTemplateValues(a: TemplateValue, b: TemplateValue): number {
   const isNumber = [a, b].some((one) => typeof one === 'number' || typeof one === 'bigint');
-  const [x, y] = isNumber ? [numberOf(a), numberOf(b)] : [printed(a), printed(b)];
+  const [x, y] = isNumber
+    ? [templateValueToNumber(a), templateValueToNumber(b)]
+    : [formatTemplateValue(a), formatTemplateValue(b)];
   return x < y ? -1 : x > y ? 1 : x === y ? 0 : Number.NaN;
 }
 
-export function listOf(value: Value): readonly Value[] {
-  if (isList(value)) return value;
-  throw new TemplateProblem(`${printed(value)} is no result of a query`);
+export function requireTemplateList(value: TemplateValue): readonly TemplateValue[] {
+  if (isTemplateList(value)) return value;
+  throw new TemplateProblem(`${formatTemplateValue(value)} is no result of a query`);
 }
 
 const HTML: Readonly<Record<string, string>> = { '&': '&amp;', '<': '&lt;', '>': '&gt;', '"': '&#34;', "'": '&#39;' };
 
-function itemOf(container: Value, key: Value): Value {
-  const value = contentOf(container);
-  if (isMap(value)) return Object.hasOwn(value, printed(key)) ? value[printed(key)] : '';
-  const items = typeof value === 'string' ? Array.from(bytesOf(value), BigInt) : listOf(value);
-  const at = numberOf(key);
-  if (!(at >= 0 && at < items.length)) throw new TemplateProblem(`there is no item ${printed(key)} of ${items.length}`);
+function itemOf(container: TemplateValue, key: TemplateValue): TemplateValue {
+  const value = unwrapGoCollection(container);
+  if (isTemplateMap(value))
+    return Object.hasOwn(value, formatTemplateValue(key)) ? value[formatTemplateValue(key)] : '';
+  const items = typeof value === 'string' ? Array.from(bytesOf(value), BigInt) : requireTemplateList(value);
+  const at = templateValueToNumber(key);
+  if (!(at >= 0 && at < items.length))
+    throw new TemplateProblem(`there is no item ${formatTemplateValue(key)} of ${items.length}`);
   return items[at];
 }
 
 /** Escapes a string for a URL query. Like Go, it writes a space as `+`. */
-export const queryEscaped = (text: string): string =>
+export const goQueryEscape = (text: string): string =>
   new URLSearchParams([['', text]]).toString().slice(1).replaceAll('*', '%2A');
 
 const WIDTH_MAX = 200;
@@ -106,7 +111,7 @@ const PLACES_MAX = 50;
 const DIRECTIVE = /%([-+ 0#]*)(\*|\d*)(?:\.(\d*))?(?:\[(\d+)\])?([a-zA-Z%])/g;
 
 /** Formats values by `%v %s %q %d %x %c %t %f %e %g %%` with flags, width and precision. */
-export function sprintf(format: string, values: readonly Value[]): string {
+export function sprintf(format: string, values: readonly TemplateValue[]): string {
   let at = 0;
   let isOrdered = false;
   const text = format.replaceAll(
@@ -146,7 +151,7 @@ const QUOTED: Readonly<Record<string, string>> = {
 };
 
 /** Quotes a string like Go's `%q`. */
-export function quoted(text: string): string {
+export function goQuote(text: string): string {
   const escaped = text.replaceAll(/["\\]|[^\p{L}\p{M}\p{N}\p{P}\p{S} ]/gu, (one) => {
     const code = one.codePointAt(0) ?? 0;
     const [letter, digits] = code < 0x80 ? ['x', 2] : code <= 0xffff ? ['u', 4] : ['U', 8];
@@ -155,11 +160,11 @@ export function quoted(text: string): string {
   return `"${escaped}"`;
 }
 
-const typeOf = (value: Value): string =>
+const typeOf = (value: TemplateValue): string =>
   ({ number: 'float64', bigint: 'int', boolean: 'bool', string: 'string' })[typeof value as 'number'] ?? 'value';
-const withType = (value: Value): string => `${typeOf(value)}=${printed(value)}`;
+const withType = (value: TemplateValue): string => `${typeOf(value)}=${formatTemplateValue(value)}`;
 
-function verbText(verb: string, value: Value, places: number | undefined, isMarked: boolean): string {
+function verbText(verb: string, value: TemplateValue, places: number | undefined, isMarked: boolean): string {
   const isFloat = typeof value === 'number';
   const isInteger = typeof value === 'bigint';
   const wrong = (): string => `%!${verb}(${withType(value)})`;
@@ -167,10 +172,12 @@ function verbText(verb: string, value: Value, places: number | undefined, isMark
     case 'v':
     case 's':
       if (verb === 's' && (isFloat || isInteger || typeof value === 'boolean')) return wrong();
-      if (isFloat && places !== undefined) return floatText(value, places);
-      return places === undefined || verb === 'v' ? printed(value) : [...printed(value)].slice(0, places).join('');
+      if (isFloat && places !== undefined) return formatGoFloat(value, places);
+      return places === undefined || verb === 'v'
+        ? formatTemplateValue(value)
+        : [...formatTemplateValue(value)].slice(0, places).join('');
     case 'q':
-      return isFloat ? wrong() : quoted(printed(value));
+      return isFloat ? wrong() : goQuote(formatTemplateValue(value));
     case 't':
       return typeof value === 'boolean' ? String(value) : wrong();
     case 'f':
@@ -188,7 +195,7 @@ function verbText(verb: string, value: Value, places: number | undefined, isMark
     case 'x':
     case 'X': {
       if (isFloat) return wrong();
-      const hex = isInteger ? value.toString(16) : bytesOf(printed(value)).toHex();
+      const hex = isInteger ? value.toString(16) : bytesOf(formatTemplateValue(value)).toHex();
       const marked = `${isMarked ? '0x' : ''}${hex}`;
       return verb === 'X' ? marked.toUpperCase() : marked;
     }
@@ -200,13 +207,13 @@ function verbText(verb: string, value: Value, places: number | undefined, isMark
 }
 
 function floatVerb(verb: string, value: number, places: number | undefined): string {
-  if (!Number.isFinite(numberOf(value))) return printed(value);
-  if (verb === 'g' || verb === 'G') return floatText(value, places);
-  return verb === 'e' || verb === 'E' ? twoDigits(value.toExponential(places ?? 6)) : value.toFixed(places ?? 6);
+  if (!Number.isFinite(templateValueToNumber(value))) return formatTemplateValue(value);
+  if (verb === 'g' || verb === 'G') return formatGoFloat(value, places);
+  return verb === 'e' || verb === 'E' ? padExponent(value.toExponential(places ?? 6)) : value.toFixed(places ?? 6);
 }
 
 /** Replaces each match of a pattern, expanding `$1`, `${1}` and `$$` as Go does. */
-export function replaced(pattern: string, replacement: string, text: string): string {
+export function goRegexpReplaceAll(pattern: string, replacement: string, text: string): string {
   const regexp = compileRegexp(pattern);
   let result = '';
   let at = 0;

@@ -3,22 +3,28 @@
  * are parse errors.
  * Source: text/template/parse of Go 1.25.
  */
-import type { Functions } from './go.ts';
+import type { TemplateFunctions } from './go.ts';
 import { unquote } from './quoted.ts';
-import { TemplateProblem, type Value } from './values.ts';
+import { TemplateProblem, type TemplateValue } from './values.ts';
 
-export type Node =
+export type TemplateNode =
   | { type: 'text'; text: string }
-  | { type: 'value'; value: Pipeline }
-  | { type: 'branch'; kind: 'if' | 'with' | 'range'; value: Pipeline; then: Node[]; otherwise: Node[] }
-  | { type: 'template'; name: string; value: Pipeline | undefined }
+  | { type: 'value'; value: TemplatePipeline }
+  | {
+      type: 'branch';
+      kind: 'if' | 'with' | 'range';
+      value: TemplatePipeline;
+      then: TemplateNode[];
+      otherwise: TemplateNode[];
+    }
+  | { type: 'template'; name: string; value: TemplatePipeline | undefined }
   | { type: 'break' | 'continue' };
 
-export interface Parsed {
-  nodes: Node[];
+export interface ParsedTemplate {
+  nodes: TemplateNode[];
   /** The named templates, keyed by name. */
-  defined: ReadonlyMap<string, Node[]>;
-  functions: Functions;
+  defined: ReadonlyMap<string, TemplateNode[]>;
+  functions: TemplateFunctions;
 }
 
 const DEPTH_MAX = 20;
@@ -27,13 +33,17 @@ const DEPTH_MAX = 20;
  * Parses a template. `variables` are those that are defined outside of all blocks. @throws `TemplateProblem` for a
  * syntax error.
  */
-export function parseTemplate(text: string, functions: Functions, variables: readonly string[] = []): Parsed {
+export function parseTemplate(
+  text: string,
+  functions: TemplateFunctions,
+  variables: readonly string[] = [],
+): ParsedTemplate {
   const reader = new Reader(partsOf(text), functions);
   return { nodes: reader.whole(variables), defined: reader.defined, functions };
 }
 
 /** Returns true if a definition has only white space and comments. In Go such a definition does not replace another. */
-export const isBlank = (nodes: readonly Node[]): boolean =>
+export const isBlankTemplate = (nodes: readonly TemplateNode[]): boolean =>
   nodes.every((node) => node.type === 'text' && node.text.trim() === '');
 
 interface Part {
@@ -77,32 +87,32 @@ interface Place {
 }
 
 class Reader {
-  readonly defined = new Map<string, Node[]>();
+  readonly defined = new Map<string, TemplateNode[]>();
   readonly #parts: readonly Part[];
-  readonly #functions: Functions;
+  readonly #functions: TemplateFunctions;
   #at = 0;
 
-  constructor(parts: readonly Part[], functions: Functions) {
+  constructor(parts: readonly Part[], functions: TemplateFunctions) {
     this.#parts = parts;
     this.#functions = functions;
   }
 
-  #read(text: string, known: Set<string>, isRange = false): Pipeline {
+  #read(text: string, known: Set<string>, isRange = false): TemplatePipeline {
     const isFunction = (name: string): boolean =>
       Object.hasOwn(this.#functions, name) || name === 'and' || name === 'or';
     return readPipeline(text, { known, isFunction, isRange });
   }
 
-  whole(variables: readonly string[]): Node[] {
+  whole(variables: readonly string[]): TemplateNode[] {
     const { nodes, end } = this.#until({ depth: 0, known: new Set(['$', ...variables]), isInRange: false });
     if (end !== '') throw new TemplateProblem(`'{{ ${end} }}' has no beginning`);
     return nodes;
   }
 
   /** Reads up to the `end` or `else` of the block. */
-  #until(place: Place): { nodes: Node[]; end: string } {
+  #until(place: Place): { nodes: TemplateNode[]; end: string } {
     if (place.depth > DEPTH_MAX) throw new TemplateProblem(`more than ${DEPTH_MAX} blocks inside each other`);
-    const nodes: Node[] = [];
+    const nodes: TemplateNode[] = [];
     for (let part = this.#parts[this.#at]; part !== undefined; part = this.#parts[this.#at]) {
       this.#at += 1;
       if (!part.isAction) {
@@ -118,7 +128,7 @@ class Reader {
     return { nodes, end: '' };
   }
 
-  #node(word: string, rest: string, place: Place): Node | undefined {
+  #node(word: string, rest: string, place: Place): TemplateNode | undefined {
     if (word === 'if' || word === 'with' || word === 'range') return this.#branch(word, rest, place);
     if (word === 'break' || word === 'continue') {
       if (!place.isInRange) throw new TemplateProblem(`'{{ ${word} }}' stands outside of range`);
@@ -136,10 +146,10 @@ class Reader {
   #define(word: string, name: string): void {
     const { nodes, end } = this.#until({ depth: 1, known: new Set(['$']), isInRange: false });
     if (end !== 'end') throw new TemplateProblem(`'{{ ${word} "${name}" }}' has no end`);
-    if (!isBlank(nodes) || !this.defined.has(name)) this.defined.set(name, nodes);
+    if (!isBlankTemplate(nodes) || !this.defined.has(name)) this.defined.set(name, nodes);
   }
 
-  #branch(kind: 'if' | 'with' | 'range', condition: string, outer: Place): Node {
+  #branch(kind: 'if' | 'with' | 'range', condition: string, outer: Place): TemplateNode {
     const known = new Set(outer.known);
     const value = this.#read(condition, known, kind === 'range');
     const place = { depth: outer.depth + 1, known, isInRange: outer.isInRange || kind === 'range' };
@@ -155,20 +165,20 @@ class Reader {
   }
 }
 
-export type Operand = (
-  | { type: 'constant'; value: Value }
+export type TemplateOperand = (
+  | { type: 'constant'; value: TemplateValue }
   | { type: 'dot' }
   | { type: 'variable'; name: string }
   | { type: 'call'; name: string }
-  | { type: 'pipeline'; pipeline: Pipeline }
+  | { type: 'pipeline'; pipeline: TemplatePipeline }
 ) & { /** The chain of fields that are read from the operand. */ fields: readonly string[] };
 
-export interface Pipeline {
+export interface TemplatePipeline {
   /** The variables that the pipeline assigns. In a `range`, the second is the item. */
   sets: readonly string[];
   /** False for `=`, which changes a variable of an outer block. */
   declares: boolean;
-  commands: readonly (readonly Operand[])[];
+  commands: readonly (readonly TemplateOperand[])[];
 }
 
 interface Reading {
@@ -193,7 +203,7 @@ const KINDS = ['text', 'letter', 'number', 'variable', 'set', 'word', 'field', '
  * Parses a pipeline such as `$free := query "up" | first | value`, in which each command gets the previous result as
  * its last argument. Variables that it declares are added to `known`. @throws `TemplateProblem`.
  */
-function readPipeline(text: string, reading: Reading): Pipeline {
+function readPipeline(text: string, reading: Reading): TemplatePipeline {
   const reader = new PipelineReader(tokensOf(text), text, reading);
   const pipeline = reader.pipeline(0);
   if (!reader.isDone) throw new TemplateProblem(`a parenthesis is wrong in '{{ ${text} }}'`);
@@ -234,18 +244,18 @@ class PipelineReader {
     return this.#tokens[this.#at + offset]?.text === mark && this.#tokens[this.#at + offset]?.kind !== 'text';
   }
 
-  pipeline(depth: number): Pipeline {
+  pipeline(depth: number): TemplatePipeline {
     if (depth > PIPELINE_DEPTH_MAX)
       throw new TemplateProblem(`more than ${PIPELINE_DEPTH_MAX} parentheses inside each other`);
     const { sets, declares } = this.#sets();
-    const commands: Operand[][] = [];
+    const commands: TemplateOperand[][] = [];
     do commands.push(this.#command(depth, commands.length > 0));
     while (this.#next('|') && (this.#at += 1) > 0);
     for (const name of sets) this.#reading.known.add(name);
     return { sets, declares, commands };
   }
 
-  #sets(): Pick<Pipeline, 'sets' | 'declares'> {
+  #sets(): Pick<TemplatePipeline, 'sets' | 'declares'> {
     const names: string[] = [];
     let at = this.#at;
     while (this.#tokens[at]?.kind === 'variable') {
@@ -266,8 +276,8 @@ class PipelineReader {
     if (!this.#reading.known.has(name)) throw new TemplateProblem(`there is no variable ${name}`);
   }
 
-  #command(depth: number, isLater: boolean): Operand[] {
-    const operands: Operand[] = [];
+  #command(depth: number, isLater: boolean): TemplateOperand[] {
+    const operands: TemplateOperand[] = [];
     while (!this.isDone && !this.#next('|') && !this.#next(')')) operands.push(this.#operand(depth));
     const [first] = operands;
     if (first === undefined) throw new TemplateProblem(`a command is missing in '{{ ${this.#text} }}'`);
@@ -277,7 +287,7 @@ class PipelineReader {
     return operands;
   }
 
-  #operand(depth: number): Operand {
+  #operand(depth: number): TemplateOperand {
     const token = this.#tokens[this.#at]!;
     this.#at += 1;
     const { kind, text } = token;
@@ -301,7 +311,7 @@ class PipelineReader {
     throw new TemplateProblem(`'${text}' is wrong in '{{ ${this.#text} }}'`);
   }
 
-  #word(text: string): Operand {
+  #word(text: string): TemplateOperand {
     if (text === 'true' || text === 'false') return { type: 'constant', value: text === 'true', fields: [] };
     if (text === 'nil') return { type: 'constant', value: undefined, fields: [] };
     if (!this.#reading.isFunction(text)) throw new TemplateProblem(`there is no function '${text}'`);
@@ -329,7 +339,7 @@ function textOf(literal: string): string {
   return found;
 }
 
-const numberOf = (text: string): Value => {
+const numberOf = (text: string): TemplateValue => {
   const plain = text.replaceAll('_', '');
   const [, sign, digits] = /^([+-]?)(\d+|0[xX][\da-fA-F]+)$/.exec(plain) ?? [];
   if (digits === undefined) return Number(plain);

@@ -1,61 +1,61 @@
 /** Executes parsed templates. Source: text/template of Go 1.25. */
-import type { Surroundings } from './go.ts';
-import type { Node, Parsed, Operand, Pipeline } from './parse.ts';
+import type { TemplateContext } from './go.ts';
+import type { TemplateNode, ParsedTemplate, TemplateOperand, TemplatePipeline } from './parse.ts';
 import {
-  contentOf,
-  isList,
-  isMap,
-  isTruthy,
-  numberOf,
-  printed,
-  Struct,
+  formatTemplateValue,
+  GoStruct,
+  isTemplateList,
+  isTemplateMap,
+  isTemplateTruthy,
   TemplateProblem,
-  type Value,
+  type TemplateValue,
+  templateValueToNumber,
+  unwrapGoCollection,
 } from './values.ts';
 
 /** The length at which the output of an alert rule's template is truncated. */
-export const TEXT_CHARACTERS_MAX = 16_384;
+export const TEMPLATE_OUTPUT_CHARACTERS_MAX = 16_384;
 
-export interface Manner {
+export interface TemplateRunOptions {
   charactersMax: number;
   /** The maximum depth of templates that call each other. */
   depthMax: number;
   /** The maximum number of actions executed for one template, since nested ranges could take too long. */
   stepsMax: number;
   /** Returns the value for a key that a map lacks. */
-  lacking: (map: object) => Value;
+  lacking: (map: object) => TemplateValue;
   /** The text printed for an action that has no value. */
   nothing: string;
   /** If true, reaching a limit is an error, and so is passing arguments to a field that is not a method. */
   isStrict?: boolean;
 }
 
-const OF_ALERTS: Manner = {
-  charactersMax: TEXT_CHARACTERS_MAX,
+const OF_ALERTS: TemplateRunOptions = {
+  charactersMax: TEMPLATE_OUTPUT_CHARACTERS_MAX,
   depthMax: 50,
   stepsMax: 10_000,
   lacking: () => '',
   nothing: '<no value>',
 };
 
-type Run = Omit<Surroundings, 'run'>;
+type Run = Omit<TemplateContext, 'run'>;
 interface Variable {
   name: string;
-  value: Value;
+  value: TemplateValue;
 }
 
 interface Scope {
-  dot: Value;
+  dot: TemplateValue;
   /** The variables in scope, innermost last. A block removes its own when it ends. */
   variables: Variable[];
 }
 
 /** Executes a template. @throws `TemplateProblem` for an evaluation error, and whatever `query` throws. */
 export function runTemplate(
-  parsed: Parsed,
+  parsed: ParsedTemplate,
   around: Run,
-  data: Value,
-  variables: Readonly<Record<string, Value>>,
+  data: TemplateValue,
+  variables: Readonly<Record<string, TemplateValue>>,
   manner = OF_ALERTS,
 ): string {
   const all = Object.entries({ ...variables, $: data }).map(([name, value]) => ({ name, value }));
@@ -64,21 +64,21 @@ export function runTemplate(
 }
 
 class Runner {
-  readonly #parsed: Parsed;
-  readonly #around: Surroundings;
-  readonly #manner: Manner;
+  readonly #parsed: ParsedTemplate;
+  readonly #around: TemplateContext;
+  readonly #manner: TemplateRunOptions;
   #depth = 0;
   #steps = 0;
   /** A pending `break` or `continue` of the enclosing range. */
   #jump: 'break' | 'continue' | undefined;
 
-  constructor(parsed: Parsed, around: Run, manner: Manner) {
+  constructor(parsed: ParsedTemplate, around: Run, manner: TemplateRunOptions) {
     this.#parsed = parsed;
     this.#manner = manner;
     this.#around = { ...around, run: (name, data) => this.#named(name, data) };
   }
 
-  text(nodes: readonly Node[], scope: Scope): string {
+  text(nodes: readonly TemplateNode[], scope: Scope): string {
     let text = '';
     const before = scope.variables.length;
     for (const node of nodes) {
@@ -103,13 +103,17 @@ class Runner {
     if (this.#steps > stepsMax) throw new TemplateProblem(`it takes more than ${stepsMax} steps`);
   }
 
-  #node(node: Node, scope: Scope): string {
+  #node(node: TemplateNode, scope: Scope): string {
     switch (node.type) {
       case 'text':
         return node.text;
       case 'value': {
         const value = this.#value(node.value, scope);
-        return node.value.sets.length > 0 ? '' : value === undefined ? this.#manner.nothing : printed(value);
+        return node.value.sets.length > 0
+          ? ''
+          : value === undefined
+            ? this.#manner.nothing
+            : formatTemplateValue(value);
       }
       case 'template':
         return this.#named(node.name, node.value && this.#value(node.value, scope));
@@ -121,7 +125,7 @@ class Runner {
     }
   }
 
-  #named(name: string, data: Value): string {
+  #named(name: string, data: TemplateValue): string {
     const nodes = this.#parsed.defined.get(name);
     if (nodes === undefined) throw new TemplateProblem(`there is no template '${name}'; define it in the same text`);
     this.#depth += 1;
@@ -132,12 +136,12 @@ class Runner {
     return text;
   }
 
-  #branch({ kind, value, then, otherwise }: Extract<Node, { type: 'branch' }>, scope: Scope): string {
+  #branch({ kind, value, then, otherwise }: Extract<TemplateNode, { type: 'branch' }>, scope: Scope): string {
     const before = scope.variables.length;
     const found = this.#value(kind === 'range' ? { ...value, sets: [] } : value, scope);
     let text = '';
     if (kind === 'range') text = this.#range(value.sets, found, { then, otherwise, scope });
-    else if (!isTruthy(found)) text = this.text(otherwise, scope);
+    else if (!isTemplateTruthy(found)) text = this.text(otherwise, scope);
     else text = this.text(then, kind === 'with' ? { ...scope, dot: found } : scope);
     scope.variables.length = before;
     return text;
@@ -145,8 +149,8 @@ class Runner {
 
   #range(
     names: readonly string[],
-    over: Value,
-    { then, otherwise, scope }: { then: readonly Node[]; otherwise: readonly Node[]; scope: Scope },
+    over: TemplateValue,
+    { then, otherwise, scope }: { then: readonly TemplateNode[]; otherwise: readonly TemplateNode[]; scope: Scope },
   ): string {
     const items = itemsOf(over, this.#manner.stepsMax + 1);
     if (items.length === 0) return this.text(otherwise, scope);
@@ -163,8 +167,8 @@ class Runner {
     return text;
   }
 
-  #value({ sets, declares, commands }: Pipeline, scope: Scope): Value {
-    let last: { value: Value } | undefined;
+  #value({ sets, declares, commands }: TemplatePipeline, scope: Scope): TemplateValue {
+    let last: { value: TemplateValue } | undefined;
     for (const command of commands) last = { value: this.#command(command, scope, last) };
     const value = last?.value;
     for (const name of sets) {
@@ -175,19 +179,26 @@ class Runner {
     return value;
   }
 
-  #command([first, ...rest]: readonly Operand[], scope: Scope, before: { value: Value } | undefined): Value {
+  #command(
+    [first, ...rest]: readonly TemplateOperand[],
+    scope: Scope,
+    before: { value: TemplateValue } | undefined,
+  ): TemplateValue {
     if (first === undefined) return undefined;
-    const given = (): Value[] => [...rest.map((one) => this.#operand(one, scope)), ...(before ? [before.value] : [])];
+    const given = (): TemplateValue[] => [
+      ...rest.map((one) => this.#operand(one, scope)),
+      ...(before ? [before.value] : []),
+    ];
     if (first.type !== 'call') return this.#operand(first, scope, given);
     if (first.name === 'and' || first.name === 'or') {
       // Evaluation stops at the first argument that decides the result.
-      let value: Value;
+      let value: TemplateValue;
       for (const one of [
         ...rest.map((own) => () => this.#operand(own, scope)),
         ...(before ? [() => before.value] : []),
       ]) {
         value = one();
-        if (isTruthy(value) === (first.name === 'or')) break;
+        if (isTemplateTruthy(value) === (first.name === 'or')) break;
       }
       return value;
     }
@@ -201,8 +212,8 @@ class Runner {
     }
   }
 
-  #operand(operand: Operand, scope: Scope, given: () => Value[] = () => []): Value {
-    let value: Value;
+  #operand(operand: TemplateOperand, scope: Scope, given: () => TemplateValue[] = () => []): TemplateValue {
+    let value: TemplateValue;
     if (operand.type === 'constant') value = operand.value;
     else if (operand.type === 'dot') value = scope.dot;
     else if (operand.type === 'variable') value = scope.variables.findLast(({ name }) => name === operand.name)?.value;
@@ -215,31 +226,33 @@ class Runner {
     return value;
   }
 
-  #field(value: Value, name: string, given: () => Value[]): Value {
-    const isMethod = value instanceof Struct && typeof value.fields[name] === 'function';
+  #field(value: TemplateValue, name: string, given: () => TemplateValue[]): TemplateValue {
+    const isMethod = value instanceof GoStruct && typeof value.fields[name] === 'function';
     if (this.#manner.isStrict && !isMethod && given().length > 0)
       throw new TemplateProblem(`${name} is not a method but has arguments`);
-    if (isMap(value)) return Object.hasOwn(value, name) ? value[name] : this.#manner.lacking(value);
-    if (value instanceof Struct && Object.hasOwn(value.fields, name)) {
+    if (isTemplateMap(value)) return Object.hasOwn(value, name) ? value[name] : this.#manner.lacking(value);
+    if (value instanceof GoStruct && Object.hasOwn(value.fields, name)) {
       const found = value.fields[name];
       return typeof found === 'function' ? found(...given()) : found;
     }
-    if (value instanceof Struct && isMap(value.content)) return this.#field(value.content, name, given);
+    if (value instanceof GoStruct && isTemplateMap(value.content)) return this.#field(value.content, name, given);
     const whole =
-      value instanceof Struct ? `the data; known: ${Object.keys(value.fields).join(', ')}` : `'${printed(value)}'`;
+      value instanceof GoStruct
+        ? `the data; known: ${Object.keys(value.fields).join(', ')}`
+        : `'${formatTemplateValue(value)}'`;
     throw new TemplateProblem(`can't evaluate field ${name} of ${whole}`);
   }
 }
 
-function itemsOf(value: Value, most: number): [Value, Value][] {
-  const over = contentOf(value);
-  if (isList(over)) return over.map((value, i) => [BigInt(i), value]);
+function itemsOf(value: TemplateValue, most: number): [TemplateValue, TemplateValue][] {
+  const over = unwrapGoCollection(value);
+  if (isTemplateList(over)) return over.map((value, i) => [BigInt(i), value]);
   // As in Go, a map is iterated in key order.
-  if (isMap(over))
+  if (isTemplateMap(over))
     return Object.keys(over)
       .toSorted()
       .map((key) => [key, over[key]]);
   if (over === undefined) return [];
-  if (typeof over !== 'bigint') throw new TemplateProblem(`range can't iterate over ${printed(over)}`);
-  return Array.from({ length: Math.min(numberOf(over), most) }, (_, i) => [BigInt(i), BigInt(i)]);
+  if (typeof over !== 'bigint') throw new TemplateProblem(`range can't iterate over ${formatTemplateValue(over)}`);
+  return Array.from({ length: Math.min(templateValueToNumber(over), most) }, (_, i) => [BigInt(i), BigInt(i)]);
 }

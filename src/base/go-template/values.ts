@@ -6,14 +6,14 @@
 export class TemplateProblem extends Error {}
 
 /** A Go struct with named fields and methods. Unlike a map, it has no other keys. */
-export class Struct {
-  readonly fields: Readonly<Record<string, Value | Method>>;
+export class GoStruct {
+  readonly fields: Readonly<Record<string, TemplateValue | GoMethod>>;
   readonly text: string;
   /** The underlying list or map, for a named Go collection type that has methods. */
-  readonly content: Value;
+  readonly content: TemplateValue;
 
   /** `text` is the struct's printed form. */
-  constructor(fields: Readonly<Record<string, Value | Method>>, text = '', content?: Value) {
+  constructor(fields: Readonly<Record<string, TemplateValue | GoMethod>>, text = '', content?: TemplateValue) {
     this.fields = fields;
     this.text = text;
     this.content = content;
@@ -21,39 +21,39 @@ export class Struct {
 }
 
 /** Unwraps a named collection type to its list or map. Other values are returned unchanged. */
-export const contentOf = (value: Value): Value =>
-  value instanceof Struct && value.content !== undefined ? value.content : value;
+export const unwrapGoCollection = (value: TemplateValue): TemplateValue =>
+  value instanceof GoStruct && value.content !== undefined ? value.content : value;
 
-export type Method = (...values: Value[]) => Value;
-export type Value =
+export type GoMethod = (...values: TemplateValue[]) => TemplateValue;
+export type TemplateValue =
   | string
   | number
   | bigint
   | boolean
   | undefined
-  | Struct
-  | readonly Value[]
-  | { readonly [name: string]: Value };
+  | GoStruct
+  | readonly TemplateValue[]
+  | { readonly [name: string]: TemplateValue };
 
-export const isList = (value: Value): value is readonly Value[] => Array.isArray(value);
-export const isMap = (value: Value): value is { readonly [name: string]: Value } =>
-  typeof value === 'object' && !isList(value) && !(value instanceof Struct);
+export const isTemplateList = (value: TemplateValue): value is readonly TemplateValue[] => Array.isArray(value);
+export const isTemplateMap = (value: TemplateValue): value is { readonly [name: string]: TemplateValue } =>
+  typeof value === 'object' && !isTemplateList(value) && !(value instanceof GoStruct);
 
-export function isTruthy(value: Value): boolean {
-  if (value instanceof Struct) return value.content === undefined || isTruthy(value.content);
-  if (isList(value)) return value.length > 0;
-  return isMap(value) ? Object.keys(value).length > 0 : Boolean(value);
+export function isTemplateTruthy(value: TemplateValue): boolean {
+  if (value instanceof GoStruct) return value.content === undefined || isTemplateTruthy(value.content);
+  if (isTemplateList(value)) return value.length > 0;
+  return isTemplateMap(value) ? Object.keys(value).length > 0 : Boolean(value);
 }
 
-export function printed(value: Value): string {
+export function formatTemplateValue(value: TemplateValue): string {
   if (value === undefined) return '<nil>';
-  if (typeof value === 'number') return floatText(value);
-  if (value instanceof Struct) return value.text;
-  if (isList(value)) return `[${value.map((one) => printed(one)).join(' ')}]`;
-  if (!isMap(value)) return String(value);
+  if (typeof value === 'number') return formatGoFloat(value);
+  if (value instanceof GoStruct) return value.text;
+  if (isTemplateList(value)) return `[${value.map((one) => formatTemplateValue(one)).join(' ')}]`;
+  if (!isTemplateMap(value)) return String(value);
   const pairs = Object.keys(value)
     .toSorted()
-    .map((name) => `${name}:${printed(value[name])}`);
+    .map((name) => `${name}:${formatTemplateValue(value[name])}`);
   return `map[${pairs.join(' ')}]`;
 }
 
@@ -61,7 +61,7 @@ export function printed(value: Value): string {
 const SHORTEST_EXPONENT = 6;
 
 /** Writes a float as `%v`, or with `%.Ng` when a precision is given. */
-export function floatText(value: number, precision?: number): string {
+export function formatGoFloat(value: number, precision?: number): string {
   if (!Number.isFinite(value)) return Number.isNaN(value) ? 'NaN' : value > 0 ? '+Inf' : '-Inf';
   if (value === 0) return Object.is(value, -0) ? '-0' : '0';
   const digits = precision === undefined ? undefined : Math.min(100, Math.max(1, precision));
@@ -69,11 +69,11 @@ export function floatText(value: number, precision?: number): string {
   const scientific = short.toExponential();
   const exponent = Number(scientific.slice(scientific.indexOf('e') + 1));
   if (exponent >= -4 && exponent < (digits ?? SHORTEST_EXPONENT)) return plain(short);
-  return twoDigits(scientific);
+  return padExponent(scientific);
 }
 
 /** Pads an exponent to at least two digits, as Go does. */
-export const twoDigits = (text: string): string => text.replace(/e([+-])(\d)$/, 'e$10$2');
+export const padExponent = (text: string): string => text.replace(/e([+-])(\d)$/, 'e$10$2');
 
 /** Formats a number without an exponent, since JavaScript switches to one for small numbers earlier than Go does. */
 const plain = (value: number): string =>
@@ -83,7 +83,7 @@ const plain = (value: number): string =>
  * Converts a value to a number as Prometheus' template functions do, which also accept strings. @throws
  * `TemplateProblem`.
  */
-export function numberOf(value: Value): number {
+export function templateValueToNumber(value: TemplateValue): number {
   if (typeof value === 'number') return value;
   if (typeof value === 'bigint') return Number(value);
   if (typeof value === 'string') {
@@ -93,5 +93,5 @@ export function numberOf(value: Value): number {
     const number = Number(value);
     if (!Number.isNaN(number) && value.trim() === value && value !== '') return number;
   }
-  throw new TemplateProblem(`'${printed(value)}' is no number`);
+  throw new TemplateProblem(`'${formatTemplateValue(value)}' is no number`);
 }

@@ -2,7 +2,7 @@
  * The port for a certificate authority that speaks ACME (RFC 8555) and validates a name with an HTTP request to it
  * (HTTP-01). Every step identifies the order by its URL, so that another node can continue where one has stopped.
  * Faults: ACME_REFUSED if the authority rejects the request, so that a retry is pointless. ACME_UNREACHABLE if it may
- * respond later; `askedToWaitMs` returns the delay, if the authority gave one.
+ * respond later; `acmeRetryAfterMs` returns the delay, if the authority gave one.
  */
 
 export interface AcmeSettings {
@@ -54,7 +54,7 @@ export interface AcmeRenewal {
 }
 
 /** The delay that a busy authority asked for before a retry; 0 if it gave none. */
-export function askedToWaitMs(error: unknown): number {
+export function acmeRetryAfterMs(error: unknown): number {
   const cause = error instanceof Error ? error.cause : undefined;
   const found = typeof cause === 'object' && cause !== null && 'againMs' in cause ? Number(cause.againMs) : 0;
   return Number.isFinite(found) ? found : 0;

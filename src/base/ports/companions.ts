@@ -3,20 +3,20 @@
  * that, for example, a proxy for users' traffic never shares an event loop with consensus, the API or the kubelet. Such
  * a process exits when its node does.
  */
-import type { Connection } from './http.ts';
+import type { AcceptedConnection } from './http.ts';
 
-export interface Companion {
+export interface HelperProcess {
   /**
    * Sends a message, and optionally hands over a connection with it. Messages arrive in order, but an exiting process
    * may miss the last ones.
    */
-  send(message: object, connection?: Connection): void;
+  send(message: object, connection?: AcceptedConnection): void;
   /** Asks the process to exit. It may finish requests in progress, and `ended` is not called. */
   end(): void;
 }
 
 /** The resource options of a helper process. By default it runs with the same settings as the node. */
-export interface CompanionNeeds {
+export interface HelperProcessOptions {
   /** The process's working directory, next to the node's data. */
   folder?: string;
   /** The heap limit in MB. The process crashes if it needs more. */
@@ -36,13 +36,13 @@ export interface CompanionNeeds {
   hasBytes?: boolean;
 }
 
-export interface Companions {
+export interface HelperProcesses {
   /** Starts a helper process with a subcommand of this program. `ended` is called once, with its last output. */
   start(
     command: string,
     on: { message: (message: unknown) => void; ended: (why: string) => void },
-    needs?: CompanionNeeds,
-  ): Companion;
+    needs?: HelperProcessOptions,
+  ): HelperProcess;
   /** Returns the path at which a helper process may write its own log. */
   logFile(name: string): string;
   /** Returns the absolute path of the working directory that a helper process with this `folder` gets. */

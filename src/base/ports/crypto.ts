@@ -7,7 +7,7 @@ export interface KeyPair {
   publicKeyPem: string;
 }
 
-export interface Authority {
+export interface CertificateAuthority {
   certificatePem: string;
   privateKeyPem: string;
 }
@@ -28,14 +28,14 @@ export interface CertificateSpec {
 }
 
 /** The parameters for signing a PKCS #10 request, from which the subject, alternative names and key are taken. */
-export interface RequestSpec {
+export interface CertificateRequestSpec {
   requestPem: string;
   /** The key usages, by their Kubernetes names: digital signature, key encipherment, client auth, server auth. */
   usages: readonly string[];
   validityMs: number;
 }
 
-export interface CertificateFacts {
+export interface CertificateInfo {
   readonly commonName: string;
   readonly organizations: readonly string[];
   readonly dnsNames: readonly string[];
@@ -48,7 +48,7 @@ export interface CertificateFacts {
 }
 
 /** A P-256 public key with the fields of a JSON Web Key (RFC 7518 §6.2). */
-export interface PublicKeyFacts {
+export interface PublicKeyInfo {
   /** SHA-256 of the DER form, base64url: what Kubernetes writes as `kid`. */
   keyId: string;
   /** The coordinates of the key's point, in base64url. */
@@ -57,31 +57,35 @@ export interface PublicKeyFacts {
 }
 
 export interface Crypto {
-  createAuthority(spec: { commonName: string; validityDays: number; backdatedDays?: number }): Promise<Authority>;
+  createAuthority(spec: {
+    commonName: string;
+    validityDays: number;
+    backdatedDays?: number;
+  }): Promise<CertificateAuthority>;
   /**
    * Reissues an authority's certificate with the same name and key and a later expiry, so that everything it has signed
    * stays valid.
    */
-  extendAuthority(authority: Authority, validityDays: number): Promise<Authority>;
+  extendAuthority(authority: CertificateAuthority, validityDays: number): Promise<CertificateAuthority>;
   /**
    * Cross-signs another authority. A server that presents the result after its own certificate is also trusted by
    * clients that know only `authority`. Faults: CERTIFICATE_INVALID.
    */
-  crossSign(authority: Authority, certificatePem: string): Promise<string>;
+  crossSign(authority: CertificateAuthority, certificatePem: string): Promise<string>;
   generateKeyPair(): Promise<KeyPair>;
   /**
    * Generates a key pair for users' tools: RSA with 2048 bits and the private key in PKCS #1, as kubeadm writes it.
    * fabric8 (Java) reads EC keys only with an extra library, and none in PKCS #8.
    */
   generateToolKeyPair(): Promise<KeyPair>;
-  issueCertificate(authority: Authority, spec: CertificateSpec): Promise<string>;
+  issueCertificate(authority: CertificateAuthority, spec: CertificateSpec): Promise<string>;
   /**
    * Signs a certificate request. Faults: CERTIFICATE_INVALID, including when the request is not signed with its own
    * key.
    */
-  signRequest(authority: Authority, spec: RequestSpec): Promise<string>;
+  signRequest(authority: CertificateAuthority, spec: CertificateRequestSpec): Promise<string>;
   /** Parses a certificate. Faults: CERTIFICATE_INVALID. */
-  describeCertificate(pem: string): CertificateFacts;
+  describeCertificate(pem: string): CertificateInfo;
   /** Returns true if the private key matches the certificate. Unparsable input yields false. */
   holdsKey(certificatePem: string, privateKeyPem: string): boolean;
   /** Returns true if an authority in `authorityPem`, which may hold several, signed `pem`, and both are valid at `atMs`. */
@@ -111,7 +115,7 @@ export interface Crypto {
    */
   agree(privateKeyPem: string, certificatePem: string): Uint8Array;
   /** Parses a public key. Faults: CERTIFICATE_INVALID. */
-  describePublicKey(pem: string): PublicKeyFacts;
+  describePublicKey(pem: string): PublicKeyInfo;
   sha256(bytes: Uint8Array): Uint8Array;
   /** Compares two byte arrays in constant time. */
   equal(a: Uint8Array, b: Uint8Array): boolean;

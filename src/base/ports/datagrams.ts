@@ -3,12 +3,12 @@
  * Real: drivers/datagrams/datagrams.ts; simulated: sim/transport.ts.
  */
 
-export type DatagramWay = 'udp' | 'tcp';
+export type DatagramTransport = 'udp' | 'tcp';
 
 export interface DatagramClient {
   /** The client's address, without its port. */
   address: string;
-  way: DatagramWay;
+  way: DatagramTransport;
 }
 
 export interface DatagramServer {
@@ -44,7 +44,7 @@ export interface Datagrams {
    */
   ask(options: {
     target: DatagramTarget;
-    way: DatagramWay;
+    way: DatagramTransport;
     message: Uint8Array;
     accept: (reply: Uint8Array) => boolean;
     timeoutMs: number;

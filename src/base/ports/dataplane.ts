@@ -78,10 +78,10 @@ export interface ServiceEndpoint {
   port: number;
   node?: string;
   /** The location of the endpoint's Pod, if it runs on another machine. */
-  away?: PodPlace;
+  away?: RemotePodRef;
 }
 
-export interface PodPlace {
+export interface RemotePodRef {
   node: string;
   namespace: string;
   pod: string;
@@ -92,7 +92,7 @@ export interface PodPlace {
  * A connection to a port of a Pod, over the links between nodes. `read` resolves with undefined at the end, and rejects when the
  * connection broke.
  */
-export interface CarriedStream {
+export interface RemotePodStream {
   write(chunk: Uint8Array): Promise<void>;
   end(): void;
   cancel(reason: string): void;
@@ -100,9 +100,9 @@ export interface CarriedStream {
   onClose(handle: () => void): void;
 }
 
-export type Carrier = (place: PodPlace, port: number) => Promise<CarriedStream>;
+export type RemotePodDialer = (place: RemotePodRef, port: number) => Promise<RemotePodStream>;
 
-export interface ServicePort {
+export interface DataplaneServicePort {
   /** The Service port as namespace/name:port, for messages. */
   id: string;
   protocol: 'TCP' | 'UDP' | 'SCTP';
@@ -133,7 +133,7 @@ export interface ServicePort {
 }
 
 /** A load balancer health check, which reports at `port` how many endpoints of a Service this machine has. */
-export interface HealthCheck {
+export interface LoadBalancerHealthCheck {
   port: number;
   namespace: string;
   name: string;
@@ -143,13 +143,13 @@ export interface HealthCheck {
 /**
  * The peers with which a Pod may exchange packets. A direction without rules is open; a direction with an empty list is closed.
  */
-export interface PodPolicy {
+export interface PodNetworkPolicy {
   ip: string;
-  ingress?: readonly PolicyRule[];
-  egress?: readonly PolicyRule[];
+  ingress?: readonly DataplanePolicyRule[];
+  egress?: readonly DataplanePolicyRule[];
 }
 
-export interface PolicyRule {
+export interface DataplanePolicyRule {
   /** namespace/name of the NetworkPolicy. */
   policy: string;
   /** The allowed peers; any peer if absent. */
@@ -167,7 +167,7 @@ export interface PolicyPort {
 }
 
 /** The data plane owner's inputs other than the Services. */
-export interface ServiceSurroundings {
+export interface ServiceRuleContext {
   /** The ranges of this machine's nodes; each gets a Service for its self-test. */
   podCidrs: readonly string[];
   /** True if the cluster has NetworkPolicies, which a userspace proxy would bypass. */
@@ -183,7 +183,7 @@ export interface NetworkTest {
   dns?: { server: string; name: string } | undefined;
 }
 
-export interface TestResult {
+export interface NetworkCheckResult {
   /** The test's result. `pending` means that it cannot run yet, and is retried soon. */
   result: 'passed' | 'failed' | 'pending' | 'not measured';
   /** A description of what was tried and what happened, or of why it was not tried. */
@@ -191,18 +191,18 @@ export interface TestResult {
 }
 
 export interface NetworkTestResults {
-  services: TestResult;
-  dns: TestResult;
+  services: NetworkCheckResult;
+  dns: NetworkCheckResult;
 }
 
 /** The test packets that came back from another machine: `none`, only `small` ones, or `full`-size ones too. */
-export type Echo = 'none' | 'small' | 'full';
+export type RouteEchoResult = 'none' | 'small' | 'full';
 
-export interface Crossing {
+export interface RouteTestResult {
   /** The result over the route that Pods use. */
-  echo: Echo;
+  echo: RouteEchoResult;
   /** The result over the alternative route; absent unless the route has `triesOtherWay`. */
-  otherWay?: Echo;
+  otherWay?: RouteEchoResult;
   /** The size of a full IP packet on the route. */
   bytes: number;
 }
@@ -226,7 +226,7 @@ export interface Dataplane {
    * Sets the carrier for connections to Pods of other machines. Returns true if those Pods are reachable only through
    * it.
    */
-  useCarrier(carrier: Carrier): boolean;
+  useCarrier(carrier: RemotePodDialer): boolean;
   /** Connects a Pod to the network; each node does this for its own Pods. Idempotent. */
   attachPod(attachment: PodAttachment): Promise<void>;
   detachPod(podUid: string): Promise<void>;
@@ -234,7 +234,11 @@ export interface Dataplane {
    * Replaces all Service rules atomically; only the owner calls it. `nodeIps` are the addresses of this machine's
    * nodes, at which node ports are served too.
    */
-  applyServices(services: ServicePort[], nodeIps?: readonly string[], around?: ServiceSurroundings): Promise<void>;
+  applyServices(
+    services: DataplaneServicePort[],
+    nodeIps?: readonly string[],
+    around?: ServiceRuleContext,
+  ): Promise<void>;
   /** Tries a Service address and DNS by the path that Pods use; each node calls it. Rejects when the test itself cannot run. */
   selfTest(request: NetworkTest): Promise<NetworkTestResults>;
   /**
@@ -242,7 +246,7 @@ export interface Dataplane {
    * from then on. Each node calls it. The results are in the order of the routes. Absent where Pods have no routes.
    * Rejects if the test cannot run.
    */
-  cross?(routes: readonly PodRoute[]): Promise<Crossing[]>;
+  cross?(routes: readonly PodRoute[]): Promise<RouteTestResult[]>;
   /**
    * Replaces the routes to the Pods of all other machines; only the owner calls it. It is cheap when nothing differs.
    */
@@ -253,9 +257,9 @@ export interface Dataplane {
    */
   announce(ips: readonly string[]): Promise<void>;
   /** Serve these health checks to load balancers; only the owner calls it. */
-  applyHealthChecks(checks: readonly HealthCheck[]): Promise<void>;
+  applyHealthChecks(checks: readonly LoadBalancerHealthCheck[]): Promise<void>;
   /** Replace all policies for the Pods of this node. Each node calls it for its own Pods. */
-  applyPolicies(policies: readonly PodPolicy[]): Promise<void>;
+  applyPolicies(policies: readonly PodNetworkPolicy[]): Promise<void>;
   /** Give up ownership and listeners; rules of a routed data plane stay for the next owner. */
   release(): Promise<void>;
   /** Removes everything that this cluster created (veths, tables, addresses), on a clean `down`. */

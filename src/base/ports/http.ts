@@ -6,7 +6,7 @@
 export type HttpHeaders = Record<string, string>;
 
 /** The separator between the values of a repeated impersonation header. No value can contain it. */
-export const REPEATED = '\n';
+export const REPEATED_HEADER_SEPARATOR = '\n';
 
 export interface HttpClientIdentity {
   commonName: string;
@@ -44,7 +44,7 @@ export interface HttpRequest {
   url: string;
   /**
    * The headers, keyed by lower-case name. The values of a repeated header are joined by a comma, and those of an
-   * impersonation header by `REPEATED`.
+   * impersonation header by `REPEATED_HEADER_SEPARATOR`.
    */
   headers: HttpHeaders;
   /** The HTTP version: '1.1' or '2'. */
@@ -122,7 +122,7 @@ export interface RawStream {
 }
 
 /** An opaque handle for a new connection from which nothing has been read. Only drivers inspect it. */
-export type Connection = object;
+export type AcceptedConnection = object;
 
 /**
  * Helper processes that serve a server's connections, and forward to it the requests that they do not handle
@@ -130,7 +130,7 @@ export type Connection = object;
  */
 export interface HttpHelpers {
   /** Offers a connection to the helper processes, and returns true if one accepts it. */
-  take(connection: Connection): boolean;
+  take(connection: AcceptedConnection): boolean;
   /** The folder in which the helper processes find this server. Only its owner can open it. */
   folder: string;
 }
@@ -141,7 +141,7 @@ export interface HttpServer {
   /**
    * Serves a connection that another process has accepted. Absent if this driver's connections cannot be handed over.
    */
-  take?(connection: Connection): void;
+  take?(connection: AcceptedConnection): void;
   /**
    * Switches to other certificates for new connections. Connections of clients that are no longer trusted are closed;
    * others continue.
@@ -165,7 +165,7 @@ export interface HttpServeOptions extends HttpServerIdentity {
  * Forwards requests from a helper process to the server that gave it their connections. The client's identity,
  * certificate and address are preserved.
  */
-export interface Passage {
+export interface HelperRequestForwarder {
   request(request: HttpRequest, response: HttpResponse): void;
   upgrade(upgrade: HttpUpgrade): void;
 }
@@ -211,7 +211,7 @@ export interface HttpOpenOptions extends Omit<HttpFetchOptions, 'body' | 'bodyBy
 }
 
 /** A response whose body is streamed. */
-export interface HttpAnswer {
+export interface HttpStreamingResponse {
   status: number;
   headers: HttpHeaders;
   /** Reads the next chunk; undefined at the end. A slow reader slows the server down. Faults: HTTP_UNREACHABLE. */
@@ -234,7 +234,7 @@ export interface Http {
    * Sends a request, and resolves when the response headers arrive; `timeoutMs` applies only until then. Faults: those
    * of `fetch`.
    */
-  open(options: HttpOpenOptions): Promise<HttpAnswer>;
+  open(options: HttpOpenOptions): Promise<HttpStreamingResponse>;
 }
 
 /**

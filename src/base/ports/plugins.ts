@@ -26,23 +26,23 @@ export interface Plugins {
    * Starts a streaming call, which continues until the returned function or the plug-in ends it. Absent if streaming
    * calls are not supported.
    */
-  follow?(plugin: PluginInfo, method: string, followed: Followed): () => void;
+  follow?(plugin: PluginInfo, method: string, followed: PluginStreamHandlers): () => void;
   /**
    * Serves these gRPC methods on a socket in the plug-in folder until the returned function is called. Other sockets in
    * the socket's directory are removed.
    */
-  answer?(path: string, answers: PluginAnswers): () => void;
+  answer?(path: string, answers: PluginMethodHandlers): () => void;
   readonly folder: PluginFolder;
 }
 
-export interface Followed {
+export interface PluginStreamHandlers {
   heard: (message: object) => void;
   /** Called when the other side has ended the call. */
   ended: (why: Error) => void;
 }
 
 /** Handlers by service, such as `v1beta1.Registration`, and method. */
-export type PluginAnswers = Record<string, Record<string, (request: object) => Promise<object>>>;
+export type PluginMethodHandlers = Record<string, Record<string, (request: object) => Promise<object>>>;
 
 /** The folder that a node shares with its plug-ins. Paths here are relative to it. */
 export interface PluginFolder {

@@ -8,13 +8,13 @@ export interface PolicyEngine {
   answer(question: unknown): unknown;
 }
 
-export interface EngineModule {
+export interface PolicyEngineModule {
   /** The URL of a module that exports `createEngine`. */
   readonly url: string;
   readonly createEngine: (policy: unknown) => PolicyEngine;
 }
 
-export interface PolicyRun {
+export interface RunningPolicy {
   /**
    * Sends a request to the policy; requests are handled one after another. Rejects if the policy cannot be loaded,
    * throws or is stopped.
@@ -24,9 +24,9 @@ export interface PolicyRun {
   stop(): void;
 }
 
-export interface Policies {
+export interface PolicyRunner {
   /** Returns a string that changes when the file does. Rejects if the file does not exist. */
   fingerprint(file: string): Promise<string>;
   /** Runs the file's default export in an engine of its own. */
-  open(file: string, engine: EngineModule): PolicyRun;
+  open(file: string, engine: PolicyEngineModule): RunningPolicy;
 }

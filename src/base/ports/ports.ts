@@ -7,13 +7,13 @@
  */
 import type { Acme } from './acme.ts';
 import type { Datagrams } from './datagrams.ts';
-import type { Policies } from './policies.ts';
+import type { PolicyRunner } from './policies.ts';
 import type { Prober } from './prober.ts';
 import type { Clock } from './clock.ts';
 import type { Log } from './log.ts';
 import type { Random } from './random.ts';
-import type { Companions } from './companions.ts';
-import type { LastingRelay, Relay } from './relay.ts';
+import type { HelperProcesses } from './companions.ts';
+import type { LastingRelay, TcpRelay } from './relay.ts';
 import type { ContainerLogs, Runtime } from './runtime.ts';
 import type { Crypto } from './crypto.ts';
 import type { Transport } from './transport.ts';
@@ -44,17 +44,17 @@ export interface Ports {
   /** Direct access to container logs. If absent, they are available only through the API. */
   containerLogs?: ContainerLogs;
   /** The helper process port. If absent, the node cannot run helper processes, and does not serve Ingresses. */
-  companions?: Companions;
+  companions?: HelperProcesses;
   /** The volume process. If absent, this node stores no replicated volumes. */
   volumeProcess?: VolumeProcess;
   /** The ACME client. If absent, this node requests no certificates. */
   acme?: Acme;
   /** The TCP relay. If absent, an agent does not accept API requests on this node. */
-  relay?: Relay;
+  relay?: TcpRelay;
   /** Absent: an agent does not take Ingress traffic here. */
   lastingRelay?: LastingRelay;
   /** The port for OpenID signing keys. If absent, this node cannot verify tokens of OpenID issuers. */
   webKeys?: WebKeys;
   /** The runner for user policies. If absent, this node cannot run them. */
-  policies?: Policies;
+  policies?: PolicyRunner;
 }

@@ -19,12 +19,12 @@ export type ProbeTarget =
   | { type: 'grpc'; host: string; port: number; service: string };
 
 /** The result of a probe. `status` is the HTTP status code after redirects within the host. */
-export interface ProbeAnswer {
+export interface ProbeResponse {
   status?: number;
   body?: string;
 }
 
 export interface Prober {
   /** Resolves if the server was reached. Rejects with the message that Kubernetes' Events use. */
-  probe(target: ProbeTarget, timeoutMs: number): Promise<ProbeAnswer>;
+  probe(target: ProbeTarget, timeoutMs: number): Promise<ProbeResponse>;
 }

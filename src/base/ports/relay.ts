@@ -3,7 +3,7 @@
  * backend. Real: drivers/relay.ts.
  */
 
-export interface Relay {
+export interface TcpRelay {
   /**
    * Listens on a local address. `targets` returns HOST:PORT of the backends that are currently reachable, best first. A
    * connection whose backend is no longer listed is closed, so that its client reconnects. Faults: HTTP_ADDRESS_IN_USE,
@@ -18,7 +18,7 @@ export interface RelayListener {
 
 export interface RelayedPort {
   port: number;
-  /** As for `Relay`. */
+  /** As for `TcpRelay`. */
   targets: () => readonly string[];
 }
 
@@ -26,7 +26,7 @@ export interface RelayedPort {
 export interface LastingRelay {
   /**
    * Takes the ports from the stand-in of the previous node, or opens them. Clients wait until `targetsKnown` has resolved. Faults: as
-   * `Relay`; no port stays open then.
+   * `TcpRelay`; no port stays open then.
    */
   listen(options: {
     host: string;

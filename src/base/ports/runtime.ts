@@ -64,21 +64,21 @@ export interface SandboxSpec {
   labels: Record<string, string>;
 }
 
-export interface DnsServers {
+export interface ResolverSettings {
   nameservers: string[];
   searches: string[];
   /** Resolver options, such as `ndots:5`. */
   options: string[];
 }
 
-export interface DnsSpec extends DnsServers {
+export interface DnsSpec extends ResolverSettings {
   /**
    * Selects which entries of the host's resolv.conf are appended after the nameservers, searches and options given
    * here: all of them, or only the search domains.
    */
   fromHost?: 'all' | 'searches';
   /** Entries of the Pod's dnsConfig. They come last, and their options win. */
-  more?: DnsServers;
+  more?: ResolverSettings;
 }
 
 /** A host port that is forwarded to a port of the Pod. */
@@ -199,7 +199,7 @@ export interface ContainerResources {
   memoryBytes?: number;
 }
 
-export interface ContainerState {
+export interface RuntimeContainerState {
   id: string;
   sandboxId: string;
   podUid: string;
@@ -258,7 +258,7 @@ export interface DeviceTraffic {
   writes: number;
 }
 
-interface Passed {
+interface PacketCounters {
   bytes: number;
   packets: number;
   errors: number;
@@ -268,8 +268,8 @@ interface Passed {
 /** The traffic counters of one network interface since it was created. */
 export interface InterfaceTraffic {
   name: string;
-  received: Passed;
-  sent: Passed;
+  received: PacketCounters;
+  sent: PacketCounters;
 }
 
 export interface RuntimeEvent {
@@ -438,8 +438,8 @@ export interface Runtime {
   removeContainer(id: string): Promise<void>;
   /** Lists all sandboxes in the engine that belong to this cluster and node. */
   listSandboxes(): Promise<SandboxState[]>;
-  listContainers(): Promise<ContainerState[]>;
-  inspectContainer(id: string): Promise<ContainerState>;
+  listContainers(): Promise<RuntimeContainerState[]>;
+  inspectContainer(id: string): Promise<RuntimeContainerState>;
   /** The usage of running containers; a container that cannot be measured (any more) is left out. */
   usage(containerIds: string[]): Promise<ContainerUsage[]>;
   /**

@@ -4,7 +4,7 @@
  */
 
 /** The folder of the Ingress proxy in the data directory, and the socket in it at which a proxy hands its ports to the next one. */
-export const PROXY_FOLDER = 'ingress';
+export const INGRESS_PROXY_FOLDER = 'ingress';
 export const HANDOVER_SOCKET = 'handover.sock';
 
 /** The name under which a listening socket is handed over. */

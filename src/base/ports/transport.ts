@@ -20,7 +20,7 @@ export interface LinkPeer {
   address: string;
 }
 
-export interface Link {
+export interface TransportLink {
   readonly peer: LinkPeer;
   /**
    * Queues a copy of one frame: its bytes may change after the call. The call never blocks and never throws; on a closed link it
@@ -55,7 +55,7 @@ export type LinkKind = 'peer' | 'bulk';
  * Additional servers that share the listener's port. A client selects one by its TLS server name (SNI), and each has
  * its own certificates.
  */
-export interface Guests {
+export interface GuestServers {
   /** The suffix that the names of all guest servers end with. */
   readonly suffix: string;
   /**
@@ -63,7 +63,7 @@ export interface Guests {
    * such server and the link is rejected.
    */
   identityFor(serverName: string): Promise<LinkIdentity | undefined>;
-  accept(link: Link, kind: LinkKind, serverName: string): void;
+  accept(link: TransportLink, kind: LinkKind, serverName: string): void;
 }
 
 export interface Transport {
@@ -73,8 +73,8 @@ export interface Transport {
     port: number;
     identity: LinkIdentity;
     frameBytesMax: number;
-    accept: (link: Link, kind: LinkKind) => void;
-    guests?: Guests | undefined;
+    accept: (link: TransportLink, kind: LinkKind) => void;
+    guests?: GuestServers | undefined;
   }): Promise<LinkListener>;
   /** Opens a link to another node. Faults: NETWORK_UNREACHABLE, NETWORK_TIMEOUT, NETWORK_CERTIFICATE. */
   connect(options: {
@@ -87,7 +87,7 @@ export interface Transport {
     serverName?: string;
     frameBytesMax: number;
     timeoutMs: number;
-  }): Promise<Link>;
+  }): Promise<TransportLink>;
 }
 
 /**

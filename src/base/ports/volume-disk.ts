@@ -12,7 +12,7 @@ export interface SystemError extends Error {
   code?: string | undefined;
 }
 
-export interface FileFacts {
+export interface VolumeFileStat {
   bytes: number;
   /** The disk space that the file occupies, not counting holes. */
   usedBytes: number;
@@ -27,7 +27,7 @@ export interface FileFacts {
 }
 
 /** An open file stays usable when it is renamed or deleted. Buffers must not change until the call has finished. */
-export interface OpenFile {
+export interface VolumeFileHandle {
   /** `count` is smaller than the buffer at the end of the file. */
   read(into: Uint8Array, at: number, done: (error: SystemError | null, count: number) => void): void;
   readSync(into: Uint8Array, at: number): number;
@@ -39,7 +39,7 @@ export interface OpenFile {
   syncSync(): void;
   /** Deallocates a byte range so that it reads as zeros. Returns false if the file system does not support this. */
   punchHole(at: number, length: number): boolean;
-  stat(): Promise<FileFacts>;
+  stat(): Promise<VolumeFileStat>;
   close(): Promise<void>;
 }
 
@@ -52,9 +52,9 @@ export type OpenMode = 'existing' | 'new' | 'any' | 'durable';
 export interface VolumeDisk {
   /** Returns an id that changes at every boot of the machine. After a reboot, unsynced data may be lost. */
   bootId(): string;
-  open(path: string, mode: OpenMode): Promise<OpenFile>;
+  open(path: string, mode: OpenMode): Promise<VolumeFileHandle>;
   exists(path: string): boolean;
-  stat(path: string): Promise<FileFacts>;
+  stat(path: string): Promise<VolumeFileStat>;
   /** Returns the total and free bytes of the file system that contains the path. */
   space(path: string): Promise<{ freeBytes: number; totalBytes: number }>;
   /** The names in a folder, sorted. */

@@ -5,22 +5,22 @@
  * A connection delivers bytes in order, in chunks of any size, until it closes. It may also stop delivering without
  * closing.
  */
-import type { Piece } from './volume-process.ts';
+import type { VolumeExtent } from './volume-process.ts';
 
 /** The CA certificate, certificate and private key of a volume process, in PEM format. */
-export interface Certificates {
+export interface VolumeTlsCredentials {
   ca: string;
   cert: string;
   key: string;
 }
 
 /** Handles one request for volume content: it consumes and yields extents of data, and returns the result. */
-export type Answerer = (
+export type ContentRequestHandler = (
   asked: object,
-  given: AsyncGenerator<Piece, unknown, void>,
-) => AsyncGenerator<Piece, unknown, void>;
+  given: AsyncGenerator<VolumeExtent, unknown, void>,
+) => AsyncGenerator<VolumeExtent, unknown, void>;
 
-export interface Connection {
+export interface VolumeConnection {
   readonly isClosed: boolean;
   /** Sends the buffers, which the caller must not modify afterwards. Does nothing on a closed connection. */
   write(parts: readonly Uint8Array[]): void;
@@ -31,54 +31,54 @@ export interface Connection {
 }
 
 /** The node at the other end of a connection, as its certificate names it. */
-export interface Caller {
+export interface VolumePeerIdentity {
   node: string;
   isAgent: boolean;
 }
 
-export interface NodeListener {
+export interface VolumePeerHandler {
   /**
    * Called when another node's volume process connects. `isCompatible` is true if the peer uses this release's message
    * format; otherwise the listener must close the connection.
    */
-  linked(caller: Caller, connection: Connection, isCompatible: boolean): void;
-  answererFor(caller: Caller): Answerer;
+  linked(caller: VolumePeerIdentity, connection: VolumeConnection, isCompatible: boolean): void;
+  answererFor(caller: VolumePeerIdentity): ContentRequestHandler;
 }
 
-export interface Listening {
+export interface VolumeServerHandle {
   readonly port: number;
   /** The number of open connections from other nodes. */
   readonly connections: number;
-  renew(certificates: Certificates): void;
+  renew(certificates: VolumeTlsCredentials): void;
   /** Stops listening and closes the open connections. */
   close(): void;
 }
 
-export interface Destination {
+export interface VolumePeerAddress {
   node: string;
   /** The address as HOST:PORT. The server at this address must present the certificate of `node`. */
   address: string;
-  certificates: Certificates;
+  certificates: VolumeTlsCredentials;
 }
 
 export interface VolumeNetwork {
   /** Accepts connections from the volume processes of other nodes. Port 0 selects any free port. */
-  listen(certificates: Certificates, port: number, listener: NodeListener): Promise<Listening>;
+  listen(certificates: VolumeTlsCredentials, port: number, listener: VolumePeerHandler): Promise<VolumeServerHandle>;
   /** If the other process cannot be reached, the connection closes without a call of `opened`. */
-  connect(to: Destination, opened: (isCompatible: boolean) => void): Connection;
+  connect(to: VolumePeerAddress, opened: (isCompatible: boolean) => void): VolumeConnection;
   /**
    * Sends one request for volume content on a dedicated connection. Faults: VOLUME_LINK, and any fault that the peer
    * returns.
    */
-  askContent(to: Destination, asked: object): AsyncGenerator<Piece, unknown, void>;
+  askContent(to: VolumePeerAddress, asked: object): AsyncGenerator<VolumeExtent, unknown, void>;
   /** Accepts connections at a path that only this user can open. Returns a function that stops accepting. */
-  listenLocally(path: string, accept: (connection: Connection) => void): Promise<() => void>;
+  listenLocally(path: string, accept: (connection: VolumeConnection) => void): Promise<() => void>;
   /** Like `listenLocally`, but serves requests for volume content. */
-  answerLocally(path: string, answerer: () => Answerer): Promise<() => void>;
+  answerLocally(path: string, answerer: () => ContentRequestHandler): Promise<() => void>;
 }
 
 /** The size of the largest extent of volume data that the receiver accepts. */
-export const PIECE_BYTES_MAX = 16 * 1024 * 1024;
+export const EXTENT_BYTES_MAX = 16 * 1024 * 1024;
 
 /**
  * The errors that the real driver can produce, as `operation CODE`. test/base/ports/failures.test.ts checks the driver

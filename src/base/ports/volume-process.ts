@@ -10,7 +10,7 @@ export interface VolumeProcessLink {
 }
 
 /** A contiguous range of a volume's data. Offset and length are multiples of 4096. */
-export interface Piece {
+export interface VolumeExtent {
   offset: number;
   bytes: Uint8Array;
 }
@@ -31,7 +31,7 @@ export interface VolumeProcess {
    * directions and returns the result. A slow reader applies backpressure. Faults: those of the requested operation;
    * VOLUME_PROCESS if the process is not running or exits during the request.
    */
-  exchange(asked: object, given?: AsyncIterable<Piece>): AsyncGenerator<Piece, unknown, void>;
+  exchange(asked: object, given?: AsyncIterable<VolumeExtent>): AsyncGenerator<VolumeExtent, unknown, void>;
   /** Returns the free bytes on the disk that stores the volume copies. */
   freeBytes(): number;
   /** Whether the data file of this node's copy is on the disk right now. */

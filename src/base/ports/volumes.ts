@@ -27,7 +27,7 @@ export interface VolumeName {
   name: string;
 }
 
-export interface LeftVolume {
+export interface ExistingVolume {
   hostPath: string;
   /** The content of a file; undefined if there is none. */
   read(path: string): Uint8Array | undefined;
@@ -66,7 +66,7 @@ export interface Volumes {
    * Finds a volume that `write` created, possibly before the node restarted; returns undefined if there is none.
    * Drivers that cannot look this up omit the method.
    */
-  left?(volume: VolumeName): Promise<LeftVolume | undefined>;
+  left?(volume: VolumeName): Promise<ExistingVolume | undefined>;
   makeEmptyDir(
     volume: OwnedVolume & {
       medium: '' | 'Memory';
@@ -117,4 +117,4 @@ export interface Archives {
  * The name prefix of replicated volumes whose copies are not retained after deletion, such as the volumes of `kontiki
  * check`.
  */
-export const SCRATCH_VOLUME = 'pvc-scratch-';
+export const SCRATCH_VOLUME_PREFIX = 'pvc-scratch-';

@@ -4,7 +4,7 @@
  */
 
 /** The algorithms that kube-apiserver knows (--oidc-signing-algs). None is symmetric: the keys are public. */
-export const WEB_ALGORITHMS = [
+export const JWT_SIGNING_ALGORITHMS = [
   'RS256',
   'RS384',
   'RS512',
@@ -15,12 +15,12 @@ export const WEB_ALGORITHMS = [
   'PS384',
   'PS512',
 ] as const;
-export type WebAlgorithm = (typeof WEB_ALGORITHMS)[number];
+export type JwtSigningAlgorithm = (typeof JWT_SIGNING_ALGORITHMS)[number];
 
 /** One JSON Web Key from a key set. */
 export type WebKey = Readonly<Record<string, unknown>>;
 
 export interface WebKeys {
   /** Verifies the signature of a compact token, not its claims. A key that is malformed or does not fit the algorithm yields false. */
-  verify(key: WebKey, algorithm: WebAlgorithm, token: string): Promise<boolean>;
+  verify(key: WebKey, algorithm: JwtSigningAlgorithm, token: string): Promise<boolean>;
 }

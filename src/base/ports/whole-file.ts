@@ -6,15 +6,15 @@
 import type { Disk } from './disk.ts';
 
 /** The suffix of a file that is being written. A crash may leave such a file, and the next write replaces it. */
-export const ASIDE = '.new';
+export const TEMP_FILE_SUFFIX = '.new';
 
 type Files = Pick<Disk, 'open' | 'remove' | 'rename' | 'syncDirectory'>;
 
 /**
  * Replaces the file atomically. The new content is durable when the promise resolves. Faults: those of the Disk port.
  */
-export async function writeWhole(disk: Files, path: string, content: Uint8Array | string): Promise<void> {
-  const aside = path + ASIDE;
+export async function writeFileAtomic(disk: Files, path: string, content: Uint8Array | string): Promise<void> {
+  const aside = path + TEMP_FILE_SUFFIX;
   await disk.remove(aside);
   const file = await disk.open(aside, { create: true });
   try {

@@ -2,21 +2,21 @@
  * Decodes and encodes SPDY/3.1 frames. A control frame has a size limit and is delivered only when complete. The
  * payload of a data frame is passed on as it arrives, so a long frame is not buffered.
  */
-import { malformed, uint32 } from './header-block.ts';
+import { encodeUint32BigEndian, spdyProtocolFault } from './header-block.ts';
 
 const VERSION = 3;
 const HEAD_BYTES = 8;
 const CONTROL_BIT = 0x80;
 /** The maximum size of a control frame's payload, which holds compressed headers. */
-export const CONTROL_BYTES_MAX = 64 * 1024;
+export const SPDY_CONTROL_BYTES_MAX = 64 * 1024;
 /** The maximum size of an outgoing data frame, so that streams share the connection fairly. */
-export const DATA_BYTES_MAX = 32 * 1024;
+export const SPDY_DATA_BYTES_MAX = 32 * 1024;
 const SETTINGS_MAX = 64;
 
 export const FLAG_FIN = 1;
 export const SETTING_INITIAL_WINDOW_SIZE = 7;
 /** Status codes of RST_STREAM (§2.6.3). */
-export const STATUS = {
+export const SPDY_RESET_STATUS = {
   protocolError: 1,
   invalidStream: 2,
   refusedStream: 3,
@@ -38,7 +38,7 @@ const TYPE = {
   windowUpdate: 9,
 } as const;
 
-export type Frame =
+export type SpdyFrame =
   /** A part of a data frame; only the last part has `fin`. */
   | { type: 'data'; streamId: number; payload: Uint8Array; fin: boolean }
   | { type: 'synStream'; streamId: number; fin: boolean; headers: Uint8Array }
@@ -51,12 +51,12 @@ export type Frame =
   | { type: 'windowUpdate'; streamId: number; delta: number };
 
 /** Parses received bytes into SPDY frames. @throws Fault SPDY_PROTOCOL, after which the connection cannot be read. */
-export class FrameReader {
+export class SpdyFrameReader {
   #waiting: Uint8Array = new Uint8Array();
   /** The data frame whose payload is arriving. */
   #data: { streamId: number; left: number; fin: boolean } | undefined;
 
-  *push(chunk: Uint8Array): Generator<Frame> {
+  *push(chunk: Uint8Array): Generator<SpdyFrame> {
     let bytes = chunk;
     if (this.#waiting.length > 0) {
       bytes = new Uint8Array(this.#waiting.length + chunk.length);
@@ -80,7 +80,7 @@ export class FrameReader {
       const length = head.getUint32(4) & 0xff_ff_ff;
       if ((head.getUint8(0) & CONTROL_BIT) === 0) {
         const streamId = head.getUint32(0);
-        if (streamId === 0) throw malformed('data of stream 0');
+        if (streamId === 0) throw spdyProtocolFault('data of stream 0');
         at += HEAD_BYTES;
         const fin = (flags & FLAG_FIN) !== 0;
         if (length > 0) this.#data = { streamId, left: length, fin };
@@ -88,9 +88,9 @@ export class FrameReader {
         continue;
       }
       const version = head.getUint16(0) & 0x7fff;
-      if (version !== VERSION) throw malformed(`version ${version}; only 3 is spoken here`);
-      if (length > CONTROL_BYTES_MAX)
-        throw malformed(`a control frame of ${length} bytes; at most ${CONTROL_BYTES_MAX}`);
+      if (version !== VERSION) throw spdyProtocolFault(`version ${version}; only 3 is spoken here`);
+      if (length > SPDY_CONTROL_BYTES_MAX)
+        throw spdyProtocolFault(`a control frame of ${length} bytes; at most ${SPDY_CONTROL_BYTES_MAX}`);
       if (bytes.length - at < HEAD_BYTES + length) break;
       const payload = bytes.subarray(at + HEAD_BYTES, at + HEAD_BYTES + length);
       at += HEAD_BYTES + length;
@@ -102,15 +102,15 @@ export class FrameReader {
 }
 
 /** Unknown types are ignored, as §2.2.1 demands. */
-function controlFrame(type: number, flags: number, payload: Uint8Array): Frame | undefined {
+function controlFrame(type: number, flags: number, payload: Uint8Array): SpdyFrame | undefined {
   const view = new DataView(payload.buffer, payload.byteOffset, payload.length);
   const fin = (flags & FLAG_FIN) !== 0;
   const need = (bytes: number, what: string): void => {
-    if (payload.length < bytes) throw malformed(`${what} of ${payload.length} bytes`);
+    if (payload.length < bytes) throw spdyProtocolFault(`${what} of ${payload.length} bytes`);
   };
   const streamAt = (offset: number): number => {
     const streamId = view.getUint32(offset) & 0x7fff_ffff;
-    if (streamId === 0) throw malformed('a frame of stream 0');
+    if (streamId === 0) throw spdyProtocolFault('a frame of stream 0');
     return streamId;
   };
   switch (type) {
@@ -135,13 +135,14 @@ function controlFrame(type: number, flags: number, payload: Uint8Array): Frame |
     case TYPE.windowUpdate: {
       need(8, 'a WINDOW_UPDATE');
       const delta = view.getUint32(4) & 0x7fff_ffff;
-      if (delta === 0) throw malformed('a WINDOW_UPDATE of nothing');
+      if (delta === 0) throw spdyProtocolFault('a WINDOW_UPDATE of nothing');
       return { type: 'windowUpdate', streamId: view.getUint32(0) & 0x7fff_ffff, delta };
     }
     case TYPE.settings: {
       need(4, 'a SETTINGS');
       const count = view.getUint32(0);
-      if (count > SETTINGS_MAX || payload.length < 4 + count * 8) throw malformed(`a SETTINGS of ${count} entries`);
+      if (count > SETTINGS_MAX || payload.length < 4 + count * 8)
+        throw spdyProtocolFault(`a SETTINGS of ${count} entries`);
       const values = new Map<number, number>();
       for (let at = 4; at < 4 + count * 8; at += 8) values.set(view.getUint32(at) & 0xff_ff_ff, view.getUint32(at + 4));
       return { type: 'settings', values };
@@ -151,39 +152,60 @@ function controlFrame(type: number, flags: number, payload: Uint8Array): Frame |
   }
 }
 
-export function encodeFrame(frame: Frame): Uint8Array {
+export function encodeSpdyFrame(frame: SpdyFrame): Uint8Array {
   switch (frame.type) {
     case 'data': {
       const bytes = new Uint8Array(HEAD_BYTES + frame.payload.length);
-      bytes.set([...uint32(frame.streamId), frame.fin ? FLAG_FIN : 0, ...uint32(frame.payload.length).slice(1)]);
+      bytes.set([
+        ...encodeUint32BigEndian(frame.streamId),
+        frame.fin ? FLAG_FIN : 0,
+        ...encodeUint32BigEndian(frame.payload.length).slice(1),
+      ]);
       bytes.set(frame.payload, HEAD_BYTES);
       return bytes;
     }
     case 'synStream':
       // There is no associated stream, the priority is 0, and there is no credential slot.
-      return control(TYPE.synStream, frame.fin, [...uint32(frame.streamId), 0, 0, 0, 0, 0, 0], frame.headers);
+      return control(
+        TYPE.synStream,
+        frame.fin,
+        [...encodeUint32BigEndian(frame.streamId), 0, 0, 0, 0, 0, 0],
+        frame.headers,
+      );
     case 'synReply':
-      return control(TYPE.synReply, frame.fin, uint32(frame.streamId), frame.headers);
+      return control(TYPE.synReply, frame.fin, encodeUint32BigEndian(frame.streamId), frame.headers);
     case 'headers':
-      return control(TYPE.headers, frame.fin, uint32(frame.streamId), frame.headers);
+      return control(TYPE.headers, frame.fin, encodeUint32BigEndian(frame.streamId), frame.headers);
     case 'rstStream':
-      return control(TYPE.rstStream, false, [...uint32(frame.streamId), ...uint32(frame.status)]);
+      return control(TYPE.rstStream, false, [
+        ...encodeUint32BigEndian(frame.streamId),
+        ...encodeUint32BigEndian(frame.status),
+      ]);
     case 'ping':
-      return control(TYPE.ping, false, uint32(frame.id));
+      return control(TYPE.ping, false, encodeUint32BigEndian(frame.id));
     case 'goAway':
-      return control(TYPE.goAway, false, [...uint32(frame.lastStreamId), ...uint32(frame.status)]);
+      return control(TYPE.goAway, false, [
+        ...encodeUint32BigEndian(frame.lastStreamId),
+        ...encodeUint32BigEndian(frame.status),
+      ]);
     case 'windowUpdate':
-      return control(TYPE.windowUpdate, false, [...uint32(frame.streamId), ...uint32(frame.delta)]);
+      return control(TYPE.windowUpdate, false, [
+        ...encodeUint32BigEndian(frame.streamId),
+        ...encodeUint32BigEndian(frame.delta),
+      ]);
     case 'settings': {
-      const entries = [...frame.values].flatMap(([id, value]) => [...uint32(id), ...uint32(value)]);
-      return control(TYPE.settings, false, [...uint32(frame.values.size), ...entries]);
+      const entries = [...frame.values].flatMap(([id, value]) => [
+        ...encodeUint32BigEndian(id),
+        ...encodeUint32BigEndian(value),
+      ]);
+      return control(TYPE.settings, false, [...encodeUint32BigEndian(frame.values.size), ...entries]);
     }
   }
 }
 
 function control(type: number, fin: boolean, fixed: number[], rest: Uint8Array = new Uint8Array()): Uint8Array {
   const length = fixed.length + rest.length;
-  const head = [CONTROL_BIT, VERSION, 0, type, fin ? FLAG_FIN : 0, ...uint32(length).slice(1), ...fixed];
+  const head = [CONTROL_BIT, VERSION, 0, type, fin ? FLAG_FIN : 0, ...encodeUint32BigEndian(length).slice(1), ...fixed];
   const bytes = new Uint8Array(head.length + rest.length);
   bytes.set(head);
   bytes.set(rest, head.length);

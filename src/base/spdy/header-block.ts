@@ -14,7 +14,7 @@ import {
 } from 'pako';
 import { assert, Fault } from '#src/base/fault.ts';
 
-export type Headers = ReadonlyMap<string, string>;
+export type SpdyHeaders = ReadonlyMap<string, string>;
 
 /** Limits on one header block: its decompressed size and its number of name-value pairs. */
 export const HEADER_BYTES_MAX = 64 * 1024;
@@ -45,9 +45,9 @@ const TEXT =
   'chunked,text/html,image/png,image/jpg,image/gif,application/xml,application/xhtml+xml,text/plain,text/javascript,' +
   'publicprivatemax-age=gzip,deflate,sdchcharset=utf-8charset=iso-8859-1,utf-,*,enq=0.';
 
-export const DICTIONARY = dictionary();
+export const SPDY_DICTIONARY = dictionary();
 /** The Adler-32 of the dictionary, by which a compressor names it. */
-export const DICTIONARY_ID = adler32(DICTIONARY);
+export const SPDY_DICTIONARY_ID = adler32(SPDY_DICTIONARY);
 
 function dictionary(): Uint8Array {
   const encoder = new TextEncoder();
@@ -72,20 +72,20 @@ function adler32(bytes: Uint8Array): number {
 export class HeaderWriter {
   #begun = false;
 
-  write(headers: Headers): Uint8Array {
+  write(headers: SpdyHeaders): Uint8Array {
     const encoder = new TextEncoder();
     const block: number[] = [];
     const text = (value: string): void => {
       const bytes = encoder.encode(value);
-      block.push(...uint32(bytes.length), ...bytes);
+      block.push(...encodeUint32BigEndian(bytes.length), ...bytes);
     };
-    block.push(...uint32(headers.size));
+    block.push(...encodeUint32BigEndian(headers.size));
     for (const [name, value] of headers) {
       text(name.toLowerCase());
       text(value);
     }
     assert(block.length <= STORED_BYTES_MAX, `${block.length} bytes of headers`);
-    const begin = this.#begun ? [] : [...ZLIB_HEADER, ...uint32(DICTIONARY_ID)];
+    const begin = this.#begun ? [] : [...ZLIB_HEADER, ...encodeUint32BigEndian(SPDY_DICTIONARY_ID)];
     this.#begun = true;
     const size = block.length;
     const head = [0, size & 0xff, size >> 8, ~size & 0xff, (~size >> 8) & 0xff];
@@ -94,48 +94,48 @@ export class HeaderWriter {
 }
 
 export class HeaderReader {
-  readonly #inflater = new Inflater(DICTIONARY);
+  readonly #inflater = new Inflater(SPDY_DICTIONARY);
 
   /**
    * Decodes one header block. @throws Fault SPDY_COMPRESSION or SPDY_PROTOCOL, after which the connection cannot be
    * read.
    */
-  read(compressed: Uint8Array): Headers {
+  read(compressed: Uint8Array): SpdyHeaders {
     const bytes = this.#inflater.inflate(compressed, HEADER_BYTES_MAX);
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
     const decoder = new TextDecoder();
     let at = 0;
     const number = (): number => {
-      if (at + 4 > bytes.length) throw malformed('a header block ends early');
+      if (at + 4 > bytes.length) throw spdyProtocolFault('a header block ends early');
       at += 4;
       return view.getUint32(at - 4);
     };
     const text = (): string => {
       const length = number();
-      if (length > bytes.length - at) throw malformed('a header is longer than its block');
+      if (length > bytes.length - at) throw spdyProtocolFault('a header is longer than its block');
       at += length;
       return decoder.decode(bytes.subarray(at - length, at));
     };
     const count = number();
-    if (count > HEADER_PAIRS_MAX) throw malformed(`${count} headers; at most ${HEADER_PAIRS_MAX}`);
+    if (count > HEADER_PAIRS_MAX) throw spdyProtocolFault(`${count} headers; at most ${HEADER_PAIRS_MAX}`);
     const headers = new Map<string, string>();
     for (let i = 0; i < count; i += 1) {
       const name = text().toLowerCase();
       const value = text();
-      if (name === '') throw malformed('a header without a name');
-      if (headers.has(name)) throw malformed(`the header ${JSON.stringify(name.slice(0, 100))} comes twice`);
+      if (name === '') throw spdyProtocolFault('a header without a name');
+      if (headers.has(name)) throw spdyProtocolFault(`the header ${JSON.stringify(name.slice(0, 100))} comes twice`);
       headers.set(name, value);
     }
-    if (at !== bytes.length) throw malformed('bytes follow a header block');
+    if (at !== bytes.length) throw spdyProtocolFault('bytes follow a header block');
     return headers;
   }
 }
 
-export function malformed(why: string): Fault {
+export function spdyProtocolFault(why: string): Fault {
   return new Fault('SPDY_PROTOCOL', `malformed SPDY: ${why}`, 'never');
 }
 
-export function uint32(value: number): [number, number, number, number] {
+export function encodeUint32BigEndian(value: number): [number, number, number, number] {
   return [(value >>> 24) & 0xff, (value >>> 16) & 0xff, (value >>> 8) & 0xff, value & 0xff];
 }
 

@@ -7,16 +7,22 @@
  * resetting the stream.
  * Read next: frames.ts (the bytes, compression).
  */
-import { messageOf } from '#src/base/fault.ts';
-import { encodeFrame, type Frame, FrameReader, SETTING_INITIAL_WINDOW_SIZE, STATUS } from './frames.ts';
-import { HeaderReader, type Headers, HeaderWriter, malformed } from './header-block.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import {
+  encodeSpdyFrame,
+  SETTING_INITIAL_WINDOW_SIZE,
+  SPDY_RESET_STATUS,
+  type SpdyFrame,
+  SpdyFrameReader,
+} from './frames.ts';
+import { HeaderReader, HeaderWriter, type SpdyHeaders, spdyProtocolFault } from './header-block.ts';
 import { INITIAL_WINDOW_BYTES, SendWindow, WINDOW_BYTES_MAX } from './send-window.ts';
-import { type SpdyStream, Stream } from './stream.ts';
+import { type SpdyStream, SpdyStreamImpl } from './stream.ts';
 
 export type { SpdyStream } from './stream.ts';
 
 /** The maximum number of concurrently open streams. A port-forward needs two per forwarded connection. */
-export const STREAMS_MAX = 512;
+export const SPDY_STREAMS_MAX = 512;
 /** The maximum of received but unread bytes across all streams. Above it, the transport is paused. */
 export const UNREAD_BYTES_MAX = 1024 * 1024;
 
@@ -42,27 +48,27 @@ export interface SpdyOptions {
 export interface SpdyConnection {
   /** Processes bytes received from the transport. */
   receive(chunk: Uint8Array): void;
-  open(headers: Headers): SpdyStream;
+  open(headers: SpdyHeaders): SpdyStream;
   /** Sends GOAWAY and ends the transport; reads and writes that still wait fail. */
   close(reason: string): void;
 }
 
 export function createSpdyConnection(options: SpdyOptions): SpdyConnection {
-  return new Connection(options);
+  return new SpdyConnectionImpl(options);
 }
 
 /** The implementation of `SpdyConnection`, with additional methods that its streams call. */
-export class Connection implements SpdyConnection {
+export class SpdyConnectionImpl implements SpdyConnection {
   /**
    * Whether streams keep unread data after a reset. Kubernetes servers reset all streams when a command exits, even if
    * its output has not been read yet.
    */
   readonly keepsUnread: boolean;
   readonly #options: SpdyOptions;
-  readonly #frames = new FrameReader();
+  readonly #frames = new SpdyFrameReader();
   readonly #headerReader = new HeaderReader();
   readonly #headerWriter = new HeaderWriter();
-  readonly #streams = new Map<number, Stream>();
+  readonly #streams = new Map<number, SpdyStreamImpl>();
   readonly #window = new SendWindow();
   #streamWindowBytes = INITIAL_WINDOW_BYTES;
   #lastPeerId = 0;
@@ -87,11 +93,11 @@ export class Connection implements SpdyConnection {
         if ((this.#closed as string | undefined) !== undefined) return;
       }
     } catch (error) {
-      this.#end(messageOf(error), STATUS.protocolError);
+      this.#end(errorMessageOf(error), SPDY_RESET_STATUS.protocolError);
     }
   }
 
-  open(headers: Headers): SpdyStream {
+  open(headers: SpdyHeaders): SpdyStream {
     const id = this.#nextId;
     this.#nextId += 2;
     const stream = this.#makeStream(id, headers);
@@ -104,12 +110,12 @@ export class Connection implements SpdyConnection {
   }
 
   /** Sends a frame. Returns false when the transport's buffer is full. */
-  send(frame: Frame): boolean {
+  send(frame: SpdyFrame): boolean {
     // A client sends no WINDOW_UPDATE, because Kubernetes servers do not use flow control. They close the connection
     // when a command exits, and any bytes that arrive later make their kernel discard output that a slow reader has not
     // read yet.
     const isInVain = this.#options.role === 'client' && frame.type === 'windowUpdate';
-    return this.#closed !== undefined || isInVain || this.#options.transport.write(encodeFrame(frame));
+    return this.#closed !== undefined || isInVain || this.#options.transport.write(encodeSpdyFrame(frame));
   }
 
   drained(): Promise<void> {
@@ -141,8 +147,8 @@ export class Connection implements SpdyConnection {
     this.#streams.delete(id);
   }
 
-  #makeStream(id: number, headers: Headers): Stream {
-    const stream = new Stream(this, id, headers);
+  #makeStream(id: number, headers: SpdyHeaders): SpdyStreamImpl {
+    const stream = new SpdyStreamImpl(this, id, headers);
     if (this.#window.isLimited) stream.window.limit(this.#streamWindowBytes);
     this.#streams.set(id, stream);
     return stream;
@@ -159,7 +165,7 @@ export class Connection implements SpdyConnection {
     this.#options.onClose(reason);
   }
 
-  #handle(frame: Frame): void {
+  #handle(frame: SpdyFrame): void {
     switch (frame.type) {
       case 'data':
         this.#receiveData(frame);
@@ -188,7 +194,7 @@ export class Connection implements SpdyConnection {
       case 'windowUpdate':
         this.#limitWindows();
         if (frame.streamId !== 0) this.#streams.get(frame.streamId)?.window.widen(frame.delta);
-        else if (!this.#window.widen(frame.delta)) throw malformed('a window of more than 2^31 - 1 bytes');
+        else if (!this.#window.widen(frame.delta)) throw spdyProtocolFault('a window of more than 2^31 - 1 bytes');
         break;
     }
   }
@@ -198,15 +204,16 @@ export class Connection implements SpdyConnection {
     return id % 2 === (this.#options.role === 'server' ? 1 : 0);
   }
 
-  #accept(frame: Extract<Frame, { type: 'synStream' }>): void {
+  #accept(frame: Extract<SpdyFrame, { type: 'synStream' }>): void {
     // Decode the headers even if the stream is rejected, because all header blocks share one compression stream.
     const headers = this.#headerReader.read(frame.headers);
     const { streamId } = frame;
-    if (!this.#isTheirs(streamId)) throw malformed(`stream ${streamId} is not theirs to open`);
-    if (streamId <= this.#lastPeerId) throw malformed(`stream ${streamId} comes after stream ${this.#lastPeerId}`);
+    if (!this.#isTheirs(streamId)) throw spdyProtocolFault(`stream ${streamId} is not theirs to open`);
+    if (streamId <= this.#lastPeerId)
+      throw spdyProtocolFault(`stream ${streamId} comes after stream ${this.#lastPeerId}`);
     this.#lastPeerId = streamId;
-    if (this.#streams.size >= STREAMS_MAX) {
-      this.send({ type: 'rstStream', streamId, status: STATUS.refusedStream });
+    if (this.#streams.size >= SPDY_STREAMS_MAX) {
+      this.send({ type: 'rstStream', streamId, status: SPDY_RESET_STATUS.refusedStream });
       return;
     }
     const stream = this.#makeStream(streamId, headers);
@@ -214,18 +221,18 @@ export class Connection implements SpdyConnection {
     try {
       this.#options.onStream(stream);
     } catch (error) {
-      stream.reset(messageOf(error), STATUS.refusedStream);
+      stream.reset(errorMessageOf(error), SPDY_RESET_STATUS.refusedStream);
       return;
     }
     if (frame.fin) stream.receiveEnd();
   }
 
-  #receiveData(frame: Extract<Frame, { type: 'data' }>): void {
+  #receiveData(frame: Extract<SpdyFrame, { type: 'data' }>): void {
     const stream = this.#streams.get(frame.streamId);
     if (stream === undefined) {
       // If the stream was closed a moment ago, data in flight is dropped. If it was never opened, the peer is notified.
       const isKnown = frame.streamId <= this.#lastPeerId || frame.streamId < this.#nextId;
-      if (!isKnown) this.send({ type: 'rstStream', streamId: frame.streamId, status: STATUS.invalidStream });
+      if (!isKnown) this.send({ type: 'rstStream', streamId: frame.streamId, status: SPDY_RESET_STATUS.invalidStream });
       return;
     }
     if (frame.payload.length > 0) {
@@ -248,7 +255,7 @@ export class Connection implements SpdyConnection {
 
   #changeStreamWindows(bytes: number | undefined): void {
     if (bytes === undefined) return;
-    if (bytes > WINDOW_BYTES_MAX) throw malformed(`a first window of ${bytes} bytes`);
+    if (bytes > WINDOW_BYTES_MAX) throw spdyProtocolFault(`a first window of ${bytes} bytes`);
     const difference = bytes - this.#streamWindowBytes;
     this.#streamWindowBytes = bytes;
     if (!this.#window.isLimited) this.#limitWindows();

@@ -1,7 +1,7 @@
 /** One stream of a SPDY connection: its unread data, the state of both directions, and its window. */
 import { assert, Fault } from '#src/base/fault.ts';
-import { DATA_BYTES_MAX, type Frame, STATUS } from './frames.ts';
-import type { Headers } from './header-block.ts';
+import { SPDY_DATA_BYTES_MAX, SPDY_RESET_STATUS, type SpdyFrame } from './frames.ts';
+import type { SpdyHeaders } from './header-block.ts';
 import { INITIAL_WINDOW_BYTES, SendWindow } from './send-window.ts';
 
 const MERGED_BYTES_MAX = 4096;
@@ -12,7 +12,7 @@ interface Carrier {
   readonly keepsUnread: boolean;
   allowance(bytes: number): Promise<number>;
   /** Sends a frame. Returns false if the caller should await `drained` before sending more. */
-  send(frame: Frame): boolean;
+  send(frame: SpdyFrame): boolean;
   drained(): Promise<void>;
   take(bytes: number): void;
   forget(streamId: number): void;
@@ -21,7 +21,7 @@ interface Carrier {
 export interface SpdyStream {
   readonly id: number;
   /** The headers of its SYN_STREAM, with names in lower case. */
-  readonly headers: Headers;
+  readonly headers: SpdyHeaders;
   /** The next chunk; undefined when the other side has ended. One reader at a time. @throws Fault SPDY_CLOSED. */
   read(): Promise<Uint8Array | undefined>;
   /** Resolves when the window and the transport have taken the data. @throws Fault SPDY_CLOSED. */
@@ -40,9 +40,9 @@ interface Reader {
 }
 
 /** The implementation of `SpdyStream`, with additional methods that its connection calls. */
-export class Stream implements SpdyStream {
+export class SpdyStreamImpl implements SpdyStream {
   readonly id: number;
-  readonly headers: Headers;
+  readonly headers: SpdyHeaders;
   readonly window = new SendWindow();
   readonly #connection: Carrier;
   /** Data that arrived and was not read yet. */
@@ -55,7 +55,7 @@ export class Stream implements SpdyStream {
   #closed = false;
   #reader: Reader | undefined;
 
-  constructor(connection: Carrier, id: number, headers: Headers) {
+  constructor(connection: Carrier, id: number, headers: SpdyHeaders) {
     this.#connection = connection;
     this.id = id;
     this.headers = headers;
@@ -75,7 +75,7 @@ export class Stream implements SpdyStream {
     for (let at = 0; at < chunk.length;) {
       const room = await this.window.room(chunk.length - at, () => this.#failure !== undefined);
       this.#requireWhole();
-      const size = await this.#connection.allowance(Math.min(DATA_BYTES_MAX, room));
+      const size = await this.#connection.allowance(Math.min(SPDY_DATA_BYTES_MAX, room));
       this.#requireWhole();
       this.window.take(size);
       const payload = chunk.subarray(at, at + size);
@@ -93,7 +93,7 @@ export class Stream implements SpdyStream {
     this.#maybeClose();
   }
 
-  reset(reason: string, status: number = STATUS.cancel): void {
+  reset(reason: string, status: number = SPDY_RESET_STATUS.cancel): void {
     if (this.#closed) return;
     this.#connection.send({ type: 'rstStream', streamId: this.id, status });
     this.fail(reason);
@@ -108,7 +108,7 @@ export class Stream implements SpdyStream {
     if (this.#otherEnded || this.#failure !== undefined) {
       this.#connection.take(payload.length);
       if (this.#otherEnded) {
-        this.#connection.send({ type: 'rstStream', streamId: this.id, status: STATUS.streamAlreadyClosed });
+        this.#connection.send({ type: 'rstStream', streamId: this.id, status: SPDY_RESET_STATUS.streamAlreadyClosed });
         this.fail('the other side sent data after its end');
       }
       return;

@@ -4,14 +4,14 @@
  * and `tail`, because the revision is not known earlier.
  */
 
-export type Key = string;
+export type StoreKey = string;
 /** The caller that grants a lease chooses its id, unique among all leases; 1 to LEASE_ID_LENGTH_MAX characters. */
 export type LeaseId = string;
 
-export type Condition =
-  | { type: 'modRevision'; key: Key; revision: number }
-  | { type: 'exists'; key: Key }
-  | { type: 'absent'; key: Key }
+export type TransactionCondition =
+  | { type: 'modRevision'; key: StoreKey; revision: number }
+  | { type: 'exists'; key: StoreKey }
+  | { type: 'absent'; key: StoreKey }
   /** Fences off a former leader: true only if the log entry that contains this transaction has the given term. */
   | { type: 'entryTerm'; term: number }
   /**
@@ -20,21 +20,21 @@ export type Condition =
    */
   | { type: 'leaseRenewed'; lease: LeaseId; index: number };
 
-export type Operation =
+export type StoreOperation =
   /**
    * Writes a key. With `lease` (command version 2), the key is deleted together with that lease, which must exist. A
    * put without `lease` detaches the key from any earlier lease.
    */
-  | { type: 'put'; key: Key; head: Uint8Array; tail: Uint8Array; lease?: LeaseId }
+  | { type: 'put'; key: StoreKey; head: Uint8Array; tail: Uint8Array; lease?: LeaseId }
   /** Deletes a key. Watchers receive its last value, with the deletion's revision inserted as the value's revision. */
-  | { type: 'delete'; key: Key }
+  | { type: 'delete'; key: StoreKey }
   /** Delete at most `limit` keys in [from, to), in key order. */
-  | { type: 'deleteRange'; from: Key; to: Key; limit: number }
+  | { type: 'deleteRange'; from: StoreKey; to: StoreKey; limit: number }
   /**
    * Adds `delta` to a counter. The transaction fails if the sum would leave [0, max]. Counters have no revision
    * history.
    */
-  | { type: 'addBounded'; key: Key; delta: number; max: number }
+  | { type: 'addBounded'; key: StoreKey; delta: number; max: number }
   /** Creates a lease (command version 2). Fails if the lease already exists or a limit in leases.ts is reached. */
   | { type: 'grantLease'; lease: LeaseId; ttlMs: number }
   /** Renews a lease (command version 2). Fails with "not found" if the lease does not exist. */
@@ -46,7 +46,7 @@ export type Operation =
  * An atomic transaction: if all conditions hold, all operations are applied; otherwise none is. Each key that is put or
  * deleted consumes one revision.
  */
-export type Transaction = { conditions: Condition[]; operations: Operation[] };
+export type Transaction = { conditions: TransactionCondition[]; operations: StoreOperation[] };
 
 export type TransactionResult =
   | {
@@ -77,7 +77,7 @@ export type TransactionResult =
 export type BatchItem = { session: string; sequence: number; transactions: Transaction[] };
 
 /** The store command that one Raft log entry contains. */
-export type Command =
+export type StoreCommand =
   /** Version 2 when a transaction uses something that version 1 does not have (`versionNeeded`). */
   | { version: CommandVersion; type: 'batch'; items: BatchItem[] }
   | { version: 1; type: 'openSession'; session: string }
@@ -102,22 +102,22 @@ export type CommandVersion = 1 | 2 | 3;
  * A marker key that exists while the store may contain encrypted values. Releases below command version 3 cannot read
  * such values, so the version cannot be lowered below 3 until this key is deleted.
  */
-export const SEALED_KEY: Key = '/kontiki/sealed';
+export const ENCRYPTION_MARKER_KEY: StoreKey = '/kontiki/sealed';
 
 /** The store key that records which cluster key encrypts the private keys in the store (cluster/own-key.ts). */
-export const OWN_KEY: Key = '/kontiki/cluster-key';
+export const CLUSTER_KEY_RECORD: StoreKey = '/kontiki/cluster-key';
 
 /**
  * The outcome of a batch item. `unknown` means that the item was not executed, because its sequence number is older
  * than the session's window or the session does not exist.
  */
-export type Outcome = { type: 'done'; results: TransactionResult[] } | { type: 'unknown' };
+export type BatchItemOutcome = { type: 'done'; results: TransactionResult[] } | { type: 'unknown' };
 
 /**
  * A stored value, with its revision already inserted. `revisionAt` and `revisionLength` locate the revision's digits
  * inside `bytes`.
  */
-export type Value = {
+export type StoredValue = {
   bytes: Uint8Array;
   revisionAt: number;
   revisionLength: number;
@@ -127,10 +127,10 @@ export type Value = {
    * Information about an encrypted value that is available without decrypting it; absent for plain values. Reading
    * `bytes` of an encrypted value decrypts it.
    */
-  readonly outline?: Outline;
+  readonly outline?: EncryptedValueOutline;
 };
 
-export interface Outline {
+export interface EncryptedValueOutline {
   byteLength: number;
   /**
    * The object fields that list requests most often filter by. Undefined if the value is not an object in the usual
@@ -140,18 +140,19 @@ export interface Outline {
 }
 
 /** Returns the byte length of a value without decrypting it. */
-export const byteLengthOf = (value: Value): number => value.outline?.byteLength ?? value.bytes.length;
+export const storedValueByteLength = (value: StoredValue): number => value.outline?.byteLength ?? value.bytes.length;
 
 /** The estimated memory overhead per key, for its objects and pointers. */
 const KEY_OVERHEAD_BYTES = 256;
 
 /** Returns how many bytes a key with a value of this length adds to the size of the store's state. */
-export const storedBytesOf = (key: Key, valueBytes: number): number => key.length + valueBytes + KEY_OVERHEAD_BYTES;
+export const keyValueStateBytes = (key: StoreKey, valueBytes: number): number =>
+  key.length + valueBytes + KEY_OVERHEAD_BYTES;
 
 export type StoreEvent =
-  | { type: 'put'; key: Key; revision: number; value: Value; previous: Value | undefined }
+  | { type: 'put'; key: StoreKey; revision: number; value: StoredValue; previous: StoredValue | undefined }
   /** A deletion. `value` is the key's last value, with the deletion's revision inserted as its revision. */
-  | { type: 'delete'; key: Key; revision: number; value: Value; previous: Value };
+  | { type: 'delete'; key: StoreKey; revision: number; value: StoredValue; previous: StoredValue };
 
 /** The interface through which all writes enter the cluster. Only voters and standbys (Raft learners) have one. */
 export interface Proposer {

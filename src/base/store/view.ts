@@ -1,11 +1,11 @@
 /**
- * The interfaces for reading the replicated store: `Reader`, through which all reads go, and the synchronous view of
+ * The interfaces for reading the replicated store: `StoreReader`, through which all reads go, and the synchronous view of
  * one replica's applied state that it returns.
  */
-import type { Key, StoreEvent, Value } from './command.ts';
+import type { StoredValue, StoreEvent, StoreKey } from './command.ts';
 
 /** The consistency level that a read of the replicated state requires. */
-export type Freshness =
+export type ReadFreshness =
   /**
    * The read sees every write that was acknowledged before the call. The leader confirms this with ReadIndex, also for
    * reads on followers.
@@ -19,13 +19,13 @@ export type Freshness =
   /** The read sees this replica's current state, which may be stale. It needs no quorum. */
   | { type: 'any' };
 
-export interface Reader {
+export interface StoreReader {
   /**
    * Waits until the local state meets the requested freshness and returns a view, which the caller reads synchronously
    * in the same event-loop turn.
    * Faults: REPLICA_NO_LEADER, REPLICA_FUTURE_REVISION, REPLICA_NOT_READY (installing a snapshot or lagging too far).
    */
-  confirm(freshness: Freshness, options: { deadlineMs: number }): Promise<StoreView>;
+  confirm(freshness: ReadFreshness, options: { deadlineMs: number }): Promise<StoreView>;
   /** Returns the local view immediately, with no guarantee of freshness. */
   local(): StoreView;
   /**
@@ -37,8 +37,8 @@ export interface Reader {
 
 /** Keys in [from, to), in code-unit order. */
 export interface KeyRange {
-  from: Key;
-  to: Key;
+  from: StoreKey;
+  to: StoreKey;
 }
 
 export interface RangeOptions extends KeyRange {
@@ -63,7 +63,7 @@ export const WHOLE_RANGE = { limit: 0, bytesMax: Infinity } as const;
 export const FIRST_KEY = { limit: 1, bytesMax: Infinity } as const;
 
 export interface RangeResult {
-  items: { key: Key; value: Value }[];
+  items: { key: StoreKey; value: StoredValue }[];
   /** True if there are more keys after the last item. */
   more: boolean;
   /** The number of keys in the whole range at that revision, `items` included. */
@@ -98,7 +98,7 @@ export interface StoreView {
    * compacted event of their key range.
    */
   readonly compactedRevision: number;
-  get(key: Key): Value | undefined;
+  get(key: StoreKey): StoredValue | undefined;
   range(options: RangeOptions): RangeResult;
   /**
    * The total size of the current keys and values (see `storedBytesOf`), excluding history. Computing it reads no
@@ -108,11 +108,11 @@ export interface StoreView {
   /** Like `storedBytes`, but for one key range. */
   storedBytesIn(range: KeyRange): number;
   /** The value at a revision (history within the retained window). */
-  getAt(key: Key, revision: number): Value | undefined;
-  counter(key: Key): number;
+  getAt(key: StoreKey, revision: number): StoredValue | undefined;
+  counter(key: StoreKey): number;
   /**
    * Watches keys in [from, to) for events with revision > afterRevision. Each kind has its own compaction floor
    * (snapshot-records.ts).
    */
-  watch(options: { from: Key; to: Key; afterRevision: number; queueBytesMax: number }): StoreWatch;
+  watch(options: { from: StoreKey; to: StoreKey; afterRevision: number; queueBytesMax: number }): StoreWatch;
 }

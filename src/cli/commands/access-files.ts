@@ -1,5 +1,5 @@
 /** Replaces file references in the `authentication` and `authorization` settings with the files' contents. */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { readTextFile } from '#src/host/user-files.ts';
 import { credentialsIn } from '../local/user-kubeconfig.ts';
 
@@ -59,6 +59,6 @@ function inlined(
   try {
     return { ...(settings as Fields), [section]: { ...outer, [part]: { ...others, ...read(file) } } };
   } catch (error) {
-    throw wrong(`it must be ${want}: ${messageOf(error)}`, error);
+    throw wrong(`it must be ${want}: ${errorMessageOf(error)}`, error);
   }
 }

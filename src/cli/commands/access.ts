@@ -11,7 +11,7 @@ import { secondsOf } from './token.ts';
 import { excludeStandardOutput } from '#src/host/git-ignore.ts';
 import { usesProcessRuntime } from '#src/api/isolation.ts';
 import type { Node } from '#src/api/objects/node.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 
 const TIMEOUT_MS = 15_000;
 const PATH = '/cluster/v1/access';
@@ -92,7 +92,7 @@ async function warnOfProcesses(ask: (method: string, path: string) => Promise<un
         "can read the cluster's keys. Use Docker or containerd, and enforce the Pod Security level 'baseline' in the namespace",
     );
   } catch (error) {
-    console.error(`warning: cannot check whether the nodes isolate their Pods: ${messageOf(error)}`);
+    console.error(`warning: cannot check whether the nodes isolate their Pods: ${errorMessageOf(error)}`);
   }
 }
 

@@ -2,7 +2,7 @@
  * `kontiki api-worker`: serves a server's API on another CPU core. The server starts this process and communicates with
  * it over a private socket.
  */
-import type { Connection } from '#src/base/ports/http.ts';
+import type { AcceptedConnection } from '#src/base/ports/http.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createWebKeys } from '#src/drivers/crypto/web-keys.ts';
@@ -11,7 +11,7 @@ import { createPassage } from '#src/drivers/http/unix-socket-forward.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { spareMemory } from '#src/host/spare-memory.ts';
 import { createApiWorker, type ToWorker } from '#src/node/api-workers/worker.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
 
 export async function apiWorkerCommand(): Promise<number> {
@@ -31,12 +31,12 @@ export async function apiWorkerCommand(): Promise<number> {
       if (process.connected) process.send?.(message, undefined, undefined, () => undefined);
     },
     failed(error) {
-      console.error(messageOf(error));
+      console.error(errorMessageOf(error));
       finished.resolve(1);
     },
   });
   process.on('message', (message, connection) =>
-    worker.take(message as ToWorker, connection as Connection | undefined),
+    worker.take(message as ToWorker, connection as AcceptedConnection | undefined),
   );
   // Exit when the server disconnects. Signals are ignored, because a terminal sends them to both processes.
   process.on('disconnect', () => void worker.stop().then(() => finished.resolve(0)));

@@ -3,7 +3,7 @@ import { statSync } from 'node:fs';
 import { resolve, sep } from 'node:path';
 import { readBackupKey } from '#src/backups/backup-key.ts';
 import { type BackupSettings, checkBackupSettings } from '#src/backups/settings.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { SETTINGS, SETTINGS_NAME, SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import { isThere } from '#src/host/cluster-files.ts';
@@ -76,7 +76,7 @@ export async function scheduleBackups(
   try {
     checkBackupSettings(Object.fromEntries(Object.entries(backups).filter(([, value]) => value !== null)));
   } catch (error) {
-    throw new UsageError(messageOf(error).replace(/^'?schedule'?/, '--at'));
+    throw new UsageError(errorMessageOf(error).replace(/^'?schedule'?/, '--at'));
   }
   if (node !== '') await requireNode(api, node);
   if (bucket === undefined && node === shape.nodes[0]?.name && isThere(directory) && !statSync(directory).isDirectory())
@@ -97,7 +97,7 @@ export async function scheduleBackups(
     const outcome = await undo(undoSteps);
     throw new Fault(
       'BACKUP_FAILED',
-      `no backup was written to ${place}: ${messageOf(error)}; ${outcome}`,
+      `no backup was written to ${place}: ${errorMessageOf(error)}; ${outcome}`,
       'later',
       error,
     );
@@ -114,7 +114,7 @@ async function undo(steps: readonly Undo[]): Promise<string> {
     for (const step of steps) await step();
     return 'the schedule is unchanged';
   } catch (error) {
-    return `the earlier schedule could not be put back (${messageOf(error)}); check 'kubectl get settings cluster -o yaml'`;
+    return `the earlier schedule could not be put back (${errorMessageOf(error)}); check 'kubectl get settings cluster -o yaml'`;
   }
 }
 

@@ -2,7 +2,7 @@
  * `kontiki controller-process`: runs the leader's controllers on another CPU core. The leader starts this process and
  * communicates with it over a private socket.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createWebKeys } from '#src/drivers/crypto/web-keys.ts';
@@ -32,7 +32,7 @@ export async function controllerProcessCommand(): Promise<number> {
       if (process.connected) process.send?.(message, undefined, undefined, () => undefined);
     },
     failed(error) {
-      console.error(messageOf(error));
+      console.error(errorMessageOf(error));
       finished.resolve(1);
     },
   });

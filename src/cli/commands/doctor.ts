@@ -3,7 +3,7 @@ import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { Finding } from '#src/cluster/findings.ts';
 import type { Examination } from '#src/node/examination.ts';
-import { isFault, type Fault, messageOf } from '#src/base/fault.ts';
+import { isFault, type Fault, errorMessageOf } from '#src/base/fault.ts';
 import { holderPidOf } from '#src/drivers/disk/lock.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { askAny, askNode, readCredentials } from '../local/admin.ts';
@@ -86,7 +86,7 @@ async function examineSilentNode(layout: Layout): Promise<Finding[] | undefined>
   const supervisor = await findSupervisor(directory);
   const { movedFindings } = await import('../machine/preflight.ts');
   const moved = await movedFindings(directory, supervisor?.settings).catch((error: unknown): Finding[] => [
-    { check: 'settings', level: 'error', measured: messageOf(error) },
+    { check: 'settings', level: 'error', measured: errorMessageOf(error) },
   ]);
   const last = (await supervisor?.lastLogLines(1)) ?? '';
   const log = supervisor?.unit === undefined ? 'its log' : `'journalctl -u ${supervisor.unit.name}'`;

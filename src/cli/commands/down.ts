@@ -4,7 +4,7 @@
  */
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { holderPidOf } from '#src/drivers/disk/lock.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { stateOf, type Unit } from '#src/host/supervisor.ts';
@@ -136,7 +136,7 @@ function signal(pid: number, name: NodeJS.Signals): void {
     process.kill(pid, name);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ESRCH') return; // The process has already exited.
-    const message = `the node (process ${pid}) cannot be stopped: ${messageOf(error)}; run this as the user who started it`;
+    const message = `the node (process ${pid}) cannot be stopped: ${errorMessageOf(error)}; run this as the user who started it`;
     throw new Fault('CLI_FORBIDDEN', message, 'never', error);
   }
 }

@@ -13,7 +13,7 @@ import { DATA_FLAG, type Flags, type FlagTable, JSON_FLAG, readFlags, taskOf, te
 import { secondsOf } from './token.ts';
 import { Relay } from '#src/federation/relay/relay.ts';
 import { spareMemory } from '#src/host/spare-memory.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 
 const TIMEOUT_MS = 60_000;
 /** The age above which the federation state is reported as stale. A leader election takes less time. */
@@ -256,7 +256,7 @@ export async function federationRelayCommand(): Promise<number> {
       return;
     }
     take(message).catch((error: unknown) => {
-      console.error(messageOf(error));
+      console.error(errorMessageOf(error));
       finished.resolve(1);
     });
   });

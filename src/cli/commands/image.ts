@@ -2,7 +2,7 @@
 import { createReadStream, existsSync, statSync } from 'node:fs';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { fullImageName } from '#src/base/image-reference.ts';
-import type { HttpAnswer } from '#src/base/ports/http.ts';
+import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { openOnce } from '#src/drivers/http/client.ts';
 import type { Delivery } from '#src/kubelet/images.ts';
 import { engineNameOf } from '#src/client/loaded-images.ts';
@@ -180,7 +180,7 @@ async function isAllowed(user: UserApi, verb: string, namespace?: string): Promi
   return (review as { status?: { allowed?: boolean } }).status?.allowed === true;
 }
 
-async function answerOf(opened: Promise<HttpAnswer>, who: string): Promise<unknown> {
+async function answerOf(opened: Promise<HttpStreamingResponse>, who: string): Promise<unknown> {
   try {
     const answer = await opened;
     const parts: Uint8Array[] = [];

@@ -5,7 +5,7 @@
 import { randomUUID } from 'node:crypto';
 import { basename, dirname, join, posix, resolve } from 'node:path';
 import { Writable } from 'node:stream';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { outputTo } from '#src/host/output-file.ts';
 import { noteDown } from '../local/down-notice.ts';
@@ -82,7 +82,7 @@ async function down(layout: Layout, options: { keep: boolean }): Promise<number>
     // A missing volume means that no node is running, since an engine never removes a volume that a container uses. If
     // the engine has changed, though, the cluster may still run on the old one.
     if (!isFault(error, 'CLI_NO_VOLUME') || record.engine !== engine.where) throw error;
-    console.log(asTyped(`  no node was running\n  ! ${messageOf(error)}`));
+    console.log(asTyped(`  no node was running\n  ! ${errorMessageOf(error)}`));
     return 0;
   }
 }

@@ -10,7 +10,7 @@ import { createIngressProxy, type IngressProxy } from '#src/network/ingress/proc
 import { socketHandover } from '#src/drivers/socket-handover.ts';
 import { spareMemory } from '#src/host/spare-memory.ts';
 import { untilOtherHolder } from '#src/host/waiting-proxy.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
 
 export async function ingressCommand(): Promise<number> {
@@ -23,7 +23,7 @@ export async function ingressCommand(): Promise<number> {
   };
   const ended = (): void => finished.resolve(0);
   const fail = (error: unknown): void => {
-    console.error(messageOf(error));
+    console.error(errorMessageOf(error));
     finished.resolve(1);
   };
   let proxy: IngressProxy | undefined;

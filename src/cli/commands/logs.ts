@@ -2,8 +2,8 @@
  * `kontiki logs --search timeout -l app=web --since 2h`: searches container logs on all nodes, and shows the lines
  * together with the events of their Pods.
  */
-import type { HttpAnswer } from '#src/base/ports/http.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { LogEntry } from '#src/telemetry/log-entries.ts';
 import { LINES_DEFAULT } from '#src/telemetry/log-query.ts';
 import { askAny, openAny } from '../local/admin.ts';
@@ -101,7 +101,7 @@ async function ofAllClusters(get: (path: string) => Promise<unknown>, path: stri
           away: away.map(({ node, why }) => ({ node: `${name}:${node}`, why })),
         };
       } catch (error) {
-        return { entries: [], isCut: false, away: [{ node: `cluster ${name}`, why: messageOf(error) }] };
+        return { entries: [], isCut: false, away: [{ node: `cluster ${name}`, why: errorMessageOf(error) }] };
       }
     }),
   );
@@ -161,7 +161,7 @@ function printerOf({ values }: Flags): (entry: LogEntry | (Away & { kind: 'away'
 const warnMissing = ({ node, why }: Away): void => console.error(`the lines of ${node} are missing: ${why}`);
 
 /** Prints log entries as they are streamed. Faults: CLI_REFUSED; HTTP_UNREACHABLE if the node becomes unreachable. */
-async function follow(answer: HttpAnswer, print: (entry: LogEntry) => void): Promise<void> {
+async function follow(answer: HttpStreamingResponse, print: (entry: LogEntry) => void): Promise<void> {
   const decoder = new TextDecoder();
   let rest = '';
   for (let part = await answer.read(); part !== undefined; part = await answer.read()) {

@@ -4,7 +4,7 @@ import type { EndpointSlice, Service, ServicePort } from '#src/api/objects/servi
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import { explainFlow, type FlowFacts, type Place, type Verdict } from '#src/network/explain-flow.ts';
 import type { FarFlow } from '#src/node/federation-reach.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
 
 /** Sends a GET request to this cluster's API and returns the response body. */
@@ -71,7 +71,7 @@ async function follow(get: Get, facts: FlowFacts, { from, port }: ClustersetFlow
     const path = `/cluster/v1/federation/reach?${new URLSearchParams(query).toString()}`;
     return joined(steps, (await get(path)) as FarFlow[]);
   } catch (error) {
-    return refused(`failed to ask the other clusters: ${messageOf(error)}`, steps);
+    return refused(`failed to ask the other clusters: ${errorMessageOf(error)}`, steps);
   }
 }
 

@@ -4,7 +4,7 @@
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { readSettings, readTextFile } from '#src/host/user-files.ts';
 import type { Form } from '../help.ts';
 import {
@@ -171,7 +171,7 @@ function withJoinToken(settings: unknown, data: string | undefined): unknown {
       const { join: _done, ...others } = given ?? {};
       return others;
     }
-    throw wrong(`it cannot be read: ${messageOf(error)}; 'kontiki join-token' prints a token for it`, error);
+    throw wrong(`it cannot be read: ${errorMessageOf(error)}; 'kontiki join-token' prints a token for it`, error);
   }
 }
 

@@ -5,7 +5,7 @@
  */
 import { existsSync, realpathSync } from 'node:fs';
 import { createInterface } from 'node:readline/promises';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Identity } from '#src/cluster/identity.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
@@ -108,7 +108,7 @@ async function recover(opened: OpenDirectory[], choice: Choice): Promise<number>
     try {
       held.push(await look(one));
     } catch (error) {
-      unread.push(`${one.path}: ${messageOf(error)}`);
+      unread.push(`${one.path}: ${errorMessageOf(error)}`);
     }
   }
   const best = use === undefined ? mostComplete(held) : held.find((one) => one.opened.path === use);
@@ -207,7 +207,7 @@ async function removeOldNetwork({ clusterId, podCidr, ranges }: Identity): Promi
   } catch (error) {
     const remedy = 'a reboot removes them';
     console.error(
-      `rules of the old cluster in the network of this machine were not removed: ${messageOf(error)}; ${remedy}`,
+      `rules of the old cluster in the network of this machine were not removed: ${errorMessageOf(error)}; ${remedy}`,
     );
   }
 }

@@ -7,7 +7,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { constants } from 'node:os';
 import { isatty } from 'node:tty';
 import { fileURLToPath } from 'node:url';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Form } from '../help.ts';
 import { launchCluster, type LaunchedCluster } from '../run/launch.cjs';
 import { sessionOf } from '../run/proc-files.ts';
@@ -92,7 +92,7 @@ function waitForCommand(child: ChildProcess, cluster: LaunchedCluster): Promise<
   return new Promise((resolve) => {
     child.once('error', (error: NodeJS.ErrnoException) => {
       const isMissing = error.code === 'ENOENT';
-      const why = isMissing ? 'was not found; check its name and PATH' : `cannot be started: ${messageOf(error)}`;
+      const why = isMissing ? 'was not found; check its name and PATH' : `cannot be started: ${errorMessageOf(error)}`;
       console.error(`kontiki run: the command '${child.spawnfile}' ${why}`);
       resolve(isMissing ? EXIT.notFound : EXIT.notExecutable);
     });

@@ -5,7 +5,7 @@ import { request } from 'node:https';
 import { dirname, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { FIRST_KEY } from '#src/base/store/view.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { keysAt } from '#src/cluster/own-key.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
@@ -95,7 +95,12 @@ async function save(args: string[]): Promise<number> {
   if (header.clusterKey !== undefined) return 0;
   key ??= await keyOfCluster(layout!).catch((error: unknown) => {
     const next = "'kontiki secrets key FILE' writes it later, and a restore needs it";
-    throw new Fault('CLI_NO_KEY', `${file} is saved, but not its key: ${messageOf(error)}; ${next}`, 'later', error);
+    throw new Fault(
+      'CLI_NO_KEY',
+      `${file} is saved, but not its key: ${errorMessageOf(error)}; ${next}`,
+      'later',
+      error,
+    );
   });
   if (backupKeyId(readBackupKey(key, file)) !== header.keyId) {
     const message = `${file} was saved while the cluster's key was replaced, and its key is gone; remove it, and save another`;
@@ -138,7 +143,7 @@ async function saveOnline(layout: Layout, write: Write): Promise<void> {
           if (response.statusCode !== 200) {
             text(response).then(
               (said) => failed(`status ${response.statusCode}: ${said.slice(0, REFUSAL_LENGTH_MAX)}`),
-              (error: unknown) => failed(messageOf(error)),
+              (error: unknown) => failed(errorMessageOf(error)),
             );
             return;
           }
@@ -152,7 +157,7 @@ async function saveOnline(layout: Layout, write: Write): Promise<void> {
             }
           });
           response.on('end', () => answer(true));
-          response.on('error', (error) => failed(messageOf(error)));
+          response.on('error', (error) => failed(errorMessageOf(error)));
         },
       );
       sent.on('timeout', () => sent.destroy(new Error(`no answer within ${SAVE_TIMEOUT_MS / 1000} s`)));

@@ -5,7 +5,7 @@
  */
 import { createClock } from '#src/drivers/clock.ts';
 import { spareMemory } from '#src/host/spare-memory.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { ToTelemetry } from '#src/telemetry/messages.ts';
 import { createTelemetryProcess } from '#src/telemetry/process/process.ts';
 import { UsageError } from '../usage.ts';
@@ -22,7 +22,7 @@ export async function telemetryCommand(): Promise<number> {
     ended: () => finished.resolve(0),
   });
   const fail = (error: unknown): void => {
-    console.error(messageOf(error));
+    console.error(errorMessageOf(error));
     finished.resolve(1);
   };
   process.on('message', (message) => void telemetry.take(message as ToTelemetry).catch(fail));

@@ -6,7 +6,7 @@
 import { existsSync, mkdirSync, rmSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
 import type { KeepCode } from '#src/host/compiled.ts';
 import { applyAll } from '../run/apply.ts';
@@ -71,7 +71,7 @@ async function startAndReply(
     options = readOptions(request.options);
     send(await start(request.directory, options, signal));
   } catch (error) {
-    send({ type: 'failed', message: messageOf(error), code: isFault(error) ? error.code : 'TEST_CLUSTER_START' });
+    send({ type: 'failed', message: errorMessageOf(error), code: isFault(error) ? error.code : 'TEST_CLUSTER_START' });
   }
   return options;
 }
@@ -80,7 +80,7 @@ async function start(directory: string, options: Options, signal: AbortSignal): 
   try {
     mkdirSync(directory, { mode: 0o700 });
   } catch (error) {
-    const message = `the cluster's directory cannot be created: ${messageOf(error)}; set TMPDIR to a writable folder`;
+    const message = `the cluster's directory cannot be created: ${errorMessageOf(error)}; set TMPDIR to a writable folder`;
     throw new Fault('TEST_CLUSTER_DIRECTORY', message, 'never', error);
   }
   const cluster =

@@ -4,7 +4,7 @@
  * last.
  * Read next: uninstall/risks.ts (when it refuses), uninstall/remains.ts (what it removes).
  */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { tableOf } from '../help.ts';
 import { askAny } from '../local/admin.ts';
@@ -92,7 +92,7 @@ async function leave(layout: Layout, { name }: Membership, isForced: boolean): P
 async function deleteNode(layout: Layout, name: string): Promise<void> {
   const request = { method: 'DELETE', path: `/api/v1/nodes/${name}`, body: {}, timeoutMs: TIMEOUT_MS };
   await askAny(layout, readCluster(layout), request).catch((error: unknown) => {
-    if (!messageOf(error).includes('not found'))
-      console.error(`  ! the Node was not deleted (${messageOf(error)}); run 'kubectl delete node ${name}'`);
+    if (!errorMessageOf(error).includes('not found'))
+      console.error(`  ! the Node was not deleted (${errorMessageOf(error)}); run 'kubectl delete node ${name}'`);
   });
 }

@@ -7,7 +7,7 @@
  */
 import { execFile } from 'node:child_process';
 import { join, resolve } from 'node:path';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { holderPidOf } from '#src/drivers/disk/lock.ts';
@@ -74,7 +74,7 @@ export async function upgradeCommand(args: string[]): Promise<number> {
     if (!isForced) await untilHealthy(layout, waitMs, 'nothing was changed');
     await handOver(layout, server).catch((error: unknown) => {
       if (!isForced) throw error;
-      say('!', messageOf(error));
+      say('!', errorMessageOf(error));
     });
   }
   const goBack = await install(installed, release);
@@ -83,7 +83,7 @@ export async function upgradeCommand(args: string[]): Promise<number> {
     await restart();
     await untilReady(layout, release.version, waitMs);
   } catch (error) {
-    say('✘', `${release.version} did not become ready: ${messageOf(error)}`);
+    say('✘', `${release.version} did not become ready: ${errorMessageOf(error)}`);
     goBack();
     await restart();
     await untilReady(layout, formerly, waitMs);
@@ -126,7 +126,7 @@ async function untilHealthy(layout: Layout, waitMs: number, meaning: string): Pr
       return trouble === undefined ? true : undefined;
     });
   } catch (error) {
-    throw new Fault('CLI_UNHEALTHY', `${last ?? messageOf(error)}; ${meaning}`, 'later', error);
+    throw new Fault('CLI_UNHEALTHY', `${last ?? errorMessageOf(error)}; ${meaning}`, 'later', error);
   }
 }
 
@@ -204,7 +204,7 @@ async function untilReady(layout: Layout, version: string | undefined, waitMs: n
       return status?.ready === true && (version === undefined || running === version) ? true : undefined;
     });
   } catch (error) {
-    throw new Fault('CLI_TIMEOUT', `${messageOf(error)}: ${last}`, 'later', error);
+    throw new Fault('CLI_TIMEOUT', `${errorMessageOf(error)}: ${last}`, 'later', error);
   }
 }
 

@@ -7,7 +7,7 @@ import { createClock } from '#src/drivers/clock.ts';
 import { readFileSync } from 'node:fs';
 import { constants, setPriority, totalmem } from 'node:os';
 import { resolve } from 'node:path';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { loadFfi } from '#src/drivers/system/ffi.ts';
 import { programId } from '#src/host/commit.ts';
 import { spareMemory } from '#src/host/spare-memory.ts';
@@ -50,7 +50,7 @@ export async function volumesCommand(args: string[]): Promise<number> {
   try {
     await volumes.start(await inherit());
   } catch (error) {
-    log(messageOf(error));
+    log(errorMessageOf(error));
     return 1;
   }
   process.once('SIGTERM', () => finished.resolve('stopped'));
@@ -62,7 +62,8 @@ export async function volumesCommand(args: string[]): Promise<number> {
     );
   spareMemory();
   // Exit explicitly even if a volume cannot be unmounted; open sockets would otherwise keep the process running.
-  if ((await finished.promise) === 'stopped') await volumes.stop().catch((error: unknown) => log(messageOf(error)));
+  if ((await finished.promise) === 'stopped')
+    await volumes.stop().catch((error: unknown) => log(errorMessageOf(error)));
   process.exit(0);
 }
 

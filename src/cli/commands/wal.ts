@@ -5,7 +5,7 @@ import type { Entry } from '#src/consensus/raft/types.ts';
 import { decodeConfiguration } from '#src/consensus/raft/configuration.ts';
 import { isFault } from '#src/base/fault.ts';
 import { decodeCommand } from '#src/consensus/store/codec.ts';
-import type { Operation, Transaction } from '#src/base/store/command.ts';
+import type { StoreOperation, Transaction } from '#src/base/store/command.ts';
 import { segmentName } from '#src/consensus/wal/names.ts';
 import { verifySnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
 import { endOf, readLog, type ReadLog } from '#src/node/stopped-node-data.ts';
@@ -121,7 +121,7 @@ function transactionText({ conditions, operations }: Transaction): string {
   return `${when.length > 0 ? `if ${when.join(' and ')}: ` : ''}${operations.map(operationText).join('; ') || 'nothing'}`;
 }
 
-function operationText(operation: Operation): string {
+function operationText(operation: StoreOperation): string {
   switch (operation.type) {
     case 'put':
       return `put ${operation.key} (${operation.head.length + operation.tail.length} bytes)`;

@@ -9,7 +9,7 @@ import { createServer, type Server } from 'node:net';
 import { posix } from 'node:path';
 import { PassThrough, Writable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
 import { layoutOf, readContainerRecord } from '../local/layout.ts';
 import { openEngine } from './engine.ts';
@@ -32,7 +32,7 @@ try {
   await forward();
   process.exit(0);
 } catch (error) {
-  console.error(messageOf(error));
+  console.error(errorMessageOf(error));
   process.exit(1);
 }
 
@@ -80,12 +80,12 @@ async function connect({ engine, name, directory }: NodeContainer): Promise<Tunn
       if (stream === 'stderr') process.stderr.write(chunk);
       else if (!readable.write(Buffer.from(chunk))) await once(readable, 'drain');
     })
-    .catch((error: unknown) => console.error(messageOf(error)))
+    .catch((error: unknown) => console.error(errorMessageOf(error)))
     .finally(() => readable.end());
   const opened = await openTunnel({ readable, writable }, (text) => {
     writing = writing
       .then(() => updateKubeconfig(layout.kubeconfig, text))
-      .catch((error: unknown) => console.error(messageOf(error)));
+      .catch((error: unknown) => console.error(errorMessageOf(error)));
   });
   void opened.closed.then(() => session.closeStdin());
   return opened;

@@ -5,7 +5,7 @@
  */
 import { createHash } from 'node:crypto';
 import { Readable } from 'node:stream';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { call, callOr, opened } from '#src/drivers/docker/engine.ts';
 import { WORK_MS_MAX } from '#src/drivers/docker/engine-lock.ts';
 import { finishProgress, pullImage } from '#src/drivers/docker/pull.ts';
@@ -98,7 +98,7 @@ function publicBase(engine: KnownEngine, why: string): Base {
       if (present === undefined) await pullImage(engine, PUBLIC_BASE, undefined);
       await derive(engine, { from: PUBLIC_BASE, image }, install);
     } catch (error) {
-      const message = `this machine ${why}, so the nodes' image is made from ${PUBLIC_BASE} and Debian's packages, which failed: ${messageOf(error)}`;
+      const message = `this machine ${why}, so the nodes' image is made from ${PUBLIC_BASE} and Debian's packages, which failed: ${errorMessageOf(error)}`;
       const instead =
         process.platform === 'linux'
           ? "; or install the network tools ('apt install iproute2 nftables util-linux'), which needs no image; or start a limited cluster with --nodes-in machine"

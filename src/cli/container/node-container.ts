@@ -8,7 +8,7 @@
 import { posix } from 'node:path';
 import { getCACertificates } from 'node:tls';
 import type { ContainerCreateOptions, MountSettings } from 'dockerode';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { call, callOr, statusOf } from '#src/drivers/docker/engine.ts';
 import { hasSysResource, LABEL } from '#src/drivers/engines/security.ts';
 import type { TarEntry } from '#src/drivers/engines/tar.ts';
@@ -147,7 +147,7 @@ async function startWithMostRights(
       refusal ??= "the engine does not see the container's mounts";
     } catch (error) {
       if (rights === 'none' || !isRefusal(error)) throw error;
-      refusal ??= `the engine refused them (${messageOf(error)})`;
+      refusal ??= `the engine refused them (${errorMessageOf(error)})`;
     }
   }
 }

@@ -9,7 +9,7 @@ import { arch, availableParallelism, cpus, release, tmpdir, totalmem, type } fro
 import { basename, dirname, join, relative, resolve } from 'node:path';
 import { gunzipSync, gzipSync } from 'node:zlib';
 import { extract } from 'tar-stream';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { tarBytes, type TarEntry } from '#src/drivers/engines/tar.ts';
 import { commitOf } from '#src/host/commit.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
@@ -134,7 +134,7 @@ function commonFolder(a: string, b: string): string {
 }
 
 function cannotRead(path: string, error: unknown): never {
-  throw new UsageError(`${path} cannot be read: ${messageOf(error)}`);
+  throw new UsageError(`${path} cannot be read: ${errorMessageOf(error)}`);
 }
 
 function resultsIn(bytes: Uint8Array, path: string): Results {

@@ -6,7 +6,7 @@
 import { availableParallelism } from 'node:os';
 import { dirname, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { importUserModule } from '#src/drivers/user-modules.ts';
 import { manifestFilesIn } from '#src/host/user-files.ts';
 import { examine, type Trial } from '#src/lab/controllers/controllers.ts';
@@ -284,7 +284,7 @@ async function imported(path: string): Promise<Record<string, unknown>> {
   try {
     return await importUserModule(pathToFileURL(path).href);
   } catch (error) {
-    throw wrongFile(`${path} cannot be loaded: ${messageOf(error)}`);
+    throw wrongFile(`${path} cannot be loaded: ${errorMessageOf(error)}`);
   }
 }
 

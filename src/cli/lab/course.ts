@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { basename, extname, join } from 'node:path';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { outputTo } from '#src/host/output-file.ts';
 import { tableOf } from '../help.ts';
 import { outputFlags, writeAll } from '../output-flags.ts';
@@ -79,7 +79,7 @@ async function graded(
   outputs: Awaited<ReturnType<typeof outputFlags>>,
 ): Promise<number> {
   const entries = await readdir(folder, { withFileTypes: true }).catch((error: unknown) => {
-    throw new UsageError(`--grade ${folder} cannot be read: ${messageOf(error)}`);
+    throw new UsageError(`--grade ${folder} cannot be read: ${errorMessageOf(error)}`);
   });
   const ending = extname(exercise.file);
   const endings = [ending, ...(exercise.otherEndings ?? [])];
@@ -104,7 +104,7 @@ async function graded(
     process.stderr.write(`${name} is judged\n`);
     // An error in one student's submission must not stop the grading of the others.
     const findings = existsSync(path)
-      ? await exercise.judge(path, seed).catch((error: unknown) => [{ passed: false, text: messageOf(error) }])
+      ? await exercise.judge(path, seed).catch((error: unknown) => [{ passed: false, text: errorMessageOf(error) }])
       : [{ passed: false, text: `${path} is not there` }];
     rows.push({ name, findings });
   }

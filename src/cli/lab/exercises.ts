@@ -4,7 +4,7 @@
  */
 import { resolve } from 'node:path';
 import { readYamlFile } from '#src/host/user-files.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { Campaign } from '#src/lab/campaign.ts';
 import { intervalOf, outcomesOf, pairedDifference, tell, verdictOf, verdictOn } from '#src/lab/results.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
@@ -135,7 +135,7 @@ safety: { profile: hostile, seeds: 20 }
     } catch (error) {
       return LETTERS.map(() => ({
         passed: false,
-        text: `The file cannot be read: ${messageOf(error).split('\n')[0]}`,
+        text: `The file cannot be read: ${errorMessageOf(error).split('\n')[0]}`,
       }));
     }
     return LETTERS.map((letter): Finding => {

@@ -13,7 +13,7 @@ import { REPLICA_MUTATIONS } from '#src/consensus/replica/replica.ts';
 import { NODE_FAULTS } from '#src/lab/sim/lab/nodes-run.ts';
 import { LAB_SETTINGS } from '#src/lab/sim/lab/load.ts';
 import { SITE_FAULTS } from '#src/lab/sim/sites/site-faults.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
 import { isProgram } from './programs.ts';
 import { decodeText } from '#src/base/text.ts';
@@ -37,7 +37,7 @@ export async function experimentFrom(path: string, onFile?: (path: string) => vo
   try {
     text = decodeText(await readFile(path));
   } catch (error) {
-    throw new UsageError(`${path} cannot be read: ${messageOf(error)}`);
+    throw new UsageError(`${path} cannot be read: ${errorMessageOf(error)}`);
   }
   // Reject an empty file. Every field has a default, so the result of a failed download or template would otherwise be
   // a valid experiment.
@@ -100,6 +100,6 @@ export function namedText(path: string): string {
   try {
     return readTextFile(path);
   } catch (error) {
-    throw new UsageError(`${path} cannot be read: ${messageOf(error)}`);
+    throw new UsageError(`${path} cannot be read: ${errorMessageOf(error)}`);
   }
 }

@@ -4,7 +4,7 @@
  */
 import { mkdir } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { writeOutput } from '#src/host/output-file.ts';
 import type { Finding } from '#src/lab/controllers/controllers.ts';
 import { FAULT_KINDS } from '#src/lab/controllers/experiment.ts';
@@ -30,7 +30,7 @@ export async function writeFinding(
   { folder, name, number }: { folder: string; name: string; number: number },
 ): Promise<string> {
   await mkdir(folder, { recursive: true }).catch((error: unknown) => {
-    throw new UsageError(`--findings ${folder} cannot be made: ${messageOf(error)}`);
+    throw new UsageError(`--findings ${folder} cannot be made: ${errorMessageOf(error)}`);
   });
   const words = [name, found.variant, found.finding.fault?.kind ?? 'no-fault', number];
   const path = join(folder, `${words.join('-').replace(/[^\w-]+/g, '-')}.json`);

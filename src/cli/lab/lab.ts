@@ -22,7 +22,7 @@ import {
   samplesOf,
   verdictLines,
 } from '#src/lab/text.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { type Form, tableOf } from '../help.ts';
 import { type Output, outputFlags, writeAll } from '../output-flags.ts';
 import { choiceFlag, type Flags, integerFlag, readFlags, shellWord, taskOf, textFlag, UsageError } from '../usage.ts';
@@ -170,7 +170,7 @@ async function resultsFrom(path: string): Promise<Results> {
     if (Array.isArray(found.outcomes) && found.outcomes.length > 0 && found.experiment !== undefined)
       return found as Results;
   } catch (error) {
-    throw new UsageError(`${path} cannot be read: ${messageOf(error)}`);
+    throw new UsageError(`${path} cannot be read: ${errorMessageOf(error)}`);
   }
   throw new UsageError(`${path} holds no results; they are written by lab run FILE --json ${path}`);
 }
@@ -254,7 +254,7 @@ async function figureFolder(flags: Flags): Promise<string | undefined> {
   const folder = textFlag(flags, 'figures', '');
   if (folder === '') return undefined;
   await mkdir(folder, { recursive: true }).catch((error: unknown) => {
-    throw new UsageError(`--figures ${folder} cannot be made: ${messageOf(error)}`);
+    throw new UsageError(`--figures ${folder} cannot be made: ${errorMessageOf(error)}`);
   });
   return folder;
 }

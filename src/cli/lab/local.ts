@@ -10,7 +10,7 @@ import { playedBy } from '#src/lab/campaign.ts';
 import { faultsOf, type PlannedFault } from '#src/lab/chance.ts';
 import { worldOf, type Experiment, type Outcome, type Run, type Variant } from '#src/lab/experiment.ts';
 import { endingFor, whyOf } from '#src/lab/sim/lab/load.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { LOCAL_FAULTS, LocalCluster } from './local-cluster.ts';
 import { failed } from './player.ts';
 import { rulesFrom } from '#src/host/rules-module.ts';
@@ -74,7 +74,7 @@ export async function playLocally(
     (cluster?.abandon() ?? Promise.resolve()).then(
       () => end('ended'),
       (error: unknown) => {
-        console.error(`the nodes could not be ended: ${messageOf(error)}; kontiki lab stop does it`);
+        console.error(`the nodes could not be ended: ${errorMessageOf(error)}; kontiki lab stop does it`);
         end('ended');
       },
     );
@@ -139,9 +139,9 @@ async function startFor(
     } catch (error) {
       const broken = isFault(error, 'LAB_RULES')
         ? error.message
-        : (brokenRuleOf(messageOf(error)) ?? brokenRuleIn(cluster));
+        : (brokenRuleOf(errorMessageOf(error)) ?? brokenRuleIn(cluster));
       if (broken !== undefined) return failed(variant.name, seed, 'broken-rule', broken);
-      why = messageOf(error);
+      why = errorMessageOf(error);
       await cluster.down();
     }
   }

@@ -8,7 +8,7 @@ import type { ShrunkCase } from '#src/lab/results.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import { ownCode } from '#src/lab/sim/lab/own-code.ts';
 import { paceOf, playInGroup, type LabHost } from '#src/lab/sim/lab/run.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { withMistakes } from './programs.ts';
 import { hunt, shrinkHunt, SHRINK_MS_MAX } from './safety.ts';
 import { exportOf, rulesFrom } from '#src/host/rules-module.ts';
@@ -41,7 +41,7 @@ export class Player {
       if (run.world.tier === 'federation') return await withSites(run);
       if (run.world.tier === 'scheduler') return await withWorkload(run, await exportOf(variant.policy));
     } catch (error) {
-      return failed(variant.name, seed, 'broken-rule', messageOf(error));
+      return failed(variant.name, seed, 'broken-rule', errorMessageOf(error));
     }
     const host = createSimHost();
     try {
@@ -54,7 +54,12 @@ export class Player {
       };
       return await playInGroup(run, rules, { ...host, watch: seen }, core);
     } catch (error) {
-      return failed(variant.name, seed, 'broken-rule', (error instanceof Error && error.stack) || messageOf(error));
+      return failed(
+        variant.name,
+        seed,
+        'broken-rule',
+        (error instanceof Error && error.stack) || errorMessageOf(error),
+      );
     } finally {
       host.close();
     }

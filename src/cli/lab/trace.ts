@@ -1,6 +1,6 @@
 /** `kontiki lab trace`: shows one run of an experiment, or a recorded case, step by step. */
 import { readFile } from 'node:fs/promises';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { rulesFrom } from '#src/host/rules-module.ts';
 import { playedBy } from '#src/lab/campaign.ts';
 import type { Experiment, Run } from '#src/lab/experiment.ts';
@@ -79,7 +79,7 @@ async function fromFile(path: string, flags: Flags): Promise<RunTrace> {
   try {
     found = JSON.parse(await readFile(path, 'utf8')) as typeof found;
   } catch (error) {
-    throw new UsageError(`${path} cannot be read: ${messageOf(error)}`);
+    throw new UsageError(`${path} cannot be read: ${errorMessageOf(error)}`);
   }
   if (found?.format === 'kontiki-trace-1') return found as RunTrace;
   if (!Array.isArray(found?.experiment?.variants)) return ofCase(path, found, flags);

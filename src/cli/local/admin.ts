@@ -1,8 +1,8 @@
 /** Sends requests to the nodes of a local cluster with the administrator's certificate from its kubeconfig. */
 import { existsSync, readFileSync } from 'node:fs';
 import { parse } from 'yaml';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import type { HttpAnswer } from '#src/base/ports/http.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { fetchOnce, openOnce } from '#src/drivers/http/client.ts';
 import type { NodeStatus } from '#src/node/node.ts';
 import { START } from '../self.ts';
@@ -80,7 +80,7 @@ function dataOf(path: string): KubeconfigData {
     if (lastRead?.text !== text) lastRead = { text, data: dataAtAGlance(text) ?? parsedData(text) };
     return lastRead.data;
   } catch (error) {
-    throw new Fault('CLI_NO_KUBECONFIG', `${path} cannot be read: ${messageOf(error)}`, 'never', error);
+    throw new Fault('CLI_NO_KUBECONFIG', `${path} cannot be read: ${errorMessageOf(error)}`, 'never', error);
   }
 }
 
@@ -306,7 +306,12 @@ export async function askAny(
 }
 
 /** Opens a streaming response from the first node that provides one. Faults: CLI_NO_ANSWER. */
-export async function openAny(layout: Layout, shape: Shape, path: string, timeoutMs: number): Promise<HttpAnswer> {
+export async function openAny(
+  layout: Layout,
+  shape: Shape,
+  path: string,
+  timeoutMs: number,
+): Promise<HttpStreamingResponse> {
   const credentials = readCredentials(layout);
   const failures: string[] = [];
   for await (const node of oneByOne(layout, shape)) {
@@ -332,7 +337,7 @@ export async function openAny(layout: Layout, shape: Shape, path: string, timeou
  * developers.
  */
 export function reasonOf(error: unknown): string {
-  return messageOf(error)
+  return errorMessageOf(error)
     .replace(/^https:\/\/\S+: /, '')
     .replace(/; if the root CA is installed locally[^)]*/, '');
 }

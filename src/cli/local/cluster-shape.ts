@@ -1,6 +1,6 @@
 /** The nodes, ports and runtime of a local cluster: from the flags at its first start, and from its directory afterwards. */
 import { readdirSync } from 'node:fs';
-import { ASIDE } from '#src/base/ports/whole-file.ts';
+import { TEMP_FILE_SUFFIX } from '#src/base/ports/whole-file.ts';
 import { Fault } from '#src/base/fault.ts';
 import { isThere, isWritten, writeClusterFile, writeNewClusterFile } from '#src/host/cluster-files.ts';
 import { rangeSettings } from './range-flags.ts';
@@ -58,7 +58,7 @@ export function shapeFromFlags(flags: Flags, defaults: LocalDefaults): Shape {
  */
 export function clusterFilesIn({ directory }: Layout): string[] {
   return readdirSync(directory).filter(
-    (name) => !name.startsWith('.') && !/\.log(\.1)?$/.test(name) && !name.endsWith(ASIDE),
+    (name) => !name.startsWith('.') && !/\.log(\.1)?$/.test(name) && !name.endsWith(TEMP_FILE_SUFFIX),
   );
 }
 

@@ -20,7 +20,7 @@ import { lockedKeys } from '#src/host/locked-keys.ts';
 import { endOf, type Leftover, type ReadLog } from '#src/node/stopped-node-data.ts';
 import { CONSENSUS_DIRECTORY } from '#src/node/rebuild.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import type { Place } from '#src/consensus/wal/safeguards.ts';
 
@@ -60,7 +60,7 @@ export async function openDirectory(given: string): Promise<OpenDirectory> {
   try {
     name = (JSON.parse(readFileSync(file, 'utf8')) as Identity).nodeName;
   } catch (error) {
-    throw new Fault('CLUSTER_IDENTITY_BROKEN', `${file} cannot be read: ${messageOf(error)}`, 'never', error);
+    throw new Fault('CLUSTER_IDENTITY_BROKEN', `${file} cannot be read: ${errorMessageOf(error)}`, 'never', error);
   }
   const disk = lockedKeys(createDisk(path), createCrypto());
   try {
@@ -120,7 +120,7 @@ export function copyDurably(path: string, copy: string): void {
     syncTree(aside);
   } catch (error) {
     rmSync(aside, { recursive: true, force: true });
-    const message = `${path} cannot be copied to ${copy}: ${messageOf(error)}; free some space there`;
+    const message = `${path} cannot be copied to ${copy}: ${errorMessageOf(error)}; free some space there`;
     throw new Fault('CLI_CANNOT_WRITE', `${message}. Nothing was changed`, 'never', error);
   }
   renameSync(aside, copy);

@@ -19,7 +19,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { isThere, isWritten } from '#src/host/cluster-files.ts';
 import { type Server, serversIn } from '#src/host/kubeconfig-file.ts';
 import { AGENT_STATUS, API_ADDRESS } from '#src/host/last-addresses.ts';
@@ -113,7 +113,7 @@ export function readShape(layout: Layout): Shape {
     return checkedShape(JSON.parse(readFileSync(layout.shapeFile, 'utf8')));
   } catch (error) {
     const remedy = 'restore it from a copy; the nodes and their data beside it do not need it';
-    const message = `${layout.shapeFile}, which names the nodes and their ports, cannot be read: ${messageOf(error)}`;
+    const message = `${layout.shapeFile}, which names the nodes and their ports, cannot be read: ${errorMessageOf(error)}`;
     throw new Fault('CLI_SHAPE_BROKEN', `${message}; ${remedy}`, 'never', error);
   }
 }
@@ -146,7 +146,7 @@ export function readContainerRecord({ containerFile }: Layout): ContainerRecord 
       throw new Error("'name' must be kontiki- and hexadecimal digits");
     return { version: 1, name: record.name, engine: String(record.engine), shape: checkedShape(record.shape) };
   } catch (error) {
-    const message = `${containerFile}, which names the container of the nodes, cannot be read: ${messageOf(error)}`;
+    const message = `${containerFile}, which names the container of the nodes, cannot be read: ${errorMessageOf(error)}`;
     const remedy = "restore it from a copy; 'docker volume ls --filter label=kontiki.data' lists the data of clusters";
     throw new Fault('CLI_SHAPE_BROKEN', `${message}; ${remedy}`, 'never', error);
   }
@@ -194,7 +194,7 @@ function serversOf(kubeconfig: string): Server[] {
   try {
     return serversIn(readFileSync(kubeconfig, 'utf8'));
   } catch (error) {
-    throw new Fault('CLI_NO_KUBECONFIG', `${kubeconfig} cannot be read: ${messageOf(error)}`, 'never', error);
+    throw new Fault('CLI_NO_KUBECONFIG', `${kubeconfig} cannot be read: ${errorMessageOf(error)}`, 'never', error);
   }
 }
 
@@ -207,7 +207,7 @@ function nameIn(identity: string): string {
   try {
     return (JSON.parse(readFileSync(identity, 'utf8')) as { nodeName: string }).nodeName;
   } catch (error) {
-    throw new Fault('CLUSTER_IDENTITY_BROKEN', `${identity} cannot be read: ${messageOf(error)}`, 'never', error);
+    throw new Fault('CLUSTER_IDENTITY_BROKEN', `${identity} cannot be read: ${errorMessageOf(error)}`, 'never', error);
   }
 }
 

@@ -19,7 +19,7 @@ import { HOLDER_FILE, RELAY_FOLDER } from '#src/federation/services/relay-keeper
 import { dismissProxy } from '#src/host/waiting-proxy.ts';
 import { endVolumeProcess } from '#src/drivers/volume-process.ts';
 import { cleanUp } from '#src/volumes/process/device.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { takeLock } from './directory-lock.ts';
 import type { Shape } from './layout.ts';
 
@@ -40,7 +40,7 @@ export async function removeRemains(nodes: readonly EndedNode[], { isHeld = fals
   let isClean = true;
   const warn = (what: string, error: unknown): void => {
     isClean = false;
-    console.error(`  ! ${what}: ${messageOf(error)}`);
+    console.error(`  ! ${what}: ${errorMessageOf(error)}`);
   };
   const endVolumes = async ({ directory }: EndedNode): Promise<void> => {
     if (!existsSync(join(directory, 'volumes'))) return;

@@ -6,7 +6,7 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { createDocker, engineAddress } from '#src/drivers/docker/engine.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { troubleAt } from '#src/host/own-addresses.ts';
 
 export interface EngineFinding {
@@ -30,7 +30,7 @@ export async function findEngine(): Promise<EngineFinding> {
     const forbidden = (error as NodeJS.ErrnoException).code === 'EACCES';
     const place =
       where === undefined
-        ? `(${messageOf(error)})`
+        ? `(${errorMessageOf(error)})`
         : `at ${where}${process.env['DOCKER_HOST'] ? ' (DOCKER_HOST)' : ''}`;
     return {
       text: `${forbidden ? 'docker without permission' : 'no container engine'} ${place}`,
@@ -91,7 +91,7 @@ export function diskSyncP99(directory: string, rounds = 32): number {
       code === 'ENOSPC' ? 'free some space' : code === 'EACCES' || code === 'EROFS' ? 'make it writable' : 'check it';
     throw new Fault(
       'CLI_DATA_DIRECTORY',
-      `cannot write to ${directory}: ${messageOf(error)}; ${remedy}, or choose another with --data`,
+      `cannot write to ${directory}: ${errorMessageOf(error)}; ${remedy}, or choose another with --data`,
       'never',
       error,
     );

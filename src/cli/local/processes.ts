@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { makeSpaceToStart } from '#src/drivers/disk/start-reserve.ts';
 import { signalUnlessGone } from '#src/drivers/system/process-identity.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
@@ -99,7 +99,7 @@ export function runningPid(layout: Layout, node: string): number | undefined {
   } catch (error) {
     throw new Fault(
       'CLI_PID_FILE',
-      `${file} cannot be read: ${messageOf(error)}; remove it if the node is not running`,
+      `${file} cannot be read: ${errorMessageOf(error)}; remove it if the node is not running`,
       'never',
       error,
     );
@@ -157,7 +157,7 @@ export async function spawnServer(layout: Layout, node: string): Promise<number>
   } catch (error) {
     // Without its pid file the process could not be found again.
     child.kill('SIGKILL');
-    const message = `node ${node} was not started, since ${layout.pid(node)} cannot be written: ${messageOf(error)}`;
+    const message = `node ${node} was not started, since ${layout.pid(node)} cannot be written: ${errorMessageOf(error)}`;
     throw new Fault('CLI_SPAWN', message, 'later', error);
   }
   return child.pid;

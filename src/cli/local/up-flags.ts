@@ -2,7 +2,7 @@
 import { fileURLToPath } from 'node:url';
 import { isRecord } from '#src/base/is-record.ts';
 import { parseControllers, parseTelemetry, parseTimes } from '#src/node/config.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { RANGE_FLAGS } from './range-flags.ts';
 import type { CommonSettings } from './first-start.ts';
 import {
@@ -66,7 +66,7 @@ export function readLocalDefaults(path: string): LocalDefaults {
       },
     };
   } catch (error) {
-    throw new Fault('CONFIG_INVALID', `${path}: ${messageOf(error).replace(/^--/, '')}`, 'never', error);
+    throw new Fault('CONFIG_INVALID', `${path}: ${errorMessageOf(error).replace(/^--/, '')}`, 'never', error);
   }
 }
 

@@ -4,8 +4,8 @@ import { homedir } from 'node:os';
 import { delimiter, dirname, join, resolve } from 'node:path';
 import { readTextFile, readYamlFile } from '#src/host/user-files.ts';
 import { fetchOnce, openOnce } from '#src/drivers/http/client.ts';
-import type { HttpAnswer, HttpOpenOptions } from '#src/base/ports/http.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import type { HttpOpenOptions, HttpStreamingResponse } from '#src/base/ports/http.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { DATA_FLAG, textFlag, type Flags } from '../usage.ts';
 import { layoutOf } from './layout.ts';
 
@@ -28,9 +28,9 @@ export interface UserApi {
   /** Sends a GET request and returns the parsed body. Faults: HTTP_*, CLI_REFUSED. */
   get(path: string, headers?: Record<string, string>): Promise<unknown>;
   /** Opens a streaming response. Faults: HTTP_*, CLI_REFUSED. */
-  open(path: string): Promise<HttpAnswer>;
+  open(path: string): Promise<HttpStreamingResponse>;
   /** Sends a request and returns the response, whatever its status. Faults: HTTP_*. */
-  send(request: LongRequest): Promise<HttpAnswer>;
+  send(request: LongRequest): Promise<HttpStreamingResponse>;
   /** Sends a POST request, with a body only if one is given. Faults: HTTP_*, CLI_REFUSED. */
   post(path: string, body?: object, headers?: Record<string, string | string[]>): Promise<unknown>;
 }
@@ -155,7 +155,7 @@ function readContext(paths: readonly string[]): { cluster: Found; user: Found; n
     try {
       return { folder: dirname(path), file: (readYamlFile(path).document.toJS() ?? {}) as Record<string, unknown> };
     } catch (error) {
-      throw broken(path, messageOf(error));
+      throw broken(path, errorMessageOf(error));
     }
   });
   const find = (list: string, kind: string, name: string | undefined): Found => {
@@ -178,7 +178,7 @@ function textOf(path: string): string {
   try {
     return readTextFile(path);
   } catch (error) {
-    throw broken(path, messageOf(error));
+    throw broken(path, errorMessageOf(error));
   }
 }
 

@@ -4,7 +4,7 @@
  */
 import { rm } from 'node:fs/promises';
 import { resolve, sep } from 'node:path';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { USED_TOKEN } from '#src/cluster/join.ts';
 import { isThere } from '#src/host/cluster-files.ts';
@@ -46,6 +46,6 @@ export async function removeUsedToken(
     if (isOwn(file)) await rm(file);
     else stays(file, 'the file is outside of the data directory');
   } catch (error) {
-    stays(file, messageOf(error));
+    stays(file, errorMessageOf(error));
   }
 }

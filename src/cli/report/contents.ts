@@ -10,7 +10,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { stringify } from 'yaml';
 import type { Node } from '#src/api/objects/node.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { holderPidOf } from '#src/drivers/disk/lock.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { isThere } from '#src/host/cluster-files.ts';
@@ -75,7 +75,7 @@ export async function contentsOf(layout: Layout, given: { settings: string; log:
     try {
       files.set(path, await read());
     } catch (error) {
-      missing.push(`${path}: ${messageOf(error)}`);
+      missing.push(`${path}: ${errorMessageOf(error)}`);
     }
   };
   const ask = (command: string) =>
@@ -88,7 +88,7 @@ export async function contentsOf(layout: Layout, given: { settings: string; log:
     add('nodes.json', () => nodeObjects(layout)),
     valuesOfSecrets(layout).then(
       (values) => values.forEach((value) => secrets.push(value)),
-      (error: unknown) => missing.push(`the scan of these files for Secret values: ${messageOf(error)}`),
+      (error: unknown) => missing.push(`the scan of these files for Secret values: ${errorMessageOf(error)}`),
     ),
     ...nodes.flatMap(({ folder, data, settings, log }) => [
       add(`${folder}/${PROBLEMS_FILE}`, () => readFileSync(join(data, PROBLEMS_FILE), 'utf8')),
@@ -152,12 +152,13 @@ async function commandLineOf(data: string): Promise<string[] | undefined> {
 async function versions(): Promise<string> {
   const tools = Object.entries(TOOLS).map(async ([name, flag]) => {
     const path = findProgram(name);
-    const said = path === undefined ? 'not installed' : await outputOf(path, [flag], TOOL_TIMEOUT_MS).catch(messageOf);
+    const said =
+      path === undefined ? 'not installed' : await outputOf(path, [flag], TOOL_TIMEOUT_MS).catch(errorMessageOf);
     return `${name}: ${said.trim().split('\n')[0]}`;
   });
   const system = existsSync('/etc/os-release') ? readFileSync('/etc/os-release', 'utf8') : '';
   const lines = await Promise.all([
-    outputOf(process.execPath, [MAIN, 'version'], COMMAND_TIMEOUT_MS).then((said) => said.trim(), messageOf),
+    outputOf(process.execPath, [MAIN, 'version'], COMMAND_TIMEOUT_MS).then((said) => said.trim(), errorMessageOf),
     Promise.resolve(`kernel: ${type()} ${release()} ${arch()}`),
     Promise.resolve(`system: ${/^PRETTY_NAME="?([^"\n]*)/m.exec(system)?.[1] ?? 'unknown'}`),
     findEngine().then(({ text }) => `engine: ${text}`),

@@ -1,5 +1,5 @@
 /** Applies the initial manifests of a throw-away cluster. */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { Discovery } from '#src/lab/controllers/discovery.ts';
 import { applyRequest } from '#src/lab/controllers/manifests.ts';
 import type { Manifest } from './options.ts';
@@ -27,7 +27,7 @@ export async function applyAll(api: StartedCluster['api'], manifests: readonly M
       const { code, body } = await api.send(...applyRequest(object, resource, 'kontiki-run'));
       if (code >= 300) throw new Error((body as { message?: string }).message);
     } catch (error) {
-      const message = `${origin}: ${object.kind}/${object.metadata?.name} cannot be applied: ${messageOf(error)}`;
+      const message = `${origin}: ${object.kind}/${object.metadata?.name} cannot be applied: ${errorMessageOf(error)}`;
       throw new Fault('TEST_CLUSTER_MANIFEST', message, 'never', error);
     }
   }

@@ -2,7 +2,7 @@
 import { appendFileSync } from 'node:fs';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { PODS } from '#src/api/resources.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Cache } from '#src/client/cache.ts';
 import { createClock } from '#src/drivers/clock.ts';
@@ -49,7 +49,7 @@ async function pretendNodes(
   });
   pods.start();
   const nodes = new PretendedNodes({ ...api, objects, listeners }, (error) =>
-    log.warn('a pretended node failed to report', { error: messageOf(error) }),
+    log.warn('a pretended node failed to report', { error: errorMessageOf(error) }),
   );
   for (const name of await nodes.addNumbered(count))
     // Remove the taint that admission adds to a new Node, because the controller that normally removes it may be

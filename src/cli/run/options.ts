@@ -4,8 +4,8 @@ import { resolve } from 'node:path';
 import { inspect } from 'node:util';
 import type { KubeObject } from '#src/api/object.ts';
 import { isRecord } from '#src/base/is-record.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import { readDocuments } from '#src/base/kubernetes-yaml.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
 import { manifestFilesIn, readTextFile } from '#src/host/user-files.ts';
 import { missingFieldsOf, objectsIn } from '#src/lab/controllers/manifests.ts';
 import { SWITCHABLE } from '#src/node/memory-cluster/memory-cluster.ts';
@@ -74,7 +74,7 @@ function manifestsOf(item: unknown, at: number): Manifest[] {
   const files = reading(item, () => manifestFilesIn(item) ?? [item]);
   const manifests = files.flatMap((file) =>
     checked(
-      reading(file, () => readDocuments(readTextFile(file))),
+      reading(file, () => readYamlDocuments(readTextFile(file))),
       file,
     ),
   );
@@ -100,7 +100,7 @@ function reading<T>(path: string, read: () => T): T {
   try {
     return read();
   } catch (error) {
-    throw wrong(`apply ${path} cannot be read: ${messageOf(error)}`);
+    throw wrong(`apply ${path} cannot be read: ${errorMessageOf(error)}`);
   }
 }
 
@@ -110,7 +110,7 @@ function logFileOf(log: unknown): string {
     appendFileSync(log, '');
     return resolve(log);
   } catch (error) {
-    throw wrong(`log ${log} cannot be written: ${messageOf(error)}`);
+    throw wrong(`log ${log} cannot be written: ${errorMessageOf(error)}`);
   }
 }
 

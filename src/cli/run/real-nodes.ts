@@ -4,7 +4,7 @@
 import { execFile } from 'node:child_process';
 import { appendFileSync, existsSync, readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
 import { readCredentials } from '../local/admin.ts';
@@ -33,7 +33,7 @@ export async function startRealNodes(data: string, { nodes }: Options, signal: A
       await kontiki(['up', '--detach', '--fresh', '--port', '0', '--config', config, '--data', data], signal);
       break;
     } catch (error) {
-      if (attempt === START_ATTEMPTS_MAX || signal.aborted || !PORT_TAKEN.test(messageOf(error))) throw error;
+      if (attempt === START_ATTEMPTS_MAX || signal.aborted || !PORT_TAKEN.test(errorMessageOf(error))) throw error;
     }
   }
   const layout = layoutOf(data);
@@ -59,7 +59,7 @@ function kontiki(args: string[], signal?: AbortSignal): Promise<void> {
     const child = execFile(process.execPath, [MAIN, ...args], (error, _stdout, stderr) => {
       signal?.removeEventListener('abort', interrupt);
       if (error === null) resolve();
-      else reject(new Fault('TEST_CLUSTER_NODES', stderr.trim() || messageOf(error), 'later', error));
+      else reject(new Fault('TEST_CLUSTER_NODES', stderr.trim() || errorMessageOf(error), 'later', error));
     });
     signal?.addEventListener('abort', interrupt);
   });

@@ -9,7 +9,7 @@ import {
   type Watcher,
 } from '#src/lab/sim/consensus/run.ts';
 import { withPresentNames } from '#src/lab/sim/consensus/faults.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { rulesFrom } from '#src/host/rules-module.ts';
 import { shrink } from '#src/lab/sim/consensus/shrink.ts';
 import { KONTIKI } from '../self.ts';
@@ -127,7 +127,7 @@ async function caseFrom(path: string): Promise<ConsensusCase> {
   try {
     read = JSON.parse(await readFile(path, 'utf8'));
   } catch (error) {
-    throw new UsageError(`--faults ${path} cannot be read: ${messageOf(error)}`);
+    throw new UsageError(`--faults ${path} cannot be read: ${errorMessageOf(error)}`);
   }
   return caseIn(read, `--faults ${path}`);
 }

@@ -6,8 +6,8 @@ import { execFileSync, spawn, type ChildProcess } from 'node:child_process';
 import { closeSync, constants, existsSync, mkdtempSync, openSync, readSync, rmSync, writeSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import { shown } from '#src/base/shape.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { formatUserValue } from '#src/base/shape.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { UnloadedClock } from '#src/drivers/system/unloaded-clock.ts';
@@ -135,10 +135,14 @@ class ProgramCore implements Core {
     try {
       answer = JSON.parse(text) as Answer;
     } catch (error) {
-      throw new Fault('LAB_CORE', `the program wrote ${shown(text)}: not a JSON object (${messageOf(error)})`, 'never');
+      throw new Fault(
+        'LAB_CORE',
+        `the program wrote ${formatUserValue(text)}: not a JSON object (${errorMessageOf(error)})`,
+        'never',
+      );
     }
     if (typeof answer !== 'object' || answer === null || !Array.isArray(answer.works ?? []))
-      throw new Fault('LAB_CORE', `the program wrote ${shown(text)}; it must be { "works": [ … ] }`, 'never');
+      throw new Fault('LAB_CORE', `the program wrote ${formatUserValue(text)}; it must be { "works": [ … ] }`, 'never');
     this.#state = answer;
     for (const { decided, ...work } of answer.works ?? [])
       this.#works.push(

@@ -1,6 +1,6 @@
 /** Reads the case that `kontiki sim --search` has saved. */
 import { readFile } from 'node:fs/promises';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { checkCase, fields, listOf, maybe, oneOf, text, type Rule } from '#src/lab/sim/search/case-fields.ts';
 import type { Case } from '#src/lab/sim/search/world.ts';
 import { UsageError } from '../usage.ts';
@@ -15,7 +15,7 @@ export async function savedCase(path: string): Promise<Case & { code: Code }> {
   try {
     read = JSON.parse(await readFile(path, 'utf8')) as typeof read;
   } catch (error) {
-    throw new UsageError(`--replay ${path} cannot be read: ${messageOf(error)}`);
+    throw new UsageError(`--replay ${path} cannot be read: ${errorMessageOf(error)}`);
   }
   const { world, setup, steps, code = {} } = read ?? {};
   try {
@@ -25,7 +25,7 @@ export async function savedCase(path: string): Promise<Case & { code: Code }> {
     fields({ mutation: maybe(oneOf(mutations)), ...Object.fromEntries(parts) })(code, 'code');
     checkCase(cases, { setup, steps });
   } catch (error) {
-    throw new UsageError(`--replay ${path} is no case of --search: ${messageOf(error)}`);
+    throw new UsageError(`--replay ${path} is no case of --search: ${errorMessageOf(error)}`);
   }
   return { world: world!, setup, steps: steps!, code };
 }

@@ -5,7 +5,7 @@
  */
 import { resolve } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { shrunk, storyOf } from '#src/lab/sim/search/finding.ts';
 import { search, searchAll, type Outcome, type Searched, type SearchOptions } from '#src/lab/sim/search/search.ts';
 import type { Finding, World } from '#src/lab/sim/search/world.ts';
@@ -195,7 +195,7 @@ async function loaded(names: readonly string[], code: Code): Promise<World[]> {
   try {
     return await Promise.all(names.map((name) => loadWorld(name, code)));
   } catch (error) {
-    throw isFault(error, 'LAB_RULES') ? new UsageError(messageOf(error)) : error;
+    throw isFault(error, 'LAB_RULES') ? new UsageError(errorMessageOf(error)) : error;
   }
 }
 
@@ -261,7 +261,7 @@ async function replayFile(path: string, given: Code): Promise<number> {
     const [world] = await loaded([saved.world], code);
     const { lines, broken } = await storyOf(world!, saved).catch((error: unknown) => {
       throw new UsageError(
-        `--replay ${path} has a setup or step that the world '${saved.world}' cannot play: ${messageOf(error)}`,
+        `--replay ${path} has a setup or step that the world '${saved.world}' cannot play: ${errorMessageOf(error)}`,
       );
     });
     console.log(lines.join('\n'));

@@ -3,8 +3,8 @@ import { execFile } from 'node:child_process';
 import { existsSync, lstatSync, readdirSync, realpathSync, rmdirSync, rmSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import { PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { INGRESS_PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
 import { DEFAULT_CNI_PLACES, installedPluginFiles } from '#src/drivers/cri/cni.ts';
 import { connectEngine } from '#src/drivers/docker/engine.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
@@ -40,7 +40,7 @@ const OF_NODE = new Set([
   ...'runtime volumes kubelet logs lock audit static-pods settings.yaml node.pid problems.json'.split(' '),
   ...'api-address peer-address restored-from awaits-join former relay .examination'.split(' '),
   GIT_IGNORE,
-  PROXY_FOLDER,
+  INGRESS_PROXY_FOLDER,
 ]);
 const isOfNode = (name: string): boolean =>
   OF_NODE.has(name) || /^before-join-|^(node|ingress-access|audit)\.log|\.sock$/.test(name);
@@ -144,7 +144,7 @@ async function imagePart(): Promise<Part[]> {
       await calls
         .getImage(name)
         .remove()
-        .catch((error: unknown) => console.error(`  ! the image ${name} stays: ${messageOf(error)}`));
+        .catch((error: unknown) => console.error(`  ! the image ${name} stays: ${errorMessageOf(error)}`));
   }
   return names.length === 0 ? [] : [{ kind: 'engine', what: `the images ${names.join(', ')}`, remove }];
 }
@@ -166,7 +166,12 @@ function programParts(ofUnits: readonly string[]): Part[] {
 
 async function purgePackage(): Promise<void> {
   await promisify(execFile)('dpkg', ['--purge', 'kontiki']).catch((error: unknown) => {
-    throw new Fault('CLI_NOT_CLEAN', `all else is removed, but not the package: ${messageOf(error)}`, 'later', error);
+    throw new Fault(
+      'CLI_NOT_CLEAN',
+      `all else is removed, but not the package: ${errorMessageOf(error)}`,
+      'later',
+      error,
+    );
   });
   // dpkg does not remove files that a node has added, such as compiled code.
   rmSync(PACKAGE_HOME, { recursive: true, force: true });

@@ -8,7 +8,7 @@ import { chmodSync, closeSync, createReadStream, mkdtempSync, openSync, readSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 
 const HEAD_BYTES = 8192;
 const MARK = '#### the program ####\n';
@@ -46,7 +46,7 @@ function headOf(path: string): string {
     const bytes = Buffer.alloc(HEAD_BYTES);
     return bytes.toString('latin1', 0, readSync(file, bytes, 0, HEAD_BYTES, 0));
   } catch (error) {
-    throw refused(path, messageOf(error), error);
+    throw refused(path, errorMessageOf(error), error);
   } finally {
     if (file !== undefined) closeSync(file);
   }

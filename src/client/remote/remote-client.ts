@@ -10,7 +10,7 @@ import { PODS, type ResourceRef } from '#src/api/resources.ts';
 import type { TokenRequestObject } from '#src/api/token-request.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { HttpAnswer, HttpHeaders } from '#src/base/ports/http.ts';
+import type { HttpHeaders, HttpStreamingResponse } from '#src/base/ports/http.ts';
 import {
   type Client,
   type DeleteOptions,
@@ -34,7 +34,7 @@ export interface AskedRequest {
 }
 
 /** Sends a request to a server and resolves once the response head has arrived. Faults: AGENT_NO_SERVER, WIRE_*. */
-export type Ask = (request: AskedRequest) => Promise<HttpAnswer>;
+export type Ask = (request: AskedRequest) => Promise<HttpStreamingResponse>;
 
 /** The maximum number of a batch's writes that are in flight at once. */
 const WRITES_AT_ONCE = 16;
@@ -215,7 +215,7 @@ function withTypes<T extends KubeObject>(list: ObjectList<T>, isLean: boolean | 
   return { ...list, items: (list.items ?? []).map((item) => ({ ...type, ...(isLean ? lean(item) : item) })) };
 }
 
-async function wholeOf(answer: HttpAnswer): Promise<Uint8Array> {
+async function wholeOf(answer: HttpStreamingResponse): Promise<Uint8Array> {
   const parts: Uint8Array[] = [];
   let bytes = 0;
   for (let part = await answer.read(); part !== undefined; part = await answer.read()) {

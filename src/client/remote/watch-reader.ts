@@ -3,7 +3,7 @@ import type { ApiError } from '#src/api/api-error.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { HttpAnswer } from '#src/base/ports/http.ts';
+import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import type { ObjectWatch, WatchEvent } from '../client.ts';
 
 const LINE_END = 0x0a;
@@ -17,7 +17,7 @@ interface Line {
 }
 
 export function readWatch<T extends KubeObject>(
-  answer: HttpAnswer,
+  answer: HttpStreamingResponse,
   {
     refusalIn,
     isLean,
@@ -69,7 +69,7 @@ function eventOf<T extends KubeObject>(type: Exclude<Line['type'], 'ERROR'>, obj
 }
 
 /** Returns a function that reads the next line without its line ending, or undefined once the response has ended. */
-function linesOf(answer: HttpAnswer): () => Promise<Uint8Array | undefined> {
+function linesOf(answer: HttpStreamingResponse): () => Promise<Uint8Array | undefined> {
   let rest: Uint8Array = new Uint8Array();
   return async () => {
     let from = 0;

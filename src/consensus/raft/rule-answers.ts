@@ -2,8 +2,8 @@
  * Validates the return values of an experiment's Raft rules (docs/developers/laboratory.md). An invalid value is
  * reported with the rule's name.
  */
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import { shown } from '#src/base/shape.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { formatUserValue } from '#src/base/shape.ts';
 import type { Member, RaftRules } from './rules.ts';
 
 interface Wanted {
@@ -65,11 +65,11 @@ function checked(name: keyof RaftRules, rule: AnyRule, tell: (fault: Fault) => v
     } catch (error) {
       // An inner wrapper has already reported this rule's error.
       if (isFault(error, 'RAFT_RULE')) throw error;
-      return refuse(member, `threw: ${messageOf(error)}`, error);
+      return refuse(member, `threw: ${errorMessageOf(error)}`, error);
     }
     if (isRight(given)) return given;
     // Avoid an unhandled rejection; the promise's outcome no longer matters.
     if (given instanceof Promise) given.catch(() => undefined);
-    return refuse(member, `gave ${shown(given)}; it must give ${words}`);
+    return refuse(member, `gave ${formatUserValue(given)}; it must give ${words}`);
   };
 }

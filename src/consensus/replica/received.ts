@@ -6,19 +6,19 @@
  */
 import { MEMBERS_MAX, REASON_LENGTH_MAX, REMOVED_MAX } from '#src/consensus/raft/configuration.ts';
 import type { Message, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import {
+  type FieldChecks,
+  findInvalidField,
   isBytes,
-  isCount,
   isFlag,
   isListOf,
   isMapOf,
-  isOneOf,
-  isShaped,
+  isNonNegativeInteger,
   isText,
-  misfit,
-  optional,
-  type Shape,
+  matchesShape,
+  oneOfCheck,
+  optionalCheck,
 } from '#src/base/shape.ts';
 import { checkItem, type CommandRange } from '#src/consensus/store/codec.ts';
 import type { CommandVersion } from '#src/base/store/command.ts';
@@ -57,102 +57,110 @@ export type SnapshotHeader = { term: number; meta: SnapshotMeta } & SnapshotOffe
 /** The header of a request for the leader's state, which must include the entries up to `atLeast`. */
 export type RefillHeader = { atLeast: number };
 
-const ENTRY: Shape = {
-  index: isCount,
-  term: isCount,
-  type: isOneOf('noop', 'command', 'configuration'),
+const ENTRY: FieldChecks = {
+  index: isNonNegativeInteger,
+  term: isNonNegativeInteger,
+  type: oneOfCheck('noop', 'command', 'configuration'),
   data: isBytes,
 };
 
-const RAFT: Readonly<Record<Message['type'], Shape>> = {
+const RAFT: Readonly<Record<Message['type'], FieldChecks>> = {
   vote: {
-    term: isCount,
+    term: isNonNegativeInteger,
     preVote: isFlag,
-    lastLogIndex: isCount,
-    lastLogTerm: isCount,
+    lastLogIndex: isNonNegativeInteger,
+    lastLogTerm: isNonNegativeInteger,
     transfer: isFlag,
-    commitIndex: optional(isCount),
-    inquiry: optional(isCount),
+    commitIndex: optionalCheck(isNonNegativeInteger),
+    inquiry: optionalCheck(isNonNegativeInteger),
   },
   voteReply: {
-    term: isCount,
+    term: isNonNegativeInteger,
     preVote: isFlag,
     granted: isFlag,
-    inquiry: optional(isCount),
-    lastLogIndex: optional(isCount),
-    lastLogTerm: optional(isCount),
-    voters: optional(isListOf(isText(NAME_MAX), MEMBERS_MAX)),
+    inquiry: optionalCheck(isNonNegativeInteger),
+    lastLogIndex: optionalCheck(isNonNegativeInteger),
+    lastLogTerm: optionalCheck(isNonNegativeInteger),
+    voters: optionalCheck(isListOf(isText(NAME_MAX), MEMBERS_MAX)),
   },
   missing: {
-    term: isCount,
-    prevIndex: isCount,
-    prevTerm: isCount,
-    entries: isListOf(isShaped(ENTRY), ITEMS_MAX),
-    lastLogIndex: isCount,
-    lastLogTerm: isCount,
+    term: isNonNegativeInteger,
+    prevIndex: isNonNegativeInteger,
+    prevTerm: isNonNegativeInteger,
+    entries: isListOf(matchesShape(ENTRY), ITEMS_MAX),
+    lastLogIndex: isNonNegativeInteger,
+    lastLogTerm: isNonNegativeInteger,
   },
   append: {
-    term: isCount,
-    prevIndex: isCount,
-    prevTerm: isCount,
-    entries: isListOf(isShaped(ENTRY), ITEMS_MAX),
-    commitIndex: isCount,
-    generation: optional(isCount),
+    term: isNonNegativeInteger,
+    prevIndex: isNonNegativeInteger,
+    prevTerm: isNonNegativeInteger,
+    entries: isListOf(matchesShape(ENTRY), ITEMS_MAX),
+    commitIndex: isNonNegativeInteger,
+    generation: optionalCheck(isNonNegativeInteger),
   },
   appendReply: {
-    term: isCount,
+    term: isNonNegativeInteger,
     rejected: isFlag,
-    index: isCount,
-    hintIndex: isCount,
-    hintTerm: isCount,
-    generation: optional(isCount),
-    impaired: optional(isFlag),
+    index: isNonNegativeInteger,
+    hintIndex: isNonNegativeInteger,
+    hintTerm: isNonNegativeInteger,
+    generation: optionalCheck(isNonNegativeInteger),
+    impaired: optionalCheck(isFlag),
   },
   heartbeat: {
-    term: isCount,
-    commitIndex: isCount,
-    commitTerm: optional(isCount),
-    context: isCount,
-    restTicks: optional(isCount),
+    term: isNonNegativeInteger,
+    commitIndex: isNonNegativeInteger,
+    commitTerm: optionalCheck(isNonNegativeInteger),
+    context: isNonNegativeInteger,
+    restTicks: optionalCheck(isNonNegativeInteger),
   },
-  heartbeatReply: { term: isCount, context: isCount, stalled: optional(isFlag) },
-  timeoutNow: { term: isCount },
-  readIndex: { term: isCount, id: isCount },
-  readIndexReply: { term: isCount, id: isCount, index: isCount },
+  heartbeatReply: { term: isNonNegativeInteger, context: isNonNegativeInteger, stalled: optionalCheck(isFlag) },
+  timeoutNow: { term: isNonNegativeInteger },
+  readIndex: { term: isNonNegativeInteger, id: isNonNegativeInteger },
+  readIndexReply: { term: isNonNegativeInteger, id: isNonNegativeInteger, index: isNonNegativeInteger },
 };
 
-const CHECK: Readonly<Record<CheckMessage['type'], Shape>> = {
-  report: { index: isCount, term: isCount, hash: isText(HASH_MAX) },
-  diverged: { index: isCount, term: isCount, hash: isText(HASH_MAX), expected: isText(HASH_MAX) },
+const CHECK: Readonly<Record<CheckMessage['type'], FieldChecks>> = {
+  report: { index: isNonNegativeInteger, term: isNonNegativeInteger, hash: isText(HASH_MAX) },
+  diverged: {
+    index: isNonNegativeInteger,
+    term: isNonNegativeInteger,
+    hash: isText(HASH_MAX),
+    expected: isText(HASH_MAX),
+  },
 };
 
-const RELEASE: Shape = { commands: isShaped({ min: isCount, max: isCount }), hold: optional(isCount) };
+const RELEASE: FieldChecks = {
+  commands: matchesShape({ min: isNonNegativeInteger, max: isNonNegativeInteger }),
+  hold: optionalCheck(isNonNegativeInteger),
+};
 
-const PROPOSAL: Shape = {
+const PROPOSAL: FieldChecks = {
   items: isListOf((item) => item instanceof Uint8Array && item.length > 0, ITEMS_MAX),
-  open: optional(isText(NAME_MAX)),
-  version: optional(isOneOf(1, 2)),
+  open: optionalCheck(isText(NAME_MAX)),
+  version: optionalCheck(oneOfCheck(1, 2)),
 };
 
 const NAMES = isListOf(isText(NAME_MAX), MEMBERS_MAX);
-const CONFIGURATION: Shape = {
+const CONFIGURATION: FieldChecks = {
   voters: NAMES,
   votersOutgoing: NAMES,
   learners: NAMES,
   addresses: isMapOf(isText(NAME_MAX + 6), MEMBERS_MAX),
-  reason: optional(isText(REASON_LENGTH_MAX)),
-  removed: optional(isListOf(isText(NAME_MAX), REMOVED_MAX)),
+  reason: optionalCheck(isText(REASON_LENGTH_MAX)),
+  removed: optionalCheck(isListOf(isText(NAME_MAX), REMOVED_MAX)),
 };
 
-const SNAPSHOT: Shape = {
-  term: isCount,
-  meta: isShaped({
-    index: isCount,
-    term: isCount,
-    configuration: isShaped(CONFIGURATION),
-    configurationIndex: isCount,
+const SNAPSHOT: FieldChecks = {
+  term: isNonNegativeInteger,
+  meta: matchesShape({
+    index: isNonNegativeInteger,
+    term: isNonNegativeInteger,
+    configuration: matchesShape(CONFIGURATION),
+    configurationIndex: isNonNegativeInteger,
   }),
-  bytes: isCount,
+  bytes: isNonNegativeInteger,
   sha256: (value) => typeof value === 'string' && /^[0-9a-f]{64}$/.test(value),
 };
 
@@ -164,14 +172,14 @@ function refuse(what: string, field: string): never {
   );
 }
 
-function judged<T>(what: string, value: unknown, shape: Shape): T {
-  const field = misfit(value, shape);
+function judged<T>(what: string, value: unknown, shape: FieldChecks): T {
+  const field = findInvalidField(value, shape);
   if (field !== undefined) refuse(what, field);
   return value as T;
 }
 
 /** Validates a value against the field checks for its `type`. */
-function judgedBy<T>(what: string, value: unknown, shapes: Readonly<Record<string, Shape>>): T {
+function judgedBy<T>(what: string, value: unknown, shapes: Readonly<Record<string, FieldChecks>>): T {
   const type = typeof value === 'object' && value !== null ? (value as { type?: unknown }).type : undefined;
   const shape = typeof type === 'string' && Object.hasOwn(shapes, type) ? shapes[type] : undefined;
   if (shape === undefined) refuse(what, 'type');
@@ -190,7 +198,7 @@ export function checkedProposal(value: unknown): ProposalMessage {
   try {
     for (const item of message.items) checkItem(item, message.version ?? 1);
   } catch (error) {
-    throw new Fault('REPLICA_MESSAGE', `an item of a proposal is malformed: ${messageOf(error)}`, 'never', error);
+    throw new Fault('REPLICA_MESSAGE', `an item of a proposal is malformed: ${errorMessageOf(error)}`, 'never', error);
   }
   return message;
 }
@@ -198,4 +206,4 @@ export function checkedProposal(value: unknown): ProposalMessage {
 export const checkedSnapshot = (value: unknown): SnapshotHeader => judged('the offer of a snapshot', value, SNAPSHOT);
 export const checkedRelease = (value: unknown): Release => judged('the answer about a release', value, RELEASE);
 export const checkedRefill = (value: unknown): RefillHeader =>
-  judged('the request for a state', value, { atLeast: isCount });
+  judged('the request for a state', value, { atLeast: isNonNegativeInteger });

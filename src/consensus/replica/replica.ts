@@ -13,10 +13,10 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import type { Reader } from '#src/base/store/view.ts';
+import type { StoreReader } from '#src/base/store/view.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import type { Wal } from '#src/consensus/wal/wal.ts';
 import { Consensus } from './consensus/consensus.ts';
@@ -51,7 +51,7 @@ const CLOSE_TIMEOUT_MS = 2000;
 /** The interface through which a node uses its member of the Raft group. */
 export interface Replica {
   readonly writes: Pick<Writes, 'propose' | 'proposeEncoded'>;
-  readonly reads: Pick<Reads, keyof Reader>;
+  readonly reads: Pick<Reads, keyof StoreReader>;
   readonly members: Pick<Members, keyof Membership>;
   /** The state machine itself, for backups and checkers that need its hashes and applied index. */
   readonly store: Store;
@@ -168,7 +168,7 @@ class Member implements Replica, Shared {
     if (transfer) await this.handOver();
     this.#halt(new Fault('REPLICA_STOPPED', `the replica of ${this.self} stopped`, 'elsewhere'));
     const closed = this.#closeLog().catch((error: unknown) => {
-      this.log.warn('the log did not close', { why: messageOf(error) });
+      this.log.warn('the log did not close', { why: errorMessageOf(error) });
     });
     await Promise.race([closed, pause(this.clock, CLOSE_TIMEOUT_MS)]);
   }
@@ -187,8 +187,8 @@ class Member implements Replica, Shared {
 
   fail(error: unknown): void {
     if (this.#stage === 'stopped') return;
-    this.log.error('this replica stops', { why: messageOf(error) });
-    const message = `the replica of ${this.self} stops: ${messageOf(error)}`;
+    this.log.error('this replica stops', { why: errorMessageOf(error) });
+    const message = `the replica of ${this.self} stops: ${errorMessageOf(error)}`;
     const fault = new Fault('REPLICA_FAILED', message, 'elsewhere', error);
     this.#halt(fault);
     this.#onFatal(fault);

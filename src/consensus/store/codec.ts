@@ -12,9 +12,9 @@
  * means that every member can read values that are stored encrypted (`SEALED_KEY` in command.ts). Items are
  * length-prefixed, so that a leader can concatenate the proposers' encoded items without decoding them.
  */
-import { Fault, assert, unreachable } from '#src/base/fault.ts';
+import { Fault, assert, assertUnreachable } from '#src/base/fault.ts';
 import { ByteReader, ByteWriter, type Arena } from './bytes.ts';
-import type { BatchItem, Command, CommandVersion, Transaction } from '#src/base/store/command.ts';
+import type { BatchItem, CommandVersion, StoreCommand, Transaction } from '#src/base/store/command.ts';
 import { SEQUENCES_MAX } from './sessions.ts';
 import { writeTransaction, readTransaction, skipTransactions } from './transaction-codec.ts';
 
@@ -50,7 +50,7 @@ export function versionNeeded(transactions: readonly Transaction[]): CommandVers
         case 'addBounded':
           break;
         default:
-          return unreachable(operation);
+          return assertUnreachable(operation);
       }
     }
   }
@@ -132,7 +132,7 @@ export function joinItems(items: readonly Uint8Array[], version: CommandVersion 
   return joined.view();
 }
 
-export function encodeCommand(command: Command): Uint8Array {
+export function encodeCommand(command: StoreCommand): Uint8Array {
   if (command.type === 'batch') return joinItems(command.items.map(encodeItem), command.version);
   const writer = new ByteWriter();
   switch (command.type) {
@@ -157,7 +157,7 @@ export function encodeCommand(command: Command): Uint8Array {
       writer.byte(command.deep ? 1 : 0);
       return writer.take();
     default:
-      return unreachable(command);
+      return assertUnreachable(command);
   }
 }
 
@@ -189,7 +189,7 @@ function checkCommandVersion(version: number, { min, max }: CommandRange): void 
  * then stop rather than skip the entry (docs/developers/raft-traps.md A3.21). An unknown command type is an assertion
  * failure.
  */
-export function decodeCommand(data: Uint8Array, range: CommandRange = COMMAND_VERSIONS): Command {
+export function decodeCommand(data: Uint8Array, range: CommandRange = COMMAND_VERSIONS): StoreCommand {
   const reader = new ByteReader(data);
   const version = reader.byte() as CommandVersion;
   checkCommandVersion(version, range);

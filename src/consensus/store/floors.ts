@@ -11,13 +11,13 @@
  * compacts (replica/state/retention.ts). A leader that does not know about floors leaves a gap between `through` and
  * the compacted revision, and nothing is guaranteed below that gap.
  */
-import type { Key, Operation, Transaction } from '#src/base/store/command.ts';
+import type { StoreKey, StoreOperation, Transaction } from '#src/base/store/command.ts';
 import type { StoreState } from './state.ts';
 
 const PREFIX = '/kontiki/floors/';
 /** The counters that bound the floors' validity: they cover everything written after `since` and up to `through`. */
-const SINCE: Key = `${PREFIX}since`;
-const THROUGH: Key = `${PREFIX}through`;
+const SINCE: StoreKey = `${PREFIX}since`;
+const THROUGH: StoreKey = `${PREFIX}through`;
 const OF = `${PREFIX}of`;
 
 /**
@@ -28,19 +28,19 @@ export const FLOORS_MAX = 4096;
 /** The maximum number of restores that are tracked. Above it, everything before the last restore is forgotten. */
 const LIVES_MAX = 64;
 
-const lifeKeys = (life: number): { known: Key; begins: Key } => ({
+const lifeKeys = (life: number): { known: StoreKey; begins: StoreKey } => ({
   known: `${PREFIX}lives/${life}/known`,
   begins: `${PREFIX}lives/${life}/begins`,
 });
 
-type Counters = ReadonlyMap<Key, number>;
-type Range = { from: Key; to: Key };
+type Counters = ReadonlyMap<StoreKey, number>;
+type Range = { from: StoreKey; to: StoreKey };
 
 /**
  * Returns the prefix of a key's kind, such as `/registry/apps/deployments/`, or undefined for a key that belongs to no
  * kind.
  */
-export function kindPrefixOf(key: Key): string | undefined {
+export function kindPrefixOf(key: StoreKey): string | undefined {
   let at = 0;
   for (let slashes = 1; slashes < 4; slashes++) {
     at = key.indexOf('/', at + 1);
@@ -80,7 +80,7 @@ function isOfLostLife(counters: Counters, revision: number): boolean {
 export function floorsThrough(state: StoreState, through: number): Transaction | undefined {
   const raised = raisedFloors(state, through);
   if (raised === undefined) return undefined;
-  const operations = [...raised].map(([key, revision]): Operation => {
+  const operations = [...raised].map(([key, revision]): StoreOperation => {
     const before = state.counters.get(key) ?? 0;
     // Floors only rise. If another leader raised this one first, the sum exceeds the maximum and the transaction has no
     // effect.
@@ -93,10 +93,10 @@ export function floorsThrough(state: StoreState, through: number): Transaction |
 function raisedFloors(
   { counters, compactedRevision, history }: StoreState,
   through: number,
-): Map<Key, number> | undefined {
+): Map<StoreKey, number> | undefined {
   const known = counters.get(THROUGH) ?? 0;
   if (known >= through) return undefined;
-  const raised = new Map<Key, number>([[THROUGH, through]]);
+  const raised = new Map<StoreKey, number>([[THROUGH, through]]);
   if (known < compactedRevision) raised.set(SINCE, compactedRevision);
   let prefix = '\0';
   let newest = 0;
@@ -123,8 +123,8 @@ function raisedFloors(
   return raised;
 }
 
-function forgetQuietest(counters: Counters, raised: Map<Key, number>): void {
-  const floors = new Map<Key, number>();
+function forgetQuietest(counters: Counters, raised: Map<StoreKey, number>): void {
+  const floors = new Map<StoreKey, number>();
   for (const from of [counters, raised])
     for (const [key, value] of from) if (key.startsWith(OF)) floors.set(key, value);
   const tooMany = floors.size - FLOORS_MAX;
@@ -144,7 +144,7 @@ function forgetQuietest(counters: Counters, raised: Map<Key, number>): void {
 export function countersOfNextLife(
   state: StoreState,
   { known, begins }: { known: number; begins: number },
-): [Key, number][] {
+): [StoreKey, number][] {
   const counters = new Map(state.counters);
   for (const [key, revision] of raisedFloors(state, state.revision) ?? []) {
     if (revision === 0) counters.delete(key);

@@ -3,7 +3,7 @@
  * bytes, so a sum over a range costs one step per chunk. A separate Map serves single-key lookups.
  */
 import { assert } from '#src/base/fault.ts';
-import { type Key, storedBytesOf } from '#src/base/store/command.ts';
+import { keyValueStateBytes, type StoreKey } from '#src/base/store/command.ts';
 import type { KeyRecord, Version } from './version.ts';
 
 /** A chunk with more keys than this is split in two. 100,000 keys make about 300 chunks. */
@@ -13,14 +13,15 @@ type Chunk = { records: KeyRecord[]; live: number; bytes: number };
 
 /** A record's contribution to its chunk's key and byte counts. A tombstone contributes nothing. */
 const liveOf = ({ latest }: KeyRecord): number => (latest.deleted ? 0 : 1);
-const bytesOf = ({ key, latest }: KeyRecord): number => (latest.deleted ? 0 : storedBytesOf(key, latest.bytes.length));
+const bytesOf = ({ key, latest }: KeyRecord): number =>
+  latest.deleted ? 0 : keyValueStateBytes(key, latest.bytes.length);
 
 export class KeyIndex {
   /**
    * The keys that have been written or looked up. Keys loaded from a snapshot are first found by binary search: hashing
    * them all would take a tenth of the time to read a snapshot, and most are not needed soon.
    */
-  readonly #known = new Map<Key, KeyRecord>();
+  readonly #known = new Map<StoreKey, KeyRecord>();
   readonly #chunks: Chunk[] = [{ records: [], live: 0, bytes: 0 }];
   /** The index of the chunk that was searched last. */
   #last = 0;
@@ -37,7 +38,7 @@ export class KeyIndex {
     return this.#size;
   }
 
-  get(key: Key): KeyRecord | undefined {
+  get(key: StoreKey): KeyRecord | undefined {
     const known = this.#known.get(key);
     if (known !== undefined || this.#known.size === this.#size) return known;
     const { records } = this.#chunks[this.#chunkOf(key)]!;
@@ -72,7 +73,7 @@ export class KeyIndex {
     if (chunk.records.length > CHUNK_KEYS_MAX) this.#split(at);
   }
 
-  remove(key: Key): void {
+  remove(key: StoreKey): void {
     const at = this.#chunkOf(key);
     const chunk = this.#chunks[at]!;
     const place = lowerBound(chunk.records, key);
@@ -101,16 +102,16 @@ export class KeyIndex {
   }
 
   /** Counts the live keys in [from, to). */
-  countLive(from: Key, to: Key): number {
+  countLive(from: StoreKey, to: StoreKey): number {
     return this.#sum('live', from, to);
   }
 
   /** The bytes of the live keys in [from, to). */
-  bytesIn(from: Key, to: Key): number {
+  bytesIn(from: StoreKey, to: StoreKey): number {
     return this.#sum('bytes', from, to);
   }
 
-  #sum(what: 'live' | 'bytes', from: Key, to: Key): number {
+  #sum(what: 'live' | 'bytes', from: StoreKey, to: StoreKey): number {
     const partOf = what === 'live' ? liveOf : bytesOf;
     let sum = 0;
     for (let at = this.#chunkOf(from); at < this.#chunks.length; at++) {
@@ -130,7 +131,7 @@ export class KeyIndex {
   }
 
   /** Visit keys in [from, to) in order, tombstones included, until `visit` returns false. It must not change the index. */
-  scan(from: Key, to: Key | undefined, visit: (record: KeyRecord) => boolean): void {
+  scan(from: StoreKey, to: StoreKey | undefined, visit: (record: KeyRecord) => boolean): void {
     for (let at = this.#chunkOf(from); at < this.#chunks.length; at++) {
       const { records } = this.#chunks[at]!;
       for (let place = lowerBound(records, from); place < records.length; place++) {
@@ -142,21 +143,21 @@ export class KeyIndex {
   }
 
   /** Returns the last chunk whose first key is at or below `key`, or the first chunk if there is none. */
-  #chunkOf(key: Key): number {
+  #chunkOf(key: StoreKey): number {
     // Try the last chunk first: writes of one kind come together, and a key is looked up before it is added.
     if (this.#isIn(key, this.#last)) return this.#last;
     this.#last = this.#search(key);
     return this.#last;
   }
 
-  #isIn(key: Key, at: number): boolean {
+  #isIn(key: StoreKey, at: number): boolean {
     const first = this.#chunks[at]?.records[0];
     if (first === undefined || first.key > key) return false;
     const next = this.#chunks[at + 1]?.records[0];
     return next === undefined || next.key > key;
   }
 
-  #search(key: Key): number {
+  #search(key: StoreKey): number {
     let low = 0;
     let high = this.#chunks.length - 1;
     while (low < high) {
@@ -182,7 +183,7 @@ export class KeyIndex {
 }
 
 /** Returns the position of the first record at or above `key`. */
-function lowerBound(records: readonly KeyRecord[], key: Key): number {
+function lowerBound(records: readonly KeyRecord[], key: StoreKey): number {
   let low = 0;
   let high = records.length;
   while (low < high) {

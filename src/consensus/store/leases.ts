@@ -5,7 +5,7 @@
  * outcome.
  */
 import { assert } from '#src/base/fault.ts';
-import type { Key, LeaseId } from '#src/base/store/command.ts';
+import type { LeaseId, StoreKey } from '#src/base/store/command.ts';
 
 /** The maximum number of leases in the store. Granting another one fails. */
 export const LEASES_MAX = 10_000;
@@ -22,12 +22,12 @@ export type Lease = {
   readonly ttlMs: number;
   /** The index of the entry that granted or last renewed the lease. */
   renewedAt: number;
-  readonly keys: Set<Key>;
+  readonly keys: Set<StoreKey>;
 };
 
 export class Leases {
   readonly #leases = new Map<LeaseId, Lease>();
-  readonly #byKey = new Map<Key, LeaseId>();
+  readonly #byKey = new Map<StoreKey, LeaseId>();
 
   get size(): number {
     return this.#leases.size;
@@ -38,7 +38,7 @@ export class Leases {
   }
 
   /** The lease to which a key is attached. */
-  of(key: Key): LeaseId | undefined {
+  of(key: StoreKey): LeaseId | undefined {
     return this.#byKey.get(key);
   }
 
@@ -70,7 +70,7 @@ export class Leases {
   /**
    * Attaches a key to a lease, or detaches it if `id` is undefined. The lease must exist and not be full (`mayAttach`).
    */
-  attach(key: Key, id: LeaseId | undefined): void {
+  attach(key: StoreKey, id: LeaseId | undefined): void {
     const before = this.#byKey.get(key);
     if (before === id) return;
     if (before !== undefined) this.#leases.get(before)!.keys.delete(key);
@@ -91,7 +91,7 @@ export class Leases {
    * Returns a copy of all leases, sorted by id and with sorted keys, so that it is identical on all replicas however
    * they got their state.
    */
-  capture(): { id: LeaseId; ttlMs: number; renewedAt: number; keys: Key[] }[] {
+  capture(): { id: LeaseId; ttlMs: number; renewedAt: number; keys: StoreKey[] }[] {
     const captured = [...this.#leases].map(([id, { ttlMs, renewedAt, keys }]) => {
       return { id, ttlMs, renewedAt, keys: [...keys].sort() };
     });

@@ -1,7 +1,7 @@
 /**
  * Bugs that tests and the simulator can plant in the store (docs/developers/raft-traps.md). Each replaces a safeguard.
  */
-import type { Operation, Outcome, Transaction } from '#src/base/store/command.ts';
+import type { BatchItemOutcome, StoreOperation, Transaction } from '#src/base/store/command.ts';
 import { isKnown } from './codec.ts';
 import { UNKNOWN } from './outcome.ts';
 import { type Safeguards, SAFEGUARDS } from './safeguards.ts';
@@ -28,7 +28,7 @@ class HastyHub extends WatchHub {
 /** A planted bug that makes an entry's result depend on how often this node was read. */
 function swaying(): Pick<Safeguards, 'latestOf' | 'transactionsOf'> {
   let reads = 0;
-  const longer = (operation: Operation): Operation =>
+  const longer = (operation: StoreOperation): StoreOperation =>
     operation.type === 'put' ? { ...operation, tail: Uint8Array.of(...operation.tail, 0x20) } : operation;
   return {
     latestOf(state, key) {
@@ -42,7 +42,7 @@ function swaying(): Pick<Safeguards, 'latestOf' | 'transactionsOf'> {
 
 const MISTAKES = {
   /** A repeated sequence is executed again. */
-  'no-dedup': () => ({ isAnswered: (known): known is Outcome => known === UNKNOWN }),
+  'no-dedup': () => ({ isAnswered: (known): known is BatchItemOutcome => known === UNKNOWN }),
   /** A watch misses an event now and then. */
   'lost-watch-event': () => ({ openHub: (state, mark) => new LossyHub(state, mark) }),
   /** A bookmark reports a revision whose event has not been delivered yet (etcd #15220). */

@@ -2,12 +2,12 @@
  * Encodes batch item outcomes as bytes, for sessions and snapshots. As objects, the results of a thousand transactions
  * would be five thousand allocations that V8 must copy, mark and free, for a response that is rarely needed again.
  */
-import type { Outcome, TransactionResult } from '#src/base/store/command.ts';
+import type { BatchItemOutcome, TransactionResult } from '#src/base/store/command.ts';
 import type { ByteReader, ByteWriter } from './bytes.ts';
 
-export const UNKNOWN: Outcome = { type: 'unknown' };
+export const UNKNOWN: BatchItemOutcome = { type: 'unknown' };
 
-export function writeOutcome(writer: ByteWriter, outcome: Outcome): void {
+export function writeOutcome(writer: ByteWriter, outcome: BatchItemOutcome): void {
   writer.byte(outcome.type === 'done' ? 1 : 0);
   if (outcome.type !== 'done') return;
   writer.varint(outcome.results.length);
@@ -41,7 +41,7 @@ export function passOutcome(reader: ByteReader): number {
   return results;
 }
 
-export function readOutcome(reader: ByteReader): Outcome {
+export function readOutcome(reader: ByteReader): BatchItemOutcome {
   if (reader.byte() === 0) return UNKNOWN;
   const results: TransactionResult[] = [];
   for (let left = reader.varint(); left > 0; left--) results.push(readResult(reader));

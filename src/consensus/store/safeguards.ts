@@ -3,7 +3,7 @@
  * small function, so that a planted bug can replace it (mutations.ts). The tests and the simulator must find every such
  * bug.
  */
-import type { Command, Key, Outcome, Transaction } from '#src/base/store/command.ts';
+import type { BatchItemOutcome, StoreCommand, StoreKey, Transaction } from '#src/base/store/command.ts';
 import { type CommandRange, decodeCommand } from './codec.ts';
 import type { StoreMark } from './marks.ts';
 import type { SnapshotReader } from './snapshot.ts';
@@ -16,11 +16,11 @@ export const SAFEGUARDS = {
    * Decodes an entry. A replica that cannot decode one stops, because skipping it would make its state diverge
    * (docs/developers/raft-traps.md A3.21).
    */
-  readCommand: (data: Uint8Array, commands: CommandRange): Command => decodeCommand(data, commands),
+  readCommand: (data: Uint8Array, commands: CommandRange): StoreCommand => decodeCommand(data, commands),
   /** A sequence number that already has an outcome is not executed again. */
-  isAnswered: (known: Outcome | undefined): known is Outcome => known !== undefined,
+  isAnswered: (known: BatchItemOutcome | undefined): known is BatchItemOutcome => known !== undefined,
   /** Returns a key's newest version. A read must have no side effects. */
-  latestOf: (state: StoreState, key: Key): Version | undefined => state.index.get(key)?.latest,
+  latestOf: (state: StoreState, key: StoreKey): Version | undefined => state.index.get(key)?.latest,
   /** An entry's result must depend only on the entry and the state. */
   transactionsOf: (transactions: Transaction[]): Transaction[] => transactions,
   /** Compaction removes a key only when its newest version is a deletion. */

@@ -7,7 +7,7 @@
  */
 import { ByteReader, ByteWriter } from './bytes.ts';
 import { COMMAND_VERSIONS } from './codec.ts';
-import type { Key } from '#src/base/store/command.ts';
+import type { StoreKey } from '#src/base/store/command.ts';
 import { passOutcome } from './outcome.ts';
 import { BASE, COUNTER, END, EVENT, FRAME_BYTES, HEADER, LEASE, SESSION, SnapshotReader } from './snapshot.ts';
 
@@ -25,7 +25,7 @@ export interface SnapshotDamage {
    */
   lost: number | undefined;
   /** The keys that are written or deleted in a damaged region, whose value or name may therefore be wrong. */
-  doubtful: Key[];
+  doubtful: StoreKey[];
 }
 
 interface Header {
@@ -52,8 +52,8 @@ export class SnapshotSalvage {
   #count = 0;
   #written: number | undefined;
   /** The bodies of `base` records, by key. */
-  readonly #values = new Map<Key, Uint8Array>();
-  readonly #doubtful = new Set<Key>();
+  readonly #values = new Map<StoreKey, Uint8Array>();
+  readonly #doubtful = new Set<StoreKey>();
   /** The bodies of the other records, with their type. */
   readonly #others: { type: number; body: Uint8Array }[] = [];
 

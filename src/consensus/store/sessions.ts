@@ -9,7 +9,7 @@
  * order, so all replicas agree.
  */
 import { assert } from '#src/base/fault.ts';
-import type { Outcome } from '#src/base/store/command.ts';
+import type { BatchItemOutcome } from '#src/base/store/command.ts';
 import { ByteReader, ByteWriter } from './bytes.ts';
 import { readOutcome, UNKNOWN, writeOutcome } from './outcome.ts';
 
@@ -74,14 +74,14 @@ export class Sessions {
    * Returns the outcome for a sequence number that must not be executed. Undefined means that the caller executes it
    * and calls `record`.
    */
-  judge(session: string, sequence: number): Outcome | undefined {
+  judge(session: string, sequence: number): BatchItemOutcome | undefined {
     const known = this.#sessions.get(session);
     if (known === undefined || sequence < known.low) return UNKNOWN;
     const saved = known.outcomes.get(sequence);
     return saved === undefined ? undefined : readOutcome(new ByteReader(saved.bytes));
   }
 
-  record(options: { session: string; sequence: number; outcome: Outcome; index: number }): void {
+  record(options: { session: string; sequence: number; outcome: BatchItemOutcome; index: number }): void {
     const session = this.#sessions.get(options.session);
     assert(session !== undefined, 'session % is not open', options.session);
     session.usedAt = options.index;

@@ -1,5 +1,5 @@
 /** Encodes and decodes the records of a store snapshot: versions, events, sessions and leases. */
-import type { Key } from '#src/base/store/command.ts';
+import type { StoreKey } from '#src/base/store/command.ts';
 import { ByteReader, type ByteWriter } from './bytes.ts';
 import { passOutcome } from './outcome.ts';
 import type { Session } from './sessions.ts';
@@ -102,7 +102,7 @@ export function writeLease(writer: ByteWriter, lease: ReturnType<StoreState['lea
 
 export function readLease(reader: ByteReader, state: StoreState): void {
   const id = reader.string();
-  const lease = { ttlMs: reader.varint(), renewedAt: reader.varint(), keys: new Set<Key>() };
+  const lease = { ttlMs: reader.varint(), renewedAt: reader.varint(), keys: new Set<StoreKey>() };
   for (let left = reader.varint(); left > 0; left--) lease.keys.add(reader.string());
   state.leases.restore(id, lease);
 }

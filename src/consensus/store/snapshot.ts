@@ -11,7 +11,7 @@
 import { assert, Fault } from '#src/base/fault.ts';
 import { ByteReader, ByteWriter } from './bytes.ts';
 import { COMMAND_VERSIONS, type CommandRange } from './codec.ts';
-import type { Key } from '#src/base/store/command.ts';
+import type { StoreKey } from '#src/base/store/command.ts';
 import { countersOfNextLife } from './floors.ts';
 import type { Slab } from './slabs.ts';
 import {
@@ -114,7 +114,7 @@ export type Capture = {
   floor: number;
   appliedIndex: number;
   hash: number;
-  counters: [Key, number][];
+  counters: [StoreKey, number][];
   sessions: { id: string; session: Session }[];
   leases: ReturnType<StoreState['leases']['capture']>;
   commandVersion: number;
@@ -141,7 +141,7 @@ function* cut(capture: Capture): Generator<Uint8Array, void, void> {
 /** Writes the framed records. Yields false when there is enough for a chunk, and true when a pause is due. */
 function* records(capture: Capture, out: ByteWriter): Generator<boolean, void, void> {
   const { state, revision, floor } = capture;
-  const check = (key: Key, version: Version): void => {
+  const check = (key: StoreKey, version: Version): void => {
     if (!capture.unchecked && !isIntact(version)) throw rotten(key, version);
   };
   let count = 0;
@@ -204,7 +204,7 @@ function* records(capture: Capture, out: ByteWriter): Generator<boolean, void, v
  * Creates the fault for a value that fails its checksum. A snapshot with such a value would spread it to other nodes,
  * or be the only copy after a restart.
  */
-function rotten(key: Key, { modRevision }: Version): Fault {
+function rotten(key: StoreKey, { modRevision }: Version): Fault {
   return new Fault(
     'STATE_ROTTEN',
     `the value of ${key} of revision ${modRevision} is not what was written: its bytes do not fit their checksum; ` +
@@ -217,12 +217,12 @@ function rotten(key: Key, { modRevision }: Version): Fault {
 function* baseVersions(
   state: StoreState,
   firstEvent: number,
-): Generator<{ key: Key; version: Version } | undefined, void, void> {
-  let from: Key = '';
+): Generator<{ key: StoreKey; version: Version } | undefined, void, void> {
+  let from: StoreKey = '';
   let looked = 0;
   for (;;) {
-    const found: { key: Key; version: Version }[] = [];
-    let last: Key | undefined;
+    const found: { key: StoreKey; version: Version }[] = [];
+    let last: StoreKey | undefined;
     let seen = 0;
     state.index.scan(from, undefined, ({ key, latest }) => {
       last = key;
@@ -254,13 +254,13 @@ export class SnapshotReader {
   #records = 0;
   #ended = false;
   readonly #commands: CommandRange;
-  readonly #isWanted: (key: Key) => boolean;
+  readonly #isWanted: (key: StoreKey) => boolean;
 
   /**
    * Keys for which `isWanted` returns false are omitted, except in the newest events. Such a partial state is only for
    * reading.
    */
-  constructor(options: { commands?: CommandRange; isWanted?: (key: Key) => boolean } = {}) {
+  constructor(options: { commands?: CommandRange; isWanted?: (key: StoreKey) => boolean } = {}) {
     this.#commands = options.commands ?? COMMAND_VERSIONS;
     this.#isWanted = options.isWanted ?? (() => true);
   }

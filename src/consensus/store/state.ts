@@ -3,7 +3,7 @@
  * installed.
  */
 import { assert } from '#src/base/fault.ts';
-import type { Key } from '#src/base/store/command.ts';
+import type { StoreKey } from '#src/base/store/command.ts';
 import { HASH_START, mixNumber, mixString } from './hash.ts';
 import { History } from './history.ts';
 import { KeyIndex } from './key-index.ts';
@@ -14,7 +14,7 @@ import { eventBytes, putVersion, tombstone, type VersionEvent } from './version.
 
 export class StoreState {
   readonly index = new KeyIndex();
-  readonly counters = new Map<Key, number>();
+  readonly counters = new Map<StoreKey, number>();
   readonly sessions = new Sessions();
   readonly leases = new Leases();
   /** The cluster's command version, which all members support. No command above it is proposed. */
@@ -42,7 +42,7 @@ export class StoreState {
     this.history = new History(options.historyFirst);
   }
 
-  put(key: Key, head: Uint8Array, tail: Uint8Array): VersionEvent {
+  put(key: StoreKey, head: Uint8Array, tail: Uint8Array): VersionEvent {
     const revision = ++this.revision;
     const record = this.index.get(key);
     const older = record?.latest;
@@ -55,7 +55,7 @@ export class StoreState {
   }
 
   /** Deletes a key, which must exist. */
-  delete(key: Key): VersionEvent {
+  delete(key: StoreKey): VersionEvent {
     const record = this.index.get(key);
     assert(record !== undefined && !record.latest.deleted, 'key % is not there to delete', key);
     const previous = record.latest;
@@ -97,7 +97,7 @@ export class StoreState {
    * Counts the live keys in [from, to) at a revision. Returns undefined if there were more writes since then than there
    * are keys to scan.
    */
-  countAt(from: Key, to: Key, revision: number): number | undefined {
+  countAt(from: StoreKey, to: StoreKey, revision: number): number | undefined {
     let count = this.index.countLive(from, to);
     if (this.revision - revision > count) return undefined;
     for (let at = revision + 1; at <= this.revision; at++) {

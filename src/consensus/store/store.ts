@@ -5,18 +5,18 @@
  * Read next: command.ts (the commands), view.ts (the read interface), state.ts (the stored data), transaction.ts,
  * version.ts, watch.ts, snapshot.ts.
  */
-import { assert, unreachable, Fault } from '#src/base/fault.ts';
+import { assert, assertUnreachable, Fault } from '#src/base/fault.ts';
 import { COMMAND_VERSIONS, type CommandRange } from './codec.ts';
 import {
   type BatchItem,
-  type Command,
-  type Key,
+  type BatchItemOutcome,
+  ENCRYPTION_MARKER_KEY,
   type LeaseId,
-  type Outcome,
-  SEALED_KEY,
+  type StoreCommand,
+  type StoredValue,
+  type StoreKey,
   type Transaction,
   type TransactionResult,
-  type Value,
 } from '#src/base/store/command.ts';
 import type { KeyRange, RangeOptions, RangeResult, StoreView, StoreWatch } from '#src/base/store/view.ts';
 import { floorsThrough, isQuietSince } from './floors.ts';
@@ -44,7 +44,7 @@ export { STORE_MUTATIONS, type StoreMutation } from './mutations.ts';
 const PRUNE_EVENTS_PER_ENTRY = 2048;
 
 /** The outcome of a batch item, for the proposer that waits for it. */
-export type AppliedItem = { session: string; sequence: number; outcome: Outcome };
+export type AppliedItem = { session: string; sequence: number; outcome: BatchItemOutcome };
 
 /** The hash of this replica's state at a `checkpoint` entry. */
 export type Checkpoint = { index: number; term: number; hash: number; deep: boolean };
@@ -65,12 +65,12 @@ export interface Store extends StoreView {
    * Reports the keys of counters that may have changed, which watches do not cover. Returns a function that
    * unsubscribes.
    */
-  watchCounters(handle: (key: Key) => void): () => void;
+  watchCounters(handle: (key: StoreKey) => void): () => void;
   /**
    * For tests: changes a byte of a stored value, as faulty memory would. With `sealed`, the change happens before the
    * checksum is computed.
    */
-  corrupt(key: Key, options?: { sealed: boolean }): void;
+  corrupt(key: StoreKey, options?: { sealed: boolean }): void;
   /** The index of the newest entry that was applied. */
   readonly appliedIndex: number;
   /** The number of keys in memory, including deleted keys that are still in the history. */
@@ -96,7 +96,7 @@ export interface Store extends StoreView {
    * Returns the outcome of a sequence number: `unknown` if it is below the window or the session does not exist, and
    * undefined if it has not been applied yet.
    */
-  outcomeOf(session: string, sequence: number): Outcome | undefined;
+  outcomeOf(session: string, sequence: number): BatchItemOutcome | undefined;
   /** The sessions of proposers, with their remembered outcomes. */
   readonly sessions: Iterable<[string, Readonly<Session>]>;
   /** Captures the whole state. Entries may still be applied while the snapshot is read. */
@@ -148,7 +148,7 @@ class MemoryStore implements Store {
   readonly #mark: (mark: StoreMark) => void;
   readonly commands: CommandRange;
   #noteCheckpoint: (checkpoint: Checkpoint) => void = () => undefined;
-  readonly #counterWatches = new Set<(key: Key) => void>();
+  readonly #counterWatches = new Set<(key: StoreKey) => void>();
   #writtenBytes = 0;
 
   constructor({ mutations, commands = COMMAND_VERSIONS, mark = () => undefined }: StoreOptions) {
@@ -174,7 +174,7 @@ class MemoryStore implements Store {
     this.#noteCheckpoint = handle;
   }
 
-  watchCounters(handle: (key: Key) => void): () => void {
+  watchCounters(handle: (key: StoreKey) => void): () => void {
     this.#counterWatches.add(handle);
     return () => void this.#counterWatches.delete(handle);
   }
@@ -185,7 +185,7 @@ class MemoryStore implements Store {
         if (operation.type === 'addBounded') for (const handle of this.#counterWatches) handle(operation.key);
   }
 
-  corrupt(key: Key, { sealed } = { sealed: false }): void {
+  corrupt(key: StoreKey, { sealed } = { sealed: false }): void {
     const latest = this.#state.index.get(key)?.latest;
     assert(latest !== undefined && latest.bytes.length > 0, 'there is no value of % to corrupt', key);
     latest.bytes[0] = latest.bytes[0]! ^ 1;
@@ -247,7 +247,7 @@ class MemoryStore implements Store {
     return applied;
   }
 
-  #perform(command: Command, entry: { index: number; term: number }): AppliedItem[] {
+  #perform(command: StoreCommand, entry: { index: number; term: number }): AppliedItem[] {
     const state = this.#state;
     const applied: AppliedItem[] = [];
     switch (command.type) {
@@ -273,7 +273,7 @@ class MemoryStore implements Store {
       case 'checkpoint':
         break;
       default:
-        unreachable(command);
+        assertUnreachable(command);
     }
     return applied;
   }
@@ -290,18 +290,18 @@ class MemoryStore implements Store {
       `this node is too ${to > max ? 'old' : 'new'} for this cluster: its command version becomes ${to}, this release supports ${min} to ${max}`,
     );
     if (to === state.commandVersion || (to < 2 && state.leases.size > 0)) return;
-    if (to < 3 && this.get(SEALED_KEY) !== undefined) return;
+    if (to < 3 && this.get(ENCRYPTION_MARKER_KEY) !== undefined) return;
     this.#mark(to > state.commandVersion ? 'store: command version raised' : 'store: command version lowered');
     state.commandVersion = to;
     state.hash = mixNumber(state.hash, to);
   }
 
-  get(key: Key): Value | undefined {
+  get(key: StoreKey): StoredValue | undefined {
     const latest = this.#safeguards.latestOf(this.#state, key);
     return latest === undefined || latest.deleted ? undefined : latest;
   }
 
-  getAt(key: Key, revision: number): Value | undefined {
+  getAt(key: StoreKey, revision: number): StoredValue | undefined {
     this.#checkRevision('read', revision);
     const record = this.#state.index.get(key);
     const version = record === undefined ? undefined : versionAt(record.latest, revision);
@@ -323,7 +323,7 @@ class MemoryStore implements Store {
     const past = revision !== this.#state.revision;
     // The count is undefined if every key in the range has to be visited.
     const counted = uncounted || limit === 0 ? undefined : this.#state.countAt(from, to, revision);
-    const items: { key: Key; value: Value }[] = [];
+    const items: { key: StoreKey; value: StoredValue }[] = [];
     let seen = 0;
     let bytes = 0;
     let isFull = false;
@@ -346,18 +346,18 @@ class MemoryStore implements Store {
     return { items, more: items.length < count, count, revision };
   }
 
-  counter(key: Key): number {
+  counter(key: StoreKey): number {
     return this.#state.counters.get(key) ?? 0;
   }
 
-  watch(options: { from: Key; to: Key; afterRevision: number; queueBytesMax: number }): StoreWatch {
+  watch(options: { from: StoreKey; to: StoreKey; afterRevision: number; queueBytesMax: number }): StoreWatch {
     const { afterRevision } = options;
     const isBelow = afterRevision < this.#state.compactedRevision;
     if (!isBelow || !isQuietSince(this.#state, options, afterRevision)) this.#checkRevision('watch', afterRevision);
     return this.#hub.open(options);
   }
 
-  outcomeOf(session: string, sequence: number): Outcome | undefined {
+  outcomeOf(session: string, sequence: number): BatchItemOutcome | undefined {
     return this.#state.sessions.judge(session, sequence);
   }
 
@@ -390,7 +390,7 @@ class MemoryStore implements Store {
     return hash.digest();
   }
 
-  #applyItem(item: BatchItem, entry: { index: number; term: number }): Outcome {
+  #applyItem(item: BatchItem, entry: { index: number; term: number }): BatchItemOutcome {
     const state = this.#state;
     const known = state.sessions.judge(item.session, item.sequence);
     if (known === UNKNOWN) this.#mark('store: sequence below the window');
@@ -407,7 +407,7 @@ class MemoryStore implements Store {
       }
       return result;
     });
-    const outcome: Outcome = { type: 'done', results };
+    const outcome: BatchItemOutcome = { type: 'done', results };
     state.sessions.record({ session: item.session, sequence: item.sequence, outcome, index: entry.index });
     return outcome;
   }

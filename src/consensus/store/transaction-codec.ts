@@ -2,9 +2,9 @@
  * Encodes and decodes transactions, with their conditions and operations. Bytes from other members can be validated
  * without creating objects.
  */
-import { assert, unreachable } from '#src/base/fault.ts';
+import { assert, assertUnreachable } from '#src/base/fault.ts';
 import type { ByteReader, ByteWriter } from './bytes.ts';
-import type { CommandVersion, Condition, Operation, Transaction } from '#src/base/store/command.ts';
+import type { CommandVersion, StoreOperation, Transaction, TransactionCondition } from '#src/base/store/command.ts';
 
 const CONDITION_CODES = { modRevision: 1, exists: 2, absent: 3, entryTerm: 4, leaseRenewed: 5 } as const;
 
@@ -31,7 +31,7 @@ export function writeTransaction(writer: ByteWriter, transaction: Transaction): 
   for (const operation of transaction.operations) writeOperation(writer, operation);
 }
 
-function writeCondition(writer: ByteWriter, condition: Condition): void {
+function writeCondition(writer: ByteWriter, condition: TransactionCondition): void {
   writer.byte(CONDITION_CODES[condition.type]);
   if (condition.type === 'entryTerm') {
     writer.varint(condition.term);
@@ -46,7 +46,7 @@ function writeCondition(writer: ByteWriter, condition: Condition): void {
   if (condition.type === 'modRevision') writer.varint(condition.revision);
 }
 
-function writeOperation(writer: ByteWriter, operation: Operation): void {
+function writeOperation(writer: ByteWriter, operation: StoreOperation): void {
   const leased = operation.type === 'put' && operation.lease !== undefined;
   writer.byte(leased ? OPERATION_CODES.putLeased : OPERATION_CODES[operation.type]);
   switch (operation.type) {
@@ -78,7 +78,7 @@ function writeOperation(writer: ByteWriter, operation: Operation): void {
       writer.string(operation.lease);
       return;
     default:
-      unreachable(operation);
+      assertUnreachable(operation);
   }
 }
 
@@ -94,7 +94,7 @@ export function readTransaction(reader: ByteReader, version: CommandVersion): Tr
   return { conditions, operations };
 }
 
-function readCondition(reader: ByteReader, version: CommandVersion): Condition {
+function readCondition(reader: ByteReader, version: CommandVersion): TransactionCondition {
   const code = reader.byte();
   assert(version > 1 || code <= CONDITION_CODE_MAX_1, 'condition type % in a log entry of version %', code, version);
   switch (code) {
@@ -164,7 +164,7 @@ function skipOperation(reader: ByteReader, version: CommandVersion): void {
   }
 }
 
-function readOperation(reader: ByteReader, version: CommandVersion): Operation {
+function readOperation(reader: ByteReader, version: CommandVersion): StoreOperation {
   const code = reader.byte();
   assert(version > 1 || code <= OPERATION_CODE_MAX_1, 'operation type % in a log entry of version %', code, version);
   switch (code) {

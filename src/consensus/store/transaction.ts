@@ -1,6 +1,13 @@
 /** Evaluates and executes one transaction atomically. */
-import { unreachable } from '#src/base/fault.ts';
-import type { Condition, Key, LeaseId, Operation, Transaction, TransactionResult } from '#src/base/store/command.ts';
+import { assertUnreachable } from '#src/base/fault.ts';
+import type {
+  LeaseId,
+  StoreKey,
+  StoreOperation,
+  Transaction,
+  TransactionCondition,
+  TransactionResult,
+} from '#src/base/store/command.ts';
 import { mixNumber, mixString } from './hash.ts';
 import type { StoreState } from './state.ts';
 
@@ -37,7 +44,7 @@ export function execute(state: StoreState, transaction: Transaction, entry: Entr
   return { ok: true, revisions: run.revisions, deleted: run.deleted };
 }
 
-function holds(state: StoreState, condition: Condition, entry: EntryPlace): boolean {
+function holds(state: StoreState, condition: TransactionCondition, entry: EntryPlace): boolean {
   switch (condition.type) {
     case 'modRevision':
       return revisionOf(state, condition.key) === condition.revision;
@@ -50,12 +57,12 @@ function holds(state: StoreState, condition: Condition, entry: EntryPlace): bool
     case 'leaseRenewed':
       return state.leases.get(condition.lease)?.renewedAt === condition.index;
     default:
-      return unreachable(condition);
+      return assertUnreachable(condition);
   }
 }
 
 /** Returns the modRevision of a key's live value, or 0 if the key does not exist. */
-function revisionOf(state: StoreState, key: Key): number {
+function revisionOf(state: StoreState, key: StoreKey): number {
   const latest = state.index.get(key)?.latest;
   return latest === undefined || latest.deleted ? 0 : latest.modRevision;
 }
@@ -72,7 +79,7 @@ class Run {
   readonly #entryIndex: number;
   readonly #firstRevision: number;
   /** The counters before their changes, oldest first; undefined until one changes. */
-  #counters: { key: Key; before: number | undefined }[] | undefined;
+  #counters: { key: StoreKey; before: number | undefined }[] | undefined;
   #leaseChanges: LeaseChange[] | undefined;
 
   constructor(state: StoreState, entryIndex: number) {
@@ -86,7 +93,7 @@ class Run {
   }
 
   /** Applies one operation. Returns false if it fails. */
-  perform(operation: Operation): boolean {
+  perform(operation: StoreOperation): boolean {
     switch (operation.type) {
       case 'put':
         if (!this.#attach(operation.key, operation.lease)) return false;
@@ -108,7 +115,7 @@ class Run {
       case 'revokeLease':
         return this.#revoke(operation.lease);
       default:
-        return unreachable(operation);
+        return assertUnreachable(operation);
     }
   }
 
@@ -141,9 +148,9 @@ class Run {
     }
   }
 
-  #deleteRange(operation: { from: Key; to: Key; limit: number }): void {
+  #deleteRange(operation: { from: StoreKey; to: StoreKey; limit: number }): void {
     const limit = Math.min(operation.limit, DELETE_RANGE_KEYS_MAX);
-    const keys: Key[] = [];
+    const keys: StoreKey[] = [];
     if (limit > 0) {
       this.#state.index.scan(operation.from, operation.to, (record) => {
         if (!record.latest.deleted) keys.push(record.key);
@@ -156,13 +163,13 @@ class Run {
     this.deleted.push(keys.length);
   }
 
-  #delete(key: Key): number {
+  #delete(key: StoreKey): number {
     this.#attach(key, undefined);
     return this.#state.delete(key).revision;
   }
 
   /** Attaches a key to a lease. Returns false if the lease does not exist or is full. */
-  #attach(key: Key, lease: LeaseId | undefined): boolean {
+  #attach(key: StoreKey, lease: LeaseId | undefined): boolean {
     const { leases } = this.#state;
     if (leases.size === 0) return lease === undefined;
     const before = leases.of(key);
@@ -209,7 +216,7 @@ class Run {
     (this.#leaseChanges ??= []).push(change);
   }
 
-  #addBounded({ key, delta, max }: { key: Key; delta: number; max: number }): boolean {
+  #addBounded({ key, delta, max }: { key: StoreKey; delta: number; max: number }): boolean {
     const before = this.#state.counters.get(key);
     const sum = (before ?? 0) + delta;
     if (sum < 0 || sum > max) return false;

@@ -1,5 +1,5 @@
 /** One version of one key: a written value, or the tombstone of a deletion. */
-import type { Key, StoreEvent, Value } from '#src/base/store/command.ts';
+import type { StoredValue, StoreEvent, StoreKey } from '#src/base/store/command.ts';
 import { checksum } from './checksum.ts';
 import type { Slab, Slabs, Tenant } from './slabs.ts';
 
@@ -7,7 +7,7 @@ import type { Slab, Slabs, Tenant } from './slabs.ts';
  * One version of a key. A key's versions form a chain, newest first. The value never changes, but its bytes may be
  * moved.
  */
-export class Version implements Value, Tenant {
+export class Version implements StoredValue, Tenant {
   bytes: Uint8Array;
   slab: Slab | undefined;
   place = 0;
@@ -67,7 +67,7 @@ export function sealAgain(version: Version): void {
 }
 
 /** A key with its newest version. It is in the index as long as any of its versions is retained. */
-export type KeyRecord = { readonly key: Key; latest: Version };
+export type KeyRecord = { readonly key: StoreKey; latest: Version };
 
 /** An event of the history; `value` is the version itself. */
 export type VersionEvent = StoreEvent & { value: Version };

@@ -3,15 +3,15 @@
  * stores the greatest end of all ranges up to it, so a search walks back only while an earlier range may still contain
  * the key. Equal ranges share one slot.
  */
-import type { Key } from '#src/base/store/command.ts';
+import type { StoreKey } from '#src/base/store/command.ts';
 
-type Ranged = { readonly from: Key; readonly to: Key };
-type Place<T> = { from: Key; to: Key; members: Set<T> };
+type Ranged = { readonly from: StoreKey; readonly to: StoreKey };
+type Place<T> = { from: StoreKey; to: StoreKey; members: Set<T> };
 
 export class WatchIndex<T extends Ranged> {
   #places: Place<T>[] = [];
   /** The greatest `to` among `#places[0..i]`, for each i. */
-  #greatestTo: Key[] = [];
+  #greatestTo: StoreKey[] = [];
 
   add(member: T): void {
     const at = this.#find(member);
@@ -35,7 +35,7 @@ export class WatchIndex<T extends Ranged> {
   }
 
   /** Visits the members whose range contains `key`. A visit may remove the visited member. */
-  match(key: Key, visit: (member: T) => void): void {
+  match(key: StoreKey, visit: (member: T) => void): void {
     const places = this.#places;
     const ends = this.#greatestTo;
     for (let at = this.#lastStartingAt(key); at >= 0 && ends[at]! > key; at--) {
@@ -45,7 +45,7 @@ export class WatchIndex<T extends Ranged> {
   }
 
   /** Returns the index of the last slot with from <= key, or -1. */
-  #lastStartingAt(key: Key): number {
+  #lastStartingAt(key: StoreKey): number {
     let low = 0;
     let high = this.#places.length;
     while (low < high) {

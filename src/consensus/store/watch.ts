@@ -9,7 +9,7 @@
  * live, and events are pushed into its bounded queue. All watches share the same event objects.
  */
 import { assert, Fault } from '#src/base/fault.ts';
-import type { Key, StoreEvent } from '#src/base/store/command.ts';
+import type { StoreEvent, StoreKey } from '#src/base/store/command.ts';
 import type { StoreWatch } from '#src/base/store/view.ts';
 import { isQuietSince } from './floors.ts';
 import type { StoreMark } from './marks.ts';
@@ -23,7 +23,7 @@ import { WatchIndex } from './watch-index.ts';
  */
 const CATCH_UP_EVENTS_MAX = 1024;
 
-export type WatchOptions = { from: Key; to: Key; afterRevision: number; queueBytesMax: number };
+export type WatchOptions = { from: StoreKey; to: StoreKey; afterRevision: number; queueBytesMax: number };
 
 type Waiter = { resolve: (events: StoreEvent[] | undefined) => void; reject: (fault: Fault) => void };
 
@@ -135,8 +135,8 @@ export class WatchHub {
 }
 
 export class Watch implements StoreWatch {
-  readonly from: Key;
-  readonly to: Key;
+  readonly from: StoreKey;
+  readonly to: StoreKey;
   readonly #hub: WatchHub;
   readonly #queueBytesMax: number;
   #phase: WatchPhase = { phase: 'catchingUp' };

@@ -6,7 +6,7 @@
  * survives any number of restarts, until the other members have shown that the batch contained no acknowledged entry
  * (raft/doubt.ts).
  */
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Entry, HardState, SnapshotMeta } from '#src/consensus/raft/types.ts';
@@ -53,7 +53,7 @@ export async function noteDoubt(
     await writeNote(place.disk, path, { index, term });
   } catch (error) {
     if (!isFault(error, 'DISK_FULL')) throw error;
-    place.log.warn('no space to note how far the last write went', { reason: messageOf(error) });
+    place.log.warn('no space to note how far the last write went', { reason: errorMessageOf(error) });
   }
   return { index, term };
 }

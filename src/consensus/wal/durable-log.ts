@@ -3,7 +3,7 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { HardState, Entry, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import { assert, messageOf } from '#src/base/fault.ts';
+import { assert, errorMessageOf } from '#src/base/fault.ts';
 import type { BatchPart } from './batch.ts';
 import {
   batchBytesOf,
@@ -279,8 +279,8 @@ export class EndNotes {
     } catch (error) {
       // This is not fatal. The marker only helps a later start distinguish damage from a torn tail; the log itself is
       // intact.
-      if (this.#failures === 0) this.#log.warn('could not note the end of the log', { reason: messageOf(error) });
-      this.#log.problems.failed(NOT_NOTED, messageOf(error));
+      if (this.#failures === 0) this.#log.warn('could not note the end of the log', { reason: errorMessageOf(error) });
+      this.#log.problems.failed(NOT_NOTED, errorMessageOf(error));
       this.#failures += 1;
     }
     this.#writing = undefined;

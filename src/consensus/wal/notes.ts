@@ -5,7 +5,7 @@
  */
 import { crc32c } from '#src/base/crc32c.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
-import { writeWhole } from '#src/base/ports/whole-file.ts';
+import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
 import { openWorn } from './worn-file.ts';
 
 const NOTE_BYTES_MAX = 64 * 1024;
@@ -33,7 +33,7 @@ export async function readNote<T>(disk: Disk, path: string): Promise<Note<T> | u
 /** Writes a marker file, which is durable when this resolves. */
 export async function writeNote(disk: Disk, path: string, says: object): Promise<void> {
   const text = JSON.stringify(says);
-  await writeWhole(disk, path, `${text}\n${checksumOf(text)}\n`);
+  await writeFileAtomic(disk, path, `${text}\n${checksumOf(text)}\n`);
 }
 
 export async function removeNote(disk: Disk, path: string): Promise<void> {

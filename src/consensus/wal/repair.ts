@@ -10,8 +10,8 @@
  *   new log in <directory>/repaired → marker {stage: 'built'} → old files to damaged/ → new files up → {stage: 'refilling'}
  */
 import type { Disk } from '#src/base/ports/disk.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
-import { writeWhole } from '#src/base/ports/whole-file.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
+import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
 import type { Wal } from './interface.ts';
 import { damagedDirectory, isOfLog, repairedDirectory } from './names.ts';
 import { isNote, notePath, readNote, removeNote, writeNote } from './notes.ts';
@@ -78,7 +78,7 @@ export async function noteLoss(place: Place, { index, term }: { index: number; t
     });
   } catch (error) {
     if (!isFault(error, 'DISK_FULL')) throw error;
-    place.log.warn('no space to note what the disk has lost', { reason: messageOf(error) });
+    place.log.warn('no space to note what the disk has lost', { reason: errorMessageOf(error) });
   }
 }
 
@@ -159,7 +159,7 @@ export async function finishRepair(place: Place): Promise<void> {
     await disk.makeDirectory(`${directory}/${ASIDE}`);
     for (const name of await disk.list(directory))
       if (isMoving(name)) await disk.rename(`${directory}/${name}`, `${directory}/${ASIDE}/${name}`);
-    await writeWhole(disk, mark, new Uint8Array([1]));
+    await writeFileAtomic(disk, mark, new Uint8Array([1]));
     await disk.syncDirectory(directory);
   }
   for (const name of fresh) await disk.rename(`${directory}/${FRESH}/${name}`, `${directory}/${name}`);

@@ -8,7 +8,7 @@
  * metadata, which halves the time of a sync (docs: reference measurements).
  */
 import type { DiskFile } from '#src/base/ports/disk.ts';
-import { assert, Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { assert, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import {
   encodeHeader,
   encodeSlot,
@@ -403,7 +403,7 @@ export class Segments {
     } catch (error) {
       if (isFault(error, 'WAL_CLOSED')) return;
       if (!isFault(error, 'DISK_FULL')) throw error;
-      this.#place.log.warn(`no space for ${what}`, { reason: messageOf(error) });
+      this.#place.log.warn(`no space for ${what}`, { reason: errorMessageOf(error) });
     }
   }
 }

@@ -4,7 +4,7 @@
  * length, last crc and SHA-256.
  * Imports: ports, std.
  */
-import { crc32c, wrongByte } from '#src/base/crc32c.ts';
+import { crc32c, locateCorruptByte } from '#src/base/crc32c.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import { createSha256, toHex } from '#src/base/sha256.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -227,7 +227,7 @@ async function readGuessed(
 
 function mended(bytes: Uint8Array, sums: readonly number[], wanted: number): Uint8Array {
   for (const sum of sums) {
-    const wrong = wrongByte(bytes.length, sum ^ wanted);
+    const wrong = locateCorruptByte(bytes.length, sum ^ wanted);
     if (wrong !== undefined) return bytes.with(wrong.at, bytes[wrong.at]! ^ wrong.bits);
   }
   return bytes;

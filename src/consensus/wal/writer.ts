@@ -5,7 +5,7 @@
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Entry, HardState, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { BatchPart } from './batch.ts';
 import { endDoubt } from './doubt.ts';
 import { DurableLog, EndNotes, type LogPlan } from './durable-log.ts';
@@ -353,7 +353,9 @@ export class LogWriter implements Wal {
     // DISK_LOCKED is not an error: another holder of the disk now writes the log, as after a change of the leader that
     // held it.
     const isTaken = isFault(cause, 'DISK_LOCKED');
-    this.#place.log[isTaken ? 'info' : 'error']('the log cannot be written any more', { reason: messageOf(cause) });
+    this.#place.log[isTaken ? 'info' : 'error']('the log cannot be written any more', {
+      reason: errorMessageOf(cause),
+    });
   }
 
   #checkOpen(): void {
@@ -363,6 +365,6 @@ export class LogWriter implements Wal {
 }
 
 function failedFault(cause: unknown): Fault {
-  const message = `the log cannot be written any more: ${messageOf(cause)}; restart this node, which reads the disk again`;
+  const message = `the log cannot be written any more: ${errorMessageOf(cause)}; restart this node, which reads the disk again`;
   return new Fault('WAL_FAILED', message, 'elsewhere', cause);
 }

@@ -6,7 +6,7 @@ import { Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { NodeName } from '#src/base/ports/peers.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import type { Link } from '#src/base/ports/transport.ts';
+import type { TransportLink } from '#src/base/ports/transport.ts';
 import { isAgent } from './agent-links.ts';
 import { isClient } from './client-links.ts';
 import { type Hello, PROTOCOL_VERSION } from './frames.ts';
@@ -61,7 +61,7 @@ export function callerOf({ boots = 0, runs = '', incarnation }: Hello): Caller {
  * WIRE_REFUSED.
  */
 export function admitPeer(
-  link: Link,
+  link: TransportLink,
   other: Hello,
   {
     own,

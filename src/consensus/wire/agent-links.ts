@@ -3,7 +3,7 @@
  * recognized by its certificate (organization `kontiki:agents`), and may use only the methods listed here: no Raft
  * messages, no membership changes, and no access to containers.
  */
-import type { Link } from '#src/base/ports/transport.ts';
+import type { TransportLink } from '#src/base/ports/transport.ts';
 
 export const AGENT_ORGANIZATION = 'kontiki:agents';
 
@@ -31,10 +31,10 @@ const STREAMS: ReadonlyMap<string, string> = new Map([
   ['telemetry.cluster', 'telemetry.cluster'],
 ]);
 
-export const isAgent = (link: Link): boolean => link.peer.organizations.includes(AGENT_ORGANIZATION);
+export const isAgent = (link: TransportLink): boolean => link.peer.organizations.includes(AGENT_ORGANIZATION);
 
-export const mayRequest = (link: Link, method: string): boolean => !isAgent(link) || REQUESTS.has(method);
+export const mayRequest = (link: TransportLink, method: string): boolean => !isAgent(link) || REQUESTS.has(method);
 
 /** Returns the handler name for a stream on this link, or undefined if the peer may not open it. */
-export const streamHandlerOf = (link: Link, method: string): string | undefined =>
+export const streamHandlerOf = (link: TransportLink, method: string): string | undefined =>
   isAgent(link) ? STREAMS.get(method) : method;

@@ -1,5 +1,5 @@
 /** Serves the requests that arrive on one peer link. */
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { estimateBytes, type Outbox } from './outbox.ts';
@@ -32,8 +32,10 @@ export function createAnswers({
   let serving = 0;
 
   function refuse(id: number, method: string, error: unknown): void {
-    if (!isFault(error)) log.error('a request handler failed', { method, error: messageOf(error) }, HANDLER_FAILS);
-    const fault = isFault(error) ? error : new Fault('WIRE_HANDLER', `${method} failed: ${messageOf(error)}`, 'never');
+    if (!isFault(error)) log.error('a request handler failed', { method, error: errorMessageOf(error) }, HANDLER_FAILS);
+    const fault = isFault(error)
+      ? error
+      : new Fault('WIRE_HANDLER', `${method} failed: ${errorMessageOf(error)}`, 'never');
     outbox.post(['f', id, fault.code, fault.message, fault.retry], 256);
   }
 

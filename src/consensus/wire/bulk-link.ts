@@ -2,11 +2,11 @@
  * Multiplexes streams over one bulk link. The side that dialed the link opens the streams. While any are open, both
  * sides send pings; otherwise a connection that the peer has lost would keep its streams open until TCP times out.
  */
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
-import type { Link } from '#src/base/ports/transport.ts';
+import type { TransportLink } from '#src/base/ports/transport.ts';
 import { createStreamEnd, type StreamEnd } from './byte-stream.ts';
 import { type BulkMessage, checkHello, decodeBulkFrame, encodeFrame, type Hello } from './frames.ts';
 import { PING_INTERVAL_MS, SILENCE_MAX_MS, SILENT } from './heartbeat.ts';
@@ -34,7 +34,7 @@ export interface BulkLink {
 }
 
 interface BulkLinkOptions {
-  link: Link;
+  link: TransportLink;
   clock: Clock;
   hello: Hello;
   log: Log;
@@ -78,7 +78,7 @@ export function createBulkLink(options: BulkLinkOptions): BulkLink {
     const stream = begin(id);
     const accept = once(() => send(['a', id]));
     handler(header, acceptedByUse(stream, accept)).then(accept, (error: unknown) => {
-      if (!isFault(error)) log.warn('a stream handler failed', { method, error: messageOf(error) });
+      if (!isFault(error)) log.warn('a stream handler failed', { method, error: errorMessageOf(error) });
       send(refusalOf(id, error));
       stream.fail(new Fault('WIRE_CANCELLED', 'refused', 'never'));
     });
@@ -107,8 +107,8 @@ export function createBulkLink(options: BulkLinkOptions): BulkLink {
     try {
       handle(decodeBulkFrame(frame));
     } catch (error) {
-      log.warn('a bulk link is closed', { peer, error: messageOf(error) });
-      link.close(messageOf(error));
+      log.warn('a bulk link is closed', { peer, error: errorMessageOf(error) });
+      link.close(errorMessageOf(error));
     }
   });
   link.onClose((reason) => {
@@ -148,7 +148,7 @@ export function createBulkLink(options: BulkLinkOptions): BulkLink {
 const refusalOf = (id: number, error: unknown): BulkMessage =>
   isFault(error)
     ? ['c', id, error.code, error.message, error.retry]
-    : ['c', id, 'WIRE_REFUSED', messageOf(error), 'never'];
+    : ['c', id, 'WIRE_REFUSED', errorMessageOf(error), 'never'];
 
 const once = (act: () => void): (() => void) => {
   let isDone = false;

@@ -4,10 +4,10 @@
  * other requests and no streams. The number of links and of requests in flight per link is limited.
  * Owns: the client's side of the link too (`connectClient`), so that both ends share one handshake.
  */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { Link, LinkIdentity, Transport } from '#src/base/ports/transport.ts';
+import type { LinkIdentity, Transport, TransportLink } from '#src/base/ports/transport.ts';
 import { FRAME_BYTES_MAX, type Hello, PROTOCOL_VERSION } from './frames.ts';
 import { createPeerLink, type PeerLink } from './peer-link.ts';
 
@@ -25,12 +25,12 @@ const CONNECT_TIMEOUT_MS = 1500;
 
 export type ClientHandler = (client: string, payload: unknown) => Promise<unknown>;
 
-export function isClient(link: Link): boolean {
+export function isClient(link: TransportLink): boolean {
   return link.peer.organizations.includes(CLIENT_ORGANIZATION);
 }
 
 /** Checks a client's hello. Faults: WIRE_PROTOCOL, WIRE_FOREIGN_CLUSTER, WIRE_NAME. */
-function admitClient(link: Link, own: Hello, other: Hello): void {
+function admitClient(link: TransportLink, own: Hello, other: Hello): void {
   const refuse = (code: string, text: string): never => {
     throw new Fault(code, text, 'never');
   };
@@ -47,7 +47,7 @@ function admitClient(link: Link, own: Hello, other: Hello): void {
 
 export interface ClientLinks {
   on(method: string, handle: ClientHandler): void;
-  adopt(link: Link): void;
+  adopt(link: TransportLink): void;
   close(): void;
 }
 
@@ -62,13 +62,13 @@ export function createClientLinks(options: {
   const handlers = new Map<string, ClientHandler>();
   const links = new Set<PeerLink>();
   /** The links that connected before the first method was registered. */
-  const early = new Map<Link, Timer>();
+  const early = new Map<TransportLink, Timer>();
 
   /**
    * Accepts a client's link, holding it while this node starts. A rejected client would retry repeatedly, and each
    * attempt is a TLS handshake.
    */
-  function adopt(link: Link): void {
+  function adopt(link: TransportLink): void {
     if (links.size + early.size >= CLIENT_LINKS_MAX) {
       link.close(`${CLIENT_LINKS_MAX} clients are connected already`);
       return;
@@ -83,12 +83,12 @@ export function createClientLinks(options: {
     );
   }
 
-  function serveEarly(link: Link): void {
+  function serveEarly(link: TransportLink): void {
     early.get(link)?.cancel();
     if (early.delete(link)) serve(link);
   }
 
-  function serve(link: Link): void {
+  function serve(link: TransportLink): void {
     const client = link.peer.commonName;
     const peerLink = createPeerLink({
       link,
@@ -168,7 +168,7 @@ export async function connectClient(options: {
     admit: () => undefined, // The server's certificate has already identified it.
     onMessage: () => undefined, // Nodes send no requests to clients.
     onRequest: (method) => Promise.reject(new Fault('WIRE_NO_METHOD', `clients serve nothing, not ${method}`, 'never')),
-    onClose: (reason) => log.debug('disconnected', { node: options.node, reason: messageOf(reason) }),
+    onClose: (reason) => log.debug('disconnected', { node: options.node, reason: errorMessageOf(reason) }),
   });
   return {
     request: (method, payload, timeoutMs) => peerLink.request(method, payload, timeoutMs),

@@ -4,8 +4,8 @@
  */
 import { backoffMs } from '#src/base/backoff.ts';
 import type { NodeName, Peers } from '#src/base/ports/peers.ts';
-import type { Link, LinkIdentity, LinkKind, Transport } from '#src/base/ports/transport.ts';
-import { Fault, messageOf, isFault } from '#src/base/fault.ts';
+import type { LinkIdentity, LinkKind, Transport, TransportLink } from '#src/base/ports/transport.ts';
+import { Fault, errorMessageOf, isFault } from '#src/base/fault.ts';
 import { admitPeer, type Caller, callerOf, type Refusal, refuseSecondProcess, type Relative } from './admission.ts';
 import { isAgent, mayRequest, streamHandlerOf } from './agent-links.ts';
 import { createBulkLink, type BulkLink, type StreamHandler } from './bulk-link.ts';
@@ -79,7 +79,7 @@ export class Links {
   }
 
   /** Accepts a link that another process has dialed. */
-  accept(link: Link, kind: LinkKind): void {
+  accept(link: TransportLink, kind: LinkKind): void {
     const name = link.peer.commonName;
     if (this.#closed) link.close('stopping');
     else if (isClient(link)) {
@@ -91,7 +91,7 @@ export class Links {
     else this.#acceptBulk(link);
   }
 
-  #acceptBulk(link: Link): void {
+  #acceptBulk(link: TransportLink): void {
     const peer = this.peers.named(link.peer.commonName);
     const bulk = this.#bulkOf(link, false);
     peer.open.bulk += 1;
@@ -102,7 +102,7 @@ export class Links {
     });
   }
 
-  #adopt(link: Link, isDialed: boolean): void {
+  #adopt(link: TransportLink, isDialed: boolean): void {
     const { clock, log, hello, handlers } = this.#options;
     const { commonName: name } = link.peer;
     const peer = this.peers.named(name);
@@ -132,7 +132,12 @@ export class Links {
   /** Handles the peer's hello. Throwing a fault rejects the peer. */
   #introduced(
     peer: Peer,
-    { link, isDialed, other, established }: { link: Link; isDialed: boolean; other: Hello; established: PeerLink },
+    {
+      link,
+      isDialed,
+      other,
+      established,
+    }: { link: TransportLink; isDialed: boolean; other: Hello; established: PeerLink },
   ): void {
     const { clock, log, self, hello, refusal, isKin, onAdmitted, areGroups } = this.#options;
     admitPeer(link, other, { own: hello, refusal, isDialed, isKin });
@@ -188,7 +193,7 @@ export class Links {
     for (const [link, from] of this.#accepted) if (from === peer.name) link.probe();
   }
 
-  #connect({ address, kind, name }: { address: string; kind: LinkKind; name: NodeName }): Promise<Link> {
+  #connect({ address, kind, name }: { address: string; kind: LinkKind; name: NodeName }): Promise<TransportLink> {
     const { transport, shown, dialTimeoutMs = CONNECT_TIMEOUT_MS } = this.#options;
     return transport.connect({
       address,
@@ -200,7 +205,7 @@ export class Links {
     });
   }
 
-  #bulkOf(link: Link, isDialed: boolean): BulkLink {
+  #bulkOf(link: TransportLink, isDialed: boolean): BulkLink {
     const { clock, log, hello, refusal, isKin, handlers, areGroups } = this.#options;
     const from = link.peer.commonName;
     return createBulkLink({
@@ -232,7 +237,7 @@ export class Links {
     const opening = this.#connect({ address, kind: 'bulk', name }).then(
       (link) => this.#bulkOf(link, true),
       (error: unknown) => {
-        throw new Fault('WIRE_UNREACHABLE', `no bulk link to ${name}: ${messageOf(error)}`, 'later', error);
+        throw new Fault('WIRE_UNREACHABLE', `no bulk link to ${name}: ${errorMessageOf(error)}`, 'later', error);
       },
     );
     peer.bulk = opening;
@@ -294,8 +299,8 @@ interface DialerOptions {
   random: Random;
   log: Log;
   self: NodeName;
-  connect: (address: string, name: NodeName) => Promise<Link>;
-  connected: (link: Link) => void;
+  connect: (address: string, name: NodeName) => Promise<TransportLink>;
+  connected: (link: TransportLink) => void;
 }
 
 /**
@@ -323,12 +328,12 @@ class Dialer {
       this.#options.connected(await this.#options.connect(peer.address, peer.name));
     } catch (error) {
       peer.failures += 1;
-      if (peer.loggedReason !== messageOf(error)) {
+      if (peer.loggedReason !== errorMessageOf(error)) {
         // Warn only about certificate errors, which do not fix themselves. A peer that is down is reported elsewhere.
         const level = isFault(error, 'NETWORK_CERTIFICATE') ? 'warn' : 'debug';
-        this.#options.log[level]('cannot connect; trying again', { peer: peer.name, error: messageOf(error) });
+        this.#options.log[level]('cannot connect; trying again', { peer: peer.name, error: errorMessageOf(error) });
       }
-      peer.loggedReason = messageOf(error);
+      peer.loggedReason = errorMessageOf(error);
       this.#dialIn(peer, this.#backoffOf(peer));
     } finally {
       peer.dialing = false;

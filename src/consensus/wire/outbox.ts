@@ -1,6 +1,6 @@
 /** Gathers the messages of one turn of the event loop into frames. */
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { Link } from '#src/base/ports/transport.ts';
+import type { TransportLink } from '#src/base/ports/transport.ts';
 import { encodeFrame, FRAME_MESSAGES_MAX, type PeerMessage } from './frames.ts';
 
 /** Estimates the encoded size of a value, so that messages can be split into frames without encoding them twice. */
@@ -25,7 +25,7 @@ const FRAME_BYTES_TARGET = 256 * 1024;
 const SMALL_FRAME_BYTES = 1024;
 
 export class Outbox {
-  readonly #link: Link;
+  readonly #link: TransportLink;
   readonly #clock: Clock;
   readonly #onUnread: (reason: string) => void;
   readonly #onSmallFrame: () => void;
@@ -36,7 +36,7 @@ export class Outbox {
   readonly #flushNow = (): void => this.#flush();
 
   constructor(options: {
-    link: Link;
+    link: TransportLink;
     clock: Clock;
     /** Called when the peer has stopped reading. */
     onUnread: (reason: string) => void;

@@ -3,7 +3,7 @@ import { PendingCalls } from '#src/base/pending-calls.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { Link } from '#src/base/ports/transport.ts';
+import type { TransportLink } from '#src/base/ports/transport.ts';
 import { createAnswers } from './answers.ts';
 import { checkHello, decodePeerFrame, type Hello, type PeerMessage } from './frames.ts';
 import { Heartbeat } from './heartbeat.ts';
@@ -32,7 +32,7 @@ export interface PeerLink {
 }
 
 export interface PeerLinkOptions {
-  link: Link;
+  link: TransportLink;
   clock: Clock;
   log: Log;
   hello: Hello;

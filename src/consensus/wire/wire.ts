@@ -7,10 +7,10 @@
  * Read next: transport.ts (the public interface), links.ts, admission.ts (which peers may connect), frames.ts (the
  * format).
  */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ByteStream, NodeName, Peers, PeerState } from '#src/base/ports/peers.ts';
-import type { Guests, LinkIdentity } from '#src/base/ports/transport.ts';
+import type { GuestServers, LinkIdentity } from '#src/base/ports/transport.ts';
 import { callerOf } from './admission.ts';
 import type { StreamHandler } from './bulk-link.ts';
 import { createStreamEnd } from './byte-stream.ts';
@@ -39,7 +39,7 @@ export interface WireOptions extends LinkOptions {
   isWithdrawn?: (fingerprint: string) => boolean;
   listen: { host: string; port: number };
   /** Handles links that arrive on the same port but do not belong to this wire. */
-  guests?: Guests | undefined;
+  guests?: GuestServers | undefined;
 }
 
 export interface Wire extends Peers {
@@ -211,7 +211,7 @@ export function openToSelf(clock: Clock, handle: StreamHandler, header: unknown)
     };
     later(() => {
       handle(header, guarded).then(open, (error: unknown) => {
-        if (opened) far.cancel(messageOf(error));
+        if (opened) far.cancel(errorMessageOf(error));
         else reject(error instanceof Error ? error : new Error(String(error)));
       });
     });

@@ -3,20 +3,20 @@
  * Each reader accepts only the values for which test/dashboard/helm/functions.test.ts finds the same result as Helm;
  * all others are rejected.
  */
-import type { Call } from '#src/base/go-template/go.ts';
+import type { TemplateFunction } from '#src/base/go-template/go.ts';
 import {
-  contentOf,
-  isList,
-  isMap,
-  printed,
-  Struct,
+  formatTemplateValue,
+  GoStruct,
+  isTemplateList,
+  isTemplateMap,
   TemplateProblem,
-  type Value,
+  type TemplateValue,
+  unwrapGoCollection,
 } from '#src/base/go-template/values.ts';
 import { Bytes } from './bytes.ts';
 
-export type ValueMap = Record<string, Value>;
-type Reader<T> = (value: Value) => T;
+export type ValueMap = Record<string, TemplateValue>;
+type Reader<T> = (value: TemplateValue) => T;
 type Readers<T extends unknown[]> = { [At in keyof T]: Reader<T[At]> };
 
 /** Throws for a feature that Helm may support, but for which this renderer is not known to give the same result. */
@@ -28,11 +28,11 @@ export function fail(message: string): never {
   throw new TemplateProblem(message);
 }
 
-const wrong = (expected: string, value: Value): never =>
-  fail(`expected ${expected}, got ${printed(value).slice(0, 80)}`);
+const wrong = (expected: string, value: TemplateValue): never =>
+  fail(`expected ${expected}, got ${formatTemplateValue(value).slice(0, 80)}`);
 
 export const typed =
-  <T extends unknown[]>(readers: [...Readers<T>], call: (...values: T) => Value): Call =>
+  <T extends unknown[]>(readers: [...Readers<T>], call: (...values: T) => TemplateValue): TemplateFunction =>
   (_, ...values) => {
     if (values.length !== readers.length) fail(`expected ${readers.length} arguments, got ${values.length}`);
     return call(...(values.map((value, at) => (readers[at] as Reader<unknown>)(value)) as T));
@@ -40,11 +40,11 @@ export const typed =
 
 /** Defines a template function that takes at least `least` arguments, all of one type. */
 export const variadic =
-  <T>(least: number, read: Reader<T>, call: (values: T[]) => Value): Call =>
+  <T>(least: number, read: Reader<T>, call: (values: T[]) => TemplateValue): TemplateFunction =>
   (_, ...values) =>
     values.length < least ? fail(`expected at least ${least} arguments, got ${values.length}`) : call(values.map(read));
 
-export const any: Reader<Value> = (value) => value;
+export const any: Reader<TemplateValue> = (value) => value;
 export const binary: Reader<string> = (value) => (typeof value === 'string' ? value : wrong('a string', value));
 export const string: Reader<string> = (value) =>
   binary(value).isWellFormed() ? binary(value) : unsupported('binary data here');
@@ -53,10 +53,10 @@ export const ascii: Reader<string> = (value) =>
 export const bool: Reader<boolean> = (value) => (typeof value === 'boolean' ? value : wrong('a boolean', value));
 export const int: Reader<number> = (value) => (typeof value === 'bigint' ? Number(value) : wrong('an integer', value));
 export const map: Reader<ValueMap> = (value) =>
-  isMap(value) && !GO_TYPES.has(value) ? (value as ValueMap) : wrong('a map', value);
-export const list: Reader<readonly Value[]> = (value) => {
-  const content = value instanceof Bytes ? undefined : contentOf(value);
-  return isList(content) ? content : wrong('a list', value);
+  isTemplateMap(value) && !GO_TYPES.has(value) ? (value as ValueMap) : wrong('a map', value);
+export const list: Reader<readonly TemplateValue[]> = (value) => {
+  const content = value instanceof Bytes ? undefined : unwrapGoCollection(value);
+  return isTemplateList(content) ? content : wrong('a list', value);
 };
 
 /**
@@ -69,20 +69,21 @@ export function ofType<T extends object>(type: string, value: T, isNil = false):
   GO_TYPES.set(value, { type, isNil });
   return value;
 }
-export const strings = (items: readonly string[]): Value => ofType('[]string', [...items]);
-export const isNil = (value: Value): boolean =>
+export const strings = (items: readonly string[]): TemplateValue => ofType('[]string', [...items]);
+export const isNil = (value: TemplateValue): boolean =>
   value === undefined || (typeof value === 'object' && GO_TYPES.get(value)?.isNil === true);
 
 /** Accepts only a value that contains no structs, because Go prints and compares their private fields. */
-export function data(value: Value): Value {
-  if (value instanceof Struct)
+export function data(value: TemplateValue): TemplateValue {
+  if (value instanceof GoStruct)
     return value.text === '' || value instanceof Bytes ? unsupported('this object here') : value;
   if (typeof value === 'object') for (const item of Object.values(value)) data(item);
   return value;
 }
 
 /** Converts a value to a string as Sprig's `toString` does. */
-export const stringified: Reader<string> = (value) => (value instanceof Bytes ? value.string : printed(data(value)));
+export const stringified: Reader<string> = (value) =>
+  value instanceof Bytes ? value.string : formatTemplateValue(data(value));
 
 const ITEMS_MAX = 1_000_000;
 export const bounded = (count: number): number =>
@@ -92,7 +93,7 @@ const INT64_BITS = 64;
 export const int64 = (value: bigint): bigint => BigInt.asIntN(INT64_BITS, value);
 
 /** Converts a value to an integer as Go's `cast.ToInt64` does: a string that is not an integer gives 0. */
-export function toInt(value: Value): bigint {
+export function toInt(value: TemplateValue): bigint {
   if (typeof value === 'bigint') return value;
   if (typeof value === 'boolean') return BigInt(value);
   if (typeof value === 'number')
@@ -104,7 +105,7 @@ export function toInt(value: Value): bigint {
 }
 
 /** Converts a value to a float as Go's `cast.ToFloat64` does. */
-export function toFloat(value: Value): number {
+export function toFloat(value: TemplateValue): number {
   if (typeof value === 'number') return value;
   if (typeof value === 'bigint' || typeof value === 'boolean') return Number(value);
   if (typeof value !== 'string') return 0;

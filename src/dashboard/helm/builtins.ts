@@ -1,6 +1,19 @@
 /** The functions that all Go templates have, with Go's rules for types. Alerts use a more lenient set. Source: text/template of Go 1.25. */
-import { GO, quoted, sprintf, type Call, type Functions } from '#src/base/go-template/go.ts';
-import { contentOf, isList, isMap, isTruthy, printed, type Value } from '#src/base/go-template/values.ts';
+import {
+  GO_STANDARD_FUNCTIONS,
+  goQuote,
+  sprintf,
+  type TemplateFunction,
+  type TemplateFunctions,
+} from '#src/base/go-template/go.ts';
+import {
+  formatTemplateValue,
+  isTemplateList,
+  isTemplateMap,
+  isTemplateTruthy,
+  type TemplateValue,
+  unwrapGoCollection,
+} from '#src/base/go-template/values.ts';
 import {
   any,
   binary,
@@ -17,36 +30,36 @@ import {
 } from './arguments.ts';
 import { Bytes, bytesOf } from './bytes.ts';
 
-function isEqual(a: Value, b: Value): boolean {
+function isEqual(a: TemplateValue, b: TemplateValue): boolean {
   if (a === undefined || b === undefined)
     return typeof (a ?? b) === 'object' ? unsupported('this comparison') : a === b;
   return typeof a === typeof b && typeof a !== 'object' ? a === b : fail('incompatible types for comparison');
 }
 
-function order(a: Value, b: Value): number {
+function order(a: TemplateValue, b: TemplateValue): number {
   if (typeof a === 'string' && typeof b === 'string') return byBytes(string(a), string(b));
-  const isNumber = (one: Value): one is number | bigint => typeof one === 'number' || typeof one === 'bigint';
+  const isNumber = (one: TemplateValue): one is number | bigint => typeof one === 'number' || typeof one === 'bigint';
   if (!isNumber(a) || !isNumber(b) || typeof a !== typeof b) return fail('incompatible types for comparison');
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
 /** The value that a Go map returns for a missing key. */
-export const missingIn = (container: object): Value =>
+export const missingIn = (container: object): TemplateValue =>
   GO_TYPES.get(container)?.type === 'map[string]string' ? '' : undefined;
 
-function itemOf(container: Value, key: Value): Value {
-  const content = contentOf(container);
-  if (isMap(content)) return Object.hasOwn(content, binary(key)) ? content[binary(key)] : missingIn(content);
-  if (!isList(content))
+function itemOf(container: TemplateValue, key: TemplateValue): TemplateValue {
+  const content = unwrapGoCollection(container);
+  if (isTemplateMap(content)) return Object.hasOwn(content, binary(key)) ? content[binary(key)] : missingIn(content);
+  if (!isTemplateList(content))
     return typeof content === 'string'
       ? unsupported('an index into a string')
-      : fail(`cannot index ${printed(content)}`);
+      : fail(`cannot index ${formatTemplateValue(content)}`);
   return int(key) >= 0 && int(key) < content.length ? content[int(key)] : fail(`index out of range: ${int(key)}`);
 }
 
 /** Sprig replaces Go's `slice` function with a version that accepts only lists. */
-function slice([all, from = 0n, to]: Value[]): Value {
-  if (!isList(all)) return fail(`cannot slice ${printed(all)}`);
+function slice([all, from = 0n, to]: TemplateValue[]): TemplateValue {
+  if (!isTemplateList(all)) return fail(`cannot slice ${formatTemplateValue(all)}`);
   if (all.length === 0) return undefined;
   const start = int(from);
   const end = to === undefined ? all.length : int(to);
@@ -57,13 +70,13 @@ function slice([all, from = 0n, to]: Value[]): Value {
 
 const DIRECTIVE = /%([-+0]?)(\d{0,2})(?:\.(\d))?([^]?)/g;
 
-function directiveText([whole, flag, width, places, verb]: RegExpExecArray, value: Value): string {
+function directiveText([whole, flag, width, places, verb]: RegExpExecArray, value: TemplateValue): string {
   const isBare = `${flag}${width}${places ?? ''}` === '';
   if (value instanceof Bytes && isBare && verb === 's') return value.string;
-  if (isBare && verb === 'v') return printed(data(value));
+  if (isBare && verb === 'v') return formatTemplateValue(data(value));
   if (isBare && value === undefined && /[sdq]/.test(verb ?? '')) return `%!${verb}(<nil>)`;
   if (isBare && typeof value === 'string' && verb === 's') return value;
-  if (isBare && typeof value === 'string' && verb === 'q') return quoted(string(value));
+  if (isBare && typeof value === 'string' && verb === 'q') return goQuote(string(value));
   // A wrong format verb for a float or a string is a frequent mistake in charts, and is printed the way Go prints it.
   const verbs = { string: isBare ? 'dx' : '', boolean: isBare ? 'ts' : '', bigint: 'd', number: isBare ? 'gsd' : '' }[
     typeof value as 'string'
@@ -76,11 +89,11 @@ function directiveText([whole, flag, width, places, verb]: RegExpExecArray, valu
   const isKnown =
     isPadded || isRounded || (places === undefined && (isHex || (verb !== '' && (verbs ?? '').includes(verb ?? ' '))));
   if (!isKnown || (typeof value === 'number' && Math.abs(value) >= 1e21))
-    unsupported(`${whole} for ${printed(value).slice(0, 80)}`);
+    unsupported(`${whole} for ${formatTemplateValue(value).slice(0, 80)}`);
   return sprintf(whole, [typeof value === 'string' ? string(value) : value]);
 }
 
-function printf([format, ...values]: Value[]): string {
+function printf([format, ...values]: TemplateValue[]): string {
   const text = binary(format);
   let result = '';
   let at = 0;
@@ -96,11 +109,11 @@ function printf([format, ...values]: Value[]): string {
 }
 
 const passed =
-  (name: string, read: (value: Value) => Value): Call =>
+  (name: string, read: (value: TemplateValue) => TemplateValue): TemplateFunction =>
   (around, ...values) =>
-    GO[name]?.(around, ...values.map(read));
+    GO_STANDARD_FUNCTIONS[name]?.(around, ...values.map(read));
 
-export const BUILTINS: Functions = {
+export const BUILTINS: TemplateFunctions = {
   print: passed('print', data),
   println: passed('println', data),
   printf: variadic(1, any, printf),
@@ -110,13 +123,15 @@ export const BUILTINS: Functions = {
       .replaceAll(/[!'()*]/g, (one) => `%${one.charCodeAt(0).toString(16).toUpperCase()}`)
       .replaceAll('%20', '+'),
   ),
-  len: typed([contentOf], (value) => {
+  len: typed([unwrapGoCollection], (value) => {
     if (typeof value === 'string') return BigInt(bytesOf(value).length);
-    return isList(value) || isMap(value) ? BigInt(Object.keys(value).length) : fail(`${printed(value)} has no length`);
+    return isTemplateList(value) || isTemplateMap(value)
+      ? BigInt(Object.keys(value).length)
+      : fail(`${formatTemplateValue(value)} has no length`);
   }),
   index: variadic(2, any, ([value, ...keys]) => keys.reduce(itemOf, value)),
   slice: variadic(1, any, slice),
-  not: typed([any], (value) => !isTruthy(value)),
+  not: typed([any], (value) => !isTemplateTruthy(value)),
   eq: variadic(2, any, ([first, ...others]) => others.some((other) => isEqual(first, other))),
   ne: typed([any, any], (a, b) => !isEqual(a, b)),
   lt: typed([any, any], (a, b) => order(a, b) < 0),

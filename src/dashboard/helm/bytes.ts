@@ -2,7 +2,7 @@
  * Go's strings are bytes, and those of charts need not be UTF-8. Here a byte that is not valid UTF-8 is kept as the lone surrogate
  * U+DC00 + byte (as in PEP 383), so that no byte of a binary file is lost.
  */
-import { Struct } from '#src/base/go-template/values.ts';
+import { GoStruct } from '#src/base/go-template/values.ts';
 
 const ESCAPED = 0xdc00;
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
@@ -27,7 +27,7 @@ export function bytesOf(text: string): Uint8Array {
 }
 
 /** A `[]byte` of Go. It prints as a list of numbers, and as text only through `toString` or `%s`. */
-export class Bytes extends Struct {
+export class Bytes extends GoStruct {
   readonly string: string;
 
   constructor(bytes: Uint8Array) {

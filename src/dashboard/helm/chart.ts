@@ -4,8 +4,8 @@
  * Read next: render.ts.
  */
 import { isRecord } from '#src/base/is-record.ts';
-import { messageOf } from '#src/base/fault.ts';
-import { readDocuments } from '#src/base/kubernetes-yaml.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
 import { stringOf } from './bytes.ts';
 import { isInRange } from './semver.ts';
 
@@ -169,9 +169,9 @@ async function dependenciesIn(files: readonly ChartFile[], depth: number): Promi
 export function readFields(text: string, name: string): Fields {
   let documents: unknown[];
   try {
-    documents = readDocuments(text).map((one) => one ?? {});
+    documents = readYamlDocuments(text).map((one) => one ?? {});
   } catch (error) {
-    throw new ChartProblem(`${name} cannot be read: ${messageOf(error)}`, { cause: error });
+    throw new ChartProblem(`${name} cannot be read: ${errorMessageOf(error)}`, { cause: error });
   }
   if (!documents.every(isRecord)) throw new ChartProblem(`${name} is not a map of names and values`);
   // Helm represents all numbers as floats.
@@ -273,7 +273,7 @@ function subchartFor({ name, alias, version = '' }: Dependency, { dependencies }
       // Helm ignores the alias of a dependency that has no version.
       return metadata.name === name && (version === '' ? !alias : isInRange(version, metadata.version));
     } catch (error) {
-      throw new ChartProblem(`the dependency ${name}: ${messageOf(error)}`, { cause: error });
+      throw new ChartProblem(`the dependency ${name}: ${errorMessageOf(error)}`, { cause: error });
     }
   };
   const found = dependencies.find(fits);

@@ -1,6 +1,12 @@
 /** The list and map functions of charts. As in Go, `set`, `unset` and `merge` change their first map. Source: Masterminds/sprig 3. */
-import type { Functions } from '#src/base/go-template/go.ts';
-import { isList, isMap, isTruthy, Struct, type Value } from '#src/base/go-template/values.ts';
+import type { TemplateFunctions } from '#src/base/go-template/go.ts';
+import {
+  GoStruct,
+  isTemplateList,
+  isTemplateMap,
+  isTemplateTruthy,
+  type TemplateValue,
+} from '#src/base/go-template/values.ts';
 import {
   any,
   byBytes,
@@ -21,10 +27,15 @@ import {
 } from './arguments.ts';
 
 /** Compares two values as Go's `reflect.DeepEqual` does: the integer 1 and the float 1.0 differ. */
-export function isSame(a: Value, b: Value): boolean {
+export function isSame(a: TemplateValue, b: TemplateValue): boolean {
   if (typeof a !== 'object' || typeof b !== 'object') return a === b;
-  if (a instanceof Struct || b instanceof Struct) return unsupported('this comparison');
-  if (isList(a) !== isList(b) || GO_TYPES.get(a)?.type !== GO_TYPES.get(b)?.type || isNil(a) !== isNil(b)) return false;
+  if (a instanceof GoStruct || b instanceof GoStruct) return unsupported('this comparison');
+  if (
+    isTemplateList(a) !== isTemplateList(b) ||
+    GO_TYPES.get(a)?.type !== GO_TYPES.get(b)?.type ||
+    isNil(a) !== isNil(b)
+  )
+    return false;
   const others = new Map(Object.entries(b));
   return (
     others.size === Object.keys(a).length &&
@@ -32,39 +43,39 @@ export function isSame(a: Value, b: Value): boolean {
   );
 }
 
-function copied(value: Value): Value {
-  if (!isList(value) && !isMap(value)) return value;
-  const copy = isList(value)
+function copied(value: TemplateValue): TemplateValue {
+  if (!isTemplateList(value) && !isTemplateMap(value)) return value;
+  const copy = isTemplateList(value)
     ? value.map(copied)
     : Object.fromEntries(Object.entries(value).map(([key, one]) => [key, copied(one)]));
   const known = GO_TYPES.get(value);
   return known === undefined ? copy : ofType(known.type, copy, known.isNil);
 }
 
-function put(target: ValueMap, key: string, value: Value): ValueMap {
+function put(target: ValueMap, key: string, value: TemplateValue): ValueMap {
   if (key === '__proto__') unsupported(`the key ${key}`);
   target[key] = value;
   return target;
 }
 
-const own = (from: ValueMap, key: string): Value => (Object.hasOwn(from, key) ? from[key] : undefined);
+const own = (from: ValueMap, key: string): TemplateValue => (Object.hasOwn(from, key) ? from[key] : undefined);
 
 /** Merges `source` into `target`. Source: the behaviour of dario.cat/mergo 1. */
 function mergeInto(target: ValueMap, source: ValueMap, overwrites: boolean): ValueMap {
   for (const [key, value] of Object.entries(source)) {
     const known = own(target, key);
-    if (isMap(known) && isMap(value)) {
+    if (isTemplateMap(known) && isTemplateMap(value)) {
       mergeInto(map(known), map(value), overwrites);
-      if (isTruthy(known)) continue;
+      if (isTemplateTruthy(known)) continue;
     } else if (
-      isTruthy(known) &&
+      isTemplateTruthy(known) &&
       value !== undefined &&
       typeof value === 'object' &&
-      !(isList(value) && isList(known)) &&
+      !(isTemplateList(value) && isTemplateList(known)) &&
       known !== value
     )
       unsupported(`a merge of different types at the key '${key}'`);
-    if (overwrites || (value !== undefined && !isTruthy(known))) put(target, key, value);
+    if (overwrites || (value !== undefined && !isTemplateTruthy(known))) put(target, key, value);
   }
   return target;
 }
@@ -79,10 +90,10 @@ const selecting = (isKept: boolean) =>
   });
 
 const sortedKeys = (from: ValueMap): string[] => Object.keys(from).toSorted(byBytes);
-const nilList = (): Value => ofType('[]interface {}', [], true);
+const nilList = (): TemplateValue => ofType('[]interface {}', [], true);
 const append = typed([list, any], (all, one) => [...all, one]);
 
-export const COLLECTIONS: Functions = {
+export const COLLECTIONS: TemplateFunctions = {
   list: (_, ...values) => values,
   tuple: (_, ...values) => values,
   first: typed([list], (all) => all[0]),
@@ -101,7 +112,7 @@ export const COLLECTIONS: Functions = {
     list(all).filter((one) => !others.some((other) => isSame(one, other))),
   ),
   has: typed([any, any], (one, all) => all !== undefined && list(all).some((other) => isSame(one, other))),
-  compact: typed([list], (all) => all.filter(isTruthy)),
+  compact: typed([list], (all) => all.filter(isTemplateTruthy)),
   chunk: typed([int, list], (size, all) => {
     if (size < 1 || all.length === 0) unsupported('an empty chunk');
     return ofType(

@@ -4,10 +4,16 @@
  * certificate generation, must be installed with Helm.
  * Sources: helm.sh/helm/v4, pkg/engine/funcs.go; Masterminds/sprig 3.
  */
-import type { Call, Functions } from '#src/base/go-template/go.ts';
-import { isList, isMap, isTruthy, Struct, type Value } from '#src/base/go-template/values.ts';
-import { timeOf } from '#src/base/go-template/times.ts';
-import { readDocuments, YamlProblem } from '#src/base/kubernetes-yaml.ts';
+import type { TemplateFunction, TemplateFunctions } from '#src/base/go-template/go.ts';
+import {
+  GoStruct,
+  isTemplateList,
+  isTemplateMap,
+  isTemplateTruthy,
+  type TemplateValue,
+} from '#src/base/go-template/values.ts';
+import { goTimeFromSeconds } from '#src/base/go-template/times.ts';
+import { readYamlDocuments, YamlProblem } from '#src/base/kubernetes-yaml.ts';
 import {
   any,
   binary,
@@ -34,21 +40,21 @@ import { toYaml } from './to-yaml.ts';
  * Converts parsed YAML or JSON to a template value. All numbers become floats, as in Go, unless `integers` is set: then
  * whole numbers become integers.
  */
-export function valueOf(value: unknown, integers = false): Value {
+export function valueOf(value: unknown, integers = false): TemplateValue {
   if (value === null || value === undefined) return undefined;
   if (Array.isArray(value)) return value.map((one) => valueOf(one, integers));
   if (typeof value === 'bigint') return Number(value);
   if (typeof value !== 'object')
-    return integers && Number.isInteger(value) ? BigInt(value as number) : (value as Value);
+    return integers && Number.isInteger(value) ? BigInt(value as number) : (value as TemplateValue);
   return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, valueOf(one, integers)]));
 }
 
 /**
  * Encodes a value as Go's encoding/json does: keys are sorted, and `<`, `>` and `&` are escaped unless `isRaw` is set.
  */
-function jsonOf(value: Value, how: { isRaw?: boolean; indent?: string }): string {
+function jsonOf(value: TemplateValue, how: { isRaw?: boolean; indent?: string }): string {
   if (isNil(value)) return 'null';
-  if (value instanceof Struct) return unsupported('this object in JSON');
+  if (value instanceof GoStruct) return unsupported('this object in JSON');
   if (typeof value === 'string') {
     const escaped = how.isRaw ? /[\u2028\u2029]/g : /[<>&\u2028\u2029]/g;
     return JSON.stringify(string(value)).replaceAll(
@@ -58,22 +64,22 @@ function jsonOf(value: Value, how: { isRaw?: boolean; indent?: string }): string
   }
   if (typeof value !== 'object') return Object.is(value, -0) ? '-0' : String(value);
   const inner = how.indent === undefined ? how : { ...how, indent: `${how.indent}  ` };
-  const items = isList(value)
+  const items = isTemplateList(value)
     ? value.map((one) => jsonOf(one, inner))
     : Object.keys(value)
         .toSorted(byBytes)
         .map((key) => `${jsonOf(key, how)}:${how.indent ? ' ' : ''}${jsonOf(value[key], inner)}`);
   const body =
     items.length === 0 ? '' : `${items.map((one) => (inner.indent ?? '') + one).join(',')}${how.indent ?? ''}`;
-  return isList(value) ? `[${body}]` : `{${body}}`;
+  return isTemplateList(value) ? `[${body}]` : `{${body}}`;
 }
 
 const LETTERS = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ';
 const DIGITS = '0123456789';
 
 /** Builds the template functions that need randomness. `numbers` returns random integers below 2^32. */
-export function randomFunctions(numbers: (count: number) => Uint32Array): Functions {
-  const from = (letters: string): Call =>
+export function randomFunctions(numbers: (count: number) => Uint32Array): TemplateFunctions {
+  const from = (letters: string): TemplateFunction =>
     typed([int], (count) => Array.from(numbers(bounded(count)), (one) => letters[one % letters.length]).join(''));
   return {
     randAlphaNum: from(LETTERS + DIGITS),
@@ -89,18 +95,18 @@ export function randomFunctions(numbers: (count: number) => Uint32Array): Functi
 }
 
 /** The Go type name of a value. Integers are unsupported, because Go's `int` and `int64` are one type here. */
-function typeOf(value: Value): string {
+function typeOf(value: TemplateValue): string {
   if (value === undefined) return '<nil>';
-  if (typeof value === 'bigint' || value instanceof Struct) return unsupported('the type of an integer or a struct');
+  if (typeof value === 'bigint' || value instanceof GoStruct) return unsupported('the type of an integer or a struct');
   if (typeof value !== 'object')
     return { number: 'float64', boolean: 'bool', string: 'string' }[typeof value as 'number'];
-  return GO_TYPES.get(value)?.type ?? (isList(value) ? '[]interface {}' : 'map[string]interface {}');
+  return GO_TYPES.get(value)?.type ?? (isTemplateList(value) ? '[]interface {}' : 'map[string]interface {}');
 }
 
-const kindOf = (value: Value): string =>
-  value === undefined ? 'invalid' : isList(value) ? 'slice' : isMap(value) ? 'map' : typeOf(value);
+const kindOf = (value: TemplateValue): string =>
+  value === undefined ? 'invalid' : isTemplateList(value) ? 'slice' : isTemplateMap(value) ? 'map' : typeOf(value);
 
-const comparing = (nameOf: (value: Value) => string): Call =>
+const comparing = (nameOf: (value: TemplateValue) => string): TemplateFunction =>
   typed([string, any], (name, value) =>
     typeof value === 'bigint' && !name.startsWith('int') ? false : nameOf(value) === name,
   );
@@ -109,12 +115,12 @@ const comparing = (nameOf: (value: Value) => string): Call =>
  * For text that it cannot parse, Helm returns its parser's error message. This renderer does not reproduce that message
  * and throws instead.
  */
-const reading = (read: (text: string) => unknown, wantsList: boolean): Call =>
+const reading = (read: (text: string) => unknown, wantsList: boolean): TemplateFunction =>
   typed([string], (text) => {
     try {
       const value = valueOf(read(text));
       if (value === undefined && read === readYaml) return wantsList ? [] : {};
-      if (wantsList ? isList(value) : isMap(value)) return value;
+      if (wantsList ? isTemplateList(value) : isTemplateMap(value)) return value;
     } catch (error) {
       if (!(error instanceof SyntaxError || error instanceof YamlProblem)) throw error;
     }
@@ -122,26 +128,28 @@ const reading = (read: (text: string) => unknown, wantsList: boolean): Call =>
   });
 /** Go's parser rejects control characters, and tabs where indentation counts. */
 const readYaml = (text: string): unknown =>
-  /[^\P{Cc}\t\n\r]|\r(?!\n)|^[ -]*\t/mu.test(text) ? unsupported('control characters in YAML') : readDocuments(text)[0];
+  /[^\P{Cc}\t\n\r]|\r(?!\n)|^[ -]*\t/mu.test(text)
+    ? unsupported('control characters in YAML')
+    : readYamlDocuments(text)[0];
 
 /** The supported parts of Go's time layouts. Other parts, such as the day of the year, are rejected. */
 const LAYOUT =
   /^(?:January|Jan|Monday|Mon|MST|2006|Z07:00|Z0700|-0700|0[1-6]|15|PM|[ :/TZ]|[-.](?!0[07])|[12](?![\d]))*$/;
 
-function dated(layout: string, time: Value): Value {
-  const moment = typeof time === 'bigint' ? timeOf(Number(time)) : time;
-  const format = moment instanceof Struct ? moment.fields['Format'] : undefined;
+function dated(layout: string, time: TemplateValue): TemplateValue {
+  const moment = typeof time === 'bigint' ? goTimeFromSeconds(Number(time)) : time;
+  const format = moment instanceof GoStruct ? moment.fields['Format'] : undefined;
   return typeof format === 'function' && LAYOUT.test(layout) && !/\.0/.test(layout.replaceAll(/\.0[1-6]/g, ''))
     ? format(layout)
     : unsupported('this date');
 }
 
-const OTHERS: Functions = {
-  default: variadic(1, any, ([otherwise, one]) => (isTruthy(one) ? one : otherwise)),
-  empty: typed([any], (one) => !isTruthy(one)),
-  coalesce: (_, ...values) => values.find(isTruthy),
-  all: (_, ...values) => values.every(isTruthy),
-  any: (_, ...values) => values.some(isTruthy),
+const OTHERS: TemplateFunctions = {
+  default: variadic(1, any, ([otherwise, one]) => (isTemplateTruthy(one) ? one : otherwise)),
+  empty: typed([any], (one) => !isTemplateTruthy(one)),
+  coalesce: (_, ...values) => values.find(isTemplateTruthy),
+  all: (_, ...values) => values.every(isTemplateTruthy),
+  any: (_, ...values) => values.some(isTemplateTruthy),
   ternary: typed([any, any, bool], (yes, no, isYes) => (isYes ? yes : no)),
   required: typed([string, any], (why, one) => (one === undefined || one === '' ? fail(why) : one)),
   fail: typed([string], fail),
@@ -162,7 +170,7 @@ const OTHERS: Functions = {
   semver: typed([string], (text) => {
     const { major, minor, patch, pre } = versionOf(text);
     const [, metadata = ''] = text.split('+');
-    return new Struct(
+    return new GoStruct(
       {
         Major: BigInt(major),
         Minor: BigInt(minor),
@@ -175,7 +183,7 @@ const OTHERS: Functions = {
     );
   }),
   semverCompare: typed([string, string], isInRange),
-  now: (around, ...given) => typed([], () => timeOf(around.nowMs / 1000))(around, ...given),
+  now: (around, ...given) => typed([], () => goTimeFromSeconds(around.nowMs / 1000))(around, ...given),
   // Helm uses the time zone of its machine; here it is UTC.
   date: typed([string, any], dated),
   dateInZone: typed([string, any, string], (layout, time, zone) =>
@@ -183,14 +191,14 @@ const OTHERS: Functions = {
   ),
   htmlDate: typed([any], (time) => dated('2006-01-02', time)),
   unixEpoch: typed([any], (time) => {
-    const seconds = time instanceof Struct ? time.fields['Unix'] : undefined;
+    const seconds = time instanceof GoStruct ? time.fields['Unix'] : undefined;
     return typeof seconds === 'function' ? String(seconds() as bigint) : fail('expected a time');
   }),
   // By default Helm does not resolve host names either.
   getHostByName: typed([string], (_host: string) => ''),
 };
 
-const ALL: Functions = { ...BUILTINS, ...TEXTS, ...NUMBERS, ...COLLECTIONS, ...OTHERS };
+const ALL: TemplateFunctions = { ...BUILTINS, ...TEXTS, ...NUMBERS, ...COLLECTIONS, ...OTHERS };
 
 /**
  * Functions that also have a `must…` variant. In Helm that variant fails where the plain one returns nothing; here both
@@ -199,7 +207,7 @@ const ALL: Functions = { ...BUILTINS, ...TEXTS, ...NUMBERS, ...COLLECTIONS, ...O
 const STRICT =
   /^(regex(?!Quote)|(toJson|toRawJson|toPrettyJson|toYaml|fromJson|first|last|rest|initial|append|push|prepend|reverse|uniq|without|has|compact|slice|chunk|merge|mergeOverwrite|deepCopy)$)/;
 
-export const FUNCTIONS: Functions = {
+export const FUNCTIONS: TemplateFunctions = {
   ...ALL,
   ...Object.fromEntries(
     Object.entries(ALL)

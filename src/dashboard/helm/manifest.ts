@@ -1,6 +1,6 @@
 /** The manifest of a release: the documents of all templates, in the order in which Helm creates objects, without the hooks. */
 import { isRecord } from '#src/base/is-record.ts';
-import { readDocuments } from '#src/base/kubernetes-yaml.ts';
+import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
 import { byBytes } from './arguments.ts';
 import { ChartProblem } from './chart.ts';
 import { trimSpace } from './texts.ts';
@@ -70,7 +70,7 @@ export function manifestOf(pages: ReadonlyMap<string, string>): Pick<Rendered, '
 /** Parses one YAML document of a rendered template. A document may contain only a comment. */
 function documentIn(text: string, path: string): Document {
   try {
-    const [value] = readDocuments(text);
+    const [value] = readYamlDocuments(text);
     return isRecord(value) ? (value as Document) : {};
   } catch (error) {
     throw new ChartProblem(

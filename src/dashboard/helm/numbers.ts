@@ -1,5 +1,5 @@
 /** The number functions of charts. Source: Masterminds/sprig 3. */
-import type { Call, Functions } from '#src/base/go-template/go.ts';
+import type { TemplateFunction, TemplateFunctions } from '#src/base/go-template/go.ts';
 import {
   bounded,
   fail,
@@ -51,13 +51,13 @@ function quotient(a: Decimal, b: Decimal): Decimal {
   return { digits: (twice + (twice < 0n ? -1n : 1n)) / 2n, places: DIVISION_PLACES };
 }
 
-const decimals = (join: (a: Decimal, b: Decimal) => Decimal): Call =>
+const decimals = (join: (a: Decimal, b: Decimal) => Decimal): TemplateFunction =>
   variadic(1, toFloat, (values) => {
     const { digits, places } = values.map(decimalOf).reduce((a, b) => join(a, b));
     return Number(`${digits}e-${places}`);
   });
 
-export const NUMBERS: Functions = {
+export const NUMBERS: TemplateFunctions = {
   int: typed([toInt], (value) => value),
   int64: typed([toInt], (value) => value),
   float64: typed([toFloat], (value) => value),

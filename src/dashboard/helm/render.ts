@@ -2,11 +2,17 @@
  * Renders a chart as `helm template` does: its templates and values become the manifest of a release.
  * Source: helm.sh/helm/v4, pkg/engine, pkg/action and pkg/release/v1/util.
  */
-import type { Functions } from '#src/base/go-template/go.ts';
-import { isBlank, parseTemplate, type Node } from '#src/base/go-template/parse.ts';
-import { runTemplate, type Manner } from '#src/base/go-template/run.ts';
-import { isMap, printed, Struct, TemplateProblem, type Value } from '#src/base/go-template/values.ts';
-import { RegexpProblem } from '#src/base/re2.ts';
+import type { TemplateFunctions } from '#src/base/go-template/go.ts';
+import { isBlankTemplate, parseTemplate, type TemplateNode } from '#src/base/go-template/parse.ts';
+import { runTemplate, type TemplateRunOptions } from '#src/base/go-template/run.ts';
+import {
+  formatTemplateValue,
+  GoStruct,
+  isTemplateMap,
+  TemplateProblem,
+  type TemplateValue,
+} from '#src/base/go-template/values.ts';
+import { RegexpError } from '#src/base/re2.ts';
 import { any, byBytes, ofType, string, strings, typed, unsupported, type ValueMap } from './arguments.ts';
 import { missingIn } from './builtins.ts';
 import { Bytes, bytesOf } from './bytes.ts';
@@ -38,7 +44,7 @@ interface Asked {
 
 /** Go prints this for a missing value. Helm removes it from the finished text, so `include` still returns it. */
 const NO_VALUE = '<no value>';
-const MANNER: Manner = {
+const MANNER: TemplateRunOptions = {
   charactersMax: 50_000_000,
   depthMax: 200,
   stepsMax: 5_000_000,
@@ -64,7 +70,7 @@ class Wanted extends Error {
 
 /** Renders a chart's templates. @throws ChartProblem that names the template and the reason. */
 export async function renderChart(asked: Asked): Promise<Rendered> {
-  const known = new Map<string, Value>();
+  const known = new Map<string, TemplateValue>();
   for (;;) {
     try {
       return rendered(asked, known);
@@ -80,13 +86,13 @@ interface Template {
   path: string;
   file: ChartFile;
   /** The value of the dot (`.`) in the template. */
-  data: { [name: string]: Value };
+  data: { [name: string]: TemplateValue };
 }
 
-function rendered(asked: Asked, known: ReadonlyMap<string, Value>): Rendered {
-  const defined = new Map<string, Node[]>();
+function rendered(asked: Asked, known: ReadonlyMap<string, TemplateValue>): Rendered {
+  const defined = new Map<string, TemplateNode[]>();
   const around = { nowMs: asked.nowMs, externalUrl: '', query: () => [] };
-  const functions: Functions = {
+  const functions: TemplateFunctions = {
     ...FUNCTIONS,
     ...randomFunctions(asked.random),
     tpl: typed([string, any], (text, data) => {
@@ -113,7 +119,7 @@ function rendered(asked: Asked, known: ReadonlyMap<string, Value>): Rendered {
     .toSorted((a, b) => depth(b) - depth(a) || byBytes(b.path, a.path))
     .map((template) => {
       const { nodes, defined: own } = named(template, () => parseTemplate(textOf(template.file), functions));
-      for (const [name, body] of own) if (!isBlank(body) || !defined.has(name)) defined.set(name, body);
+      for (const [name, body] of own) if (!isBlankTemplate(body) || !defined.has(name)) defined.set(name, body);
       defined.set(template.path, nodes);
       return { ...template, nodes };
     });
@@ -137,7 +143,7 @@ function named<T>({ path }: Pick<Template, 'path'>, work: () => T): T {
     return work();
   } catch (error) {
     if (error instanceof Wanted) throw error;
-    const isOurs = [TemplateProblem, RangeError, ChartProblem, RegexpProblem].some((type) => error instanceof type);
+    const isOurs = [TemplateProblem, RangeError, ChartProblem, RegexpError].some((type) => error instanceof type);
     if (!isOurs || !(error instanceof Error)) throw error;
     throw new ChartProblem(`${path}: ${error.message}`, { cause: error });
   }
@@ -147,7 +153,7 @@ function templatesOf({ chart, values, release, cluster }: Asked): Template[] {
   const { name, namespace, revision, isInstall = false } = release;
   const [, major = '', minor = ''] = /^v?(\d+)\.(\d+)/.exec(cluster.version) ?? [];
   const Version = cluster.version;
-  const common: { [name: string]: Value } = {
+  const common: { [name: string]: TemplateValue } = {
     Release: {
       Name: name,
       Namespace: namespace,
@@ -157,20 +163,20 @@ function templatesOf({ chart, values, release, cluster }: Asked): Template[] {
       IsUpgrade: !isInstall,
     },
     Capabilities: {
-      KubeVersion: new Struct({ Version, GitVersion: Version, Major: major, Minor: minor }, Version),
-      APIVersions: new Struct(
-        { Has: (api) => cluster.apis.includes(printed(api)) },
+      KubeVersion: new GoStruct({ Version, GitVersion: Version, Major: major, Minor: minor }, Version),
+      APIVersions: new GoStruct(
+        { Has: (api) => cluster.apis.includes(formatTemplateValue(api)) },
         `[${cluster.apis.join(' ')}]`,
         cluster.apis,
       ),
-      HelmVersion: new Struct({ Version: 'v4.1.4' }),
+      HelmVersion: new GoStruct({ Version: 'v4.1.4' }),
     },
   };
   const all: Template[] = [];
   // A chart and its subcharts share their maps of values, so that a `set` in one shows in the other.
-  const add = (one: Chart, own: ValueMap, path: string): { [name: string]: Value } => {
-    const parts: { [name: string]: Value } = {};
-    const data: { [name: string]: Value } = {
+  const add = (one: Chart, own: ValueMap, path: string): { [name: string]: TemplateValue } => {
+    const parts: { [name: string]: TemplateValue } = {};
+    const data: { [name: string]: TemplateValue } = {
       ...common,
       Chart: chartData(one, path === one.metadata.name),
       Values: own,
@@ -179,7 +185,7 @@ function templatesOf({ chart, values, release, cluster }: Asked): Template[] {
     };
     for (const part of one.dependencies) {
       const given = own[part.metadata.name];
-      parts[part.metadata.name] = add(part, isMap(given) ? given : {}, `${path}/charts/${part.metadata.name}`);
+      parts[part.metadata.name] = add(part, isTemplateMap(given) ? given : {}, `${path}/charts/${part.metadata.name}`);
     }
     for (const file of one.templates) {
       // A library chart contributes only its partials (files that start with `_`).
@@ -208,7 +214,7 @@ const CHART_STRINGS = [
 ];
 
 /** The fields of Chart.yaml under their Go names. Missing fields are empty. */
-function chartData({ metadata }: Chart, isRoot: boolean): Struct {
+function chartData({ metadata }: Chart, isRoot: boolean): GoStruct {
   const fieldsOf = (from: Fields, names: readonly string[]): ValueMap =>
     Object.fromEntries(
       names.map((name) => [
@@ -216,11 +222,11 @@ function chartData({ metadata }: Chart, isRoot: boolean): Struct {
         valueOf(Object.entries(from).find(([key]) => key.toLowerCase() === name.toLowerCase())?.[1] ?? ''),
       ]),
     );
-  const structs = (field: string, names: readonly string[]): Value =>
-    ((metadata[field] ?? []) as Fields[]).map((one) => new Struct(fieldsOf(one, names)));
-  const stringsIn = (field: string): Value =>
+  const structs = (field: string, names: readonly string[]): TemplateValue =>
+    ((metadata[field] ?? []) as Fields[]).map((one) => new GoStruct(fieldsOf(one, names)));
+  const stringsIn = (field: string): TemplateValue =>
     ofType('[]string', [...((metadata[field] ?? []) as string[])], metadata[field] === undefined);
-  return new Struct({
+  return new GoStruct({
     ...fieldsOf(metadata, CHART_STRINGS),
     IsRoot: isRoot,
     Deprecated: metadata['deprecated'] === true,
@@ -236,9 +242,10 @@ function chartData({ metadata }: Chart, isRoot: boolean): Struct {
   });
 }
 
-function filesData(files: readonly (readonly [name: string, content: Bytes])[]): Struct {
-  const find = (name: Value): Bytes => files.find(([own]) => own === string(name))?.[1] ?? new Bytes(new Uint8Array());
-  function inYaml(encode: (content: string) => Value): string {
+function filesData(files: readonly (readonly [name: string, content: Bytes])[]): GoStruct {
+  const find = (name: TemplateValue): Bytes =>
+    files.find(([own]) => own === string(name))?.[1] ?? new Bytes(new Uint8Array());
+  function inYaml(encode: (content: string) => TemplateValue): string {
     const byName = Object.fromEntries(
       files.map(([name, content]) => [name.split('/').at(-1) ?? '', encode(content.string)]),
     );
@@ -247,7 +254,7 @@ function filesData(files: readonly (readonly [name: string, content: Bytes])[]):
       ? toYaml(byName)
       : unsupported('files with the same name in one map');
   }
-  return new Struct(
+  return new GoStruct(
     {
       Get: (name) => find(name).string,
       GetBytes: find,

@@ -1,7 +1,7 @@
 /** The string functions of charts. Source: Masterminds/sprig 3. */
-import { quoted, type Functions } from '#src/base/go-template/go.ts';
-import { isList, type Value } from '#src/base/go-template/values.ts';
-import { compileRegexp, type Match } from '#src/base/re2.ts';
+import { goQuote, type TemplateFunctions } from '#src/base/go-template/go.ts';
+import { isTemplateList, type TemplateValue } from '#src/base/go-template/values.ts';
+import { compileRegexp, type RegexpMatch } from '#src/base/re2.ts';
 import { sha256 } from '#src/base/sha256.ts';
 import {
   any,
@@ -42,11 +42,11 @@ const indented = (by: number, text: string): string => {
 };
 const bytesBetween = (text: string, from: number, to?: number): string => stringOf(bytesOf(text).slice(from, to));
 const split = (by: string, text: string): string[] => (by === '' ? Array.from(text) : text.split(by));
-const numbered = (parts: readonly string[]): Value =>
+const numbered = (parts: readonly string[]): TemplateValue =>
   ofType('map[string]string', Object.fromEntries(parts.map((part, at) => [`_${at}`, part])));
 
-function stringsOf(value: Value): string[] {
-  if (isList(value)) return value.filter((one) => one !== undefined).map(stringified);
+function stringsOf(value: TemplateValue): string[] {
+  if (isTemplateList(value)) return value.filter((one) => one !== undefined).map(stringified);
   return value === undefined ? [] : typeof value === 'object' ? unsupported('a map here') : [stringified(value)];
 }
 
@@ -64,9 +64,9 @@ function words(text: string): string[] {
 export const capital = (word: string): string => word.charAt(0).toUpperCase() + word.slice(1);
 
 /** As in Go, an empty match directly after another match does not count. */
-function matches(pattern: string, text: string, most = -1): Match[] {
+function matches(pattern: string, text: string, most = -1): RegexpMatch[] {
   const regexp = compileRegexp(pattern);
-  const found: Match[] = [];
+  const found: RegexpMatch[] = [];
   for (let at = 0; at <= text.length && found.length !== most;) {
     const one = regexp.find(text, at);
     if (one === undefined) break;
@@ -76,7 +76,7 @@ function matches(pattern: string, text: string, most = -1): Match[] {
   return found;
 }
 
-function replaced(pattern: string, text: string, next: (match: Match) => string): string {
+function replaced(pattern: string, text: string, next: (match: RegexpMatch) => string): string {
   let result = '';
   let at = 0;
   for (const match of matches(pattern, text))
@@ -84,7 +84,7 @@ function replaced(pattern: string, text: string, next: (match: Match) => string)
   return result + text.slice(at);
 }
 
-function expanded(pattern: string, text: string, replacement: string, { start, end }: Match): string {
+function expanded(pattern: string, text: string, replacement: string, { start, end }: RegexpMatch): string {
   return replacement.replaceAll(
     /\$(?:(\$)|\{(\w+)\}|(\w+))/g,
     (_, dollar?: string, braced?: string, plain?: string) => {
@@ -103,7 +103,7 @@ function expanded(pattern: string, text: string, replacement: string, { start, e
   );
 }
 
-function regexSplit(pattern: string, text: string, most: number): Value {
+function regexSplit(pattern: string, text: string, most: number): TemplateValue {
   if (most === 0) return ofType('[]string', [], true);
   if (pattern !== '' && text === '') return strings(['']);
   const parts: string[] = [];
@@ -127,9 +127,9 @@ function clean(path: string): string {
   return (path.startsWith('/') ? '/' : '') + parts.join('/') || '.';
 }
 
-const present = (values: Value[]): string[] => values.filter((one) => one !== undefined).map(stringified);
+const present = (values: TemplateValue[]): string[] => values.filter((one) => one !== undefined).map(stringified);
 
-export const TEXTS: Functions = {
+export const TEXTS: TemplateFunctions = {
   trim: typed([string], trimSpace),
   trimAll: typed([string, string], (cut, text) => {
     const all = Array.from(text);
@@ -179,7 +179,7 @@ export const TEXTS: Functions = {
   nindent: typed([int, string], (by, text) => `\n${indented(by, text)}`),
   quote: variadic(0, any, (values) =>
     present(values)
-      .map((one) => quoted(string(one)))
+      .map((one) => goQuote(string(one)))
       .join(' '),
   ),
   squote: variadic(0, any, (values) =>
@@ -199,7 +199,7 @@ export const TEXTS: Functions = {
   }),
   join: typed([string, stringsOf], (by, all) => all.join(by)),
   sortAlpha: typed([any], (all) => {
-    if (!isList(all)) return strings([stringified(all)]);
+    if (!isTemplateList(all)) return strings([stringified(all)]);
     // Sprig sorts a []string in place.
     return GO_TYPES.get(all)?.type === '[]string'
       ? (all as string[]).sort(byBytes)

@@ -4,14 +4,20 @@
  * string styles.
  * Source: the behaviour of sigs.k8s.io/yaml 1.6 over go-yaml 2.
  */
-import { floatText, isList, isMap, Struct, type Value } from '#src/base/go-template/values.ts';
-import { isPlainString } from '#src/base/kubernetes-yaml.ts';
+import {
+  formatGoFloat,
+  GoStruct,
+  isTemplateList,
+  isTemplateMap,
+  type TemplateValue,
+} from '#src/base/go-template/values.ts';
+import { isPlainYamlString } from '#src/base/kubernetes-yaml.ts';
 import { isNil, string, unsupported } from './arguments.ts';
 
 const WIDTH = 80;
 const KEY_BYTES_MAX = 128;
 
-export const toYaml = (value: Value): string =>
+export const toYaml = (value: TemplateValue): string =>
   `${block(value, { column: 0, indent: 0, isRoot: true })}`.replace(/\n$/, '');
 
 interface Place {
@@ -22,22 +28,23 @@ interface Place {
   isRoot?: boolean;
 }
 
-const isFilled = (value: Value): boolean => (isList(value) || isMap(value)) && Object.keys(value).length > 0;
+const isFilled = (value: TemplateValue): boolean =>
+  (isTemplateList(value) || isTemplateMap(value)) && Object.keys(value).length > 0;
 
 /** Formats a value starting at the current column, including its final line break. */
-function block(value: Value, place: Place): string {
+function block(value: TemplateValue, place: Place): string {
   const { indent } = place;
   const blanks = ' '.repeat(indent);
   if (!isFilled(value)) return scalar(value, place.isRoot ? { column: 0, indent: 2 } : place);
-  if (isList(value))
+  if (isTemplateList(value))
     return value.map((item) => `- ${block(item, { column: indent + 2, indent: indent + 2 })}`).join(blanks);
-  const entries = Object.entries(value as Record<string, Value>).toSorted(([a], [b]) => byKey(a, b));
+  const entries = Object.entries(value as Record<string, TemplateValue>).toSorted(([a], [b]) => byKey(a, b));
   return entries
     .map(([name, item]) => {
       const key = keyText(name);
       if (!isFilled(item))
         return `${key}: ${scalar(item, { column: indent + Array.from(key).length + 2, indent: indent + 2 })}`;
-      const inner = isList(item) ? indent : indent + 2;
+      const inner = isTemplateList(item) ? indent : indent + 2;
       return `${key}:\n${' '.repeat(inner)}${block(item, { column: inner, indent: inner })}`;
     })
     .join(blanks);
@@ -49,14 +56,14 @@ function keyText(name: string): string {
   return stringText(name, { column: -Infinity, indent: 0 }).slice(0, -1);
 }
 
-function scalar(value: Value, place: Place): string {
+function scalar(value: TemplateValue, place: Place): string {
   if (isNil(value)) return 'null\n';
-  if (value instanceof Struct) return unsupported('this object in YAML');
-  if (typeof value === 'object') return isList(value) ? '[]\n' : '{}\n';
+  if (value instanceof GoStruct) return unsupported('this object in YAML');
+  if (typeof value === 'object') return isTemplateList(value) ? '[]\n' : '{}\n';
   if (typeof value === 'string') return stringText(value, place);
   if (typeof value !== 'number') return `${String(value)}\n`;
   if (!(Math.abs(value) < 2 ** 63) || Object.is(value, -0)) unsupported(`the number ${value} in YAML`);
-  return `${Number.isInteger(value) ? String(value) : floatText(value)}\n`;
+  return `${Number.isInteger(value) ? String(value) : formatGoFloat(value)}\n`;
 }
 
 const NOT_PRINTABLE = /[^\n\u0020-\u007E\u00A0-\uD7FF\uE000-\uFEFE\uFF00-\uFFFD]/u;
@@ -82,7 +89,7 @@ function stringText(text: string, place: Place): string {
     unsupported(`the string ${JSON.stringify(text)} in YAML`);
   const isSpecial = NOT_PRINTABLE.test(text);
   if (text.includes('\n')) return isSpecial || / \n| $/.test(text) ? doubleQuoted(text, place) : literal(text, place);
-  if (isSpecial || (!isPlainString(text) && text !== '<<') || BASE_60.test(text) || isTimestamp(text))
+  if (isSpecial || (!isPlainYamlString(text) && text !== '<<') || BASE_60.test(text) || isTimestamp(text))
     return doubleQuoted(text, place);
   if (!NOT_PLAIN.test(text)) return `${folded(text, place, false)}\n`;
   return `${folded(`'${text.replaceAll("'", "''")}'`, place, false)}\n`;

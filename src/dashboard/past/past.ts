@@ -15,7 +15,7 @@ import { isRecord } from '#src/base/is-record.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { Value } from '#src/base/store/command.ts';
+import type { StoredValue } from '#src/base/store/command.ts';
 import type { Identity } from '#src/client/client.ts';
 import { objectKey, objectRange } from '#src/server/registry/keys.ts';
 import { foundRaw, objectOf } from '#src/server/registry/raw.ts';
@@ -229,7 +229,7 @@ const isSecret = ({ group, resource }: ApiKind): boolean => group === '' && reso
  * Decodes a current object in the same form as the history stores it, without the values of Secrets. Returns undefined
  * for an encrypted value.
  */
-function presentOf(kind: ApiKind, value: Value | undefined): KubeObject | undefined {
+function presentOf(kind: ApiKind, value: StoredValue | undefined): KubeObject | undefined {
   if (value === undefined || isSealed(value)) return undefined;
   const object = objectOf(kind, value, true);
   return isSecret(kind) ? withoutValues(object) : object;

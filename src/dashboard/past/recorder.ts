@@ -5,12 +5,12 @@
  * compacted changes that were not sent, the history starts over, and other nodes then have a longer one.
  */
 import type { KubeObject } from '#src/api/object.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { Slices } from '#src/base/slices.ts';
-import { byteLengthOf, type StoreEvent, type Value } from '#src/base/store/command.ts';
+import { TimeSlicer } from '#src/base/slices.ts';
+import { type StoredValue, storedValueByteLength, type StoreEvent } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { decodeValue } from '#src/server/registry/bytes.ts';
 import { isSealed } from '#src/server/registry/encryption/sealed-value.ts';
@@ -58,9 +58,9 @@ export interface RecorderOptions {
 
 interface Change {
   revision: number;
-  before: Value | undefined;
+  before: StoredValue | undefined;
   /** The new value; undefined if the object was deleted. */
-  after: Value | undefined;
+  after: StoredValue | undefined;
 }
 
 export function createRecorder({ clock, log, view, moments, ask }: RecorderOptions): Recorder {
@@ -88,7 +88,7 @@ export function createRecorder({ clock, log, view, moments, ask }: RecorderOptio
     const from = (known = await sentRevision());
     const { revision: until } = view();
     if (until === from) return 0;
-    const slices = new Slices(clock, SLICE_BYTES);
+    const slices = new TimeSlicer(clock, SLICE_BYTES);
     const changes = await changesIn(view(), { from, until }, slices);
     const timeOf = timesOf(moments(), clock);
     let message: Added['changes'] = [];
@@ -96,7 +96,7 @@ export function createRecorder({ clock, log, view, moments, ask }: RecorderOptio
     let allChars = 0;
     for (const [key, change] of changes) {
       const was = wasOf(key, change, allChars < ROUND_CHARS_MAX);
-      if (slices.isOver(change.before === undefined ? 0 : byteLengthOf(change.before))) await slices.next();
+      if (slices.isOver(change.before === undefined ? 0 : storedValueByteLength(change.before))) await slices.next();
       if (was === undefined) continue;
       const length = was.text?.length ?? 0;
       [chars, allChars] = [chars + length, allChars + length];
@@ -130,7 +130,7 @@ export function createRecorder({ clock, log, view, moments, ask }: RecorderOptio
     clock,
     look: async () => ((await again()) >= BUSY_CHANGES ? BUSY_EVERY_MS : EVERY_MS),
     pauseMs: EVERY_MS,
-    failed: (error) => log.debug('failed to record object changes; retrying', { why: messageOf(error) }),
+    failed: (error) => log.debug('failed to record object changes; retrying', { why: errorMessageOf(error) }),
     log,
     problem: {
       part: 'object-history',
@@ -153,7 +153,7 @@ export function createRecorder({ clock, log, view, moments, ask }: RecorderOptio
 async function changesIn(
   view: StoreView,
   { from, until }: { from: number; until: number },
-  slices: Slices,
+  slices: TimeSlicer,
 ): Promise<Map<string, Change>> {
   // All events are taken before the first pause, in which later ones would arrive.
   const events: StoreEvent[] = [];
@@ -174,7 +174,7 @@ async function changesIn(
     // For a Secret only the names of its keys are sent. Other encrypted objects are not sent at all.
     const opened = event.key.startsWith(SECRETS) ? watch.readable?.(event) : undefined;
     note(changes, opened ?? event);
-    if (opened !== undefined && slices.isOver(byteLengthOf(opened.value))) await slices.next();
+    if (opened !== undefined && slices.isOver(storedValueByteLength(opened.value))) await slices.next();
   }
   return changes;
 }
@@ -197,7 +197,7 @@ function wasOf(key: string, { before, after }: Change, hasRoom: boolean): Was | 
 }
 
 /** For a Secret, only the names of its keys are recorded, along with which of them got a new value. */
-function secretWas(before: Value, after: Value | undefined): Was {
+function secretWas(before: StoredValue, after: StoredValue | undefined): Was {
   const [was, is] = [decodeValue(before, true), after && decodeValue(after, true)] as [Secret, Secret | undefined];
   const names = new Set([...Object.keys(was.data ?? {}), ...Object.keys(is?.data ?? {})]);
   const entries = is === undefined ? [] : [...names].filter((name) => was.data?.[name] !== is.data?.[name]);
@@ -223,7 +223,7 @@ export function withoutValues<T extends KubeObject>(secret: T): T {
 const decoder = new TextDecoder();
 
 /** The object as JSON without managedFields, which are half of its size and of no interest here. */
-function textOf(value: Value): string {
+function textOf(value: StoredValue): string {
   const cut = skimManagedFields(value);
   if (cut === undefined) return decoder.decode(value.bytes);
   return decoder.decode(value.bytes.subarray(0, cut.from)) + decoder.decode(value.bytes.subarray(cut.to));

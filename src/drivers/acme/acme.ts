@@ -5,7 +5,7 @@
  * Read next: requests.ts (how the library reaches an authority).
  */
 import type { Authorization, Client, Order } from 'acme-client';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Acme, AcmeAccount, AcmeProgress, AcmeSettings } from '#src/base/ports/acme.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { certificateId, createRenewals } from './renewal.ts';
@@ -122,6 +122,6 @@ async function withFaults<T>(way: Trusting, work: () => Promise<T>): Promise<T> 
   try {
     return await way(work);
   } catch (error) {
-    throw isFault(error) ? error : new Fault('ACME_REFUSED', messageOf(error), 'never', error);
+    throw isFault(error) ? error : new Fault('ACME_REFUSED', errorMessageOf(error), 'never', error);
   }
 }

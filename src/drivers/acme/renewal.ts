@@ -3,7 +3,7 @@
  * certificate early, or want to spread its load.
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { elementsOf, isSame, SEQUENCE } from '#src/base/der.ts';
+import { DER_SEQUENCE_TAG, matchesOidHex, parseDerElements } from '#src/base/der.ts';
 import type { AcmeRenewal } from '#src/base/ports/acme.ts';
 import type { Http, HttpFetchOptions } from '#src/base/ports/http.ts';
 import { retryAfterMs } from './requests.ts';
@@ -21,16 +21,17 @@ const AUTHORITY_KEY = '551d23';
 export function certificateId(certificatePem: string): string | undefined {
   const [, body = ''] = /-----BEGIN CERTIFICATE-----([^-]+)-----END/.exec(certificatePem) ?? [];
   try {
-    const [certificate] = elementsOf(Uint8Array.fromBase64(body.replaceAll(/\s/g, '')));
-    const parts = elementsOf(elementsOf(certificate!.content)[0]!.content);
+    const [certificate] = parseDerElements(Uint8Array.fromBase64(body.replaceAll(/\s/g, '')));
+    const parts = parseDerElements(parseDerElements(certificate!.content)[0]!.content);
     // The serial number is found by its tag, because a version field precedes it in every X.509 version but the first.
     const serial = parts.find(({ tag }) => tag === 0x02);
-    const extensions = elementsOf(parts.find(({ tag }) => tag === 0xa3)!.content)[0];
-    const found = elementsOf(extensions!.content)
-      .map(({ content }) => elementsOf(content))
-      .find(([id]) => isSame(id!.content, AUTHORITY_KEY));
-    const [value] = elementsOf(found!.at(-1)!.content);
-    const key = value?.tag === SEQUENCE ? elementsOf(value.content).find(({ tag }) => tag === 0x80) : undefined;
+    const extensions = parseDerElements(parts.find(({ tag }) => tag === 0xa3)!.content)[0];
+    const found = parseDerElements(extensions!.content)
+      .map(({ content }) => parseDerElements(content))
+      .find(([id]) => matchesOidHex(id!.content, AUTHORITY_KEY));
+    const [value] = parseDerElements(found!.at(-1)!.content);
+    const key =
+      value?.tag === DER_SEQUENCE_TAG ? parseDerElements(value.content).find(({ tag }) => tag === 0x80) : undefined;
     if (serial === undefined || key === undefined) return undefined;
     return [key, serial].map(({ content }) => Buffer.from(content).toString('base64url')).join('.');
   } catch {

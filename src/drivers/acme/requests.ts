@@ -5,7 +5,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { axios } from 'acme-client';
 import type { Http, HttpFetchOptions } from '#src/base/ports/http.ts';
-import { assert, Fault, messageOf } from '#src/base/fault.ts';
+import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
 
 const REQUEST_TIMEOUT_MS = 30_000;
 /** The response size limit. The largest responses are certificate chains. */
@@ -64,7 +64,7 @@ export const adapter: Adapter = async (config) => {
       ...(data === undefined ? {} : { body: new TextEncoder().encode(data) }),
     })
     .catch((error: unknown) => {
-      throw new Fault('ACME_UNREACHABLE', messageOf(error), 'later', error);
+      throw new Fault('ACME_UNREACHABLE', errorMessageOf(error), 'later', error);
     });
   const text = new TextDecoder().decode(body);
   way.againMs = retryAfterMs(headers);

@@ -3,7 +3,7 @@ import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import type { ContainerMount, ContainerSpec, Runtime, SandboxSpec } from '#src/base/ports/runtime.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { isUnified, limitProcesses, refuseBelow } from '../engines/cgroup.ts';
 import { isOfContainer } from '../engines/container-processes.ts';
 import { isDemo } from '../engines/demo-name.ts';
@@ -88,7 +88,7 @@ export function createContainers(options: CriContainerOptions): CriContainers {
         if (isFault(error, 'RUNTIME_UNAVAILABLE') || isFault(error, 'RUNTIME_NOT_FOUND')) throw error;
         const { state } = await readings.inspect(id);
         if (state === 'running') return;
-        throw new Fault('RUNTIME_START_FAILED', messageOf(error), state === 'exited' ? 'never' : 'later', error);
+        throw new Fault('RUNTIME_START_FAILED', errorMessageOf(error), state === 'exited' ? 'never' : 'later', error);
       } finally {
         processesMax.delete(id);
         await subPaths.closeOf(id);

@@ -10,7 +10,7 @@ import { createLoop } from '#src/base/loop.ts';
 import { quietClock } from '#src/drivers/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ImageVerification, Runtime, RuntimeEvent, SandboxState } from '#src/base/ports/runtime.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { HostPortRules } from '../dataplane/host-port-rules.ts';
 import { dialSandbox, overTls } from '../engines/dial.ts';
 import { hasSysResource } from '../engines/security.ts';
@@ -225,7 +225,7 @@ function createLooks(
     clock: quietClock,
     look: round,
     pauseMs: LOOK_MS,
-    failed: (error) => log.debug('the engine cannot be queried', { error: messageOf(error) }),
+    failed: (error) => log.debug('the engine cannot be queried', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'container-runtime',

@@ -3,7 +3,7 @@
  * built here if they are missing.
  */
 import { join } from 'node:path';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { fullImageName } from '#src/base/image-reference.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type {
@@ -88,7 +88,7 @@ export function createCriImages(
       await engine.call('PullImage', { image: { image }, ...(auth ? { auth } : {}) }, PULL_MS);
     } catch (error) {
       if (isFault(error, 'RUNTIME_UNAVAILABLE')) throw error;
-      throw new Fault('RUNTIME_IMAGE_PULL', messageOf(error), 'later', error);
+      throw new Fault('RUNTIME_IMAGE_PULL', errorMessageOf(error), 'later', error);
     }
   }
 

@@ -1,7 +1,7 @@
 /** Reads containers' states, termination messages and resource use from containerd and the machine. */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { ContainerState, ContainerUsage } from '#src/base/ports/runtime.ts';
+import type { ContainerUsage, RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import { cgroupUsage } from '../engines/cgroup.ts';
 import { isInCgroupOf } from '../engines/container-processes.ts';
 import { openLog } from '../engines/log-files.ts';
@@ -25,10 +25,10 @@ interface Bytes {
 }
 
 /** Reads a container's resource usage from its cgroup, because the CRI does not report disk I/O or processes. */
-export const countedOf = ({ id, pid = 0 }: ContainerState): ContainerUsage | undefined =>
+export const countedOf = ({ id, pid = 0 }: RuntimeContainerState): ContainerUsage | undefined =>
   isInCgroupOf(pid, id) ? cgroupUsage(pid, id) : undefined;
 
-async function terminationMessageOf(status: CriStatus, state: ContainerState): Promise<{ message?: string }> {
+async function terminationMessageOf(status: CriStatus, state: RuntimeContainerState): Promise<{ message?: string }> {
   if (state.message !== undefined) return {};
   const file = status.annotations[LABEL.message];
   const said = file === undefined ? '' : readMessageFile(file);
@@ -42,9 +42,9 @@ async function terminationMessageOf(status: CriStatus, state: ContainerState): P
 }
 
 export interface CriReadings {
-  inspect: (id: string) => Promise<ContainerState>;
+  inspect: (id: string) => Promise<RuntimeContainerState>;
   /** The states of all containers with these labels. */
-  list: (labels: Record<string, string>) => Promise<ContainerState[]>;
+  list: (labels: Record<string, string>) => Promise<RuntimeContainerState[]>;
   /** The resource usage of a container; undefined if it is not running. */
   usage: (id: string) => Promise<ContainerUsage | undefined>;
   diskParts: (id: string) => Promise<{ writtenBytes: number; logBytes: number }>;
@@ -55,9 +55,9 @@ export interface CriReadings {
 export function createReadings(engine: CriEngine, log: Log): CriReadings {
   const rotateLog = createLogRotation(engine);
   /** The cached states of exited containers, which no longer change. */
-  const over = new Map<string, ContainerState>();
+  const over = new Map<string, RuntimeContainerState>();
 
-  async function inspect(id: string): Promise<ContainerState> {
+  async function inspect(id: string): Promise<RuntimeContainerState> {
     const known = over.get(id);
     if (known) return known;
     const { status, info } = await engine.call<{ status: CriStatus; info: Record<string, string> }>('ContainerStatus', {
@@ -68,7 +68,7 @@ export function createReadings(engine: CriEngine, log: Log): CriReadings {
     const state = containerState(status, { sandboxId: parsed.sandboxID ?? '', pid: parsed.pid });
     if (state.state === 'running')
       await rotateLog(id, status.logPath).catch((error: unknown) =>
-        log.debug('a log grows on', { container: id, error: messageOf(error) }),
+        log.debug('a log grows on', { container: id, error: errorMessageOf(error) }),
       );
     if (state.state !== 'exited') return state;
     const whole = { ...withOomKill(state), ...(await terminationMessageOf(status, state)) };

@@ -1,7 +1,7 @@
 /** Manages containerd's Pod sandboxes. Each has a file that stores the spec it was created from. */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { HostPort, SandboxSpec, SandboxState } from '#src/base/ports/runtime.ts';
 import { hostsFile, podsResolvConf, resolvFile } from '../engines/pod-files.ts';
 import { LABEL } from '../engines/security.ts';
@@ -108,7 +108,7 @@ export function createSandboxes(options: {
         engine.call('RunPodSandbox', { config, runtimeHandler: spec.runtimeHandler ?? '' });
       const running = run().catch(async (error: unknown) => {
         // From containerd 2 on, this error message is the only place that names the engine's sandbox image.
-        const missing = /failed to get sandbox image "([^"]+)"/.exec(messageOf(error))?.[1];
+        const missing = /failed to get sandbox image "([^"]+)"/.exec(errorMessageOf(error))?.[1];
         if (missing === undefined) throw error;
         await images.ensurePause(missing);
         return await run();

@@ -4,7 +4,7 @@ import { request } from 'node:http';
 import type { Socket } from 'node:net';
 import type { ExecSession, OutputStream } from '#src/base/ports/runtime.ts';
 import { createSpdyConnection, type SpdyConnection, type SpdyStream } from '#src/base/spdy/spdy.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { isOfContainer, killOfContainer } from '../engines/container-processes.ts';
 
 const OPEN_MS = 30_000;
@@ -27,7 +27,7 @@ async function dial(url: string): Promise<{ connection: SpdyConnection; socket: 
     });
     sent.once('timeout', () => sent.destroy(new Error('no answer')));
     sent.once('error', (error) =>
-      reject(new Fault('RUNTIME_UNAVAILABLE', `the engine's streams: ${messageOf(error)}`, 'later', error)),
+      reject(new Fault('RUNTIME_UNAVAILABLE', `the engine's streams: ${errorMessageOf(error)}`, 'later', error)),
     );
     sent.end();
   });

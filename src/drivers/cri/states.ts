@@ -1,6 +1,6 @@
 /** Converts containerd's status objects to the types of the Runtime port. Pure. */
-import { isFault, messageOf } from '#src/base/fault.ts';
-import type { ContainerState, SandboxState } from '#src/base/ports/runtime.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import type { RuntimeContainerState, SandboxState } from '#src/base/ports/runtime.ts';
 import { LABEL } from '../engines/security.ts';
 import { STOP_SIGNAL } from './specs.ts';
 
@@ -69,12 +69,12 @@ const msOf = (nanos: number): number | undefined => (nanos > 0 ? Math.round(nano
 export function containerState(
   status: CriStatus,
   { sandboxId, pid }: { sandboxId: string; pid: number | undefined },
-): ContainerState {
+): RuntimeContainerState {
   const { annotations } = status;
   const startedAtMs = msOf(status.startedAt);
   const createdAtMs = msOf(status.createdAt) ?? 0;
   const stopSignal = annotations[STOP_SIGNAL];
-  const base: ContainerState = {
+  const base: RuntimeContainerState = {
     id: status.id,
     sandboxId,
     podUid: annotations[LABEL.podUid] ?? '',
@@ -106,7 +106,7 @@ export const listedState = ({
   podSandboxId,
   state,
   annotations,
-}: CriListed): Pick<ContainerState, 'id' | 'podUid' | 'sandboxId' | 'state'> => ({
+}: CriListed): Pick<RuntimeContainerState, 'id' | 'podUid' | 'sandboxId' | 'state'> => ({
   id,
   podUid: annotations[LABEL.podUid] ?? '',
   sandboxId: podSandboxId,
@@ -127,7 +127,7 @@ export async function orFreeName<T>(making: Promise<T>, remove: (id: string) => 
   try {
     return await making;
   } catch (error) {
-    const holder = /is reserved for "(\w+)"/.exec(messageOf(error))?.[1];
+    const holder = /is reserved for "(\w+)"/.exec(errorMessageOf(error))?.[1];
     if (holder !== undefined) await remove(holder);
     throw error;
   }

@@ -12,8 +12,8 @@ import { isIP, isIPv6 } from 'node:net';
 
 import * as x509 from '@peculiar/x509';
 
-import type { Authority, CertificateSpec, RequestSpec } from '#src/base/ports/crypto.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import type { CertificateAuthority, CertificateRequestSpec, CertificateSpec } from '#src/base/ports/crypto.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 
 const algorithm = { name: 'ECDSA', namedCurve: 'P-256', hash: 'SHA-256' };
 /** RSA is supported for the keys that are certified, but never for signing keys. */
@@ -29,7 +29,7 @@ export async function createAuthority(spec: {
   commonName: string;
   validityDays: number;
   backdatedDays?: number;
-}): Promise<Authority> {
+}): Promise<CertificateAuthority> {
   const keys = await webcrypto.subtle.generateKey(algorithm, true, ['sign', 'verify']);
   const certificate = await x509.X509CertificateGenerator.createSelfSigned(
     {
@@ -51,7 +51,7 @@ export async function createAuthority(spec: {
 }
 
 /** Cross-signs another authority: issues a certificate with its name and key, signed by this authority. */
-export async function crossSign(authority: Authority, certificatePem: string): Promise<string> {
+export async function crossSign(authority: CertificateAuthority, certificatePem: string): Promise<string> {
   const issuer = parse(authority.certificatePem);
   const other = parse(certificatePem);
   return await signAuthority(authority, other, {
@@ -60,7 +60,10 @@ export async function crossSign(authority: Authority, certificatePem: string): P
   });
 }
 
-export async function extendAuthority(authority: Authority, validityDays: number): Promise<Authority> {
+export async function extendAuthority(
+  authority: CertificateAuthority,
+  validityDays: number,
+): Promise<CertificateAuthority> {
   const own = parse(authority.certificatePem);
   const { notAfter } = validity(validityDays);
   const certificatePem = await signAuthority(authority, own, { notBefore: own.notBefore, notAfter });
@@ -69,7 +72,7 @@ export async function extendAuthority(authority: Authority, validityDays: number
 
 /** Issues a CA certificate with the name and the key of `subject`. */
 async function signAuthority(
-  authority: Authority,
+  authority: CertificateAuthority,
   subject: x509.X509Certificate,
   dates: { notBefore: Date; notAfter: Date },
 ): Promise<string> {
@@ -95,7 +98,7 @@ async function signAuthority(
   return `${certificate.toString('pem')}\n`;
 }
 
-export async function issueCertificate(authority: Authority, spec: CertificateSpec): Promise<string> {
+export async function issueCertificate(authority: CertificateAuthority, spec: CertificateSpec): Promise<string> {
   const issuer = parse(authority.certificatePem);
   const publicKey = await importPublicKey(spec.publicKeyPem);
   const certificate = await x509.X509CertificateGenerator.create(
@@ -123,7 +126,7 @@ export async function issueCertificate(authority: Authority, spec: CertificateSp
   return `${certificate.toString('pem')}\n`;
 }
 
-export async function signRequest(authority: Authority, spec: RequestSpec): Promise<string> {
+export async function signRequest(authority: CertificateAuthority, spec: CertificateRequestSpec): Promise<string> {
   const issuer = parse(authority.certificatePem);
   const request = await readRequest(spec.requestPem);
   const { notBefore, notAfter } = validity(spec.validityMs / dayMs, { issuer });
@@ -172,7 +175,7 @@ async function readRequest(pem: string): Promise<x509.Pkcs10CertificateRequest> 
     const request = new x509.Pkcs10CertificateRequest(pem);
     if (await request.verify(webcrypto as never)) return request;
   } catch (error) {
-    const message = `this is not a certificate request in PEM: ${messageOf(error)}`;
+    const message = `this is not a certificate request in PEM: ${errorMessageOf(error)}`;
     throw new Fault('CERTIFICATE_INVALID', message, 'never', error);
   }
   throw new Fault('CERTIFICATE_INVALID', 'the request is not signed with the key it names', 'never');
@@ -233,7 +236,11 @@ function importPrivateKey(pem: string): Promise<webcrypto.CryptoKey> {
     const der = createPrivateKey(pem).export({ format: 'der', type: 'pkcs8' });
     return webcrypto.subtle.importKey('pkcs8', new Uint8Array(der), algorithm, true, ['sign']);
   } catch (error) {
-    throw new Fault('CERTIFICATE_INVALID', `the authority's private key is not readable: ${messageOf(error)}`, 'never');
+    throw new Fault(
+      'CERTIFICATE_INVALID',
+      `the authority's private key is not readable: ${errorMessageOf(error)}`,
+      'never',
+    );
   }
 }
 
@@ -243,7 +250,7 @@ async function importPublicKey(pem: string): Promise<webcrypto.CryptoKey> {
     const isRsa = createPublicKey(pem).asymmetricKeyType === 'rsa';
     return await webcrypto.subtle.importKey('spki', der, isRsa ? rsaAlgorithm : algorithm, true, ['verify']);
   } catch (error) {
-    const message = `the public key is not a P-256 or RSA key in PEM: ${messageOf(error)}`;
+    const message = `the public key is not a P-256 or RSA key in PEM: ${errorMessageOf(error)}`;
     throw new Fault('CERTIFICATE_INVALID', message, 'never', error);
   }
 }
@@ -252,7 +259,7 @@ function parse(pem: string): x509.X509Certificate {
   try {
     return new x509.X509Certificate(pem);
   } catch (error) {
-    const message = `this is not an X.509 certificate in PEM: ${messageOf(error)}`;
+    const message = `this is not an X.509 certificate in PEM: ${errorMessageOf(error)}`;
     throw new Fault('CERTIFICATE_INVALID', message, 'never', error);
   }
 }

@@ -20,9 +20,9 @@ import {
 import { promisify } from 'node:util';
 
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { pemsIn } from '#src/base/pem.ts';
-import type { CertificateFacts, Crypto, KeyPair, PublicKeyFacts } from '#src/base/ports/crypto.ts';
-import { assert, Fault, messageOf } from '#src/base/fault.ts';
+import { splitPemBlocks } from '#src/base/pem.ts';
+import type { CertificateInfo, Crypto, KeyPair, PublicKeyInfo } from '#src/base/ports/crypto.ts';
+import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
 
 const nonceBytes = 12;
 const tagBytes = 16;
@@ -76,9 +76,9 @@ async function makeToolKeyPair(): Promise<KeyPair> {
 
 /** The size of the cache of parsed certificates. A node inspects only a few repeatedly: its own and the roots. */
 const DESCRIBED_MAX = 32;
-const described = new BoundedCache<string, CertificateFacts>({ bytesMax: MIB, entriesMax: DESCRIBED_MAX });
+const described = new BoundedCache<string, CertificateInfo>({ bytesMax: MIB, entriesMax: DESCRIBED_MAX });
 
-function describeCertificate(pem: string): CertificateFacts {
+function describeCertificate(pem: string): CertificateInfo {
   const known = described.get(pem);
   if (known !== undefined) return known;
   const facts = readCertificate(pem);
@@ -94,12 +94,12 @@ function holdsKey(certificatePem: string, privateKeyPem: string): boolean {
   }
 }
 
-function readCertificate(pem: string): CertificateFacts {
+function readCertificate(pem: string): CertificateInfo {
   let certificate: NodeCertificate;
   try {
     certificate = new NodeCertificate(pem);
   } catch (error) {
-    const message = `this is not an X.509 certificate in PEM: ${messageOf(error)}`;
+    const message = `this is not an X.509 certificate in PEM: ${errorMessageOf(error)}`;
     throw new Fault('CERTIFICATE_INVALID', message, 'never', error);
   }
   const { subject, issuer } = certificate.toLegacyObject() as Record<'subject' | 'issuer', Name>;
@@ -131,7 +131,7 @@ function verify(pem: string, authorityPem: string, atMs: number): boolean {
     const certificate = new NodeCertificate(pem);
     const inDates = (one: NodeCertificate): boolean =>
       one.validFromDate.getTime() <= atMs && atMs < one.validToDate.getTime();
-    return pemsIn(authorityPem)
+    return splitPemBlocks(authorityPem)
       .map((one) => new NodeCertificate(one))
       .some(
         (authority) =>
@@ -195,17 +195,22 @@ function agree(privateKeyPem: string, certificatePem: string): Uint8Array {
     const keys = { privateKey: createPrivateKey(privateKeyPem), publicKey: createPublicKey(certificatePem) };
     return new Uint8Array(diffieHellman(keys));
   } catch (error) {
-    throw new Fault('CERTIFICATE_INVALID', `the certificate has no usable key: ${messageOf(error)}`, 'never', error);
+    throw new Fault(
+      'CERTIFICATE_INVALID',
+      `the certificate has no usable key: ${errorMessageOf(error)}`,
+      'never',
+      error,
+    );
   }
 }
 
-function describePublicKey(pem: string): PublicKeyFacts {
+function describePublicKey(pem: string): PublicKeyInfo {
   try {
     const key = createPublicKey(pem);
     const { x = '', y = '' } = key.export({ format: 'jwk' });
     const der = key.export({ format: 'der', type: 'spki' });
     return { keyId: createHash('sha256').update(der).digest('base64url'), x, y };
   } catch (error) {
-    throw new Fault('CERTIFICATE_INVALID', `the public key is not readable: ${messageOf(error)}`, 'never', error);
+    throw new Fault('CERTIFICATE_INVALID', `the public key is not readable: ${errorMessageOf(error)}`, 'never', error);
   }
 }

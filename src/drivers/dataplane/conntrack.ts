@@ -5,7 +5,7 @@
  */
 import { networkInterfaces } from 'node:os';
 import { isFault } from '#src/base/fault.ts';
-import type { ServicePort } from '#src/base/ports/dataplane.ts';
+import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
 import { run } from '../system/commands.ts';
 
 /** The maximum number of delete commands per round; each may remove many flows. */
@@ -14,7 +14,11 @@ const DELETIONS_MAX = 500;
 const FLOW = /\bsrc=(\S+) dst=(\S+) sport=(\d+) dport=(\d+) .*?\bsrc=(\S+) dst=\S+ sport=(\d+) dport=\d+/;
 
 /** The arguments of `conntrack -D` for stale flows in the output of `conntrack -L`. Pure. */
-export function staleFlows(listing: string, services: readonly ServicePort[], ownIps: readonly string[]): string[][] {
+export function staleFlows(
+  listing: string,
+  services: readonly DataplaneServicePort[],
+  ownIps: readonly string[],
+): string[][] {
   const leadsTo = new Map<string, Set<string>>();
   for (const service of services.filter(({ protocol }) => protocol === 'UDP')) {
     const { endpoints, internal, outside = [], kept = [], externalIps = [], clusterIps, port, nodePort } = service;
@@ -44,7 +48,11 @@ export function staleFlows(listing: string, services: readonly ServicePort[], ow
  * Lists the flows to these Services' ports with `conntrack -L`, deduplicated across clients. The full list of a machine
  * can be too long for this process to read, because each DNS query is a flow for half a minute.
  */
-async function flowsTo(services: readonly ServicePort[], program: string, which: readonly string[]): Promise<string> {
+async function flowsTo(
+  services: readonly DataplaneServicePort[],
+  program: string,
+  which: readonly string[],
+): Promise<string> {
   const ports = [...new Set(services.flatMap(({ port, nodePort }) => [port, nodePort ?? port]))].join('|');
   const there = `src=[^ ]+ (dst=[^ ]+) sport=[0-9]+ (dport=(${ports})) .*`;
   const back = `(src=[^ ]+) dst=[^ ]+ (sport=[0-9]+) .*`;
@@ -57,7 +65,7 @@ async function flowsTo(services: readonly ServicePort[], program: string, which:
  * Returns a function that takes the Services after each change of the rules, and removes stale flows if UDP Services have
  * changed.
  */
-export function createFlowCleaner(program: string): (services: readonly ServicePort[]) => Promise<void> {
+export function createFlowCleaner(program: string): (services: readonly DataplaneServicePort[]) => Promise<void> {
   let cleaned = '';
   return async (services) => {
     const udp = services.filter(({ protocol }) => protocol === 'UDP');

@@ -8,7 +8,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Crossing, Echo, NodeNetwork, PodRoute } from '#src/base/ports/dataplane.ts';
+import type { NodeNetwork, PodRoute, RouteEchoResult, RouteTestResult } from '#src/base/ports/dataplane.ts';
 import type { Paths } from './paths.ts';
 import { routeMtu, routePlan } from './routes.ts';
 import { ECHO_PORT, firstAddressOf, lastAddressOf, type TestNamespace, type TestSockets } from './test-namespace.ts';
@@ -39,7 +39,7 @@ interface Target {
   bytes: number;
 }
 
-type Cross = (network: NodeNetwork, routes: readonly PodRoute[]) => Promise<Crossing[]>;
+type Cross = (network: NodeNetwork, routes: readonly PodRoute[]) => Promise<RouteTestResult[]>;
 
 export function createCrossings(parts: {
   main: TestNamespace;
@@ -74,7 +74,7 @@ export function createCrossings(parts: {
  * Returns a function that sends echo requests from this namespace. From its first call on, the namespace also answers
  * the requests of other nodes.
  */
-function createEchoes(namespace: TestNamespace): (targets: readonly Target[]) => Promise<Echo[]> {
+function createEchoes(namespace: TestNamespace): (targets: readonly Target[]) => Promise<RouteEchoResult[]> {
   /** The packets of the running test that have no reply yet, keyed by id. */
   const unanswered = new Map<string, { ip: string; packet: Buffer }>();
   let served: TestSockets | undefined;

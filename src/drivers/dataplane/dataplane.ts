@@ -4,7 +4,7 @@
  * Read next: routed.ts, service-nftables.ts (the table as text), leftovers.ts.
  */
 import { hash, randomBytes } from 'node:crypto';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Dataplane } from '#src/base/ports/dataplane.ts';
 import { run } from '../system/commands.ts';
@@ -42,7 +42,7 @@ export async function whyNotRouted(): Promise<string> {
     await Promise.all([tryDevice(), run(tools.nft, ['-c', '-f', '-'], rules)]);
     return '';
   } catch (error) {
-    return `root here may not create network devices or nftables rules (${messageOf(error)}): Services go through a userspace proxy`;
+    return `root here may not create network devices or nftables rules (${errorMessageOf(error)}): Services go through a userspace proxy`;
   }
 }
 

@@ -2,7 +2,7 @@
  * The differences between the IPv4 and IPv6 tables. They are separate because an nftables map cannot hold addresses of
  * both families.
  */
-import { ipv6Number } from '#src/base/ip-numbers.ts';
+import { ipv6ToBigInt } from '#src/base/ip-numbers.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 
 export interface Family {
@@ -48,8 +48,8 @@ export function isOfRange(range: string): (ip: string) => boolean {
   const [first = '', bits = ''] = range.split('/');
   if (first.includes(':')) {
     const hostBits = BigInt(128 - Number(bits));
-    const start = ipv6Number(first) >> hostBits;
-    return (ip) => ipv6Number(ip) >> hostBits === start;
+    const start = ipv6ToBigInt(first) >> hostBits;
+    return (ip) => ipv6ToBigInt(ip) >> hostBits === start;
   }
   const size = 2 ** (32 - Number(bits));
   const start = Math.floor(ipv4Number(first) / size);

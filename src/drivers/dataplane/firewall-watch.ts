@@ -2,8 +2,8 @@
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import { messageOf } from '#src/base/fault.ts';
-import { attempt, observe } from '#src/base/problems.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import { reportOrClearProblem, runReportingProblem } from '#src/base/problems.ts';
 import { run } from '../system/commands.ts';
 import { firewalldOf, firewallLimits, parseChains } from './firewall.ts';
 import { openForwarding } from './forwarding-rules.ts';
@@ -47,7 +47,7 @@ export function createFirewallWatch(nft: string, log: Log): FirewallWatch {
     async pass(network) {
       if (performance.now() - passedMs < PASS_MS) return;
       passedMs = performance.now();
-      await attempt(log, FIREWALL_UNREAD, async () => {
+      await runReportingProblem(log, FIREWALL_UNREAD, async () => {
         if (await openForwarding(nft, network)) log.info('let Pod traffic pass the firewall of this host');
       });
     },
@@ -64,9 +64,9 @@ export function createFirewallWatch(nft: string, log: Log): FirewallWatch {
           limits = await firewallLimits(network, async (...what) =>
             what[0] === 'chains' ? chains : await run(nft, ['list', ...what]),
           );
-          observe(log.problems, FIREWALL_DROPS, limits.join('; ') || undefined);
+          reportOrClearProblem(log.problems, FIREWALL_DROPS, limits.join('; ') || undefined);
         } catch (error) {
-          limits = [`the firewall of this host cannot be read: ${messageOf(error)}`];
+          limits = [`the firewall of this host cannot be read: ${errorMessageOf(error)}`];
         }
       }
       return limits;

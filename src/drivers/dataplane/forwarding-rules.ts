@@ -7,7 +7,7 @@
  * part that it does not understand.
  */
 import { readFileSync } from 'node:fs';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 import { findProgram, run } from '../system/commands.ts';
 import { devicePrefix } from './devices.ts';
@@ -109,7 +109,7 @@ async function insertWithIptables({ family, name }: ForwardChain, rule: string):
     await run(iptables, ['-w', '-I', name, ...rule.split(' ')]);
     return true;
   } catch (error) {
-    if (messageOf(error).includes('incompatible')) return false;
+    if (errorMessageOf(error).includes('incompatible')) return false;
     throw error;
   }
 }

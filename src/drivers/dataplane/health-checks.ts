@@ -4,7 +4,7 @@
  */
 import { createServer, type Server } from 'node:http';
 import type { Log } from '#src/base/ports/log.ts';
-import type { HealthCheck } from '#src/base/ports/dataplane.ts';
+import type { LoadBalancerHealthCheck } from '#src/base/ports/dataplane.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const NO_HEALTH_CHECK: ExpiringProblemKind = {
@@ -16,14 +16,14 @@ const NO_HEALTH_CHECK: ExpiringProblemKind = {
 };
 
 export interface HealthChecks {
-  apply: (checks: readonly HealthCheck[]) => void;
+  apply: (checks: readonly LoadBalancerHealthCheck[]) => void;
   close: () => void;
 }
 
 export function createHealthChecks(log: Log): HealthChecks {
-  const servers = new Map<number, { server: Server; check: HealthCheck }>();
+  const servers = new Map<number, { server: Server; check: LoadBalancerHealthCheck }>();
 
-  function open(check: HealthCheck): void {
+  function open(check: LoadBalancerHealthCheck): void {
     const entry = { server: createServer(), check };
     servers.set(check.port, entry);
     entry.server.on('request', (_, response) => {

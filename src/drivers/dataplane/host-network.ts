@@ -1,6 +1,6 @@
 /** Prepares the host for Pod networking: a bridge with the node's address, routes, and kernel settings. */
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 import { run } from '../system/commands.ts';
@@ -142,7 +142,7 @@ function set(file: string, value: string): boolean {
   } catch (error) {
     throw new Fault(
       'DATAPLANE_SYSCTL',
-      `cannot set ${file} to ${value}: ${messageOf(error)}; Pods would not reach each other`,
+      `cannot set ${file} to ${value}: ${errorMessageOf(error)}; Pods would not reach each other`,
       'never',
       error,
     );

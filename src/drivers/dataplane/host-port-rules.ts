@@ -3,10 +3,10 @@
  * portmap. The Pod and its NetworkPolicies see the real clients, and connections continue while the node process is
  * down. Only ports that the node has reserved (host-ports.ts) are redirected, never those of another server.
  */
-import type { NodeNetwork, PodAttachment, PodPolicy } from '#src/base/ports/dataplane.ts';
+import type { NodeNetwork, PodAttachment, PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { HostPort } from '#src/base/ports/runtime.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { placesOf, type HostPortPlaces } from '../host-ports/listen-addresses.ts';
 import { run } from '../system/commands.ts';
 import { familiesOf, inFamily, IPV4, IPV6, isOfRange, type Family } from './family.ts';
@@ -45,7 +45,7 @@ export interface HostPortProgram extends HostPortRules {
   /** Records a connected Pod, so that its IPv6 address gets rules too. */
   connected: (pod: PodAttachment) => Promise<void>;
   disconnected: (podUid: string) => void;
-  limit: (policies: readonly PodPolicy[]) => void;
+  limit: (policies: readonly PodNetworkPolicy[]) => void;
   /** Writes the rules again if they were removed. */
   repair: () => Promise<void>;
   /** Stops the updates; no rule is written after this. */
@@ -180,8 +180,8 @@ export function createHostPortProgram(options: {
     writing = writing.then(writeNow).then(
       () => log.problems.ended(NOT_APPLIED),
       (error: unknown) => {
-        log.problems.failed(NOT_APPLIED, messageOf(error));
-        log.warn('the rules of host ports could not be applied; trying again', { error: messageOf(error) });
+        log.problems.failed(NOT_APPLIED, errorMessageOf(error));
+        log.warn('the rules of host ports could not be applied; trying again', { error: errorMessageOf(error) });
       },
     );
     return writing;

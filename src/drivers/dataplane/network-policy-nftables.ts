@@ -10,7 +10,7 @@
  * that process is down.
  */
 import { createHash } from 'node:crypto';
-import type { NodeNetwork, PodPolicy, PolicyPort, PolicyRule } from '#src/base/ports/dataplane.ts';
+import type { DataplanePolicyRule, NodeNetwork, PodNetworkPolicy, PolicyPort } from '#src/base/ports/dataplane.ts';
 import { inFamily, IPV4, type Family } from './family.ts';
 import { DNS_PORT, ownAddressOnly, tableName } from './service-nftables.ts';
 
@@ -35,7 +35,7 @@ function portSet(ports: readonly PolicyPort[]): string | undefined {
   return merged.map(([from, to]) => (from === to ? String(from) : `${from}-${to}`)).join(', ');
 }
 
-function portMatches(ports: PolicyRule['ports']): string[] {
+function portMatches(ports: DataplanePolicyRule['ports']): string[] {
   if (ports === undefined) return [''];
   return [...Map.groupBy(ports, ({ protocol }) => protocol.toLowerCase())].map(([protocol, mine]) => {
     const set = portSet(mine);
@@ -47,7 +47,7 @@ class Table {
   readonly #ip: string;
   readonly sets = new Map<string, readonly string[]>();
   readonly chains = new Map<string, string[]>();
-  readonly #known = new Map<readonly PolicyRule[], string>();
+  readonly #known = new Map<readonly DataplanePolicyRule[], string>();
   readonly #setOf = new Map<readonly string[], string>();
 
   constructor({ ip }: Family) {
@@ -55,7 +55,7 @@ class Table {
   }
 
   /** Returns the chain for these rules. A list that many Pods share is processed only once. */
-  chainOf(rules: readonly PolicyRule[], side: 'saddr' | 'daddr'): string {
+  chainOf(rules: readonly DataplanePolicyRule[], side: 'saddr' | 'daddr'): string {
     const known = this.#known.get(rules);
     if (known !== undefined) return known;
     const lines = rules.flatMap((rule) => this.#linesOf(rule, side));
@@ -65,7 +65,7 @@ class Table {
     return name;
   }
 
-  #linesOf({ policy, peers, ports }: PolicyRule, side: 'saddr' | 'daddr'): string[] {
+  #linesOf({ policy, peers, ports }: DataplanePolicyRule, side: 'saddr' | 'daddr'): string[] {
     const from: string[] = [];
     if (peers === undefined) from.push('');
     else if (peers.ips.length > 0) from.push(`${this.#ip} ${side} @${this.#setFor(peers.ips)} `);
@@ -92,7 +92,7 @@ const block = (head: string, lines: readonly string[]): string =>
 const elements = (all: readonly string[]): string[] => (all.length === 0 ? [] : [`elements = { ${all.join(', ')} }`]);
 
 /** The table of NetworkPolicies, which replaces the earlier one in one transaction. Without any policy there is no table. */
-export function policyRuleset(network: NodeNetwork, policies: readonly PodPolicy[], family = IPV4): string {
+export function policyRuleset(network: NodeNetwork, policies: readonly PodNetworkPolicy[], family = IPV4): string {
   const { ip, address } = family;
   const { serviceCidr, nodeIp } = inFamily(network, family) ?? network;
   const name = `${ip} ${policyTableName(network)}`;

@@ -3,7 +3,7 @@
  * the host side.
  */
 import { readFileSync, readlinkSync } from 'node:fs';
-import { createSequences } from '#src/base/in-sequence.ts';
+import { createKeyedSerializer } from '#src/base/in-sequence.ts';
 import type { NodeNetwork, PodAttachment } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { assert, Fault } from '#src/base/fault.ts';
@@ -34,7 +34,7 @@ export function createPodLinks(options: {
    * exits.
    */
   const attached = new Map<string, { pod: PodAttachment; namespace: string }>();
-  const inSequence = createSequences();
+  const inSequence = createKeyedSerializer();
 
   async function connect(pod: PodAttachment, network: NodeNetwork): Promise<void> {
     const namespace = readlinkSync(pod.netnsPath);

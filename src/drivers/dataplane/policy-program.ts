@@ -1,5 +1,5 @@
 /** Keeps the nftables table with the NetworkPolicies of this node's Pods in the desired state. */
-import type { NodeNetwork, PodPolicy } from '#src/base/ports/dataplane.ts';
+import type { NodeNetwork, PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { run } from '../system/commands.ts';
 import { familiesOf, familyOf } from './family.ts';
@@ -9,13 +9,13 @@ import { reportRestored } from './restored.ts';
 import { isMissing } from './service-nftables.ts';
 
 interface PolicyProgram {
-  apply(network: NodeNetwork, policies: readonly PodPolicy[]): Promise<void>;
+  apply(network: NodeNetwork, policies: readonly PodNetworkPolicy[]): Promise<void>;
   /** Stops all further writes. */
   end(): void;
 }
 
 /** The text of the table for each IP family that the node has. */
-const rulesetOf = (network: NodeNetwork, policies: readonly PodPolicy[]): string =>
+const rulesetOf = (network: NodeNetwork, policies: readonly PodNetworkPolicy[]): string =>
   familiesOf(network)
     .map((family) =>
       policyRuleset(
@@ -28,7 +28,7 @@ const rulesetOf = (network: NodeNetwork, policies: readonly PodPolicy[]): string
 
 export function createPolicyProgram(nft: string, hostPorts: HostPortProgram, log: Log): PolicyProgram {
   /** The rules that are currently loaded in the kernel. */
-  let loaded: { policies?: readonly PodPolicy[]; network?: NodeNetwork; text: string } = { text: '' };
+  let loaded: { policies?: readonly PodNetworkPolicy[]; network?: NodeNetwork; text: string } = { text: '' };
   let isEnded = false;
 
   /** Checks that the rules still exist, because reloading the machine's own firewall removes them. */

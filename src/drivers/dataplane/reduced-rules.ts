@@ -2,7 +2,7 @@
  * When the kernel rejects the Service table, finds the largest part of it that the kernel accepts. The table is one
  * transaction, so otherwise a rule for a rare feature, or one bad object, would take all Services down.
  */
-import type { ServicePort } from '#src/base/ports/dataplane.ts';
+import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
 import type { TableForm } from './service-nftables.ts';
 
 /** The limit on checks, each of which starts nft. Finding one rejected Service among 10,000 takes about 30. */
@@ -11,13 +11,13 @@ const CHECKS_MAX = 100;
 export interface Reduction {
   form: TableForm;
   /** The replacement in the table for each rejected Service; undefined means that the Service is omitted. */
-  substitutes: ReadonlyMap<ServicePort, ServicePort | undefined>;
+  substitutes: ReadonlyMap<DataplaneServicePort, DataplaneServicePort | undefined>;
 }
 
-export type Accepts = (services: readonly ServicePort[], form: TableForm) => Promise<boolean>;
+export type Accepts = (services: readonly DataplaneServicePort[], form: TableForm) => Promise<boolean>;
 
 /** The Service without its rare features. Addresses with source ranges are closed, never opened to all. */
-export function basicOf(service: ServicePort): ServicePort {
+export function basicOf(service: DataplaneServicePort): DataplaneServicePort {
   const { sessionAffinity, internal, restricted, externalIps = [], ...rest } = service;
   if (!sessionAffinity && restricted === undefined && (internal?.pods.length ?? 0) === 0) return service;
   return {
@@ -28,7 +28,10 @@ export function basicOf(service: ServicePort): ServicePort {
   };
 }
 
-export const reduced = (services: readonly ServicePort[], { form, substitutes }: Reduction): ServicePort[] =>
+export const reduced = (
+  services: readonly DataplaneServicePort[],
+  { form, substitutes }: Reduction,
+): DataplaneServicePort[] =>
   services.flatMap((one) =>
     substitutes.has(one) ? (substitutes.get(one) ?? []) : form === 'basic' ? basicOf(one) : one,
   );
@@ -37,12 +40,15 @@ export const reduced = (services: readonly ServicePort[], { form, substitutes }:
  * Searches for a reduced table that the kernel accepts. Returns undefined if no useful table is accepted, or too many
  * Services are rejected.
  */
-export async function reduce(services: readonly ServicePort[], accepts: Accepts): Promise<Reduction | undefined> {
+export async function reduce(
+  services: readonly DataplaneServicePort[],
+  accepts: Accepts,
+): Promise<Reduction | undefined> {
   for (const form of ['full', 'basic'] as const) {
     if (!(await accepts([], form))) continue;
-    const substitutes = new Map<ServicePort, ServicePort | undefined>();
+    const substitutes = new Map<DataplaneServicePort, DataplaneServicePort | undefined>();
     let checks = 0;
-    const bisect = async (some: readonly ServicePort[]): Promise<void> => {
+    const bisect = async (some: readonly DataplaneServicePort[]): Promise<void> => {
       checks += 1;
       if (checks > CHECKS_MAX || (await accepts(reduced(some, { form, substitutes }), form))) return;
       if (some.length > 1) {

@@ -5,9 +5,9 @@
  * routes.ts (other machines), policy-program.ts, self-test.ts, crossing.ts.
  */
 import { networkInterfaces, type NetworkInterfaceInfo } from 'node:os';
-import type { Dataplane, NodeNetwork, TestResult } from '#src/base/ports/dataplane.ts';
+import type { Dataplane, NetworkCheckResult, NodeNetwork } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { assert, Fault, messageOf } from '#src/base/fault.ts';
+import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
 import { createAnnouncer } from './announcer.ts';
 import { createFlowCleaner } from './conntrack.ts';
 import { createHealthChecks } from './health-checks.ts';
@@ -30,7 +30,7 @@ import { tableName } from './service-nftables.ts';
 import { selfTestService, testFromPod } from './self-test.ts';
 import { createTestNamespace, firstAddressOf, lastAddressOf, type TestNamespace } from './test-namespace.ts';
 import { createCrossings } from './crossing.ts';
-import { attempt, observe } from '#src/base/problems.ts';
+import { reportOrClearProblem, runReportingProblem } from '#src/base/problems.ts';
 import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
 
 const NOT_REPAIRED: ProblemKind = {
@@ -212,7 +212,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
         await links.attach(pod, known());
         log.problems.ended(NOT_ATTACHED);
       } catch (error) {
-        log.problems.failed(NOT_ATTACHED, messageOf(error));
+        log.problems.failed(NOT_ATTACHED, errorMessageOf(error));
         // The next self-test finds out whether any Pod can be connected.
         testNamespace.close();
         throw error;
@@ -227,14 +227,14 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
       asOwner('applies rules', async () => {
         await services.apply(known(), wanted, { nodeIps, podCidrs: [], hasPolicies: false, ...around });
         // The Service rules are in force even if the following steps fail.
-        await attempt(log, NO_OWN_ROUTES, () => keepOwnRoutes(tools.ip, known(), log));
-        await attempt(log, STALE_FLOWS, async () => await forgetFlows?.(wanted));
+        await runReportingProblem(log, NO_OWN_ROUTES, () => keepOwnRoutes(tools.ip, known(), log));
+        await runReportingProblem(log, STALE_FLOWS, async () => await forgetFlows?.(wanted));
         await firewalls.pass(known());
       }),
     async selfTest(request) {
       if (ended) return PENDING;
       if (!hasPassed && !owns() && (await lacksSelfTest(tools.nft, known()))) return PENDING;
-      await attempt(log, NOT_REPAIRED, repair);
+      await runReportingProblem(log, NOT_REPAIRED, repair);
       const results = await testFromPod(testNamespace, known(), request);
       hasFailed = results.services.result === 'failed';
       hasPassed = results.services.result === 'passed';
@@ -255,7 +255,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
       asOwner('applies routes', async () => {
         keepForwarding(known(), log);
         await routes.apply(known(), wanted);
-        observe(log.problems, UNREACHED, routes.limits().join('; ') || undefined);
+        reportOrClearProblem(log.problems, UNREACHED, routes.limits().join('; ') || undefined);
       }),
     announce: (ips) => asOwner('announces addresses', () => announcer.apply(known(), ips)),
     applyHealthChecks(checks) {
@@ -282,7 +282,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
   };
 }
 
-const WAITING: TestResult = {
+const WAITING: NetworkCheckResult = {
   result: 'pending',
   detail: 'the node that writes the rules of this machine does not know this one yet',
 };

@@ -12,7 +12,7 @@
  * `routePlan` is pure; `RouteKeeper` applies the differences and removes obsolete routes.
  */
 import { readFileSync } from 'node:fs';
-import { formatIpv6, ipv4Number, ipv6Number } from '#src/base/ip-numbers.ts';
+import { formatIpv6, ipv4ToBigInt, ipv6ToBigInt } from '#src/base/ip-numbers.ts';
 import type { NodeNetwork, PodRoute } from '#src/base/ports/dataplane.ts';
 import { run } from '../system/commands.ts';
 import { allowIpv6, devicePrefix, tunnelNumber, tunnelOf, wireguardOf } from './devices.ts';
@@ -125,7 +125,7 @@ function encrypt(
  * The link-local gateway address for IPv6 routes. The kernel rejects an IPv6 gateway that is covered by another route,
  * such as the route of the cluster's whole range.
  */
-const linkLocal = (via: string): string => formatIpv6((0xfe80n << 112n) | ipv4Number(via));
+const linkLocal = (via: string): string => formatIpv6((0xfe80n << 112n) | ipv4ToBigInt(via));
 
 function firstAddress(cidr: string): string {
   const parts = (cidr.split('/')[0] ?? '').split('.');
@@ -151,7 +151,7 @@ export function routedIpv6Ranges(table: string): Map<string, string> {
 export function asRouted(range: string): string {
   const [address = '', bits = ''] = range.split('/');
   const hostBits = BigInt(128 - Number(bits));
-  return `${formatIpv6((ipv6Number(address) >> hostBits) << hostBits)}/${bits}`;
+  return `${formatIpv6((ipv6ToBigInt(address) >> hostBits) << hostBits)}/${bits}`;
 }
 
 /** Parses the routed IPv4 ranges from the kernel's table (/proc/net/route), which avoids starting a program. */

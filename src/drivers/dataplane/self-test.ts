@@ -7,11 +7,11 @@
 import { Resolver } from 'node:dns/promises';
 import { connect } from 'node:net';
 import type {
+  DataplaneServicePort,
+  NetworkCheckResult,
   NetworkTest,
   NetworkTestResults,
   NodeNetwork,
-  ServicePort,
-  TestResult,
 } from '#src/base/ports/dataplane.ts';
 import { isFault } from '#src/base/fault.ts';
 import { findProgram, run } from '../system/commands.ts';
@@ -29,7 +29,7 @@ const PORTS = 10_000;
  * The self-test Service of the node with this Pod CIDR. It uses the first address of the Service range, which no real
  * Service gets.
  */
-export function selfTestService({ serviceCidr }: NodeNetwork, podCidr: string): ServicePort {
+export function selfTestService({ serviceCidr }: NodeNetwork, podCidr: string): DataplaneServicePort {
   const ip = firstAddressOf(podCidr);
   const port = FIRST_PORT + (Math.floor(ipv4Number(ip) / 2 ** (32 - Number(podCidr.split('/')[1]))) % PORTS);
   return {
@@ -141,14 +141,14 @@ async function resolveError({ server, name }: NonNullable<NetworkTest['dns']>): 
   );
 }
 
-const both = (result: TestResult): NetworkTestResults => ({ services: result, dns: result });
+const both = (result: NetworkCheckResult): NetworkTestResults => ({ services: result, dns: result });
 
-const resultOf = (what: string, error: string | null | undefined): TestResult =>
+const resultOf = (what: string, error: string | null | undefined): NetworkCheckResult =>
   error === null
     ? { result: 'passed', detail: `${what} was answered` }
     : { result: 'failed', detail: `${what} failed: ${error}` };
 
-const dnsResultOf = ({ dns }: NetworkTest, error: string | null | undefined): TestResult =>
+const dnsResultOf = ({ dns }: NetworkTest, error: string | null | undefined): NetworkCheckResult =>
   dns === undefined
     ? { result: 'not measured', detail: 'the Service kube-dns is missing, or is served by another DNS server' }
     : resultOf(`a query for ${dns.name} at ${dns.server}`, error);

@@ -1,6 +1,6 @@
 /** A Service address on which the userspace proxy listens. It chooses the endpoint for each client. */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import type { ServiceEndpoint, ServicePort } from '#src/base/ports/dataplane.ts';
+import type { DataplaneServicePort, ServiceEndpoint } from '#src/base/ports/dataplane.ts';
 
 /** Kubernetes' default timeout for ClientIP session affinity. */
 const AFFINITY_SECONDS = 10_800;
@@ -9,12 +9,12 @@ const CLIENTS_BYTES_MAX = 8 * MIB;
 
 export class ServiceAddress {
   readonly host: string;
-  service: ServicePort;
+  service: DataplaneServicePort;
   #turn = 0;
   /** The last endpoint of each client with ClientIP affinity, by the client's address. */
   readonly #clients = new BoundedCache<string, { endpoint: string; atMs: number }>({ bytesMax: CLIENTS_BYTES_MAX });
 
-  constructor(host: string, service: ServicePort) {
+  constructor(host: string, service: DataplaneServicePort) {
     this.host = host;
     this.service = service;
   }

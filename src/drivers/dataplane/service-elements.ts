@@ -3,7 +3,7 @@
  * several Services claim one address, service-table.ts decides. Node ports have no address, so they have their own maps
  * and chains, whose names begin with `n`.
  */
-import type { ServicePort } from '#src/base/ports/dataplane.ts';
+import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
 import type { Family } from './family.ts';
 import { type Target, type Targets, targetsOf } from './targets.ts';
 
@@ -11,7 +11,7 @@ import { type Target, type Targets, targetsOf } from './targets.ts';
  * Protocol numbers. Elements are written as compactly as nft allows, because with 10,000 Services nft spends most of
  * its time parsing text and looking up names.
  */
-const PROTOCOL: Record<ServicePort['protocol'], number> = { TCP: 6, UDP: 17, SCTP: 132 };
+const PROTOCOL: Record<DataplaneServicePort['protocol'], number> = { TCP: 6, UDP: 17, SCTP: 132 };
 
 const NODE_PORT = 'inet_proto . inet_service';
 type Container = readonly [kind: string, name: string, type: string];
@@ -63,7 +63,7 @@ interface Way {
 
 export type IsPod = (ip: string) => boolean;
 
-export function claimsOf(service: ServicePort, isPod: IsPod): Claims {
+export function claimsOf(service: DataplaneServicePort, isPod: IsPod): Claims {
   const targets = targetsOf(service);
   const { port, nodePort, clusterIps, externalIps = [], restricted } = service;
   const protocol = PROTOCOL[service.protocol];

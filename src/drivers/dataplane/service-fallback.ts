@@ -2,10 +2,10 @@
  * Serves Services from the node's own process while the kernel rejects their rules. A local route makes all Service
  * addresses local to this machine, and the userspace proxy listens on them.
  */
-import type { NodeNetwork, ServicePort } from '#src/base/ports/dataplane.ts';
+import type { DataplaneServicePort, NodeNetwork } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { run } from '../system/commands.ts';
 import { devicePrefix } from './devices.ts';
 import { basicOf } from './reduced-rules.ts';
@@ -31,7 +31,7 @@ export interface ServiceFallback {
   /** Starts or updates the fallback proxy. `cause` is the reason why the rules were rejected. */
   serve(
     network: NodeNetwork,
-    wanted: { services: readonly ServicePort[]; nodeIps: readonly string[] },
+    wanted: { services: readonly DataplaneServicePort[]; nodeIps: readonly string[] },
     cause: string,
   ): Promise<void>;
   /** Stops the fallback proxy and closes the connections that go through it. */
@@ -73,7 +73,7 @@ export function createServiceFallback(
       await listeners.close();
       for (const kind of [PROXIED, STALE]) log.problems.ended(kind);
       await route('del', network).catch((error: unknown) => {
-        if (wasOn) log.warn('the route of the userspace proxy was not removed', { error: messageOf(error) });
+        if (wasOn) log.warn('the route of the userspace proxy was not removed', { error: errorMessageOf(error) });
       });
     },
   };

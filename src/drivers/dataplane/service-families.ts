@@ -2,11 +2,11 @@
  * Applies Services for both IP families: one nftables table for each family that the node has, or else the userspace
  * proxy.
  */
-import type { NodeNetwork, ServicePort, ServiceSurroundings } from '#src/base/ports/dataplane.ts';
+import type { DataplaneServicePort, NodeNetwork, ServiceRuleContext } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import { messageOf } from '#src/base/fault.ts';
-import { attempt } from '#src/base/problems.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import { runReportingProblem } from '#src/base/problems.ts';
 import { devicePrefix } from './devices.ts';
 import { inFamily, IPV4, IPV6 } from './family.ts';
 import { ipv6TableOf } from './host-network.ts';
@@ -26,8 +26,8 @@ interface ServiceFamilies {
   prepare(): void;
   apply(
     network: NodeNetwork,
-    services: readonly ServicePort[],
-    around: ServiceSurroundings & { nodeIps: readonly string[] },
+    services: readonly DataplaneServicePort[],
+    around: ServiceRuleContext & { nodeIps: readonly string[] },
   ): Promise<void>;
   /** Hands the Services over to the next owner of the data plane. */
   release(network: NodeNetwork | undefined): Promise<void>;
@@ -47,7 +47,7 @@ export function createServiceFamilies(
    * The self-test Services, keyed by node Pod CIDR. They are cached because an unchanged Service must be the same
    * object.
    */
-  const selfTests = new Map<string, ServicePort>();
+  const selfTests = new Map<string, DataplaneServicePort>();
   /** True once leftovers of an earlier IPv6 setting have been checked for. */
   let isIpv6Over = false;
 
@@ -72,7 +72,7 @@ export function createServiceFamilies(
         ...podCidrs.map((range) => selfTests.get(range)!),
       ];
       const second = inFamily(network, IPV6);
-      const applied = attempt(log, NO_IPV6_RULES, () =>
+      const applied = runReportingProblem(log, NO_IPV6_RULES, () =>
         second === undefined
           ? endIpv6(network)
           : ipv6.apply(
@@ -90,7 +90,7 @@ export function createServiceFamilies(
         hasFailed = true;
         if (hasPolicies) await fallback.end(network);
         if (hasPolicies || !isLasting) throw error;
-        await fallback.serve(network, { services: first, nodeIps }, messageOf(error));
+        await fallback.serve(network, { services: first, nodeIps }, errorMessageOf(error));
       } finally {
         await applied;
       }

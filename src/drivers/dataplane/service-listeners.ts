@@ -1,8 +1,8 @@
 /** The userspace proxy's listeners on the addresses of Services. */
 import { networkInterfaces } from 'node:os';
-import type { ServicePort } from '#src/base/ports/dataplane.ts';
+import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import { inSlices, Slices } from '#src/base/slices.ts';
+import { runInTimeSlices, TimeSlicer } from '#src/base/slices.ts';
 import { createClock } from '../clock.ts';
 import { ServiceAddress } from './service-address.ts';
 import { listenTcp, type TcpListener, type TcpOptions } from './userspace-tcp.ts';
@@ -26,7 +26,7 @@ interface Listener {
 
 interface ServiceListeners {
   /** Listens for these Services and no others, as long as `owns` is true. Node ports are opened at `nodeIps`. */
-  apply(services: readonly ServicePort[], nodeIps: readonly string[], owns: () => boolean): Promise<void>;
+  apply(services: readonly DataplaneServicePort[], nodeIps: readonly string[], owns: () => boolean): Promise<void>;
   /** Describes the Services that were moved to another port, one sentence each. */
   moved(): Iterable<string>;
   close(): Promise<void>;
@@ -50,7 +50,7 @@ export function createServiceListeners(
     log.problems.ended(NOT_LISTENING, key);
   }
 
-  async function open(key: string, service: ServicePort): Promise<void> {
+  async function open(key: string, service: DataplaneServicePort): Promise<void> {
     const [, host = '', portText, protocol = ''] = /^(.*):(\d+)\/(\w+)$/.exec(key) ?? [];
     const port = Number(portText);
     const address = new ServiceAddress(host, service);
@@ -86,10 +86,10 @@ export function createServiceListeners(
 
   return {
     async apply(services, nodeIps, owns) {
-      const wanted = await inSlices(addressesOf(services, nodeIps), new Slices(clock, Infinity));
+      const wanted = await runInTimeSlices(addressesOf(services, nodeIps), new TimeSlicer(clock, Infinity));
       for (const key of listeners.keys()) if (!wanted.has(key)) await close(key);
       for (const key of failed) if (!wanted.has(key)) forgetFailure(key);
-      const slices = new Slices(clock, Infinity);
+      const slices = new TimeSlicer(clock, Infinity);
       for (const [key, service] of wanted) {
         // Listeners opened after losing ownership would block the next owner's ports.
         if (!owns()) return;
@@ -109,10 +109,10 @@ export function createServiceListeners(
 
 /** The Services by address (`ip:port/protocol`). The caller can pause after each Service. */
 function* addressesOf(
-  services: readonly ServicePort[],
+  services: readonly DataplaneServicePort[],
   nodeIps: readonly string[],
-): Generator<void, Map<string, ServicePort>> {
-  const result = new Map<string, ServicePort>();
+): Generator<void, Map<string, DataplaneServicePort>> {
+  const result = new Map<string, DataplaneServicePort>();
   const own = new Set(Object.values(networkInterfaces()).flatMap((all) => (all ?? []).map((one) => one.address)));
   const ofNodes = new Set(nodeIps);
   for (const service of services) {

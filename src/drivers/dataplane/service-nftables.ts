@@ -8,14 +8,14 @@
  *
  * Read next: service-table.ts (what differs after a change), targets.ts (which endpoints a client gets).
  */
-import type { NodeNetwork, ServicePort, ServiceSurroundings } from '#src/base/ports/dataplane.ts';
+import type { DataplaneServicePort, NodeNetwork, ServiceRuleContext } from '#src/base/ports/dataplane.ts';
 import { isInUserNamespace } from '../system/user-namespace.ts';
 import { devicePrefix } from './devices.ts';
 import { IPV4, isOfRange, type Family } from './family.ts';
 import { containersOf } from './service-elements.ts';
 import { affinityMap, drawingRules, needsAffinityMap } from './targets.ts';
 import { ServiceTable, type TableChange } from './service-table.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 
 const keyOf = ({ ip }: Family): string => `${ip} daddr . meta l4proto . th dport`;
 /**
@@ -37,7 +37,7 @@ export const DNS_PORT = 53;
  */
 export const PASSING_MARK = '0x6b740000';
 
-export type TableNetwork = NodeNetwork & Pick<ServiceSurroundings, 'needPodSource'>;
+export type TableNetwork = NodeNetwork & Pick<ServiceRuleContext, 'needPodSource'>;
 
 /**
  * The variant of the table. `basic` omits what only rare features need: interval sets, and the rewriting of loopback
@@ -47,7 +47,7 @@ export type TableForm = 'full' | 'basic';
 
 /** Whether nft failed because the table, or a part of it, does not exist. */
 export const isMissing = (error: unknown): boolean =>
-  /Error: (Could not process rule: )?No such file/.test(messageOf(error));
+  /Error: (Could not process rule: )?No such file/.test(errorMessageOf(error));
 
 /** The name of a cluster's own table; nothing outside it is touched. */
 export function tableName(clusterId: string): string {
@@ -250,7 +250,7 @@ function rulesOf(chain: string, family: Family): string[] {
  */
 export function rulesetText(
   network: TableNetwork,
-  services: ServicePort[] | ServiceTable,
+  services: DataplaneServicePort[] | ServiceTable,
   {
     how = 'replace',
     family = IPV4,

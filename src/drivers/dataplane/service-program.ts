@@ -4,10 +4,10 @@
  * table, it writes as much as the kernel accepts.
  */
 import { randomInt } from 'node:crypto';
-import type { ServicePort } from '#src/base/ports/dataplane.ts';
+import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { messageOf } from '#src/base/fault.ts';
-import { inSlices, Slices } from '#src/base/slices.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import { runInTimeSlices, TimeSlicer } from '#src/base/slices.ts';
 import { createClock } from '../clock.ts';
 import { run } from '../system/commands.ts';
 import { IPV4, isOfRange, type Family } from './family.ts';
@@ -24,7 +24,7 @@ import {
 } from './service-nftables.ts';
 import { ServiceTable } from './service-table.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import { observe } from '#src/base/problems.ts';
+import { reportOrClearProblem } from '#src/base/problems.ts';
 
 /**
  * The interval at which the whole table is written again: another program may have removed single elements, which the stamp
@@ -41,7 +41,7 @@ const SMALL_TABLE_MAX = 500;
 const STAMP_MAX = 2 ** 31;
 
 export interface ServiceProgram {
-  apply: (network: TableNetwork, services: readonly ServicePort[]) => Promise<void>;
+  apply: (network: TableNetwork, services: readonly DataplaneServicePort[]) => Promise<void>;
 }
 
 export function createServiceProgram(options: { nft: string; log: Log; family?: Family }): ServiceProgram {
@@ -49,7 +49,7 @@ export function createServiceProgram(options: { nft: string; log: Log; family?: 
   const write = (text: string): Promise<string> => run(nft, ['-f', '-'], text);
   const stamp = randomInt(1, STAMP_MAX);
   const clock = createClock();
-  const sliced = <T>(work: Iterator<unknown, T>): Promise<T> => inSlices(work, new Slices(clock, Infinity));
+  const sliced = <T>(work: Iterator<unknown, T>): Promise<T> => runInTimeSlices(work, new TimeSlicer(clock, Infinity));
   /** The table that is loaded in the kernel; undefined if unknown. */
   let table: ServiceTable | undefined;
   let wroteAllMs = -Infinity;
@@ -67,11 +67,15 @@ export function createServiceProgram(options: { nft: string; log: Log; family?: 
     );
   }
 
-  const load = (network: TableNetwork, services: readonly ServicePort[]): Promise<ServiceTable> =>
+  const load = (network: TableNetwork, services: readonly DataplaneServicePort[]): Promise<ServiceTable> =>
     sliced(ServiceTable.steps(services, isOfRange(network.clusterPodCidr)));
 
   /** Writes the whole table, keeping the clients' affinity entries where possible. */
-  async function writeTable(network: TableNetwork, services: readonly ServicePort[], form: TableForm): Promise<void> {
+  async function writeTable(
+    network: TableNetwork,
+    services: readonly DataplaneServicePort[],
+    form: TableForm,
+  ): Promise<void> {
     const writeAs = async (how: 'renew' | 'replace'): Promise<void> => {
       const next = await load(network, services);
       await write(rulesetText(network, next, { how, family, form }) + stampText(network, stamp, family));
@@ -82,19 +86,19 @@ export function createServiceProgram(options: { nft: string; log: Log; family?: 
     // Unused chains of an earlier process stay, empty, until the table is removed.
     await writeAs('renew').catch(async (error: unknown) => {
       // The existing table is probably from another version. If the cause is something else, the replacement fails too.
-      log.debug('rebuilding the Service rules', { error: messageOf(error) });
+      log.debug('rebuilding the Service rules', { error: errorMessageOf(error) });
       await writeAs('replace');
     });
   }
 
-  async function writeAll(network: TableNetwork, services: readonly ServicePort[]): Promise<void> {
+  async function writeAll(network: TableNetwork, services: readonly DataplaneServicePort[]): Promise<void> {
     table = undefined;
     try {
       await writeTable(network, services, 'full');
       reduction = undefined;
       partial.report(log, undefined, '');
     } catch (refusal) {
-      const accepts = (some: readonly ServicePort[], form: TableForm): Promise<boolean> =>
+      const accepts = (some: readonly DataplaneServicePort[], form: TableForm): Promise<boolean> =>
         load(network, some)
           .then((state) => run(nft, ['-f', '-', '-c'], rulesetText(network, state, { family, form })))
           .then(
@@ -106,7 +110,7 @@ export function createServiceProgram(options: { nft: string; log: Log; family?: 
       const isSame = before !== undefined && [...before.substitutes.keys()].every((one) => services.includes(one));
       reduction =
         isSame && (await accepts(reduced(services, before), before.form)) ? before : await reduce(services, accepts);
-      partial.report(log, reduction, messageOf(refusal));
+      partial.report(log, reduction, errorMessageOf(refusal));
       if (reduction === undefined) throw refusal;
       await writeTable(network, reduced(services, reduction), reduction.form);
     }
@@ -131,7 +135,7 @@ export function createServiceProgram(options: { nft: string; log: Log; family?: 
           return;
         }
       } catch (error) {
-        log.info('a change of the Services was refused; all are written', { error: messageOf(error) });
+        log.info('a change of the Services was refused; all are written', { error: errorMessageOf(error) });
       }
       const wasRemoved = (await isIntact(network)) === false;
       await writeAll(network, services);
@@ -155,15 +159,15 @@ function partialKinds(): { report(log: Log, reduction: Reduction | undefined, ca
   const leftOut = kindOf('That Service does not answer on this machine.');
   return {
     report({ problems }, reduction, cause) {
-      const { form, substitutes = new Map<ServicePort, ServicePort | undefined>() } = reduction ?? {};
-      observe(problems, basic, form === 'basic' ? cause : undefined);
+      const { form, substitutes = new Map<DataplaneServicePort, DataplaneServicePort | undefined>() } = reduction ?? {};
+      reportOrClearProblem(problems, basic, form === 'basic' ? cause : undefined);
       const keys = (isLeftOut: boolean): string[] =>
         [...substitutes].flatMap(([{ id }, substitute]) => ((substitute === undefined) === isLeftOut ? id : []));
       for (const [kind, ids] of [
         [simplified, keys(false)],
         [leftOut, keys(true)],
       ] as const)
-        observe(problems, kind, ids.length === 0 ? undefined : `Service ${ids.join(', ')}: ${cause}`);
+        reportOrClearProblem(problems, kind, ids.length === 0 ? undefined : `Service ${ids.join(', ')}: ${cause}`);
     },
   };
 }

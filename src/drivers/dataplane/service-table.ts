@@ -3,8 +3,8 @@
  * update depends only on what changed. Unchanged Services, even 10,000, cost one reference comparison each. It has
  * state but does no I/O.
  */
-import type { ServiceEndpoint, ServicePort } from '#src/base/ports/dataplane.ts';
-import { atOnce } from '#src/base/slices.ts';
+import type { DataplaneServicePort, ServiceEndpoint } from '#src/base/ports/dataplane.ts';
+import { runToCompletion } from '#src/base/slices.ts';
 import { type Claim, type Claims, claimsOf, type IsPod } from './service-elements.ts';
 
 export interface TableChange {
@@ -17,7 +17,7 @@ export interface TableChange {
 
 /** A Service that claims an address, with the rank of its claim. */
 interface Claimant {
-  service: ServicePort;
+  service: DataplaneServicePort;
   rank: Claim['rank'];
 }
 
@@ -31,36 +31,36 @@ const SHARED = /^(?:hairpin|host) /;
 
 export class ServiceTable {
   /** The Services by id, as they were given. */
-  readonly #services = new Map<string, ServicePort>();
+  readonly #services = new Map<string, DataplaneServicePort>();
   /** The Services whose endpoints were reordered to keep their earlier positions, keyed by id. */
-  readonly #arranged = new Map<string, ServicePort>();
-  #before: readonly ServicePort[];
+  readonly #arranged = new Map<string, DataplaneServicePort>();
+  #before: readonly DataplaneServicePort[];
   /** Claims by the key of their element. */
   readonly #claims = new Map<string, Claimant[]>();
   /** The number of Services that use each chain. */
   readonly #chains = new Map<string, number>();
   /** The elements of the initial Services, kept until they are first read. */
   #first: Map<string, string[]> | undefined;
-  readonly #claimsOf: (service: ServicePort) => Claims;
+  readonly #claimsOf: (service: DataplaneServicePort) => Claims;
 
   /**
    * Starts with these Services, without computing a difference. `isPod` checks whether an address is in the Pod range.
    */
-  constructor(services: readonly ServicePort[] = [], isPod: IsPod = () => true) {
+  constructor(services: readonly DataplaneServicePort[] = [], isPod: IsPod = () => true) {
     this.#claimsOf = (service) => claimsOf(service, isPod);
     this.#before = services;
-    atOnce(this.#load(services));
+    runToCompletion(this.#load(services));
   }
 
   /** Builds a table one Service per step, so that the caller can do other work in between. */
-  static *steps(services: readonly ServicePort[], isPod: IsPod): Generator<undefined, ServiceTable> {
+  static *steps(services: readonly DataplaneServicePort[], isPod: IsPod): Generator<undefined, ServiceTable> {
     const table = new ServiceTable([], isPod);
     table.#before = services;
     yield* table.#load(services);
     return table;
   }
 
-  *#load(services: readonly ServicePort[]): Generator<undefined, void> {
+  *#load(services: readonly DataplaneServicePort[]): Generator<undefined, void> {
     let first = new Map<string, string[]>();
     let few = new Map<string, string[]>();
     const emit = (container: string, element: string): void => {
@@ -94,26 +94,26 @@ export class ServiceTable {
   }
 
   /** Computes the change to `services`. Unchanged Services must be the same objects as before. */
-  update(services: readonly ServicePort[]): TableChange {
-    return atOnce(this.updateSteps(services));
+  update(services: readonly DataplaneServicePort[]): TableChange {
+    return runToCompletion(this.updateSteps(services));
   }
 
   /**
    * Like `update`, but one Service per step. Until all steps are done, the table is neither the old nor the new one.
    */
-  *updateSteps(services: readonly ServicePort[]): Generator<undefined, TableChange> {
+  *updateSteps(services: readonly DataplaneServicePort[]): Generator<undefined, TableChange> {
     const before = new Map<string, Claimant | undefined>();
     const touch = (claims: Claims): void => {
       for (const key of claims.keys()) if (!before.has(key)) before.set(key, this.#holder(key));
     };
     /** Claims are memoized, because with thousands of endpoints they take milliseconds to compute. */
-    const known = new Map<ServicePort, Claims>();
-    const claimsOf = (service: ServicePort): Claims => {
+    const known = new Map<DataplaneServicePort, Claims>();
+    const claimsOf = (service: DataplaneServicePort): Claims => {
       const claims = known.get(service) ?? this.#claimsOf(service);
       known.set(service, claims);
       return claims;
     };
-    const replace = (old: ServicePort | undefined, now: ServicePort | undefined): void => {
+    const replace = (old: DataplaneServicePort | undefined, now: DataplaneServicePort | undefined): void => {
       if (old) {
         const claims = claimsOf(old);
         touch(claims);
@@ -149,12 +149,12 @@ export class ServiceTable {
     return yield* this.#changeSince(before, claimsOf);
   }
 
-  #held(id: string): ServicePort | undefined {
+  #held(id: string): DataplaneServicePort | undefined {
     return this.#arranged.get(id) ?? this.#services.get(id);
   }
 
   /** The Services that have changed. Most are at the same index as before. */
-  #changed(services: readonly ServicePort[]): ServicePort[] {
+  #changed(services: readonly DataplaneServicePort[]): DataplaneServicePort[] {
     const moved = services.filter((service, i) => service !== this.#before[i]);
     return moved.filter((service) => this.#services.get(service.id) !== service);
   }
@@ -163,7 +163,7 @@ export class ServiceTable {
   elements(): Map<string, string[]> {
     const all = this.#first ?? new Map<string, string[]>();
     const emit = (container: string, element: string): void => put(all, container, element);
-    if (!this.#first) atOnce(this.#eachHeld(({ elements }) => elements(emit)));
+    if (!this.#first) runToCompletion(this.#eachHeld(({ elements }) => elements(emit)));
     this.#first = undefined;
     return all;
   }
@@ -180,7 +180,7 @@ export class ServiceTable {
     }
   }
 
-  #add(service: ServicePort, claims: Claims): void {
+  #add(service: DataplaneServicePort, claims: Claims): void {
     for (const [key, { rank }] of claims) {
       const others = this.#claims.get(key);
       if (others) others.push({ service, rank });
@@ -188,7 +188,7 @@ export class ServiceTable {
     }
   }
 
-  #remove(service: ServicePort, claims: Claims): void {
+  #remove(service: DataplaneServicePort, claims: Claims): void {
     for (const key of claims.keys()) {
       const others = (this.#claims.get(key) ?? []).filter((one) => one.service !== service);
       if (others.length === 0) this.#claims.delete(key);
@@ -208,7 +208,7 @@ export class ServiceTable {
 
   *#changeSince(
     before: ReadonlyMap<string, Claimant | undefined>,
-    claimsOf: (service: ServicePort) => Claims,
+    claimsOf: (service: DataplaneServicePort) => Claims,
   ): Generator<undefined, TableChange> {
     const change: TableChange = { removed: new Map(), added: new Map(), newChains: [], unusedChains: [] };
     const uses = new Map<string, number>();
@@ -247,7 +247,7 @@ export class ServiceTable {
  * Reorders the endpoints of `now` so that those also in `old` keep their positions where possible. Elements are
  * numbered, so removing one would otherwise renumber all that follow.
  */
-function arranged(old: ServicePort, now: ServicePort): ServicePort {
+function arranged(old: DataplaneServicePort, now: DataplaneServicePort): DataplaneServicePort {
   const endpoints = inPlace(old.endpoints, now.endpoints);
   return endpoints === now.endpoints ? now : { ...now, endpoints };
 }

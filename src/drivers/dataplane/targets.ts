@@ -4,7 +4,7 @@
  * start at its list's `offset`.
  */
 import { hash } from 'node:crypto';
-import type { ServiceEndpoint, ServicePort } from '#src/base/ports/dataplane.ts';
+import type { DataplaneServicePort, ServiceEndpoint } from '#src/base/ports/dataplane.ts';
 
 /** Kubernetes' default timeout for ClientIP session affinity. */
 const AFFINITY_SECONDS = 10_800;
@@ -29,7 +29,7 @@ export interface Targets {
   outside: Target | undefined;
 }
 
-export function targetsOf(service: ServicePort): Targets {
+export function targetsOf(service: DataplaneServicePort): Targets {
   let offset = 0;
   const used = new Set<number>();
   const next = (name: string, endpoints: ServiceEndpoint[]): Target => {
@@ -47,7 +47,7 @@ export function targetsOf(service: ServicePort): Targets {
   };
 }
 
-function chainOf(service: ServicePort, count: number, offset: number): string | undefined {
+function chainOf(service: DataplaneServicePort, count: number, offset: number): string | undefined {
   if (count === 0) return undefined;
   const place = `${count}${offset === 0 ? '' : `o${offset}`}`;
   return service.sessionAffinity ? `h${place}t${service.affinitySeconds ?? AFFINITY_SECONDS}` : `r${place}`;

@@ -4,7 +4,7 @@ import type { Socket as UdpSocket } from 'node:dgram';
 import { readFileSync } from 'node:fs';
 import type { Socket } from 'node:net';
 import type { PodAttachment } from '#src/base/ports/dataplane.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { findProgram } from '../system/commands.ts';
 
 const START_MS_MAX = 10_000;
@@ -73,7 +73,7 @@ export function createTestNamespace(options: {
       return child;
     } catch (error) {
       child.kill('SIGKILL');
-      throw new Fault('DATAPLANE_ATTACH', `a Pod cannot be connected: ${messageOf(error)}`, 'later', error);
+      throw new Fault('DATAPLANE_ATTACH', `a Pod cannot be connected: ${errorMessageOf(error)}`, 'later', error);
     }
   }
 

@@ -4,7 +4,7 @@
  */
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import type { Log } from '#src/base/ports/log.ts';
-import type { CarriedStream, Carrier, ServiceEndpoint } from '#src/base/ports/dataplane.ts';
+import type { RemotePodDialer, RemotePodStream, ServiceEndpoint } from '#src/base/ports/dataplane.ts';
 import { KEEP_ALIVE } from '../host-ports/host-ports.ts';
 import { writeTo } from '../system/pipes.ts';
 import type { ServiceAddress } from './service-address.ts';
@@ -19,7 +19,7 @@ export interface TcpOptions {
   log: Log;
   connectTimeoutMs: number;
   /** Returns the transport that reaches Pods on other machines, or undefined if there is none. */
-  carrier: () => Carrier | undefined;
+  carrier: () => RemotePodDialer | undefined;
 }
 
 /** A client for which the proxy is trying endpoints. */
@@ -138,7 +138,7 @@ function join(client: Socket, upstream: Socket): void {
  * Proxies a client whose Pod is on another machine, by continuing its connection as a stream over the links between
  * nodes.
  */
-function joinCarried(client: Socket, stream: CarriedStream): void {
+function joinCarried(client: Socket, stream: RemotePodStream): void {
   // The client may have disconnected while the Pod was being dialled, and no further event would report that.
   if (client.destroyed) return stream.cancel('the client has gone');
   client.on('close', () => stream.cancel('the client has gone'));

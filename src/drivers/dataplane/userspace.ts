@@ -8,7 +8,7 @@
 import { isIPv4 } from 'node:net';
 import { assert } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { Carrier, Dataplane, NodeNetwork } from '#src/base/ports/dataplane.ts';
+import type { Dataplane, NodeNetwork, RemotePodDialer } from '#src/base/ports/dataplane.ts';
 import { isLoopback } from '../host-ports/listen-addresses.ts';
 import { createHealthChecks } from './health-checks.ts';
 import type { HostPortRules } from './host-port-rules.ts';
@@ -49,7 +49,7 @@ export function createUserspaceDataplane(options: {
   const { log, reason, connectTimeoutMs } = options;
   let network: NodeNetwork | undefined;
   let ownership: Ownership | undefined;
-  let carrier: Carrier | undefined;
+  let carrier: RemotePodDialer | undefined;
   let hasPolicies = false;
   let hasBalancers = false;
   const health = createHealthChecks(log);

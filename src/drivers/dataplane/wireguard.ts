@@ -5,7 +5,7 @@
  */
 import { readFileSync } from 'node:fs';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { findProgram, run } from '../system/commands.ts';
 import { allowIpv6, wireguardOf } from './devices.ts';
 
@@ -56,7 +56,8 @@ export function createWireguard(ip: string): Wireguard {
           },
         );
       await run(inUserSpace, [device]).catch((reason: unknown) => {
-        if (!hasDevice(device)) throw new Error(`wireguard-go cannot start: ${messageOf(reason)}`, { cause: reason });
+        if (!hasDevice(device))
+          throw new Error(`wireguard-go cannot start: ${errorMessageOf(reason)}`, { cause: reason });
       });
     }
   }
@@ -83,7 +84,7 @@ export function createWireguard(ip: string): Wireguard {
       await makeKey(wg, wireguardPort);
       failure = undefined;
     } catch (error) {
-      failure = `Pods of other machines cannot be reached (setting network.tunnel is wireguard): ${messageOf(error)}`;
+      failure = `Pods of other machines cannot be reached (setting network.tunnel is wireguard): ${errorMessageOf(error)}`;
     }
   }
 

@@ -8,7 +8,7 @@ import { createHash } from 'node:crypto';
 import { constants, fdatasyncSync, statfsSync, writevSync } from 'node:fs';
 import { access, type FileHandle, mkdir, open, readdir, rename, rm } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
-import { assert, Fault, messageOf } from '#src/base/fault.ts';
+import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import { holdDirectory } from './lock.ts';
 import { SyncPace } from './sync-pace.ts';
@@ -209,7 +209,7 @@ function rethrow(verb: string, full: string): (error: unknown) => never {
       case 'EACCES':
       case 'EPERM': {
         const remedy = `give user ${process.getuid?.() ?? ''} write access or choose another data directory`;
-        throw new Fault('DISK_PERMISSION', `${tried}: ${messageOf(error)}; ${remedy}`, 'never', error);
+        throw new Fault('DISK_PERMISSION', `${tried}: ${errorMessageOf(error)}; ${remedy}`, 'never', error);
       }
       case 'ENOENT':
       case 'ENOTDIR':
@@ -220,7 +220,7 @@ function rethrow(verb: string, full: string): (error: unknown) => never {
       default:
         throw new Fault(
           'DISK_IO',
-          `${tried}: ${messageOf(error)}; check the disk and the kernel's log`,
+          `${tried}: ${errorMessageOf(error)}; check the disk and the kernel's log`,
           'never',
           error,
         );

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ContainerResources, ContainerSpec } from '#src/base/ports/runtime.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { refuseBelow } from '../engines/cgroup.ts';
 import { makeMessageFile } from '../engines/message-files.ts';
 import { hasSeLinux, hasSysResource, LABEL, securityOptions } from '../engines/security.ts';
@@ -105,7 +105,10 @@ async function groupsOf(host: Host, spec: ContainerSpec): Promise<{ supplemental
     return { supplementalGroups: [...new Set([...ofImage, ...supplementalGroups])], notes: [] };
   } catch (error) {
     if (isFault(error, 'RUNTIME_UNAVAILABLE')) throw error;
-    return { supplementalGroups, notes: [`the user lacks the groups that the image gives it: ${messageOf(error)}`] };
+    return {
+      supplementalGroups,
+      notes: [`the user lacks the groups that the image gives it: ${errorMessageOf(error)}`],
+    };
   }
 }
 

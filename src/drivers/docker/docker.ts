@@ -8,10 +8,16 @@
 import { join } from 'node:path';
 import type { ContainerInfo, ContainerInspectInfo } from 'dockerode';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import type { ContainerState, ImageVerification, Runtime, RuntimeInfo, SandboxState } from '#src/base/ports/runtime.ts';
+import type {
+  ImageVerification,
+  Runtime,
+  RuntimeContainerState,
+  RuntimeInfo,
+  SandboxState,
+} from '#src/base/ports/runtime.ts';
 import type { HostPortRules } from '../dataplane/host-port-rules.ts';
 import { isOfContainer } from '../engines/container-processes.ts';
 import { dialSandbox, overTls } from '../engines/dial.ts';
@@ -270,16 +276,20 @@ function infoOf(version: string, network: DockerRuntimeOptions['network']): Runt
   return { version, idScheme: 'docker', containers: 'isolated', network, limits };
 }
 
-async function stateOf(host: Host, info: ContainerInspectInfo): Promise<ContainerState> {
+async function stateOf(host: Host, info: ContainerInspectInfo): Promise<RuntimeContainerState> {
   return await host.terminationMessages.add(info, withStartFailure(host, withOomKill(containerState(info))));
 }
 
-async function listedContainer(host: Host, listed: ContainerInfo): Promise<ContainerState | undefined> {
+async function listedContainer(host: Host, listed: ContainerInfo): Promise<RuntimeContainerState | undefined> {
   try {
     const info = await inspectListed(host, listed);
     return info && (await stateOf(host, info));
   } catch (error) {
-    host.log.warn('a container cannot be inspected', { container: listed.Id, error: messageOf(error) }, NOT_INSPECTED);
+    host.log.warn(
+      'a container cannot be inspected',
+      { container: listed.Id, error: errorMessageOf(error) },
+      NOT_INSPECTED,
+    );
     return uncertainState(listed);
   }
 }

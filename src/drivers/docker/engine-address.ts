@@ -4,7 +4,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import type { DockerOptions } from 'dockerode';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 
 export const DEFAULT_SOCKET = '/var/run/docker.sock';
 const TLS_FILES = { ca: 'ca.pem', cert: 'cert.pem', key: 'key.pem' } as const;
@@ -62,7 +62,7 @@ function addressOfContext(folder: string, context: string): EngineAddress {
     if (address.socketPath !== undefined) return address;
     return { ...address, remote: remoteOptions(new URL(host), join(folder, 'contexts/tls', id, 'docker')) };
   } catch (error) {
-    const message = `the Docker context '${context}' cannot be read: ${messageOf(error)}`;
+    const message = `the Docker context '${context}' cannot be read: ${errorMessageOf(error)}`;
     const remedy = "choose another with 'docker context use', or set DOCKER_HOST";
     throw new Fault('RUNTIME_UNAVAILABLE', `${message}; ${remedy}`, 'never', error);
   }

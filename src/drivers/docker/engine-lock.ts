@@ -3,7 +3,7 @@
  * is never started: the engine grants a container name to only one creator, whereas it would create a network twice.
  */
 import { readlinkSync } from 'node:fs';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { bootId, startTimeOf } from '../system/process-identity.ts';
 import { callOr, type Engine, engineFault, saidBy, statusOf } from './engine.ts';
@@ -100,6 +100,6 @@ async function drop({ calls }: Engine, id: string, { name, log }: { name: string
     .remove({ force: true })
     .catch((error: unknown) => {
       if (statusOf(error) !== 404)
-        log.warn('a container that stands for a right stays', { name, error: messageOf(error) });
+        log.warn('a container that stands for a right stays', { name, error: errorMessageOf(error) });
     });
 }

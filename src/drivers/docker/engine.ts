@@ -5,7 +5,7 @@
  */
 import { Agent, type ClientRequest } from 'node:http';
 import { inspect } from 'node:util';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { createRequire } from 'node:module';
 import type Docker from 'dockerode';
 import type { DockerOptions } from 'dockerode';
@@ -76,7 +76,7 @@ export function saidBy(error: unknown): string {
   const said = (error as { json?: { message?: unknown } } | undefined)?.json?.message;
   return typeof said === 'string'
     ? said
-    : messageOf(error)
+    : errorMessageOf(error)
         .replace(/^\(HTTP code \d+\) [^-]*- /, '')
         .trim();
 }
@@ -100,7 +100,7 @@ export function engineFault(engine: Engine, error: unknown, what: string): Fault
   }
   return new Fault(
     'RUNTIME_UNAVAILABLE',
-    `no Docker engine answers at ${engine.where} (${what}: ${messageOf(error)}); ${remedies('start it', 'set DOCKER_HOST to its address')}`,
+    `no Docker engine answers at ${engine.where} (${what}: ${errorMessageOf(error)}); ${remedies('start it', 'set DOCKER_HOST to its address')}`,
     'later',
     error,
   );

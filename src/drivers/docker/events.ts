@@ -1,5 +1,5 @@
 /** Follows the engine's event stream for starts and exits of this node's containers, and reconnects automatically. */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { RuntimeEvent } from '#src/base/ports/runtime.ts';
 import { LABEL } from '../engines/security.ts';
@@ -68,7 +68,7 @@ export function createEvents(options: {
     session = own;
     read(own)
       .catch((error: unknown) => {
-        if (session === own) log.debug('the event stream of the engine broke', { error: messageOf(error) });
+        if (session === own) log.debug('the event stream of the engine broke', { error: errorMessageOf(error) });
       })
       .finally(() => {
         if (session !== own) return;

@@ -1,6 +1,6 @@
 /** Pulls one image with one set of credentials, and reads the engine's progress stream. */
 import { Fault } from '#src/base/fault.ts';
-import { readImageReference } from '#src/base/image-reference.ts';
+import { parseImageReference } from '#src/base/image-reference.ts';
 import type { RegistryCredentials } from '#src/base/ports/runtime.ts';
 import { type Engine, engineFault, saidBy, statusOf, withDeadline } from './engine.ts';
 import { jsonLines } from './streams.ts';
@@ -43,7 +43,7 @@ export function authOf(
   image: string,
   { username, password }: RegistryCredentials,
 ): { serveraddress: string; username: string; password: string } {
-  const { registry } = readImageReference(image);
+  const { registry } = parseImageReference(image);
   return { serveraddress: registry === 'docker.io' ? DOCKER_HUB : registry, username, password };
 }
 

@@ -9,7 +9,7 @@ import { closeSync, existsSync, openSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Log } from '#src/base/ports/log.ts';
 import type { SandboxSpec, SandboxState } from '#src/base/ports/runtime.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { isOfContainer } from '../engines/container-processes.ts';
 import { readJson, writeJson } from '../system/json-files.ts';
 import { bootId, startTimeOf } from '../system/process-identity.ts';
@@ -103,7 +103,7 @@ export function createLonePods(files: string, containers: () => Promise<FoundMem
     try {
       if (member?.pid !== undefined) holdNetwork(lone, member.pid);
     } catch (error) {
-      log.debug('the network of a pod is not held', { sandbox: lone.id, error: messageOf(error) });
+      log.debug('the network of a pod is not held', { sandbox: lone.id, error: errorMessageOf(error) });
     }
   }
 
@@ -163,7 +163,7 @@ export function createLonePods(files: string, containers: () => Promise<FoundMem
         writeJson(join(directoryOf(lone), FILE), { spec, createdAtMs, machine: madeIn, isStopped });
       } catch (error) {
         // The disk is full, or the file was removed. After a restart the node will simply stop the sandbox again.
-        log.debug('that a sandbox was stopped is not noted', { sandbox: lone.id, error: messageOf(error) });
+        log.debug('that a sandbox was stopped is not noted', { sandbox: lone.id, error: errorMessageOf(error) });
       }
     },
     async remove(lone) {

@@ -5,8 +5,8 @@
 import { existsSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ContainerCreateOptions } from 'dockerode';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import type { ContainerSpec, ContainerState } from '#src/base/ports/runtime.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import type { ContainerSpec, RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import { elsewhere, isOfContainer, killOfContainer } from '../engines/container-processes.ts';
 import { LABEL } from '../engines/security.ts';
 import { call, engineFault, withDeadline } from './engine.ts';
@@ -95,7 +95,7 @@ async function make(
   try {
     return await call(engine, 'create container', engine.calls.createContainer(wanted));
   } catch (error) {
-    const isAbsent = gatePath !== undefined && messageOf(error).endsWith(`does not exist: ${gatePath}`);
+    const isAbsent = gatePath !== undefined && errorMessageOf(error).endsWith(`does not exist: ${gatePath}`);
     throw isAbsent ? elsewhere(engine, `${gatePath} is not there`) : error;
   }
 }
@@ -134,7 +134,12 @@ export async function letIn(
     await connect(`/proc/${pid}/ns/net`);
   } catch (error) {
     await giveUp();
-    throw new Fault('RUNTIME_START_FAILED', `its network cannot be connected: ${messageOf(error)}`, 'later', error);
+    throw new Fault(
+      'RUNTIME_START_FAILED',
+      `its network cannot be connected: ${errorMessageOf(error)}`,
+      'later',
+      error,
+    );
   }
   const wrong = program === undefined ? undefined : await passGate(pid, program);
   if (wrong === undefined) return;
@@ -159,7 +164,7 @@ export async function endRestarted(host: Host, id: string): Promise<void> {
   } catch (error) {
     host.log.debug('failed to inspect a restarted container', {
       container: id,
-      error: messageOf(error),
+      error: errorMessageOf(error),
     });
   }
 }
@@ -193,7 +198,7 @@ function killed(pid: number, id: string): boolean {
  * Adds a recorded start failure to a container's state. The engine treats the start gate as the program, so it cannot
  * report that the exec failed.
  */
-export function withStartFailure({ files }: Host, state: ContainerState): ContainerState {
+export function withStartFailure({ files }: Host, state: RuntimeContainerState): RuntimeContainerState {
   if (state.state !== 'exited' || !isLone(state.sandboxId)) return state;
   const path = failureFile(files, state.sandboxId, state.id);
   if (!existsSync(path)) return state;

@@ -1,6 +1,6 @@
 /** Converts the engine's inspect and list results to the types of the Runtime port. Pure. */
 import type { ContainerInfo, ContainerInspectInfo } from 'dockerode';
-import type { ContainerState, SandboxState } from '#src/base/ports/runtime.ts';
+import type { RuntimeContainerState, SandboxState } from '#src/base/ports/runtime.ts';
 import { callersLabels, LABEL } from '../engines/security.ts';
 
 /** The engine writes 0001-01-01T00:00:00Z for "never". */
@@ -9,13 +9,13 @@ function timeOf(text: string): number | undefined {
   return Number.isNaN(ms) || ms <= 0 ? undefined : ms;
 }
 
-export function containerState(info: ContainerInspectInfo): ContainerState {
+export function containerState(info: ContainerInspectInfo): RuntimeContainerState {
   const labels = info.Config.Labels;
   const { State } = info;
   const { StopSignal: stopSignal } = info.Config as { StopSignal?: string };
   const startedAtMs = timeOf(State.StartedAt);
   const createdAtMs = timeOf(info.Created) ?? 0;
-  const base: ContainerState = {
+  const base: RuntimeContainerState = {
     id: info.Id,
     sandboxId: labels[LABEL.sandbox] ?? '',
     podUid: labels[LABEL.podUid] ?? '',
@@ -85,7 +85,7 @@ function engineAddressOf(info: { NetworkSettings: { Networks: object } }): strin
 }
 
 /** The state of a container that cannot be inspected in time, from the list alone. */
-export function uncertainState(info: ContainerInfo): ContainerState {
+export function uncertainState(info: ContainerInfo): RuntimeContainerState {
   const labels = info.Labels;
   return {
     id: info.Id,

@@ -4,7 +4,7 @@
  */
 import type { ContainerInspectInfo } from 'dockerode';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import type { ContainerState } from '#src/base/ports/runtime.ts';
+import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import { readMessageFile } from '../engines/message-files.ts';
 import { LABEL } from '../engines/security.ts';
 import type { Engine } from './engine.ts';
@@ -16,7 +16,7 @@ const LOG_LINES_MAX = 80;
 
 export interface TerminationMessages {
   /** Adds the termination message to the state, if the container has exited and left one. */
-  add(info: ContainerInspectInfo, state: ContainerState): Promise<ContainerState>;
+  add(info: ContainerInspectInfo, state: RuntimeContainerState): Promise<RuntimeContainerState>;
 }
 
 export function createTerminationMessages(engine: Engine): TerminationMessages {

@@ -7,7 +7,7 @@ import { hash } from 'node:crypto';
 import { existsSync, readFileSync, realpathSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { findProgram } from '../system/commands.ts';
 import { DEMO_IMAGE, isDemo } from './demo-name.ts';
 import { WGET_SCRIPT, wgetEntries } from './demo-wget.ts';
@@ -132,7 +132,7 @@ export function demoEntries(): TarEntry[] {
   } catch (error) {
     throw new Fault(
       'RUNTIME_IMAGE_PULL',
-      `kontiki/demo cannot be made from this host: ${messageOf(error)}`,
+      `kontiki/demo cannot be made from this host: ${errorMessageOf(error)}`,
       'later',
       error,
     );

@@ -6,7 +6,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { statSync } from 'node:fs';
 import type { Socket } from 'node:net';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { DialedConnection } from '#src/base/ports/runtime.ts';
 import { findProgram } from '../system/commands.ts';
 import { connectionOf, DIAL_TIMEOUT_MS } from './socket-connection.ts';
@@ -141,7 +141,7 @@ export async function dialInside(netnsPath: string, hosts: string[], port: numbe
   try {
     helper = helperOf(netnsPath);
   } catch (error) {
-    throw new Fault('RUNTIME_DIAL', `the Pod's network cannot be entered: ${messageOf(error)}`, 'later', error);
+    throw new Fault('RUNTIME_DIAL', `the Pod's network cannot be entered: ${errorMessageOf(error)}`, 'later', error);
   }
   return await helper.connect(port, hosts);
 }

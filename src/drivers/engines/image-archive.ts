@@ -10,7 +10,7 @@ import { pipeline as connect, Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip, createZstdDecompress } from 'node:zlib';
 import { extract, pack, type Pack } from 'tar-stream';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { ArchivedImage, ChooseImages } from '#src/base/ports/runtime.ts';
 
 const GIB = 2 ** 30;
@@ -128,7 +128,7 @@ async function passFiles(
   } catch (error) {
     if (isFault(error)) throw error;
     const fix = 'it must be a complete tar file as `docker save` writes it, plain or compressed with gzip or zstd';
-    throw unreadable(`${messageOf(error).replace(/\. Maybe .*/, '')}; ${fix}`, error);
+    throw unreadable(`${errorMessageOf(error).replace(/\. Maybe .*/, '')}; ${fix}`, error);
   } finally {
     entries.destroy();
   }
@@ -226,7 +226,7 @@ function imagesIn(fileAt: (path: string) => Passed | undefined): Found[] {
     if (images.size === 0) throw unreadable('it has no image');
     return [...images.values()];
   } catch (error) {
-    throw isFault(error) ? error : unreadable(`its manifest is malformed: ${messageOf(error)}`, error);
+    throw isFault(error) ? error : unreadable(`its manifest is malformed: ${errorMessageOf(error)}`, error);
   }
 }
 

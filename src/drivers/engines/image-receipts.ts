@@ -2,11 +2,11 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ImageReceipt, ImageReceipts } from '#src/base/ports/runtime.ts';
-import { isShaped, isText } from '#src/base/shape.ts';
+import { isText, matchesShape } from '#src/base/shape.ts';
 import { readJson, writeJson } from '../system/json-files.ts';
 
 const FILE = 'image-receipts.json';
-const isReceipt = isShaped({ loadedAt: isText(64), digest: isText(256), imageId: isText(256) });
+const isReceipt = matchesShape({ loadedAt: isText(64), digest: isText(256), imageId: isText(256) });
 
 /**
  * `directory` is the node's `runtime` folder; without it the receipts are kept only in memory. A lost receipt only

@@ -5,7 +5,7 @@
  * `Error`. The kernel log names the victim's cgroup before it dies. Only root may read that log.
  */
 import { closeSync, constants, openSync, readSync } from 'node:fs';
-import type { ContainerState } from '#src/base/ports/runtime.ts';
+import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
 
 const KILLED = 137;
 const RECORD_BYTES_MAX = 8192;
@@ -17,7 +17,9 @@ const VICTIMS_MAX = 4096;
 const VICTIM = /^[0-7],[^;]*;oom-kill:.*?,task_memcg=[^,]*?([0-9a-f]{64})/;
 
 /** `newRecords` yields the records of the kernel's log that it has not yielded before. */
-export function createOomKills(newRecords: () => Iterable<string>): (state: ContainerState) => ContainerState {
+export function createOomKills(
+  newRecords: () => Iterable<string>,
+): (state: RuntimeContainerState) => RuntimeContainerState {
   const victims = new Set<string>();
   return (state) => {
     if (state.exitCode !== KILLED || state.reason !== 'Error') return state;

@@ -1,6 +1,6 @@
 /** The hosts and resolv.conf of a Pod, as Kubernetes' kubelet writes them. */
 import { existsSync, readFileSync } from 'node:fs';
-import type { DnsServers, DnsSpec, SandboxSpec, Runtime } from '#src/base/ports/runtime.ts';
+import type { ResolverSettings, DnsSpec, SandboxSpec, Runtime } from '#src/base/ports/runtime.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 
 /** The header line of a managed hosts file. Programs look for it to know that they may rely on the rest. */
@@ -51,7 +51,7 @@ export function podsResolvConf({ hostNetwork }: Pick<SandboxSpec, 'hostNetwork'>
 /** Builds a Pod's resolv.conf. `host` is the content of the machine's resolv.conf. */
 export function resolvFile(dns: DnsSpec, host: string): string {
   const own = readResolv(host);
-  const none: DnsServers = { nameservers: [], searches: [], options: [] };
+  const none: ResolverSettings = { nameservers: [], searches: [], options: [] };
   // The search domain `.`, which systemd writes, is omitted: musl cannot parse it, and every name is tried unchanged
   // after the search domains anyway.
   const searchesOfHost = own.searches.filter((domain) => domain !== '.');
@@ -74,7 +74,7 @@ export function hostResolvConf(): string {
   return existsSync('/etc/resolv.conf') ? readFileSync('/etc/resolv.conf', 'utf8') : '';
 }
 
-export function readResolv(text: string): DnsServers {
+export function readResolv(text: string): ResolverSettings {
   const valuesOf = (keyword: string): string[][] =>
     [...text.matchAll(new RegExp(`^\\s*${keyword}\\s+(.+)$`, 'gm'))].map(([, rest = '']) => rest.trim().split(/\s+/));
   return {

@@ -4,7 +4,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { ContainerSpec, SecurityProfile } from '#src/base/ports/runtime.ts';
 
 /** The directory of the seccomp profiles that Pods refer to, the same as for Kubernetes' kubelet. */
@@ -78,7 +78,12 @@ function seccompFile(name: string): string {
   try {
     return JSON.stringify(JSON.parse(readFileSync(path, 'utf8')));
   } catch (error) {
-    throw new Fault('RUNTIME_UNSUPPORTED', `cannot load seccomp profile ${path}: ${messageOf(error)}`, 'later', error);
+    throw new Fault(
+      'RUNTIME_UNSUPPORTED',
+      `cannot load seccomp profile ${path}: ${errorMessageOf(error)}`,
+      'later',
+      error,
+    );
   }
 }
 

@@ -3,7 +3,7 @@
  * guarantees: lost data is retransmitted, so a loss is only a delay, and a partition holds all data until it heals or
  * the link closes.
  */
-import type { Link, Transport } from '#src/base/ports/transport.ts';
+import type { Transport, TransportLink } from '#src/base/ports/transport.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Leases } from './leases.ts';
 
@@ -35,7 +35,7 @@ export function withFaultyLinks(transport: Transport, leases: Leases): Transport
   };
 }
 
-function faulty(link: Link, leases: Leases): Link {
+function faulty(link: TransportLink, leases: Leases): TransportLink {
   const held: { frame: Uint8Array; dueMs: number }[] = [];
   let heldBytes = 0;
   let lastDueMs = 0;

@@ -8,7 +8,7 @@
 import { connect, createServer, isIPv6, type Server, type Socket } from 'node:net';
 import type { Log } from '#src/base/ports/log.ts';
 import type { HostPort } from '#src/base/ports/runtime.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { HostPortRules, LedPort } from '../dataplane/host-port-rules.ts';
 import { type MayEnter, type Opened, EVERY, partsOf, type PortPart } from './listen-addresses.ts';
 import { forwardUdp, ownAddresses } from './udp.ts';
@@ -89,8 +89,8 @@ export function createHostPorts(log: Log, rules?: HostPortRules): HostPorts {
           else opened.close();
         } catch (error) {
           if (!part.isOptional)
-            failures.push(`hostPort ${port.hostPort}/${port.protocol} cannot be opened: ${messageOf(error)}`);
-          log.debug('a hostPort cannot be opened', { port: key, error: messageOf(error) });
+            failures.push(`hostPort ${port.hostPort}/${port.protocol} cannot be opened: ${errorMessageOf(error)}`);
+          log.debug('a hostPort cannot be opened', { port: key, error: errorMessageOf(error) });
         }
       }
       if (own.size > before) await lead();

@@ -5,8 +5,13 @@ import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import type { HttpAnswer, HttpFetchOptions, HttpFetchResult, HttpOpenOptions } from '#src/base/ports/http.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import type {
+  HttpFetchOptions,
+  HttpFetchResult,
+  HttpOpenOptions,
+  HttpStreamingResponse,
+} from '#src/base/ports/http.ts';
 import { createAgents, type Route, sendRequest } from '../egress/egress.ts';
 import { namedAs, trustIn } from '../trust.ts';
 import { headersOf } from './headers.ts';
@@ -98,7 +103,7 @@ export function fetchOnce(options: HttpFetchOptions, { isKept = false } = {}): P
 }
 
 /** Sends one request and streams the response. Faults: HTTP_*. */
-export function openOnce(options: HttpOpenOptions): Promise<HttpAnswer> {
+export function openOnce(options: HttpOpenOptions): Promise<HttpStreamingResponse> {
   return new Promise((resolve, reject) => {
     const { url, method, headers = {}, body, timeoutMs } = options;
     // Without this header Node would not announce the body of a DELETE.
@@ -131,7 +136,7 @@ export function openOnce(options: HttpOpenOptions): Promise<HttpAnswer> {
   });
 }
 
-function answerOf(sent: ClientRequest, response: IncomingMessage, url: string): HttpAnswer {
+function answerOf(sent: ClientRequest, response: IncomingMessage, url: string): HttpStreamingResponse {
   const parts = response[Symbol.asyncIterator]() as AsyncIterator<Buffer>;
   return {
     status: response.statusCode ?? 0,
@@ -158,10 +163,10 @@ function faultOf(error: NodeJS.ErrnoException, url: string): Fault {
     code.includes('UNABLE_TO_VERIFY')
   ) {
     // Node's advice is removed, because it refers to Node's own command line.
-    const why = messageOf(error).replace(/; if the root CA is installed locally.*/, '');
+    const why = errorMessageOf(error).replace(/; if the root CA is installed locally.*/, '');
     return new Fault('HTTP_CERTIFICATE', `${url}: the certificate is not trusted (${why})`, 'never', error);
   }
-  return new Fault('HTTP_UNREACHABLE', `${url}: ${messageOf(error)}`, 'later', error);
+  return new Fault('HTTP_UNREACHABLE', `${url}: ${errorMessageOf(error)}`, 'later', error);
 }
 
 /** The maximum number of cached TLS contexts. Creating one from certificates costs more than the request itself. */

@@ -3,7 +3,7 @@
  */
 import type { IncomingHttpHeaders } from 'node:http2';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { type HttpHeaders, REPEATED } from '#src/base/ports/http.ts';
+import { type HttpHeaders, REPEATED_HEADER_SEPARATOR } from '#src/base/ports/http.ts';
 
 /**
  * A constructor for objects that inherit nothing. V8 stores the fields of constructed objects inline, but those of
@@ -55,7 +55,7 @@ function joinedHeadersOf(request: Received): HttpHeaders {
     if (name.startsWith(':') || value === undefined) continue;
     headers[name] = Array.isArray(value) ? value.join(', ') : value;
   }
-  for (const [name, values] of repeatedOf(request)) headers[name] = values.join(REPEATED);
+  for (const [name, values] of repeatedOf(request)) headers[name] = values.join(REPEATED_HEADER_SEPARATOR);
   const authority = request.headers[':authority'];
   if (headers['host'] === undefined && typeof authority === 'string') headers['host'] = authority;
   return headers;

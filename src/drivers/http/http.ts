@@ -11,7 +11,7 @@ import { createSecureServer, type Http2SecureServer } from 'node:http2';
 import { createServer as createTcpServer, type Server as TcpServer, type Socket } from 'node:net';
 import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import { WebSocketServer } from 'ws';
-import { pemsIn } from '#src/base/pem.ts';
+import { splitPemBlocks } from '#src/base/pem.ts';
 import type { Http, HttpServeOptions, HttpServer, HttpServerIdentity } from '#src/base/ports/http.ts';
 import { fetchOnce, openOnce } from './client.ts';
 import { serveStreams } from './http2-streams.ts';
@@ -246,7 +246,7 @@ function createClientConnections(server: Http2SecureServer): ClientConnections {
       for (const socket of [...open]) if (fingerprintOf(socket.getPeerCertificate()) === fingerprint) socket.destroy();
     },
     cutUntrusted(authorityPem) {
-      const authorities = pemsIn(authorityPem).map((pem) => new X509Certificate(pem));
+      const authorities = splitPemBlocks(authorityPem).map((pem) => new X509Certificate(pem));
       for (const socket of [...open]) {
         const certificate = socket.getPeerX509Certificate();
         const isTrusted = authorities.some(

@@ -5,7 +5,7 @@ import type { IncomingMessage } from 'node:http';
 import type { Http2Session, IncomingHttpHeaders, ServerHttp2Stream } from 'node:http2';
 import type { Socket } from 'node:net';
 import type { PeerCertificate, TLSSocket } from 'node:tls';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { HttpBodyLimits, HttpClientIdentity, HttpHeaders, HttpRequest } from '#src/base/ports/http.ts';
 import { headersOf } from './headers.ts';
 
@@ -107,7 +107,7 @@ async function* partsOf(request: Body): AsyncGenerator<Uint8Array> {
     // The stream is not destroyed on return, because the server must be able to respond after it has stopped reading.
     for await (const part of request.iterator({ destroyOnReturn: false })) yield part as Buffer;
   } catch (error) {
-    throw new Fault('HTTP_ABORTED', `the request broke off: ${messageOf(error)}`, 'never', error);
+    throw new Fault('HTTP_ABORTED', `the request broke off: ${errorMessageOf(error)}`, 'never', error);
   }
 }
 

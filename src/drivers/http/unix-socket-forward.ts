@@ -17,11 +17,11 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import {
-  REPEATED,
+  REPEATED_HEADER_SEPARATOR,
   type HttpRequest,
   type HttpResponse,
   type HttpUpgrade,
-  type Passage,
+  type HelperRequestForwarder,
   type RawStream,
 } from '#src/base/ports/http.ts';
 import { passedFor } from './request.ts';
@@ -73,7 +73,7 @@ const GONE = JSON.stringify({
 });
 
 /** Creates the forwarder for a helper process, whose working directory must be the server's socket directory. */
-export function createPassage(): Passage {
+export function createPassage(): HelperRequestForwarder {
   const agent = new Agent({ keepAlive: true, maxFreeSockets: CONNECTIONS_KEPT });
   const ask = (request: HttpRequest, upgrade?: string): ClientRequest =>
     httpRequest({
@@ -137,7 +137,8 @@ export function createPassage(): Passage {
 function sentHeaders(headers: HttpRequest['headers']): OutgoingHttpHeaders {
   const sent: OutgoingHttpHeaders = {};
   for (const [name, value] of Object.entries(headers))
-    if (!OF_CONNECTION.has(name)) sent[name] = value.includes(REPEATED) ? value.split(REPEATED) : value;
+    if (!OF_CONNECTION.has(name))
+      sent[name] = value.includes(REPEATED_HEADER_SEPARATOR) ? value.split(REPEATED_HEADER_SEPARATOR) : value;
   return sent;
 }
 

@@ -1,6 +1,6 @@
 /** Reads a WebSocket to its end, for commands that exec in a Pod. */
 import { WebSocket } from 'ws';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 
 const REFUSAL_CHARACTERS_MAX = 1000;
 
@@ -33,7 +33,7 @@ export function readWebSocket(request: WebSocketRequest): Promise<Buffer[]> {
       socket.terminate();
     };
     const timer = setTimeout(() => fail('HTTP_TIMEOUT', `no end within ${timeoutMs} ms`), timeoutMs);
-    socket.on('error', (error) => fail('HTTP_UNREACHABLE', messageOf(error)));
+    socket.on('error', (error) => fail('HTTP_UNREACHABLE', errorMessageOf(error)));
     socket.on('unexpected-response', (_sent, response) => {
       let said = '';
       response.on('data', (chunk: Buffer) => (said = (said + chunk.toString()).slice(0, REFUSAL_CHARACTERS_MAX)));

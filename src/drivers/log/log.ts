@@ -1,7 +1,7 @@
 /**
  * The operator's log: one line per event on stderr, as text or as JSON. Imports: ports.
  */
-import { logOf } from '#src/base/log.ts';
+import { createLogFromWriter } from '#src/base/log.ts';
 import type { Log, LogFields, LogLevel } from '#src/base/ports/log.ts';
 import { createProblems } from '#src/base/problems.ts';
 
@@ -26,7 +26,7 @@ export function createLog(settings: LogSettings = {}, root = 'node'): Log {
   const format = settings.json === true ? jsonLine : textLine;
   const problems = createProblems({ monotonicMs: () => performance.now(), wallMs: () => Date.now() });
   const scope = (subsystem: string): Log =>
-    logOf({
+    createLogFromWriter({
       scope,
       problems,
       write(level, message, fields = {}) {

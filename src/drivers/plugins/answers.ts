@@ -8,12 +8,12 @@ import {
   status,
   type UntypedServiceImplementation,
 } from '@grpc/grpc-js';
-import { messageOf } from '#src/base/fault.ts';
-import type { PluginAnswers } from '#src/base/ports/plugins.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import type { PluginMethodHandlers } from '#src/base/ports/plugins.ts';
 import { PLUGIN_SERVICES } from './schema.ts';
 
 /** Creates the gRPC server, and returns the function that accepts a new connection. */
-export function createAnswers(answers: PluginAnswers): (socket: Socket) => void {
+export function createAnswers(answers: PluginMethodHandlers): (socket: Socket) => void {
   const server = new Server();
   for (const [service, methods] of Object.entries(answers)) {
     const handlers: UntypedServiceImplementation = {};
@@ -23,7 +23,10 @@ export function createAnswers(answers: PluginAnswers): (socket: Socket) => void 
           (message) => done(null, message),
           // Some errors carry the gRPC status code to respond with.
           (error: { code?: unknown }) =>
-            done({ code: typeof error.code === 'number' ? error.code : status.UNKNOWN, details: messageOf(error) }),
+            done({
+              code: typeof error.code === 'number' ? error.code : status.UNKNOWN,
+              details: errorMessageOf(error),
+            }),
         );
       };
       handlers[name] = handle;

@@ -1,7 +1,7 @@
 /** Makes gRPC calls to plug-ins over their Unix sockets. */
 import { Client, credentials, type ServiceError, status as codes } from '@grpc/grpc-js';
 import { Fault } from '#src/base/fault.ts';
-import type { Followed } from '#src/base/ports/plugins.ts';
+import type { PluginStreamHandlers } from '#src/base/ports/plugins.ts';
 import type { Service } from '../system/messages.ts';
 import { PLUGIN_SERVICES } from './schema.ts';
 import { shortPath } from './socket-path.ts';
@@ -15,7 +15,7 @@ export interface PluginCalls {
    */
   call: (path: string, method: string, request: object, timeoutMs: number) => Promise<object>;
   /** Starts a streaming call, and returns a function that cancels it. */
-  follow: (path: string, method: string, followed: Followed) => () => void;
+  follow: (path: string, method: string, followed: PluginStreamHandlers) => () => void;
   /** Closes the connection to this socket. */
   forget: (path: string) => void;
   close: () => void;
@@ -65,7 +65,7 @@ export function createPluginCalls(): PluginCalls {
     });
   };
 
-  const follow = (path: string, method: string, { heard, ended }: Followed): (() => void) => {
+  const follow = (path: string, method: string, { heard, ended }: PluginStreamHandlers): (() => void) => {
     const { path: at, requestSerialize, responseDeserialize } = definitionOf(method);
     let end = (): void => void (isOver = true);
     let isOver = false;

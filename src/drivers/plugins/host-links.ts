@@ -4,7 +4,7 @@
  */
 import { existsSync, lstatSync, mkdirSync, readlinkSync, rmSync, symlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { KUBELET_FOLDER } from './folder.ts';
 
@@ -35,7 +35,7 @@ export function linkFromHost(options: { directory: string; log: Log; hostFolder?
     if (taken.length > 0)
       log.info(`programs outside of the cluster find this node in ${directory}: others have ${taken.join(', ')}`);
   } catch (error) {
-    log.info(`programs outside of the cluster find this node in ${directory} alone`, { error: messageOf(error) });
+    log.info(`programs outside of the cluster find this node in ${directory} alone`, { error: errorMessageOf(error) });
   }
 }
 

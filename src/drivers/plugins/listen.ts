@@ -2,9 +2,9 @@
 import { chmod, mkdir, readdir, rm } from 'node:fs/promises';
 import { createServer, type Socket } from 'node:net';
 import { dirname, join } from 'node:path';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { PluginAnswers } from '#src/base/ports/plugins.ts';
+import type { PluginMethodHandlers } from '#src/base/ports/plugins.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { shortPath } from './socket-path.ts';
 
@@ -23,7 +23,7 @@ const CONNECTIONS_MAX = 256;
  * Listens on a socket until the returned function is called. If the socket cannot be opened, the failure is logged and
  * the node continues without it.
  */
-export function listenAt(path: string, { answers, log }: { answers: PluginAnswers; log: Log }): () => void {
+export function listenAt(path: string, { answers, log }: { answers: PluginMethodHandlers; log: Log }): () => void {
   const open = new Set<Socket>();
   /** The gRPC module is loaded only when needed: that takes time, and most hosts have no plug-in. */
   let take: Promise<(socket: Socket) => void> | undefined;
@@ -36,7 +36,7 @@ export function listenAt(path: string, { answers, log }: { answers: PluginAnswer
     take.then(
       (accept) => accept(socket),
       (error: unknown) => {
-        log.error('plug-ins are not answered', { error: messageOf(error) }, NOT_SERVED);
+        log.error('plug-ins are not answered', { error: errorMessageOf(error) }, NOT_SERVED);
         socket.destroy();
       },
     );
@@ -57,7 +57,7 @@ export function listenAt(path: string, { answers, log }: { answers: PluginAnswer
     await chmod(path, 0o600);
   };
   const begun = begin().catch((error: unknown) =>
-    log.warn('no plug-in of devices finds this node', { socket: path, error: messageOf(error) }, NOT_SERVED),
+    log.warn('no plug-in of devices finds this node', { socket: path, error: errorMessageOf(error) }, NOT_SERVED),
   );
   return () => {
     isStopped = true;

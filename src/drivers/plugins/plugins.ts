@@ -5,7 +5,7 @@
 import { existsSync, readdirSync } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { basename, join, relative } from 'node:path';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
@@ -91,7 +91,7 @@ export function createPlugins({ directory, log }: { directory: string; log: Log 
           let error = '';
           await register(info).then(
             () => (taken = info),
-            (refusal: unknown) => (error = messageOf(refusal)),
+            (refusal: unknown) => (error = errorMessageOf(refusal)),
           );
           const answer = { pluginRegistered: error === '', error };
           await callAt(path, 'pluginregistration.Registration/NotifyRegistrationStatus', answer, REGISTER_MS);
@@ -100,7 +100,11 @@ export function createPlugins({ directory, log }: { directory: string; log: Log 
           log.info('a plug-in is registered', { type: info.type, name: info.name });
         } catch (error) {
           known.notBeforeMs = performance.now() + RETRY_MS;
-          log.warn('a plug-in is not registered', { socket: basename(path), error: messageOf(error) }, NOT_REGISTERED);
+          log.warn(
+            'a plug-in is not registered',
+            { socket: basename(path), error: errorMessageOf(error) },
+            NOT_REGISTERED,
+          );
         } finally {
           known.isBusy = false;
           // The socket vanished while the plug-in was being registered.
@@ -129,7 +133,7 @@ export function createPlugins({ directory, log }: { directory: string; log: Log 
         clock: quietClock,
         look,
         pauseMs: LOOK_MS,
-        failed: (error) => log.warn('failed to scan for plug-ins', { error: messageOf(error) }),
+        failed: (error) => log.warn('failed to scan for plug-ins', { error: errorMessageOf(error) }),
         log,
         problem: {
           part: 'plugins',

@@ -1,14 +1,14 @@
 /** Sends probes as the kubelet does, with Kubernetes' own failure messages. */
 import { connect } from 'node:net';
 import { Fault } from '#src/base/fault.ts';
-import type { ProbeAnswer, Prober, ProbeTarget } from '#src/base/ports/prober.ts';
+import type { Prober, ProbeResponse, ProbeTarget } from '#src/base/ports/prober.ts';
 import { waitFairly } from '../system/fair-wait.ts';
 import { probeGrpc } from './grpc.ts';
 import { probeHttp } from './http.ts';
 
 export const createProber = (): Prober => ({ probe });
 
-function probe(target: ProbeTarget, timeoutMs: number): Promise<ProbeAnswer> {
+function probe(target: ProbeTarget, timeoutMs: number): Promise<ProbeResponse> {
   if (target.type === 'tcp') return probeTcp(target.host, target.port, timeoutMs);
   return target.type === 'grpc' ? probeGrpc(target, timeoutMs) : probeHttp(target, timeoutMs);
 }

@@ -1,6 +1,6 @@
 /** Derives the states of sandboxes and containers from their files and from the processes that those files name. */
 import { chmodSync, closeSync, existsSync, fstatSync, openSync, readSync, writeFileSync } from 'node:fs';
-import type { ContainerState, SandboxState } from '#src/base/ports/runtime.ts';
+import type { RuntimeContainerState, SandboxState } from '#src/base/ports/runtime.ts';
 import { isDemo } from '../engines/demo-name.ts';
 import { readJson, throwUnlessGone, writeJson } from '../system/json-files.ts';
 import { isSame } from '../system/process-identity.ts';
@@ -21,11 +21,11 @@ export function sandboxState(file: SandboxFile): SandboxState {
   };
 }
 
-export function containerState(files: RuntimeFiles, file: ContainerFile): ContainerState {
+export function containerState(files: RuntimeFiles, file: ContainerFile): RuntimeContainerState {
   const { id, spec } = file;
   const state = readJson<StateFile>(files.container(id, 'state.json'));
   const sandbox = readJson<SandboxFile>(files.sandbox(file.sandboxId));
-  const base: ContainerState = {
+  const base: RuntimeContainerState = {
     id,
     sandboxId: file.sandboxId,
     podUid: sandbox?.spec.podUid ?? spec.labels['io.kubernetes.pod.uid'] ?? '',

@@ -8,7 +8,7 @@ import { accessSync, constants } from 'node:fs';
 import { type FileHandle, open, readlink, unlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { type Input, runInShell } from './shells.ts';
 
 /**
@@ -93,7 +93,7 @@ async function namelessFile(text: string): Promise<{ handle: FileHandle; owner: 
 async function runWith(program: string, args: string[], input: Input): Promise<string> {
   const limits = { timeoutMs: TIMEOUT_MS, outputBytesMax: OUTPUT_BYTES_MAX };
   const { code, stdout, stderr } = await runInShell(program, args, input, limits).catch((error: unknown) => {
-    throw faultOf(program, args, messageOf(error), error);
+    throw faultOf(program, args, errorMessageOf(error), error);
   });
   if (code !== 0) throw faultOf(program, args, stderr.trim() || `exit code ${code}`);
   return stdout;

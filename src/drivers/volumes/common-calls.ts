@@ -1,6 +1,6 @@
 /** The methods of the Volumes port that are the same for every engine. */
 import { open, stat } from 'node:fs/promises';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 import { diskSpace } from './disk-space.ts';
 import { giveTreeToGroup } from './fs-group.ts';
@@ -27,7 +27,12 @@ export function commonVolumeCalls(
       await giveTreeToGroup(locate(path), fsGroup, { unlessRootHas }).catch((error: NodeJS.ErrnoException) => {
         // The file system is read-only or does not support groups. Kubernetes starts the Pod anyway.
         if (['EROFS', 'EPERM', 'ENOTSUP'].includes(error.code ?? '')) return;
-        throw new Fault('RUNTIME_VOLUME', `fsGroup ${fsGroup} cannot be applied: ${messageOf(error)}`, 'later', error);
+        throw new Fault(
+          'RUNTIME_VOLUME',
+          `fsGroup ${fsGroup} cannot be applied: ${errorMessageOf(error)}`,
+          'later',
+          error,
+        );
       });
     },
     readFile: (file) =>

@@ -2,7 +2,7 @@
  * hostPath volumes: checks that the path has the type that the Pod declares, and creates it if the type allows that.
  */
 import { closeSync, mkdirSync, openSync, type Stats, statSync } from 'node:fs';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 
 const CHECKS: Record<string, [what: string, is: (stats: Stats) => boolean]> = {
   Directory: ['a directory', (stats) => stats.isDirectory()],
@@ -32,6 +32,6 @@ export function openHostPath({ path, type }: { path: string; type: string }, fou
     else throw new Fault('RUNTIME_VOLUME', `hostPath type check failed: ${path} is not ${check?.[0]}`, 'later');
   } catch (error) {
     if (error instanceof Fault) throw error;
-    throw new Fault('RUNTIME_VOLUME', `hostPath ${path} cannot be made: ${messageOf(error)}`, 'later', error);
+    throw new Fault('RUNTIME_VOLUME', `hostPath ${path} cannot be made: ${errorMessageOf(error)}`, 'later', error);
   }
 }

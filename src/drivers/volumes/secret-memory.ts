@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto';
 import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { findProgram, run } from '../system/commands.ts';
 import { mountsBelow } from './tmpfs.ts';
@@ -47,7 +47,7 @@ export function createSecretMemory(of: { volumes: string; isEngineApart: boolean
         if (!existsSync(join(of.volumes, podUid))) rmSync(join(folder, podUid), { recursive: true, force: true });
       return folder;
     } catch (error) {
-      of.log?.info('Secret volumes are stored on disk: tmpfs cannot be mounted', { error: messageOf(error) });
+      of.log?.info('Secret volumes are stored on disk: tmpfs cannot be mounted', { error: errorMessageOf(error) });
       return undefined;
     }
   }

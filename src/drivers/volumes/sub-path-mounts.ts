@@ -5,7 +5,7 @@
  */
 import { closeSync, existsSync, mkdirSync, openSync, readdirSync, rmdirSync, unlinkSync } from 'node:fs';
 import { join } from 'node:path';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { ContainerMount } from '#src/base/ports/runtime.ts';
@@ -79,7 +79,7 @@ export function createSubPaths(directory: string, log: Log): SubPaths {
   if (canBind && existsSync(directory))
     for (const podUid of readdirSync(directory))
       clear(podUid).catch((error: unknown) =>
-        log.warn('a mount stays', { pod: podUid, error: messageOf(error) }, MOUNT_STAYS),
+        log.warn('a mount stays', { pod: podUid, error: errorMessageOf(error) }, MOUNT_STAYS),
       );
 
   return {

@@ -1,6 +1,6 @@
 /** emptyDir volumes in memory: one tmpfs per volume, shared by the Pod's containers. Needs root. */
 import { readFileSync } from 'node:fs';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { findProgram, run } from '../system/commands.ts';
@@ -40,7 +40,7 @@ export function createMemoryVolumes(log: Log): MemoryVolumes {
       } catch (error) {
         log.warn(
           'an emptyDir of medium Memory is stored on disk: it cannot be mounted',
-          { error: messageOf(error) },
+          { error: errorMessageOf(error) },
           NO_TMPFS,
         );
       }

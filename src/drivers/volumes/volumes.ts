@@ -17,7 +17,7 @@ import {
 } from 'node:fs';
 import { lstat, readdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
-import type { LeftVolume, VolumeFile } from '#src/base/ports/volumes.ts';
+import type { ExistingVolume, VolumeFile } from '#src/base/ports/volumes.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createPodFolders, type PodFolders } from './pod-folders.ts';
 import { secretFolderOf } from './secret-memory.ts';
@@ -30,7 +30,7 @@ export interface VolumeFiles {
     hostPath: string;
   };
   /** Finds a volume that was written earlier. */
-  left(volume: { podUid: string; name: string }): LeftVolume | undefined;
+  left(volume: { podUid: string; name: string }): ExistingVolume | undefined;
   /** Creates or finds an emptyDir. Faults: RUNTIME_VOLUME_LOST if it must exist but is missing. */
   emptyDir(volume: { podUid: string; name: string; mustExist?: boolean }): { hostPath: string; isNew: boolean };
   /** The path of the volume, with links resolved. */

@@ -14,11 +14,11 @@
  *
  * A sync is atomic, unless it is larger than SYNC_BYTES_MAX.
  */
-import { FIRST_KEY, type Reader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { FIRST_KEY, type StoreReader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { getRecord, putRecord } from '#src/cluster/record-data.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
-import type { Condition, Operation, Proposer } from '#src/base/store/command.ts';
-import { assert, Fault, isFault, messageOf } from '#src/base/fault.ts';
+import type { Proposer, StoreOperation, TransactionCondition } from '#src/base/store/command.ts';
+import { assert, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { DELETE_RANGE_KEYS_MAX } from '#src/consensus/store/transaction.ts';
 
 const PAGE_BYTES = 4096;
@@ -100,8 +100,8 @@ class Content {
   }
 
   /** The operations that bring the store up to date. `prefix` is the key prefix of this file's pages. */
-  takeChanges(prefix: string): Operation[] {
-    const operations: Operation[] = [];
+  takeChanges(prefix: string): StoreOperation[] {
+    const operations: StoreOperation[] = [];
     for (const [number, page] of this.#pages) {
       if (page.changed === undefined) continue;
       operations.push(...changesOf(page, page.changed, `${prefix}${number}.`));
@@ -121,14 +121,14 @@ class Content {
   }
 }
 
-function changesOf(page: Page, changed: Part, prefix: string): Operation[] {
+function changesOf(page: Page, changed: Part, prefix: string): StoreOperation[] {
   const touched = page.stored.filter(({ from, to }) => from < changed.to && to > changed.from);
   const isWhole = touched.every(({ from, to }) => from >= changed.from && to <= changed.to);
   // A partly overwritten record would have to be split, so the page is rewritten as one record instead.
   const from = isWhole ? changed.from : 0;
   const bytes = trimmed(page.bytes.subarray(from, isWhole ? changed.to : PAGE_BYTES)).slice();
   const gone = isWhole ? touched : page.stored;
-  const operations: Operation[] = gone
+  const operations: StoreOperation[] = gone
     .filter((part) => part.from !== from || bytes.length === 0)
     .map((part) => ({ type: 'delete', key: prefix + part.from }));
   page.stored = page.stored.filter((part) => !gone.includes(part));
@@ -171,7 +171,7 @@ const DEADLINE_MS = 30_000;
 
 export interface ClusterDiskOptions {
   proposer: Proposer;
-  reader: Reader;
+  reader: StoreReader;
   /** The term in which this node leads the cluster. */
   term: number;
   /** The prefix of all of the disk's keys. */
@@ -194,7 +194,7 @@ type Name = { directory: true } | { file: number; size: number };
 export async function openClusterDisk(options: ClusterDiskOptions): Promise<ClusterDisk> {
   const { proposer, term, prefix, reader } = options;
   const owner = `${prefix}owner`;
-  const fence: Condition = { type: 'entryTerm', term };
+  const fence: TransactionCondition = { type: 'entryTerm', term };
   const [opened] = await proposer.propose([{ conditions: [fence], operations: [putRecord(owner, { term })] }], {
     deadlineMs: DEADLINE_MS,
   });
@@ -208,12 +208,12 @@ export async function openClusterDisk(options: ClusterDiskOptions): Promise<Clus
 }
 
 /** The operations that remove all keys of a cluster disk from the store. */
-export function removalOf(view: StoreView, prefix: string): Operation[] {
+export function removalOf(view: StoreView, prefix: string): StoreOperation[] {
   return removal(prefix, view.range({ from: prefix, to: `${prefix}~`, ...FIRST_KEY }).count);
 }
 
 /** The operations that remove up to `count` keys with this prefix. */
-function removal(prefix: string, count: number): Operation[] {
+function removal(prefix: string, count: number): StoreOperation[] {
   const times = Math.ceil(count / DELETE_RANGE_KEYS_MAX);
   const range = { from: prefix, to: `${prefix}~`, limit: DELETE_RANGE_KEYS_MAX };
   return Array.from({ length: times }, () => ({ type: 'deleteRange', ...range }));
@@ -228,7 +228,7 @@ const deposed = (term: number): Fault =>
 
 class StoredDisk implements ClusterDisk {
   readonly #options: ClusterDiskOptions;
-  readonly #conditions: Condition[];
+  readonly #conditions: TransactionCondition[];
   readonly #files = new Map<string, Content>();
   readonly #directories = new Set<string>(['']);
   /** The JSON text of each name record in the store, keyed by path. */
@@ -240,7 +240,7 @@ class StoredDisk implements ClusterDisk {
   #failure: Fault | undefined;
   #lost: ((fault: Fault) => void) | undefined;
 
-  constructor(options: ClusterDiskOptions, view: StoreView, conditions: Condition[]) {
+  constructor(options: ClusterDiskOptions, view: StoreView, conditions: TransactionCondition[]) {
     this.#options = options;
     this.#conditions = conditions;
     this.#load(view);
@@ -402,7 +402,7 @@ class StoredDisk implements ClusterDisk {
       // it again.
       const cause = isFault(error, 'DISK_LOCKED') ? error : undefined;
       this.#failure =
-        cause ?? new Fault('DISK_IO', `the cluster did not take a write: ${messageOf(error)}`, 'never', error);
+        cause ?? new Fault('DISK_IO', `the cluster did not take a write: ${errorMessageOf(error)}`, 'never', error);
       this.#lost?.(this.#failure);
       throw this.#failure;
     }
@@ -412,9 +412,9 @@ class StoredDisk implements ClusterDisk {
     if (this.#failure !== undefined) throw new Fault('DISK_IO', this.#failure.message, 'never', this.#failure);
   }
 
-  #changes(content: Content | undefined): Operation[] {
+  #changes(content: Content | undefined): StoreOperation[] {
     const { prefix, isLate } = this.#options;
-    const operations: Operation[] = [];
+    const operations: StoreOperation[] = [];
     const named = new Set<number>();
     const names = new Map<string, string>();
     for (const path of this.#directories) if (path !== '') names.set(path, JSON.stringify({ directory: true }));
@@ -445,8 +445,8 @@ class StoredDisk implements ClusterDisk {
   }
 }
 
-function* inProposals(operations: readonly Operation[]): Generator<Operation[]> {
-  let part: Operation[] = [];
+function* inProposals(operations: readonly StoreOperation[]): Generator<StoreOperation[]> {
+  let part: StoreOperation[] = [];
   let bytes = 0;
   for (const operation of operations) {
     const more = OPERATION_BYTES + (operation.type === 'put' ? operation.head.length : 0);

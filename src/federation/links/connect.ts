@@ -2,7 +2,7 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
-import type { Link, LinkKind, Transport } from '#src/base/ports/transport.ts';
+import type { LinkKind, Transport, TransportLink } from '#src/base/ports/transport.ts';
 import { createWire, type Wire } from '#src/consensus/wire/wire.ts';
 import { addressOf } from '../member.ts';
 import type { Membership, Others } from '../own-records.ts';
@@ -30,7 +30,7 @@ export interface ConnectOptions {
 export interface ClusterLinks {
   peers: Wire;
   /** Accepts a link that another cluster has dialled. */
-  take(link: Link, kind: LinkKind, name: LinkName): void;
+  take(link: TransportLink, kind: LinkKind, name: LinkName): void;
   close(): Promise<void>;
 }
 

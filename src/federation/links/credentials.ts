@@ -2,7 +2,7 @@
  * This node's certificates for links to other clusters. They are issued by the cluster's link CA, which the other
  * clusters have pinned.
  */
-import type { Authority, Crypto } from '#src/base/ports/crypto.ts';
+import type { CertificateAuthority, Crypto } from '#src/base/ports/crypto.ts';
 import type { LinkIdentity } from '#src/base/ports/transport.ts';
 import { hex, unhex } from '#src/cluster/join.ts';
 
@@ -50,9 +50,9 @@ export async function openLinkAuthority(
   crypto: Crypto,
   clusterKeys: string | readonly string[],
   { sealedAuthority }: Pick<SealedAuthority, 'sealedAuthority'>,
-): Promise<Authority> {
+): Promise<CertificateAuthority> {
   const text = await openWithAny(crypto, [clusterKeys].flat(), unhex(sealedAuthority));
-  return JSON.parse(new TextDecoder().decode(text)) as Authority;
+  return JSON.parse(new TextDecoder().decode(text)) as CertificateAuthority;
 }
 
 async function openWithAny(crypto: Crypto, keys: readonly string[], sealed: Uint8Array): Promise<Uint8Array> {

@@ -1,8 +1,8 @@
 /** Forwards the frames of another cluster's link through a stream, from the node that accepted it to the leader. */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { encodeLengthFrame, LengthFrameReader } from '#src/base/length-frames.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
-import type { Link, LinkKind } from '#src/base/ports/transport.ts';
+import type { LinkKind, TransportLink } from '#src/base/ports/transport.ts';
 import { FRAME_BYTES_MAX } from '#src/consensus/wire/frames.ts';
 
 /**
@@ -21,7 +21,7 @@ export interface RelayHeader {
 }
 
 /** Copies frames in both directions between a link and a stream, until one of them closes. */
-export function relay(link: Link, stream: ByteStream): void {
+export function relay(link: TransportLink, stream: ByteStream): void {
   const onward = linkOver(stream, link.peer.address);
   link.onFrame((frame) => onward.send(frame));
   onward.onFrame((frame) => link.send(frame));
@@ -30,7 +30,7 @@ export function relay(link: Link, stream: ByteStream): void {
 }
 
 /** Wraps a byte stream as a link. */
-export function linkOver(stream: ByteStream, address: string): Link {
+export function linkOver(stream: ByteStream, address: string): TransportLink {
   const reader = new LengthFrameReader(FRAME_BYTES_MAX);
   let handleFrame: ((frame: Uint8Array) => void) | undefined;
   let handleClose: ((reason: string) => void) | undefined;
@@ -52,7 +52,7 @@ export function linkOver(stream: ByteStream, address: string): Link {
         for (const frame of reader.push(chunk)) handleFrame?.(frame);
       end('the other side has ended the link');
     } catch (error) {
-      end(messageOf(error));
+      end(errorMessageOf(error));
     }
   }
   async function write(frame: Uint8Array): Promise<void> {
@@ -71,7 +71,7 @@ export function linkOver(stream: ByteStream, address: string): Link {
       waiting += bytes.length;
       wasFull ||= waiting > DRAIN_ABOVE_BYTES;
       if (waiting > WAITING_BYTES_MAX) end('the other side takes no more');
-      else writing = writing.then(() => write(bytes)).catch((error: unknown) => end(messageOf(error)));
+      else writing = writing.then(() => write(bytes)).catch((error: unknown) => end(errorMessageOf(error)));
     },
     bufferedBytes: () => waiting,
     onFrame(handle) {

@@ -2,10 +2,10 @@
  * The Transport between clusters. It resolves a member's name to whichever of that cluster's nodes responds. A cluster
  * behind NAT cannot be dialled, so it dials out itself; when a stream to it is needed, it is asked to dial back.
  */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
-import type { Link, LinkKind, LinkListener, Transport } from '#src/base/ports/transport.ts';
+import type { LinkKind, LinkListener, Transport, TransportLink } from '#src/base/ports/transport.ts';
 import { FRAME_BYTES_MAX } from '#src/consensus/wire/frames.ts';
 import type { Other } from '../own-records.ts';
 import type { LinkCredentials } from './credentials.ts';
@@ -29,14 +29,14 @@ interface WideTransportOptions {
   askBack: (member: string, back: number) => Promise<void>;
 }
 
-type Accept = (link: Link, kind: LinkKind) => void;
+type Accept = (link: TransportLink, kind: LinkKind) => void;
 
 export class WideTransport implements Transport {
   readonly #options: WideTransportOptions;
   #accept: Accept | undefined;
   /** The monotonic time in ms at which a link from each member was last accepted. */
   readonly #acceptedMs = new Map<string, number>();
-  readonly #awaited = new Map<number, { member: string; resolve: (link: Link) => void; timer: Timer }>();
+  readonly #awaited = new Map<number, { member: string; resolve: (link: TransportLink) => void; timer: Timer }>();
   #lastDialBack = 0;
 
   constructor(options: WideTransportOptions) {
@@ -60,7 +60,7 @@ export class WideTransport implements Transport {
    * Accepts a link that another cluster has dialled. Its certificate has been verified against the member in its server
    * name.
    */
-  take(link: Link, kind: LinkKind, { member, back }: LinkName): void {
+  take(link: TransportLink, kind: LinkKind, { member, back }: LinkName): void {
     const named = linkOf(link, member);
     if (this.#accept === undefined) {
       link.close('this node does not lead its cluster');
@@ -86,7 +86,7 @@ export class WideTransport implements Transport {
     this.#accept?.(await this.#dial(member, { kind: 'bulk', back }), 'bulk');
   }
 
-  async connect(options: Parameters<Transport['connect']>[0]): Promise<Link> {
+  async connect(options: Parameters<Transport['connect']>[0]): Promise<TransportLink> {
     const { kind, expectedCommonName: member = '' } = options;
     if (kind === 'peer') await this.#yield(member);
     try {
@@ -110,7 +110,7 @@ export class WideTransport implements Transport {
       throw new Fault('NETWORK_UNREACHABLE', `${member} has dialed meanwhile`, 'later');
   }
 
-  async #dial(member: string, { kind, back }: { kind: LinkKind; back?: number }): Promise<Link> {
+  async #dial(member: string, { kind, back }: { kind: LinkKind; back?: number }): Promise<TransportLink> {
     const { transport, self, federationId, credentials, other } = this.#options;
     const known = other(member);
     if (known === undefined || known.isRemoved === true)
@@ -128,14 +128,14 @@ export class WideTransport implements Transport {
         });
         return linkOf(link, member);
       } catch (error) {
-        errors.push(messageOf(error));
+        errors.push(errorMessageOf(error));
       }
     }
     const why = errors.length === 0 ? 'it has reported no address' : errors.join('; ');
     throw new Fault('NETWORK_UNREACHABLE', `cluster ${known.cluster} was not reached: ${why}`, 'later');
   }
 
-  #askToDial(member: string): Promise<Link> {
+  #askToDial(member: string): Promise<TransportLink> {
     const { clock, askBack } = this.#options;
     const back = (this.#lastDialBack += 1);
     return new Promise((resolve, reject) => {
@@ -147,7 +147,7 @@ export class WideTransport implements Transport {
       this.#awaited.set(back, { member, resolve, timer });
       askBack(member, back).catch((error: unknown) => {
         timer.cancel();
-        fail(`could not be asked to dial: ${messageOf(error)}`);
+        fail(`could not be asked to dial: ${errorMessageOf(error)}`);
       });
     });
   }
@@ -157,7 +157,7 @@ export class WideTransport implements Transport {
  * Labels a link with its member's name, which the pinned certificate has authenticated. The names inside certificates
  * are ignored.
  */
-function linkOf(link: Link, member: string): Link {
+function linkOf(link: TransportLink, member: string): TransportLink {
   return {
     peer: { commonName: member, organizations: [], address: link.peer.address },
     send: (frame) => link.send(frame),

@@ -1,7 +1,7 @@
 /** The seven kinds of overrider with which an override changes an object. They apply in the order of `STEPS`. */
 import { deepCopy, type KubeObject } from '#src/api/object.ts';
 import { applyJsonPatch } from '#src/api/patch/json-patch.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { type ImageOverrider, imageWith } from './image-overrider.ts';
 import { patchYaml } from './yaml-patch.ts';
 
@@ -72,7 +72,7 @@ export function applyOverriders<T extends KubeObject>(object: T, overriders: Ove
       copy = step(copy, overriders);
     } catch (error) {
       const { kind, metadata } = object;
-      const message = `${policy}, ${field}, cannot change ${kind} ${metadata?.name}: ${messageOf(error)}`;
+      const message = `${policy}, ${field}, cannot change ${kind} ${metadata?.name}: ${errorMessageOf(error)}`;
       throw new Fault('FEDERATION_OVERRIDE', message, 'never', error);
     }
   }

@@ -5,7 +5,7 @@
  */
 import { Document, parseDocument, visit } from 'yaml';
 import { applyJsonPatch } from '#src/api/patch/json-patch.ts';
-import { isPlainString } from '#src/base/kubernetes-yaml.ts';
+import { isPlainYamlString } from '#src/base/kubernetes-yaml.ts';
 
 /** The marker that precedes the source text of a scalar that is written back without quotes. */
 const VERBATIM = '\0verbatim\0';
@@ -19,7 +19,8 @@ export function patchYaml(text: string, patches: readonly { op: string; path: st
       const content = scalar.value;
       if (typeof content !== 'string') scalar.value = JSON.stringify(content ?? null);
       else if (content.startsWith(VERBATIM)) scalar.value = content.slice(VERBATIM.length);
-      else if (!isPlainString(content) && !(place === 'key' && plainKeys.has(content))) scalar.type = 'QUOTE_DOUBLE';
+      else if (!isPlainYamlString(content) && !(place === 'key' && plainKeys.has(content)))
+        scalar.type = 'QUOTE_DOUBLE';
     },
   });
   return changed.toString();
@@ -37,7 +38,7 @@ function readVerbatim(text: string): { value: unknown; plainKeys: Set<string> } 
   visit(document, {
     Scalar(place, scalar) {
       const { type, tag, source = '' } = scalar;
-      if (type !== 'PLAIN' || tag !== undefined || source === '' || isPlainString(source)) return;
+      if (type !== 'PLAIN' || tag !== undefined || source === '' || isPlainYamlString(source)) return;
       if (place === 'key') plainKeys.add(source);
       scalar.value = place === 'key' ? source : VERBATIM + source;
     },

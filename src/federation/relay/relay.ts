@@ -13,7 +13,7 @@ import { connect as connectTcp, createServer as createTcpServer, type Server, ty
 import { pipeline } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { FromRelay, Outlet, RelayTable, ToRelay } from '#src/federation/services/relay-table.ts';
 import { DatagramOutlet, serveDatagrams } from './datagrams.ts';
 import { Dialer } from './dialer.ts';
@@ -255,7 +255,7 @@ async function listening(server: Server, port: number, host: string): Promise<bo
       server.once('error', reject);
       server.listen(port, host, () => {
         server.off('error', reject);
-        server.on('error', (error) => console.error(messageOf(error)));
+        server.on('error', (error) => console.error(errorMessageOf(error)));
         resolve();
       });
     });

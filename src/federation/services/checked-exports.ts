@@ -2,7 +2,15 @@
  * Reads and validates the Service exports that clusters have reported, so that a malformed export cannot block the
  * Services of other clusters. Pure.
  */
-import { type Check, isCount, isListOf, isOneOf, isShaped, isText, optional } from '#src/base/shape.ts';
+import {
+  isListOf,
+  isNonNegativeInteger,
+  isText,
+  matchesShape,
+  oneOfCheck,
+  optionalCheck,
+  type ValueCheck,
+} from '#src/base/shape.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import { records } from '#src/federation/workloads/records.ts';
@@ -13,23 +21,23 @@ const HOSTS_MAX = 1_000;
 const SERVICE = /^[a-z0-9]([-a-z0-9]*[a-z0-9])?\/[a-z0-9]([-a-z0-9]*[a-z0-9])?$/;
 const HOST = /^[a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?$/;
 
-const isPortNumber: Check = (value) => isCount(value) && Number(value) > 0 && Number(value) <= 65_535;
-const isHost: Check = (value) => typeof value === 'string' && HOST.test(value);
+const isPortNumber: ValueCheck = (value) => isNonNegativeInteger(value) && Number(value) > 0 && Number(value) <= 65_535;
+const isHost: ValueCheck = (value) => typeof value === 'string' && HOST.test(value);
 const isPorts = isListOf(
-  isShaped({
-    name: optional(isText(63)),
-    protocol: isOneOf('TCP', 'UDP', 'SCTP'),
+  matchesShape({
+    name: optionalCheck(isText(63)),
+    protocol: oneOfCheck('TCP', 'UDP', 'SCTP'),
     port: isPortNumber,
-    appProtocol: optional(isText(253)),
+    appProtocol: optionalCheck(isText(253)),
   }),
   PORTS_MAX,
 );
-const isExport = isShaped({
+const isExport = matchesShape({
   createdAt: isText(64),
-  type: isOneOf('ClusterSetIP', 'Headless'),
+  type: oneOfCheck('ClusterSetIP', 'Headless'),
   ports: isPorts,
-  ready: isCount,
-  endpoints: optional(isListOf(isShaped({ ports: isPorts, hosts: isListOf(isHost, HOSTS_MAX) }), HOSTS_MAX)),
+  ready: isNonNegativeInteger,
+  endpoints: optionalCheck(isListOf(matchesShape({ ports: isPorts, hosts: isListOf(isHost, HOSTS_MAX) }), HOSTS_MAX)),
 });
 
 /** The valid exports of each Service, keyed by namespace/name and then by cluster. */

@@ -1,10 +1,10 @@
 /** Runs a node's relay process while its cluster has a relay table, and restarts the process if it dies. */
-import { keepCompanion, type KeptCompanion } from '#src/base/kept-companion.ts';
-import { createLoop, type Loop } from '#src/base/loop.ts';
+import { superviseChild, type SupervisedChild } from '#src/base/kept-companion.ts';
+import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { Companions } from '#src/base/ports/companions.ts';
-import { messageOf } from '#src/base/fault.ts';
+import type { HelperProcesses } from '#src/base/ports/companions.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { FromRelay, RelayTable, ToRelay } from './relay-table.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { LinkCredentials } from '#src/federation/links/credentials.ts';
@@ -20,7 +20,7 @@ const COMMAND = 'federation-relay';
 const RETRY_MS = 2_000;
 
 export interface RelaySupervisorOptions {
-  companions: Companions;
+  companions: HelperProcesses;
   clock: Clock;
   log: Log;
   /** The address at which other clusters reach this node. `port` is used if it is free. */
@@ -36,15 +36,15 @@ export interface RelaySupervisorOptions {
 }
 
 export class RelaySupervisor {
-  readonly #relay: KeptCompanion;
-  readonly #announcing: Loop;
+  readonly #relay: SupervisedChild;
+  readonly #announcing: PeriodicLoop;
   #table: RelayTable | undefined;
   /** The port at which the relay accepts connections from other clusters. */
   #port = 0;
 
   constructor(options: RelaySupervisorOptions) {
     const { companions, clock, log, host, port, podSide, datagramSide, credentials, announce } = options;
-    this.#relay = keepCompanion({
+    this.#relay = superviseChild({
       companions,
       clock,
       log,
@@ -76,7 +76,7 @@ export class RelaySupervisor {
         await announce(this.#port);
         this.#announcing.stop();
       },
-      failed: (error) => log.warn('the relay is not announced yet', { why: messageOf(error) }),
+      failed: (error) => log.warn('the relay is not announced yet', { why: errorMessageOf(error) }),
       log,
       problem: {
         part: 'federation-relay',

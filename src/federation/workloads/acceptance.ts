@@ -21,7 +21,7 @@ import type { ClusterRoleBinding, RoleBinding, SubjectAccessReview } from '#src/
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { groupOf, homeGroupOf, newNamespacesGroupOf, type Sender, userOf } from '#src/federation/identities.ts';
@@ -169,7 +169,7 @@ export class Acceptance {
     try {
       needs = needsOf(copy, kind, this.#surroundings(rights, stored, home));
     } catch (error) {
-      return { message: `${what} cannot be read: ${messageOf(error)}` };
+      return { message: `${what} cannot be read: ${errorMessageOf(error)}` };
     }
     const isNew = namespace !== undefined && !rights.namespaces.has(namespace);
     const anybody = this.#anybody(isNew, home);

@@ -6,7 +6,7 @@
  *   taints/CLUSTER   the taints of a cluster
  */
 import { deepEqual, formatTime, type KubeObject } from '#src/api/object.ts';
-import { isListOf, isOneOf, isShaped, isText, optional } from '#src/base/shape.ts';
+import { isListOf, isText, matchesShape, oneOfCheck, optionalCheck } from '#src/base/shape.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import type { Taint } from '../placement/member.ts';
@@ -31,13 +31,13 @@ interface TaintedObject extends KubeObject {
   spec?: { taints?: Taint[] };
 }
 
-const isTaints = isShaped({
+const isTaints = matchesShape({
   taints: isListOf(
-    isShaped({
+    matchesShape({
       key: isText(317),
-      value: optional(isText(63)),
-      effect: isOneOf('NoSchedule', 'NoExecute'),
-      timeAdded: optional(isText(64)),
+      value: optionalCheck(isText(63)),
+      effect: oneOfCheck('NoSchedule', 'NoExecute'),
+      timeAdded: optionalCheck(isText(64)),
     }),
     TAINTS_MAX,
   ),

@@ -12,11 +12,11 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { isRecord } from '#src/base/is-record.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import type { Slices } from '#src/base/slices.ts';
+import type { TimeSlicer } from '#src/base/slices.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { clusterOfAuthor, type Author } from '#src/federation/identities.ts';
@@ -147,7 +147,7 @@ export class Envelope {
 
   // ── in ────────────────────────────────────────────────────────────────────
 
-  async open(state: Stored, slices: Slices): Promise<Opened> {
+  async open(state: Stored, slices: TimeSlicer): Promise<Opened> {
     this.#signatures.refresh();
     this.#exchange.keep(state.records);
     const found = new Map<ObjectKey, Reading | string>();
@@ -155,7 +155,7 @@ export class Envelope {
     for (let at = 0; at < due.length; at += BATCH_RECORDS) {
       const lot = due.slice(at, at + BATCH_RECORDS).map(async ([key, stored]) => {
         // Errors are caught per record, because other clusters can write anything.
-        found.set(key, await this.#read(key, stored, state).catch((error: unknown) => messageOf(error)));
+        found.set(key, await this.#read(key, stored, state).catch((error: unknown) => errorMessageOf(error)));
       });
       await Promise.all(lot);
       if (slices.isOver(lot.length)) await slices.next();

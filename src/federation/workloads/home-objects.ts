@@ -6,7 +6,7 @@ import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import { LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
 import { Fault } from '#src/base/fault.ts';
-import { inSlices } from '#src/base/slices.ts';
+import { runInTimeSlices } from '#src/base/slices.ts';
 import { type ClusterName, OBJECTS } from '#src/federation/shared-records.ts';
 import { CONFIRM_PATH, isConfirmed } from './acceptance.ts';
 import { type Audience, audienceOf } from './audience.ts';
@@ -73,7 +73,7 @@ export class Publisher {
     const objects = local.objects();
     const input = { self, objects, policies: local.policies(), overrides: local.overrides(), records, unproven };
     const names = new Set(members.map(({ name }) => name));
-    const plan = await inSlices(planPublication({ ...input, members: names }), slicesOf(this.#context));
+    const plan = await runInTimeSlices(planPublication({ ...input, members: names }), slicesOf(this.#context));
     this.#selected = plan.selected;
     await this.#putRecords({ plan, shared }, writer, writes);
     for (const key of plan.remove) writes.remove(OBJECTS + key);

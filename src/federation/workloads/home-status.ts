@@ -6,7 +6,7 @@ import { isPropagationSuspended } from '#src/api/claims.ts';
 import { localClusterView } from '#src/api/local-share.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
-import { untilExpiredMs, watchClock, type ClockReading } from '#src/base/stored-time.ts';
+import { untilExpiredMs, watchClockJumps, type ClockReading } from '#src/base/stored-time.ts';
 import type { LocalWriter } from './default-access.ts';
 import { performStep, writeBinding, writeStatus } from './local-writes.ts';
 import { type ObjectKey, type ObjectRecord, type PlacementRecord, type ShareRecord, typeOf } from './records.ts';
@@ -28,7 +28,7 @@ export class HomeStatus {
 
   constructor(context: RoundContext) {
     this.#context = context;
-    this.#readClock = watchClock(context.options.clock);
+    this.#readClock = watchClockJumps(context.options.clock);
   }
 
   async show(shared: Shared, writer: LocalWriter): Promise<void> {

@@ -1,6 +1,6 @@
 /** Per-object errors in a leader's rounds: an error does not block other objects, is retried, and is logged once. */
 import { isApiError } from '#src/api/api-error.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
@@ -40,7 +40,7 @@ export class ObjectErrors {
       await this.attempt(work);
     } catch (error) {
       if (!this.isOfOne(error)) throw error;
-      const why = messageOf(error);
+      const why = errorMessageOf(error);
       this.#now.set(`${what} ${key}`, why);
       this.#log.problems.failed(OBJECT_WAITS, why, key);
       if (this.#before.get(`${what} ${key}`) === why) return;

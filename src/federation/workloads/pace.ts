@@ -1,6 +1,6 @@
 /** Schedules reconciliation rounds: soon after a change, never two at once, and periodically without changes. */
-import { messageOf } from '#src/base/fault.ts';
-import { createLoop, type Loop } from '#src/base/loop.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 
@@ -23,7 +23,7 @@ export interface PaceOptions {
 
 export class Pace {
   readonly #options: PaceOptions;
-  readonly #loop: Loop;
+  readonly #loop: PeriodicLoop;
   #isChanged = true;
   #seen = -1;
   #dueMs = 0;
@@ -36,7 +36,7 @@ export class Pace {
       look: () => this.#poll(),
       pauseMs: ROUND_MS,
       retryMs: RETRY_ROUND_MS,
-      failed: (error) => log.warn(`${what} wait`, { why: messageOf(error) }),
+      failed: (error) => log.warn(`${what} wait`, { why: errorMessageOf(error) }),
       log,
       problem: {
         part: 'federation',

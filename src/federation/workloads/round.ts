@@ -1,7 +1,7 @@
 /** The context of one reconciliation round: the federation's records, read once per round, and the recorder of Events. */
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import { Slices } from '#src/base/slices.ts';
+import { TimeSlicer } from '#src/base/slices.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { CacheSetup } from '#src/client/cache.ts';
 import type { Federation } from '#src/federation/federation.ts';
@@ -54,7 +54,7 @@ export interface RoundContext {
   again: () => void;
 }
 
-export const slicesOf = ({ options }: RoundContext): Slices => new Slices(options.clock, TURN_OBJECTS_MAX);
+export const slicesOf = ({ options }: RoundContext): TimeSlicer => new TimeSlicer(options.clock, TURN_OBJECTS_MAX);
 
 export interface Shared extends Opened {
   view: StoreView;

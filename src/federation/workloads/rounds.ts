@@ -4,10 +4,10 @@ import type { ApiKind } from '#src/api/kinds.ts';
 import { localClusterView } from '#src/api/local-share.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import { LOCAL_SHARE_ANNOTATION, OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
-import { inSlices } from '#src/base/slices.ts';
+import { runInTimeSlices } from '#src/base/slices.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { createEventRecorder, type EventRecorder } from '#src/client/event-recorder.ts';
 import { DEADLINE_MS } from '#src/cluster/record-data.ts';
@@ -413,7 +413,7 @@ export class Rounds {
       reported: reported.get(self.name) ?? new Map(),
       edited: (key, form, stored) => this.#edited(key, form, stored),
     });
-    return await inSlices(work, slicesOf(this.#context));
+    return await runInTimeSlices(work, slicesOf(this.#context));
   }
 
   #edited(key: ObjectKey, form: KubeObject, stored: KubeObject): object | undefined {
@@ -444,7 +444,7 @@ export class Rounds {
       this.#written.set(step.key, versionOf(exact));
     } catch (error) {
       if (!this.#errors.isOfOne(error)) throw error;
-      refused.set(step.key, messageOf(error));
+      refused.set(step.key, errorMessageOf(error));
     }
   }
 

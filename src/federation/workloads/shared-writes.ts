@@ -3,7 +3,7 @@
  * the next round.
  */
 import { isFault } from '#src/base/fault.ts';
-import type { Condition, Operation, Transaction } from '#src/base/store/command.ts';
+import type { StoreOperation, Transaction, TransactionCondition } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { DEADLINE_MS, putRecord } from '#src/cluster/record-data.ts';
 import type { Federation } from '#src/federation/federation.ts';
@@ -30,22 +30,22 @@ export class SharedWrites {
     this.#revision = view.revision;
   }
 
-  put(key: string, record: object, ...conditions: Condition[]): void {
+  put(key: string, record: object, ...conditions: TransactionCondition[]): void {
     this.#add(key, conditions, putRecord(key, record));
   }
 
-  remove(key: string, ...conditions: Condition[]): void {
+  remove(key: string, ...conditions: TransactionCondition[]): void {
     this.#add(key, conditions, { type: 'delete', key });
   }
 
-  #add(key: string, conditions: Condition[], operation: Operation): void {
+  #add(key: string, conditions: TransactionCondition[], operation: StoreOperation): void {
     const value = this.#view.get(key);
     const isNewer = value === undefined ? this.#existed(key) : value.modRevision > this.#revision;
     if (isNewer) {
       this.#hasConflict = true;
       return;
     }
-    const unchanged: Condition =
+    const unchanged: TransactionCondition =
       value === undefined ? { type: 'absent', key } : { type: 'modRevision', key, revision: value.modRevision };
     this.#transactions.push({ conditions: [...conditions, unchanged], operations: [operation] });
   }

@@ -1,5 +1,5 @@
 /** Checks the container engine that a node would use, from what the engine reports about itself. */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Finding } from '#src/cluster/findings.ts';
 import type { NodeConfig } from '#src/node/config.ts';
 
@@ -39,7 +39,7 @@ export function judgeEngine(runtime: Runtime, said: unknown): Finding {
       return {
         check,
         level: 'error',
-        measured: `no Docker engine answers (${messageOf(said)}), and the runtime is docker`,
+        measured: `no Docker engine answers (${errorMessageOf(said)}), and the runtime is docker`,
         effect: 'no container can start',
         remedy: `${start}; or choose the runtime process`,
       };

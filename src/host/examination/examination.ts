@@ -5,7 +5,7 @@
  * Read next: network.ts.
  */
 import { readFileSync } from 'node:fs';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Finding, Neighbour } from '#src/cluster/findings.ts';
 import type { NodeConfig } from '#src/node/config.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
@@ -95,7 +95,7 @@ async function part(
   try {
     return await Promise.race([Promise.resolve().then(look), late.promise]);
   } catch (error) {
-    return { check, level: 'warning', measured: `could not be measured: ${messageOf(error)}` };
+    return { check, level: 'warning', measured: `could not be measured: ${errorMessageOf(error)}` };
   } finally {
     clearTimeout(timer);
   }

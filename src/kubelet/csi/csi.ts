@@ -8,7 +8,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Plugins } from '#src/base/ports/plugins.ts';
-import { isText, misfit } from '#src/base/shape.ts';
+import { findInvalidField, isText } from '#src/base/shape.ts';
 import type { Client } from '#src/client/client.ts';
 import type { DeviceDrivers } from '../devices.ts';
 import { createDrivers } from './drivers.ts';
@@ -53,7 +53,7 @@ export function createCsi(options: {
   const volumes = createCsiVolumes({ ...options, log, drivers, folder: plugins.folder });
   let unwatch: (() => void) | undefined;
   peers.onRequest('kubelet.csi', async (_from, payload) => {
-    const wrong = misfit(payload, CALL);
+    const wrong = findInvalidField(payload, CALL);
     const { driver, method, request } = payload as { driver: string; method: string; request: object };
     if (wrong !== undefined || !CONTROLLER_CALLS.has(method))
       throw new Fault('KUBELET_CSI', `a driver is not asked for ${method}`, 'never');

@@ -1,5 +1,5 @@
 /** Tracks the CSI drivers of this node as they register, and publishes them in its CSINode. */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -43,7 +43,7 @@ export function createDrivers(options: {
       await writeNode(client, nodeName, [...drivers.values()]);
       await writeCsiNode(client, nodeName, { drivers: [...drivers.values()], isComplete });
     },
-    failed: (error) => log.debug('the drivers of this node are not shown yet', { error: messageOf(error) }),
+    failed: (error) => log.debug('the drivers of this node are not shown yet', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'csi-drivers',

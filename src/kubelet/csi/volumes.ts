@@ -4,8 +4,8 @@
  */
 import { csiVolumeInUseName, isSinglePodCapability } from '#src/api/csi-volumes.ts';
 import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import { createSequences } from '#src/base/in-sequence.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { createKeyedSerializer } from '#src/base/in-sequence.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -86,7 +86,7 @@ export function createCsiVolumes(options: {
   /**
    * Operations on one volume run in sequence, so that the last departing Pod does not unstage it under an arriving one.
    */
-  const sequences = createSequences();
+  const sequences = createKeyedSerializer();
   /** The volumes staged by this process. What an earlier process staged may have been lost in a reboot. */
   const staged = new Set<string>();
   const recovered = Promise.withResolvers<void>();
@@ -178,7 +178,7 @@ export function createCsiVolumes(options: {
       try {
         for (const note of (await folder.notes()) as MountNote[]) if ('handle' in note) notes.set(idOf(note), note);
       } catch (error) {
-        log.error('what was mounted before is not known', { error: messageOf(error) }, MOUNTS_UNKNOWN);
+        log.error('what was mounted before is not known', { error: errorMessageOf(error) }, MOUNTS_UNKNOWN);
       }
       isRecovered = true;
       recovered.resolve();

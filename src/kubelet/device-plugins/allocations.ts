@@ -6,7 +6,7 @@ import type { Container } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
 import { Fault } from '#src/base/fault.ts';
-import { createSequences } from '#src/base/in-sequence.ts';
+import { createKeyedSerializer } from '#src/base/in-sequence.ts';
 import type { PluginFolder, PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
 import type { ContainerMount, ContainerSpec } from '#src/base/ports/runtime.ts';
 import { DEVICE_PLUGIN, type PluginRegistry, type Resource } from './registry.ts';
@@ -66,7 +66,7 @@ export function createAllocations(options: {
     for (const one of before) all.set(idOf(one), one);
   });
   /** Runs one allocation at a time for each resource: two Pods must not get the same device. */
-  const inSequence = createSequences();
+  const inSequence = createKeyedSerializer();
 
   const ask = async (plugin: PluginInfo, method: string, request: object): Promise<{ containerResponses: object[] }> =>
     (await plugins.call(plugin, `${DEVICE_PLUGIN}/${method}`, request, CALL_MS)) as { containerResponses: object[] };

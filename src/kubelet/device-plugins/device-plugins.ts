@@ -5,7 +5,7 @@
  * Read next: registry.ts.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Plugins } from '#src/base/ports/plugins.ts';
@@ -59,7 +59,9 @@ export function createDevicePlugins(options: {
         noted.add(name);
         folder
           .save(noteOf(name), { pluginResource: name })
-          .catch((error: unknown) => log.warn('a resource is not noted', { resource: name, error: messageOf(error) }));
+          .catch((error: unknown) =>
+            log.warn('a resource is not noted', { resource: name, error: errorMessageOf(error) }),
+          );
       }
       options.changed();
     },
@@ -76,7 +78,7 @@ export function createDevicePlugins(options: {
     try {
       notes = (await folder.notes()) as object[];
     } catch (error) {
-      log.error('who has which devices is not known', { error: messageOf(error) }, ALLOCATIONS_UNKNOWN);
+      log.error('who has which devices is not known', { error: errorMessageOf(error) }, ALLOCATIONS_UNKNOWN);
     }
     const names = notes.flatMap((note) => ('pluginResource' in note ? String(note.pluginResource) : []));
     for (const name of names) noted.add(name);

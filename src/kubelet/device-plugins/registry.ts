@@ -5,7 +5,7 @@
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const REFUSED: ExpiringProblemKind = {
@@ -116,7 +116,10 @@ export function createPluginRegistry(options: {
       },
       ended(why) {
         if (resources.get(name) !== resource || resource.plugin === undefined) return;
-        log.warn('a plug-in of devices is gone; its devices wait for it', { resource: name, error: messageOf(why) });
+        log.warn('a plug-in of devices is gone; its devices wait for it', {
+          resource: name,
+          error: errorMessageOf(why),
+        });
         leave(resource);
       },
     });

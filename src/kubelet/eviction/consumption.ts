@@ -1,5 +1,5 @@
 /** Measures how much a Pod uses of a resource that is low on its machine. */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
@@ -41,7 +41,7 @@ export async function consumptionOf(
     if (shortage === 'disk' || shortage === 'imageDisk')
       return { worker, pod, used: await diskBytesOf(worker, shortage, now, meters), requested, message: '' };
   } catch (error) {
-    meters.log.debug('a pod cannot be measured', { pod: pod.metadata.name, error: messageOf(error) });
+    meters.log.debug('a pod cannot be measured', { pod: pod.metadata.name, error: errorMessageOf(error) });
   }
   return { worker, pod, used: 0, requested, message: '' };
 }

@@ -3,7 +3,7 @@
  * in Kubernetes' order. The node's conditions show the pressure, and the leader taints the node accordingly.
  */
 import type { NodeCondition } from '#src/api/objects/node.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -153,7 +153,7 @@ export function createEvictor(options: {
     clock,
     look: () => room && look(room),
     pauseMs: CHECK_MS,
-    failed: (error) => log.debug('this machine cannot be measured', { error: messageOf(error) }),
+    failed: (error) => log.debug('this machine cannot be measured', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'eviction',
@@ -178,7 +178,7 @@ async function removeImages(measure: () => Promise<HostRoom>, runtime: Runtime, 
   for (let removed = 0; isDiskNarrow(now, removed === 0 ? 'high' : 'low') && removed < IMAGES_MAX; removed += 1) {
     const image = await runtime.removeUnusedImage().catch((error: unknown) => {
       // This also fails on a disk that cannot be written to, and the node then has to evict Pods.
-      log.warn('an image that no container uses cannot be removed', { error: messageOf(error) }, IMAGE_STAYS);
+      log.warn('an image that no container uses cannot be removed', { error: errorMessageOf(error) }, IMAGE_STAYS);
       return undefined;
     });
     if (image === undefined) break;

@@ -2,13 +2,13 @@
  * The nodes of one machine come under pressure together. They agree on a single Pod of the machine to evict, whereas
  * each on its own would evict one of its Pods.
  */
-import { askEach } from '#src/base/ask-each.ts';
+import { fanOut } from '#src/base/ask-each.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import { isFlag, isOneOf, isShaped, isText, misfit } from '#src/base/shape.ts';
+import { findInvalidField, isFlag, isText, matchesShape, oneOfCheck } from '#src/base/shape.ts';
 import { compareRanks, type Rank, type Shortage, SHORTAGES } from './pressure.ts';
 
 const METHOD = 'kubelet.shortage';
-const QUESTION = { bootId: isText(256), shortage: isOneOf(...SHORTAGES) };
+const QUESTION = { bootId: isText(256), shortage: oneOfCheck(...SHORTAGES) };
 const ANSWER_MS = 2000;
 /**
  * The number of checks after which a node stops waiting for another node that should have evicted a Pod but did not.
@@ -20,8 +20,8 @@ const YIELDS_MAX = 2;
  */
 const WAITS_MAX = 6;
 const isNumber = (value: unknown): boolean => typeof value === 'number';
-const isRank = isShaped({ isOver: isFlag, priority: isNumber, excess: isNumber });
-const isBid = isShaped({ rank: (value) => value === null || isRank(value), hasEvicted: isFlag });
+const isRank = matchesShape({ isOver: isFlag, priority: isNumber, excess: isNumber });
+const isBid = matchesShape({ rank: (value) => value === null || isRank(value), hasEvicted: isFlag });
 
 /** A node's response about a shortage that it also sees. */
 export interface Bid {
@@ -47,7 +47,7 @@ export function createMachineMates(options: {
   let waits = 0;
 
   peers.onRequest(METHOD, async (_from, payload) => {
-    if (misfit(payload, QUESTION) !== undefined) return null;
+    if (findInvalidField(payload, QUESTION) !== undefined) return null;
     const asked = payload as { bootId: string; shortage: Shortage };
     return asked.bootId === bootId ? ((await bid(asked.shortage)) ?? null) : null;
   });
@@ -57,7 +57,7 @@ export function createMachineMates(options: {
       if (bootId === '') return true;
       const others = peers.states().filter(({ name, connected }) => connected && name !== peers.self);
       // Nodes that do not respond are ignored; they are unreachable, or run a release that does not know this request.
-      const { answers } = await askEach(
+      const { answers } = await fanOut(
         others.map(({ name }) => name),
         (name) => peers.request(name, METHOD, { bootId, shortage }, { timeoutMs: ANSWER_MS }),
       );

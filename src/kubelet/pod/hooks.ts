@@ -2,13 +2,13 @@
 import type { LifecycleHandler } from '#src/api/objects/container.ts';
 import { Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
-import type { ContainerState } from '#src/base/ports/runtime.ts';
+import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import type { KubeletParts } from '../parts.ts';
 import { httpTargetOf } from '../spec/resolve.ts';
 import { runCommand } from './run-command.ts';
 
 interface HookOptions {
-  container: ContainerState;
+  container: RuntimeContainerState;
   podIp: string;
   /** The timeout of the hook. */
   limitMs: number;

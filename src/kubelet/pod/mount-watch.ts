@@ -3,7 +3,7 @@
  * of a container and while it runs, because a container keeps the file system that it started with, even if that has
  * failed and the volume was mounted again.
  */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { KubeletParts } from '../parts.ts';
 import type { PodSandbox } from './pod-sandbox.ts';
@@ -68,7 +68,7 @@ export class MountWatch {
       try {
         found.set(name, await csi.confirm(path));
       } catch (error) {
-        throw new Fault('KUBELET_VOLUME', `volume "${name}" cannot be used: ${messageOf(error)}`, 'later', error);
+        throw new Fault('KUBELET_VOLUME', `volume "${name}" cannot be used: ${errorMessageOf(error)}`, 'later', error);
       }
     this.#watch(tracked, found);
   }

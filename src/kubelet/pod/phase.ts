@@ -6,14 +6,14 @@ import { isSuccessfulExit, type StopCause } from '#actors/container/outcome.ts';
 import { STOPPED_POD_STATES } from '#actors/pod/pod.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
-import type { ContainerState } from '#src/base/ports/runtime.ts';
+import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
 
 interface ContainerFacts {
   isInit: boolean;
   isEphemeral: boolean;
   stopCause: StopCause | undefined;
-  current: ContainerState | undefined;
-  previous: ContainerState | undefined;
+  current: RuntimeContainerState | undefined;
+  previous: RuntimeContainerState | undefined;
 }
 
 interface PodFacts {

@@ -5,8 +5,8 @@
 import type { ContainerIntent } from '#actors/container/container.ts';
 import { formatGoDuration } from '#src/api/human-duration.ts';
 import type { Container, EphemeralContainer } from '#src/api/objects/container.ts';
-import type { ContainerState } from '#src/base/ports/runtime.ts';
-import { messageOf } from '#src/base/fault.ts';
+import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { RuntimeView } from '../runtime-view.ts';
 import { resolveContainer } from '../spec/resolve.ts';
 import { isItsTurn } from './container-order.ts';
@@ -211,7 +211,7 @@ export class PodContainers {
   }
 
   /** Records a new attempt that the runtime has created. */
-  #take(tracked: Tracked, state: ContainerState): void {
+  #take(tracked: Tracked, state: RuntimeContainerState): void {
     if (tracked.current?.state === 'exited') tracked.previous = tracked.current;
     tracked.current = state;
     tracked.knownAtMs = this.#kubelet.clock.monotonicMs();
@@ -220,7 +220,7 @@ export class PodContainers {
   }
 
   /** Runs a started container's postStart hook, and then starts its probes. A failed hook stops the container. */
-  async #begin(tracked: Tracked, current: ContainerState): Promise<void> {
+  async #begin(tracked: Tracked, current: RuntimeContainerState): Promise<void> {
     const isThis = (): boolean =>
       !this.#pod.closed && tracked.current?.id === current.id && tracked.state.value === 'running';
     const hook = tracked.spec.lifecycle?.postStart;
@@ -231,7 +231,7 @@ export class PodContainers {
         const options = { container: current, podIp, limitMs: POST_START_MS_MAX };
         await runHook(this.#kubelet, hook, options);
       } catch (error) {
-        failure = messageOf(error);
+        failure = errorMessageOf(error);
       }
       tracked.isPastHook = true;
       if (!isThis()) return;
@@ -256,7 +256,7 @@ export class PodContainers {
     return target?.state === 'running' ? target.id : undefined;
   }
 
-  #probe(tracked: Tracked, current: ContainerState): void {
+  #probe(tracked: Tracked, current: RuntimeContainerState): void {
     tracked.prober?.stop();
     const { clock, runtime, prober } = this.#kubelet;
     tracked.prober = startProbes({
@@ -324,12 +324,12 @@ export class PodContainers {
     });
   }
 
-  exited(tracked: Tracked, state: ContainerState): void {
+  exited(tracked: Tracked, state: RuntimeContainerState): void {
     tracked.current = state;
     this.#ended(tracked, state);
   }
 
-  #ended(tracked: Tracked, state: ContainerState, why?: { reason: string; message: string }): void {
+  #ended(tracked: Tracked, state: RuntimeContainerState, why?: { reason: string; message: string }): void {
     tracked.prober?.stop();
     tracked.stop?.cancel();
     tracked.stop = undefined;

@@ -3,7 +3,7 @@ import { ipv6AddressFor } from '#src/api/second-family.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { SandboxState } from '#src/base/ports/runtime.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { NO_DEVICES, type PodDevices } from '../devices.ts';
 import type { KubeletParts } from '../parts.ts';
 import { lostSandboxes, type RuntimeView } from '../runtime-view.ts';
@@ -134,7 +134,7 @@ export class PodSandbox {
           'an adopted pod is incomplete; it keeps running as it is',
           {
             pod: this.#pod.pod.metadata.name,
-            error: messageOf(error),
+            error: errorMessageOf(error),
           },
           NOT_ADOPTED,
         );
@@ -210,7 +210,7 @@ export class PodSandbox {
         try {
           if (['initializing', 'running'].includes(this.#pod.phase)) await this.#mountEach({ anew: false });
         } catch (error) {
-          log.debug('volumes are not refreshed', { pod: this.#pod.pod.metadata.name, error: messageOf(error) });
+          log.debug('volumes are not refreshed', { pod: this.#pod.pod.metadata.name, error: errorMessageOf(error) });
         }
         if (!this.#pod.closed) this.refreshVolumes();
       }),
@@ -257,14 +257,14 @@ export class PodSandbox {
       if (this.#pod.closed) return false;
       if (isFault(error, 'KUBELET_SYSCTL')) {
         addresses.release(this.#pod.uid);
-        this.#pod.ending.reject('SysctlForbidden', messageOf(error));
+        this.#pod.ending.reject('SysctlForbidden', errorMessageOf(error));
         return false;
       }
       this.#pod.reports.event('Warning', ...failureOf(error));
       this.#kubelet.log.warn('a pod cannot be prepared', {
         pod: pod.metadata.name,
         node: config.nodeName,
-        error: messageOf(error),
+        error: errorMessageOf(error),
       });
       if (this.#state) await runtime.removeSandbox(this.#state.id).catch(() => undefined); // The next sweep for orphans retries the removal.
       this.#state = undefined;
@@ -316,7 +316,7 @@ export class PodSandbox {
         } catch (error) {
           log.debug('an adopted pod is not connected yet', {
             pod: this.#pod.pod.metadata.name,
-            error: messageOf(error),
+            error: errorMessageOf(error),
           });
           this.#connectLater(endMs);
         }
@@ -347,7 +347,7 @@ export class PodSandbox {
       for (const { id } of old)
         await runtime
           .removeSandbox(id)
-          .catch((error: unknown) => log.warn('a lost sandbox stays', { sandbox: id, error: messageOf(error) }));
+          .catch((error: unknown) => log.warn('a lost sandbox stays', { sandbox: id, error: errorMessageOf(error) }));
       await this.#endEarlier().catch(() => undefined); // The next try reports the error before it creates another sandbox.
     };
   }
@@ -376,7 +376,7 @@ export class PodSandbox {
     this.#retiredAtMs = clock.monotonicMs();
     this.#state = { ...sandbox, state: 'notReady' };
     const warn = (message: string, error: unknown): void =>
-      log.warn(message, { pod: this.#pod.pod.metadata.name, error: messageOf(error) });
+      log.warn(message, { pod: this.#pod.pod.metadata.name, error: errorMessageOf(error) });
     if (isFirst && sandbox.ip !== undefined) await pause(clock, LAST_SENT_MS);
     // The Pod was cleaned up in the meantime, or is left to the node's next process.
     if (this.#pod.closed) return;
@@ -415,8 +415,8 @@ export class PodSandbox {
 
 /** The reason and message of the Event for a failure, in Kubernetes' wording. */
 function failureOf(error: unknown): [reason: string, message: string] {
-  if (isFault(error, 'KUBELET_VOLUME')) return ['FailedMount', messageOf(error)];
+  if (isFault(error, 'KUBELET_VOLUME')) return ['FailedMount', errorMessageOf(error)];
   if (isFault(error, 'KUBELET_DEVICES'))
-    return ['FailedPrepareDynamicResources', `Failed to prepare dynamic resources: ${messageOf(error)}`];
-  return ['FailedCreatePodSandBox', `Failed to create pod sandbox: ${messageOf(error)}`];
+    return ['FailedPrepareDynamicResources', `Failed to prepare dynamic resources: ${errorMessageOf(error)}`];
+  return ['FailedCreatePodSandBox', `Failed to create pod sandbox: ${errorMessageOf(error)}`];
 }

@@ -2,7 +2,7 @@
  * Tracks the asynchronous work for one Pod. A clean-up waits for what is still being created, because it would
  * otherwise leave that behind.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
@@ -45,7 +45,7 @@ export class PodTasks {
     try {
       await work();
     } catch (error) {
-      this.#log.error('a pod intent failed', { pod: this.#podName, error: messageOf(error) }, STEP_FAILS);
+      this.#log.error('a pod intent failed', { pod: this.#podName, error: errorMessageOf(error) }, STEP_FAILS);
     }
   }
 }

@@ -19,7 +19,7 @@ import type { MachineState } from '#actors/container/stepper.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { RuntimeView } from '../runtime-view.ts';
 import { nextSteps } from './container-order.ts';
 import { type Deadline, DEADLINE_EXCEEDED, watchDeadline } from './deadline.ts';
@@ -410,10 +410,14 @@ export class PodWorker implements PodSide {
       const pod = this.#pod.metadata.name;
       this.#kubelet.log.warn(
         'a pod could not be cleaned up; trying again',
-        { pod, error: messageOf(error) },
+        { pod, error: errorMessageOf(error) },
         NOT_CLEANED,
       );
-      this.reports.event('Warning', 'FailedCleanUp', `Failed to remove the Pod from its node: ${messageOf(error)}`);
+      this.reports.event(
+        'Warning',
+        'FailedCleanUp',
+        `Failed to remove the Pod from its node: ${errorMessageOf(error)}`,
+      );
       this.dispatch({ type: 'FAILED' });
     }
   }

@@ -3,7 +3,7 @@ import type { Probe } from '#src/api/objects/container.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Prober } from '#src/base/ports/prober.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { httpTargetOf, portNumberOf, type ResolvedContainer } from '../spec/resolve.ts';
 import { runCommand } from './run-command.ts';
 
@@ -131,7 +131,7 @@ export function startProbes(options: Options): ContainerProbes {
         warning = await once(options, probe);
       } catch (error) {
         const isAway = await isEngineAway(options, error);
-        failure = { message: messageOf(error), isAway, counts: !isAway && !isImpossible(error) };
+        failure = { message: errorMessageOf(error), isAway, counts: !isAway && !isImpossible(error) };
       }
       if (stopped || (ending && kind !== 'readiness')) return;
       const result = failure === undefined ? 'successful' : failure.counts ? 'failed' : 'unknown';

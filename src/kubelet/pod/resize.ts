@@ -4,7 +4,7 @@
  */
 import { stateText } from '#src/base/state-texts.ts';
 import { isSemanticallyEqual, withImpliedValues } from '#src/api/always-written.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Claimed, KubeletParts } from '../parts.ts';
 import { resourcesOf } from '../spec/environment.ts';
 import { claimedBy, refusalOf, sumOf } from './claimed-resources.ts';
@@ -94,7 +94,7 @@ export class PodResize {
         this.#pod.reports.event('Normal', 'ResizeCompleted', `Resized container ${spec.name}`, tracked);
       } catch (error) {
         // The next check retries, since the memory that is to be taken away may be in use only for the moment.
-        this.#errors.set(spec.name, messageOf(error));
+        this.#errors.set(spec.name, errorMessageOf(error));
       } finally {
         this.#applying.delete(current.id);
       }

@@ -3,7 +3,7 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { formatBinaryQuantity, parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -96,7 +96,7 @@ export function watchSizeLimits(options: {
       const excess = await check();
       if (excess !== undefined && !stopped) options.evict(excess);
     },
-    failed: (error) => log.debug('what a pod has on disk cannot be measured', { error: messageOf(error) }),
+    failed: (error) => log.debug('what a pod has on disk cannot be measured', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'eviction',

@@ -1,8 +1,8 @@
 /** Starts a container: pull, create, start, each reported in Kubernetes' wording. */
 import { formatGoDuration } from '#src/api/human-duration.ts';
 import type { Container } from '#src/api/objects/container.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
-import type { ContainerState } from '#src/base/ports/runtime.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import { wrongImageName } from '../image-name.ts';
 import type { KubeletParts } from '../parts.ts';
 import { getImage } from '../pull.ts';
@@ -18,8 +18,8 @@ interface RunOptions extends SpecSources {
   dismissed: Promise<undefined>;
   event: Note;
   /** An attempt that is no longer needed. The most recent attempt is kept for `logs --previous`. */
-  superseded: ContainerState | undefined;
-  replaced: ContainerState | undefined;
+  superseded: RuntimeContainerState | undefined;
+  replaced: RuntimeContainerState | undefined;
   /** The id of a container from an earlier failed try, which may be running by now. */
   leftover: string | undefined;
   /** Connects the Pod's network, for a container that owns the network namespace. */
@@ -33,12 +33,12 @@ interface RunOptions extends SpecSources {
  * must remove it first.
  */
 export type RunResult = { leftover?: string | undefined } & (
-  | { ok: true; state: ContainerState }
+  | { ok: true; state: RuntimeContainerState }
   /**
    * The start failed. `ended` is set if the container was created but its command could not be started, which counts as
    * an exit of the container.
    */
-  | { ok: false; reason: string; message: string; ended?: ContainerState }
+  | { ok: false; reason: string; message: string; ended?: RuntimeContainerState }
 );
 
 /**
@@ -134,7 +134,11 @@ export async function runContainer(kubelet: KubeletParts, options: RunOptions): 
  * The exited state of a container whose command could not be started. Retrying the same command would change nothing,
  * so the engine's record counts as the end of this attempt.
  */
-async function endedAtStart(kubelet: KubeletParts, id: string, error: unknown): Promise<ContainerState | undefined> {
+async function endedAtStart(
+  kubelet: KubeletParts,
+  id: string,
+  error: unknown,
+): Promise<RuntimeContainerState | undefined> {
   if (!isFault(error, 'RUNTIME_START_FAILED') || error.retry !== 'never') return undefined;
   const state = await kubelet.runtime.inspectContainer(id).catch(() => undefined); // A container that was removed in the meantime counts as never created.
   return state?.state === 'exited' ? state : undefined;
@@ -155,7 +159,7 @@ function failure(
   error: unknown,
 ): RunResult & { ok: false } {
   const { spec, event, wasPulling } = options;
-  const message = messageOf(error);
+  const message = errorMessageOf(error);
   const image = spec.image ?? '';
   // The engine is down, and no registry has failed, so this is not reported as a pull error, whose back-off would last
   // minutes.

@@ -14,7 +14,7 @@ import type {
 } from '#src/api/objects/pod.ts';
 import { qosClassOf } from '#src/api/pod-qos.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
-import type { ContainerState } from '#src/base/ports/runtime.ts';
+import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import { phaseOf } from './phase.ts';
 
 const POD_MESSAGE_BYTES_MAX = 12 * 1024;
@@ -31,8 +31,8 @@ export interface ContainerView {
   stopCause: StopCause | undefined;
   reason: string;
   message: string;
-  current: ContainerState | undefined;
-  previous: ContainerState | undefined;
+  current: RuntimeContainerState | undefined;
+  previous: RuntimeContainerState | undefined;
   /** The resources that the container runs with. */
   resources: ResourceRequirements | undefined;
   started: boolean;
@@ -69,7 +69,7 @@ export interface PodView {
   nowMs: number;
 }
 
-function terminated(state: ContainerState): ApiContainerState {
+function terminated(state: RuntimeContainerState): ApiContainerState {
   return {
     terminated: {
       exitCode: state.exitCode ?? 0,

@@ -3,10 +3,10 @@
  * SIGKILL when the grace period is over. The runtime reports the exit.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import type { ContainerState } from '#src/base/ports/runtime.ts';
+import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import type { KubeletParts } from '../parts.ts';
 import type { ResolvedContainer } from '../spec/resolve.ts';
 import { runHook } from './hooks.ts';
@@ -28,7 +28,7 @@ const AGAIN_MS = 2000;
 
 interface StopOptions {
   spec: ResolvedContainer;
-  container: ContainerState;
+  container: RuntimeContainerState;
   /** Resolves once the cause of the stop is saved, so that it survives a restart of the node. */
   causeSaved: Promise<void>;
   graceMs: number;
@@ -130,7 +130,7 @@ export class Stop {
       try {
         await runHook(this.#kubelet, hook, { container, podIp, limitMs });
       } catch (error) {
-        event('Warning', 'FailedPreStopHook', `PreStopHook failed: ${messageOf(error)}`);
+        event('Warning', 'FailedPreStopHook', `PreStopHook failed: ${errorMessageOf(error)}`);
       }
     }
     if (this.#state !== 'preStop') return;
@@ -176,7 +176,7 @@ export class Stop {
           {
             container: container.id,
             signal,
-            error: messageOf(error),
+            error: errorMessageOf(error),
           },
           NOT_STOPPED,
         );

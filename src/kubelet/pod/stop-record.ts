@@ -4,7 +4,7 @@
  * finished, or run an evicted Pod again.
  */
 import { isStopCause, type StopCause } from '#actors/container/outcome.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { KubeletParts } from '../parts.ts';
 import type { Ending } from './status.ts';
@@ -72,7 +72,7 @@ export class StopRecord {
     this.#saved = this.#saved
       .then(() => volumes.saveNote(this.#podUid, JSON.stringify(this.#stops)))
       .catch((error: unknown) =>
-        log.warn('failed to save the cause of a stop', { pod: this.#podUid, error: messageOf(error) }, NOT_SAVED),
+        log.warn('failed to save the cause of a stop', { pod: this.#podUid, error: errorMessageOf(error) }, NOT_SAVED),
       );
   }
 }

@@ -10,7 +10,7 @@ import type { Container, ResourceRequirements } from '#src/api/objects/container
 import type { ContainerStateTerminated, ContainerStatus, Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
-import type { ContainerState } from '#src/base/ports/runtime.ts';
+import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import type { RuntimeView } from '../runtime-view.ts';
 import { resolveContainer, type ResolvedContainer } from '../spec/resolve.ts';
 import type { ContainerProbes } from './probes.ts';
@@ -28,8 +28,8 @@ export interface Tracked {
    */
   isEphemeral: boolean;
   state: MachineState<ContainerContext>;
-  current: ContainerState | undefined;
-  previous: ContainerState | undefined;
+  current: RuntimeContainerState | undefined;
+  previous: RuntimeContainerState | undefined;
   /** The resources from the container's spec that the node has granted. */
   allocated: ResourceRequirements;
   /** The resources that the current attempt runs with. */
@@ -169,7 +169,7 @@ function isPassed({ name }: Container, { pod, sandboxId, seen }: TrackedFrom): b
  * Returns true if the status in the API describes this very process. The container may have been restarted in the
  * meantime.
  */
-function isTheSameRun(stored: ContainerStatus | undefined, current: ContainerState | undefined): boolean {
+function isTheSameRun(stored: ContainerStatus | undefined, current: RuntimeContainerState | undefined): boolean {
   const since = stored?.state?.running?.startedAt;
   if (current?.state !== 'running' || since === undefined || !stored?.containerID?.endsWith(`://${current.id}`))
     return false;
@@ -190,7 +190,7 @@ function endOf({ state, containerID }: ContainerStatus): ContainerStateTerminate
 }
 
 /** The state, according to the API status, of a container that the engine no longer has. */
-function rememberedOf(stored: ContainerStatus | undefined, sandboxId = ''): ContainerState | undefined {
+function rememberedOf(stored: ContainerStatus | undefined, sandboxId = ''): RuntimeContainerState | undefined {
   const over = stored && endOf(stored);
   if (!stored || !over?.containerID) return undefined;
   const finishedAtMs = Date.parse(over.finishedAt ?? over.startedAt ?? '') || 0;
@@ -310,7 +310,7 @@ export function viewOf(tracked: Tracked): ContainerView {
   };
 }
 
-function observationOf(state: ContainerState | undefined): ContainerObservation {
+function observationOf(state: RuntimeContainerState | undefined): ContainerObservation {
   if (!state) return { state: 'absent' };
   const common = { attempt: state.attempt, startedAtMs: state.startedAtMs };
   if (state.state === 'exited')

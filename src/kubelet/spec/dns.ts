@@ -2,7 +2,7 @@
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { CLUSTER_DOMAIN, isClusterDns, isDnsServedByNodes } from '#src/api/well-known.ts';
-import type { DnsServers, DnsSpec } from '#src/base/ports/runtime.ts';
+import type { DnsSpec, ResolverSettings } from '#src/base/ports/runtime.ts';
 
 function clusterServer(services: readonly Service[], answersNames: boolean, address?: string): string | undefined {
   const found = services.find(isClusterDns);
@@ -14,7 +14,7 @@ function clusterServer(services: readonly Service[], answersNames: boolean, addr
   return ip === undefined || ip === 'None' || ip === '' ? undefined : ip;
 }
 
-function configured({ spec }: Pod): DnsServers | undefined {
+function configured({ spec }: Pod): ResolverSettings | undefined {
   const config = spec?.dnsConfig;
   if (!config) return undefined;
   return {

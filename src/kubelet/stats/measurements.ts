@@ -1,12 +1,12 @@
 /** The measurements of a node, before they are formatted. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { UsageReport } from '#src/api/usage.ts';
-import type { ContainerState, ContainerUsage, InterfaceTraffic } from '#src/base/ports/runtime.ts';
+import type { ContainerUsage, InterfaceTraffic, RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import type { HostRoom, PodDisk } from './disk-meter.ts';
 import type { OwnUsage } from './usage.ts';
 
 export interface ContainerStats {
-  state: ContainerState;
+  state: RuntimeContainerState;
   usage: ContainerUsage;
 }
 

@@ -3,12 +3,12 @@
  * on request. The first request, or a request after a long idle period, waits for two samples.
  */
 import type { CpuMemoryUsage, UsageReport } from '#src/api/usage.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import type { ContainerState, ContainerUsage, Runtime } from '#src/base/ports/runtime.ts';
+import type { ContainerUsage, Runtime, RuntimeContainerState } from '#src/base/ports/runtime.ts';
 
 /** The resources that the machine, or this program's share of it, has used. */
 export interface OwnUsage {
@@ -29,7 +29,7 @@ export interface Sample {
   monotonicMs: number;
   wallMs: number;
   own: OwnUsage | undefined;
-  containers: (ContainerState & { used: ContainerUsage })[];
+  containers: (RuntimeContainerState & { used: ContainerUsage })[];
 }
 
 export interface UsageMeter {
@@ -52,7 +52,7 @@ export function createUsageMeter(options: {
   async function sample(): Promise<Sample> {
     const containers = await measureContainers().catch((error: unknown) => {
       // The node can still be measured without its containers.
-      options.log.debug('containers cannot be measured', { error: messageOf(error) });
+      options.log.debug('containers cannot be measured', { error: errorMessageOf(error) });
       return [];
     });
     return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs(), own: options.own?.(), containers };

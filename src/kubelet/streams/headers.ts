@@ -1,6 +1,15 @@
 /** Validates the headers of streams to this node's containers. Faults: KUBELET_HEADER. */
 import { Fault } from '#src/base/fault.ts';
-import { isCount, isFlag, isListOf, isOneOf, isText, misfit, optional, type Shape } from '#src/base/shape.ts';
+import {
+  type FieldChecks,
+  findInvalidField,
+  isFlag,
+  isListOf,
+  isNonNegativeInteger,
+  isText,
+  oneOfCheck,
+  optionalCheck,
+} from '#src/base/shape.ts';
 
 export interface LogHeader {
   namespace: string;
@@ -50,18 +59,18 @@ const WORDS_MAX = 65_536;
 const WORD_MAX = 1024 * 1024;
 const SIDE_MAX = 65_535;
 
-const SHAPES: Readonly<Record<keyof Headers, Shape>> = {
+const SHAPES: Readonly<Record<keyof Headers, FieldChecks>> = {
   logs: {
     ...PLACE,
     container: NAME,
-    previous: optional(isFlag),
-    follow: optional(isFlag),
-    timestamps: optional(isFlag),
-    tailLines: optional(isCount),
-    sinceSeconds: optional(isCount),
-    sinceTime: optional((time) => typeof time === 'string' && !Number.isNaN(Date.parse(time))),
-    limitBytes: optional(isCount),
-    stream: optional(isOneOf('stdout', 'stderr')),
+    previous: optionalCheck(isFlag),
+    follow: optionalCheck(isFlag),
+    timestamps: optionalCheck(isFlag),
+    tailLines: optionalCheck(isNonNegativeInteger),
+    sinceSeconds: optionalCheck(isNonNegativeInteger),
+    sinceTime: optionalCheck((time) => typeof time === 'string' && !Number.isNaN(Date.parse(time))),
+    limitBytes: optionalCheck(isNonNegativeInteger),
+    stream: optionalCheck(oneOfCheck('stdout', 'stderr')),
   },
   exec: {
     ...PLACE,
@@ -71,11 +80,11 @@ const SHAPES: Readonly<Record<keyof Headers, Shape>> = {
     stdin: isFlag,
     tty: isFlag,
   },
-  dial: { ...PLACE, uid: NAME, port: (port) => typeof port === 'number', tls: optional(isFlag) },
+  dial: { ...PLACE, uid: NAME, port: (port) => typeof port === 'number', tls: optionalCheck(isFlag) },
 };
 
 export function checkedHeader<T extends keyof Headers>(method: T, header: unknown): Headers[T] {
-  const field = misfit(header, SHAPES[method]);
+  const field = findInvalidField(header, SHAPES[method]);
   if (field === undefined) return header as Headers[T];
   const why = `a stream of ${method} begins with a header whose field '${field}' is missing or not what it must be`;
   throw new Fault('KUBELET_HEADER', why, 'never');
@@ -83,6 +92,6 @@ export function checkedHeader<T extends keyof Headers>(method: T, header: unknow
 
 /** Returns true if the value is a terminal size in the format that kubectl sends. */
 export function isSize(value: unknown): value is { Width?: number; Height?: number } {
-  const side = optional((length) => isCount(length) && (length as number) <= SIDE_MAX);
-  return misfit(value, { Width: side, Height: side }) === undefined;
+  const side = optionalCheck((length) => isNonNegativeInteger(length) && (length as number) <= SIDE_MAX);
+  return findInvalidField(value, { Width: side, Height: side }) === undefined;
 }

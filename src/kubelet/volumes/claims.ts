@@ -22,7 +22,7 @@ import {
   LOCAL_PATH_USED_MARKER,
   PV_PROTECTION_FINALIZER,
 } from '#src/api/volume-binding.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -120,7 +120,7 @@ export async function openClaim(
   } catch (error) {
     if (!isFault(error, 'RUNTIME_VOLUME_LOST')) throw error;
     return refuse(
-      `the data of persistentvolumeclaim "${name}" is not on the node ${nodeName} any more: ${messageOf(error)}. ` +
+      `the data of persistentvolumeclaim "${name}" is not on the node ${nodeName} any more: ${errorMessageOf(error)}. ` +
         'Restore this directory, or delete the claim and its Pod to start empty',
     );
   }
@@ -251,7 +251,7 @@ export function createVolumeRemover(options: {
       const body = { metadata: { uid, '$deleteFromPrimitiveList/finalizers': [LOCAL_PATH_FINALIZER] } };
       await client.patch(PERSISTENT_VOLUMES, name, { type: 'strategic', body });
     } catch (error) {
-      log.warn('failed to remove a volume; retrying', { volume: name, error: messageOf(error) }, NOT_REMOVED);
+      log.warn('failed to remove a volume; retrying', { volume: name, error: errorMessageOf(error) }, NOT_REMOVED);
       timer?.cancel();
       timer = clock.after(REMOVE_RETRY_MS, look);
     } finally {

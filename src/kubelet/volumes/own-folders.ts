@@ -3,7 +3,7 @@
  * set. A Pod that mounts such a folder as a hostPath gets the folder of its node, and a Pod that mounts a parent folder
  * gets the node's folder mounted over the machine's.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { ContainerMount } from '#src/base/ports/runtime.ts';
@@ -51,7 +51,7 @@ export function createOwnFolders(options: {
       return true;
     } catch (error) {
       if (!reported.has(path))
-        log.warn(`Pods do not see the files of this node at ${path}`, { error: messageOf(error) }, NOT_SHOWN);
+        log.warn(`Pods do not see the files of this node at ${path}`, { error: errorMessageOf(error) }, NOT_SHOWN);
       reported.add(path);
       return false;
     }

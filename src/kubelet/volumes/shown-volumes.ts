@@ -6,8 +6,8 @@
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Volume } from '#src/api/objects/volume.ts';
 import { claimNameOf, LOCAL_PATH_DRIVER } from '#src/api/volume-binding.ts';
-import { messageOf } from '#src/base/fault.ts';
-import { createSequences } from '#src/base/in-sequence.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import { createKeyedSerializer } from '#src/base/in-sequence.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';
 import { createSweeper } from '../devices.ts';
@@ -54,7 +54,7 @@ export function createShownVolumes(options: {
   references: (namespace: string) => ClaimReferences;
 }): ShownVolumes {
   const { folder, log, pods, references } = options;
-  const inSequence = createSequences();
+  const inSequence = createKeyedSerializer();
   /**
    * The Pods whose volumes are mounted, keyed by uid, so that their volumes can be exposed to an agent that starts
    * later.
@@ -101,7 +101,7 @@ export function createShownVolumes(options: {
       });
     } catch (error) {
       if (!hasReported)
-        log.warn('backup agents do not find the volumes of Pods', { error: messageOf(error) }, NOT_SHOWN);
+        log.warn('backup agents do not find the volumes of Pods', { error: errorMessageOf(error) }, NOT_SHOWN);
       hasReported = true;
     }
   };
@@ -135,7 +135,7 @@ export function createShownVolumes(options: {
     sweep(podUids) {
       known()
         .then((all) => sweep(new Set([...all.values()].map((one) => one.shownPodUid)).difference(podUids)))
-        .catch((error: unknown) => log.warn('volumes that are shown are not known', { error: messageOf(error) }));
+        .catch((error: unknown) => log.warn('volumes that are shown are not known', { error: errorMessageOf(error) }));
     },
   };
 }

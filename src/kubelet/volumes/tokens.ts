@@ -4,7 +4,7 @@
  */
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ServiceAccountTokenProjection } from '#src/api/objects/volume.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
 import { CLOCK_SKEW_MS, isInFuture } from '#src/base/stored-time.ts';
@@ -89,7 +89,7 @@ export function createPodTokens(host: {
         return fresh.token;
       } catch (error) {
         if (known === undefined || nowMs >= known.endsAtMs) throw error;
-        host.onFailure(messageOf(error));
+        host.onFailure(errorMessageOf(error));
         return known.token;
       }
     },

@@ -8,7 +8,7 @@ import type {
   Volume,
 } from '#src/api/objects/volume.ts';
 import { claimNameOf } from '#src/api/volume-binding.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { VolumeFile, Volumes } from '#src/base/ports/volumes.ts';
 import { type Client, isUnanswered } from '#src/client/client.ts';
 import type { CsiVolume } from '../csi/mount-calls.ts';
@@ -182,7 +182,7 @@ export async function mountVolumes(
       // A volume that no container uses does not block the Pod. It is still created if possible, for a later ephemeral
       // container.
       if (used.has(volume.name))
-        result.failures.push(`MountVolume.SetUp failed for volume "${volume.name}" : ${messageOf(error)}`);
+        result.failures.push(`MountVolume.SetUp failed for volume "${volume.name}" : ${errorMessageOf(error)}`);
     }
   }
   return result;

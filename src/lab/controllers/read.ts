@@ -1,8 +1,8 @@
 /** Reads the file of an experiment on a controller, with the allowed values and the default of each field. */
 import { isMap, isNode, parseDocument } from 'yaml';
 import type { KubeObject } from '#src/api/object.ts';
-import { messageOf } from '#src/base/fault.ts';
-import { readDocuments } from '#src/base/kubernetes-yaml.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
 import { type Field, Source } from '#src/lab/fields.ts';
 import {
   type ControllerExperiment,
@@ -252,9 +252,9 @@ function yamlOf({ node, source }: Field): string {
 
 function documentsOf(field: Field, text: () => string): unknown[] {
   try {
-    return readDocuments(text());
+    return readYamlDocuments(text());
   } catch (error) {
-    field.fail(`cannot be read: ${messageOf(error)}`);
+    field.fail(`cannot be read: ${errorMessageOf(error)}`);
     return [];
   }
 }

@@ -2,7 +2,7 @@
  * Runs a scenario once, with one fault or none. After each step, the run waits until the cluster is quiet and then
  * checks it.
  */
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { locate, type PlannedFault } from './faults.ts';
 import { Injector } from './injector.ts';
 import type { Names } from './names.ts';
@@ -224,7 +224,7 @@ export class Run {
         if (typeof said === 'string' || said === false) return [abnormal('invariant', name, said || 'false')];
         return [];
       } catch (error) {
-        return [abnormal('invariant', name, `it threw: ${messageOf(error)}`)];
+        return [abnormal('invariant', name, `it threw: ${errorMessageOf(error)}`)];
       }
     });
   }

@@ -1,6 +1,6 @@
 /** Builds the scenario of an experiment's file: its setup, its fake nodes, and its steps as API requests. */
 import type { KubeObject } from '#src/api/object.ts';
-import { Fault, isFault, unreachable } from '#src/base/fault.ts';
+import { assertUnreachable, Fault, isFault } from '#src/base/fault.ts';
 import { Discovery, pathOf } from './discovery.ts';
 import type { ControllerExperiment, Selection, Step, Variant } from './experiment.ts';
 import { applyRequest, STRICT } from './manifests.ts';
@@ -104,7 +104,7 @@ class Player {
       case 'sleep':
         return this.#cluster.time.sleep(step.ms);
       default:
-        unreachable(step);
+        assertUnreachable(step);
     }
   }
 

@@ -1,5 +1,5 @@
 /** Formats the verdicts of controller experiments as text. */
-import { unreachable } from '#src/base/fault.ts';
+import { assertUnreachable } from '#src/base/fault.ts';
 import { FAULT_KINDS, type FaultKind, type Variant } from './experiment.ts';
 import type { PlannedFault } from './faults.ts';
 import type { Difference } from './trace.ts';
@@ -28,7 +28,7 @@ export function faultText(fault: PlannedFault): string {
     case 'second-instance':
       return `a second instance starts before the write ${place}`;
     default:
-      return unreachable(fault);
+      return assertUnreachable(fault);
   }
 }
 

@@ -2,7 +2,7 @@
  * A simulated client of the Kubernetes API, which sends requests through the Http port.
  * Owns: the choice of a server, and deriving the outcome of a write from the response.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { HttpFetchResult } from '#src/base/ports/http.ts';
 import type { NodeClock } from './clock.ts';
 import type { Outcome, Violation } from './history.ts';
@@ -103,7 +103,7 @@ export class ApiClient {
       this.#cluster.trace.text(`${this.name} ${method} ${path} ${answer.status}`);
       return answer;
     } catch (error) {
-      this.#cluster.trace.text(`${this.name} ${method} ${path} ${messageOf(error)}`);
+      this.#cluster.trace.text(`${this.name} ${method} ${path} ${errorMessageOf(error)}`);
       this.moveOn();
       return { outcome: 'unknown', status: 0, body: undefined };
     }

@@ -7,15 +7,15 @@
  * injection), run.ts (a complete run of a seed).
  */
 import type { KubeObject } from '#src/api/object.ts';
-import type { Policies } from '#src/base/ports/policies.ts';
+import type { PolicyRunner } from '#src/base/ports/policies.ts';
 import { parseNodeConfig } from '#src/node/config.ts';
 import { createNode } from '#src/node/node.ts';
 import type { NodeOptions } from '#src/node/options.ts';
-import type { Companions } from '#src/base/ports/companions.ts';
+import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { AdminClient } from './api-client.ts';
 import { createWorld, type NodeClock, type World } from './clock.ts';
 import { createSimCrypto } from './crypto.ts';
@@ -76,11 +76,11 @@ export interface SimClusterOptions {
   replica?: Partial<ReplicaSettings>;
   controllers?: NodeOptions['controllers'];
   /** Runs user-defined scheduling policies. */
-  policies?: Policies | undefined;
+  policies?: PolicyRunner | undefined;
   /**
    * Creates the helper-process port of a node from its other ports. By default a node cannot start helper processes.
    */
-  companionsOf?: (name: string, ports: Ports & { clock: NodeClock }) => Companions;
+  companionsOf?: (name: string, ports: Ports & { clock: NodeClock }) => HelperProcesses;
   /**
    * Called when a scheduling policy fails. That is not a bug in the cluster, which falls back to the built-in rules.
    */
@@ -253,7 +253,7 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
       () => {
         if (process.stage === 'starting') process.stage = 'running';
       },
-      (error: unknown) => this.#ended(node, process, messageOf(error)),
+      (error: unknown) => this.#ended(node, process, errorMessageOf(error)),
     );
   }
 
@@ -376,7 +376,7 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
       await this.#options.settle();
     } catch (error) {
       // An assertion failed in a node, which would have crashed a real process.
-      this.report({ kind: 'consensus', message: (error instanceof Error && error.stack) || messageOf(error) });
+      this.report({ kind: 'consensus', message: (error instanceof Error && error.stack) || errorMessageOf(error) });
       return true;
     } finally {
       this.#isInEvent = false;

@@ -5,8 +5,14 @@
  * Imports: ports, std.
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { pemsIn } from '#src/base/pem.ts';
-import type { Authority, CertificateFacts, CertificateSpec, Crypto, KeyPair } from '#src/base/ports/crypto.ts';
+import { splitPemBlocks } from '#src/base/pem.ts';
+import type {
+  CertificateAuthority,
+  CertificateInfo,
+  CertificateSpec,
+  Crypto,
+  KeyPair,
+} from '#src/base/ports/crypto.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { assert, Fault } from '#src/base/fault.ts';
 import { readSigningRequest } from '#src/base/signing-request.ts';
@@ -148,7 +154,7 @@ function publicOf(privateKeyPem: string): string {
 }
 
 function issue(
-  authority: Authority,
+  authority: CertificateAuthority,
   spec: CertificateSpec,
   made: { issuer: Body; notBeforeMs: number; notAfterMs: number; serial: string },
 ): string {
@@ -207,7 +213,7 @@ function parseAnew(certificatePem: string): Parsed {
 }
 
 /** Reads the content of a simulated certificate. Faults: CERTIFICATE_INVALID. */
-export function describeCertificate(certificatePem: string): CertificateFacts {
+export function describeCertificate(certificatePem: string): CertificateInfo {
   const certificate = parse(certificatePem);
   const { body, text, signature } = certificate;
   certificate.fingerprint ??= hashText(text + signature);
@@ -228,8 +234,8 @@ export function describeCertificate(certificatePem: string): CertificateFacts {
  * may be followed by intermediate certificates that lead to a trusted authority.
  */
 export function verifyCertificate(certificatePem: string, authorityPem: string, atMs: number): boolean {
-  const [own = '', ...between] = pemsIn(certificatePem);
-  const trusted = pemsIn(authorityPem);
+  const [own = '', ...between] = splitPemBlocks(certificatePem);
+  const trusted = splitPemBlocks(authorityPem);
   for (const one of between) if (trusted.some((authority) => isSignedBy(one, authority, atMs))) trusted.push(one);
   return trusted.some((authority) => isSignedBy(own, authority, atMs));
 }

@@ -5,15 +5,15 @@ import type {
   Dataplane,
   NodeNetwork,
   PodAttachment,
-  ServicePort,
-  TestResult,
+  DataplaneServicePort,
+  NetworkCheckResult,
 } from '#src/base/ports/dataplane.ts';
 
 /** The data plane state that the nodes of one simulated host share. */
 export interface SimDataplaneHost {
   owner: object | undefined;
   waiting: { who: object; take: () => void }[];
-  services: ServicePort[];
+  services: DataplaneServicePort[];
   pods: Map<string, PodAttachment>;
   /** Addresses that this host answers for. */
   announced: readonly string[];
@@ -91,7 +91,7 @@ export function createSimDataplane(host: SimDataplaneHost): SimDataplane {
       return Promise.resolve();
     },
     selfTest() {
-      const result: TestResult =
+      const result: NetworkCheckResult =
         host.failure === undefined
           ? { result: 'passed', detail: 'simulated' }
           : { result: 'failed', detail: host.failure };

@@ -7,7 +7,7 @@
  * world.
  */
 import type { RunningHash } from '#src/base/ports/disk.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { FaultKind } from '#src/lab/faults.ts';
 import type { World } from './clock.ts';
 import type { Violation } from './history.ts';
@@ -78,8 +78,8 @@ export abstract class Stage<Turn extends boolean | Promise<boolean> = boolean> {
       await story();
     } catch (error) {
       if (error === OVER) return;
-      if (isFault(error)) this.report({ kind: 'liveness', message: messageOf(error) });
-      else this.report({ kind: 'mistake', message: (error instanceof Error && error.stack) || messageOf(error) });
+      if (isFault(error)) this.report({ kind: 'liveness', message: errorMessageOf(error) });
+      else this.report({ kind: 'mistake', message: (error instanceof Error && error.stack) || errorMessageOf(error) });
     }
   }
 
@@ -135,7 +135,7 @@ export abstract class HostedStage extends Stage {
       this.check();
     } catch (error) {
       // A failed assertion or an unhandled rejection would have ended the real process.
-      this.report({ kind: 'consensus', message: (error instanceof Error && error.stack) || messageOf(error) });
+      this.report({ kind: 'consensus', message: (error instanceof Error && error.stack) || errorMessageOf(error) });
     }
     this.afterEvent?.();
     return true;

@@ -7,7 +7,6 @@
 import { Fault, isFault } from '#src/base/fault.ts';
 import type {
   Http,
-  HttpAnswer,
   HttpClientIdentity,
   HttpFetchOptions,
   HttpFetchResult,
@@ -17,6 +16,7 @@ import type {
   HttpResponse,
   HttpServeOptions,
   HttpServerIdentity,
+  HttpStreamingResponse,
 } from '#src/base/ports/http.ts';
 import type { BindError, End, Fabric, Listener, Place } from './connection.ts';
 import { describeCertificate, holdsKey, verifyCertificate } from './crypto.ts';
@@ -169,7 +169,7 @@ class HttpAt implements SimHttpClient {
     });
   }
 
-  async open({ body, ...options }: HttpOpenOptions): Promise<HttpAnswer> {
+  async open({ body, ...options }: HttpOpenOptions): Promise<HttpStreamingResponse> {
     const sent: Uint8Array[] = [];
     for await (const part of body ?? []) sent.push(part);
     const whole =

@@ -1,5 +1,5 @@
 /** A log in memory: lines that tests read and a failing run prints. Imports: ports. */
-import { logOf } from '#src/base/log.ts';
+import { createLogFromWriter } from '#src/base/log.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log, LogFields, LogLevel } from '#src/base/ports/log.ts';
 import { createProblems } from '#src/base/problems.ts';
@@ -34,7 +34,7 @@ export function createSimLog(
       onLine?.(line);
       if (lines.length > linesMax) lines.splice(0, linesMax / 10);
     };
-    return { lines, ...logOf({ write, scope: scoped, problems }) };
+    return { lines, ...createLogFromWriter({ write, scope: scoped, problems }) };
   };
   return scoped('node');
 }

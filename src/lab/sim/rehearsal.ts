@@ -9,7 +9,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { isServing, readState, replaceTrust, workloadOf, type StoredState } from '#src/node/rehearsal.ts';
 import { rebuild } from '#src/node/rebuild.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import type { AdminClient } from './api-client.ts';
 import { createSimCluster, type SimCluster } from './cluster.ts';
@@ -83,7 +83,7 @@ export async function rehearse(options: RehearsalOptions): Promise<RehearsalResu
     await begin(cluster, options);
     await cluster.up();
   } catch (error) {
-    check('three nodes start with the state and elect a leader', [messageOf(error)], '');
+    check('three nodes start with the state and elect a leader', [errorMessageOf(error)], '');
     return result;
   }
   const [leader = ''] = [...cluster.leaders.values()].slice(-1);

@@ -11,7 +11,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { ProbeTarget } from '#src/base/ports/prober.ts';
 import type {
   ContainerSpec,
-  ContainerState,
+  RuntimeContainerState,
   RuntimeEvent,
   SandboxSpec,
   SandboxState,
@@ -83,7 +83,7 @@ export interface SimRuntimeHost {
 }
 
 export interface SimContainer {
-  state: ContainerState;
+  state: RuntimeContainerState;
   spec: ContainerSpec;
   node: string;
 }

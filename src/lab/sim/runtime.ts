@@ -6,11 +6,11 @@ import { Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type {
   ContainerSpec,
-  ContainerState,
   ExecSession,
   LogOptions,
   OutputStream,
   Runtime,
+  RuntimeContainerState,
   RuntimeEvent,
   SandboxSpec,
   SandboxState,
@@ -185,7 +185,7 @@ function createContainer(
     )
       throw new Fault('RUNTIME_CONFLICT', `container ${spec.name} attempt ${spec.attempt} exists`, 'never');
   const id = newId(host);
-  const state: ContainerState = {
+  const state: RuntimeContainerState = {
     id,
     sandboxId,
     podUid,

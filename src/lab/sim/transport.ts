@@ -5,7 +5,7 @@
  * Read next: connection.ts (connections), http.ts (the other port over the same fabric).
  */
 import { Fault, isFault } from '#src/base/fault.ts';
-import type { Link, LinkIdentity, LinkKind, LinkPeer, Transport } from '#src/base/ports/transport.ts';
+import type { LinkIdentity, LinkKind, LinkPeer, Transport, TransportLink } from '#src/base/ports/transport.ts';
 import type { NodeClock, World } from './clock.ts';
 import { type End, Fabric, type Place, type Quality, type Verdict } from './connection.ts';
 import { describeCertificate, holdsKey, verifyCertificate } from './crypto.ts';
@@ -178,7 +178,7 @@ function linkOf(
   end: End,
   peer: LinkPeer,
   { frameBytesMax, garbled }: { frameBytesMax: number; garbled: Map<string, Uint8Array> },
-): Link {
+): TransportLink {
   let drain: (() => void) | undefined;
   let wasFull = false;
   let handleFrame: ((frame: Uint8Array) => void) | undefined;

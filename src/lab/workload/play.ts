@@ -4,7 +4,7 @@
  */
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Outcome, Run } from '#src/lab/experiment.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 import { createTrace, type Trace } from '#src/lab/sim/state-checks.ts';
@@ -67,7 +67,7 @@ export function playWorkload(run: Run, workload: Workload, exported: unknown, ow
     else endS = own(() => replay(cluster, workload, waitS));
     Object.assign(values, cluster.measures(endS));
   } catch (error) {
-    why = [messageOf(error)];
+    why = [errorMessageOf(error)];
   }
   return {
     variant: variant.name,

@@ -9,7 +9,7 @@
 import type { KubeObject } from '#src/api/object.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { isDnsServedByNodes } from '#src/api/well-known.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
@@ -153,7 +153,9 @@ export function createDns(options: {
       for (const ip of servers.ips())
         options
           .claimAddress(ip)
-          .catch((error: unknown) => log.debug('the address of kube-dns is not claimed', { error: messageOf(error) }));
+          .catch((error: unknown) =>
+            log.debug('the address of kube-dns is not claimed', { error: errorMessageOf(error) }),
+          );
     },
   };
 }

@@ -8,8 +8,8 @@ import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
-import type { Datagrams, DatagramTarget, DatagramWay } from '#src/base/ports/datagrams.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import type { Datagrams, DatagramTarget, DatagramTransport } from '#src/base/ports/datagrams.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { CODE, nothing, type Reply, UDP_BYTES_MAX } from './message.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
@@ -113,7 +113,7 @@ export function createForwarder(options: {
         // A resolver that responded with an error is not avoided, because it may be the only one that knows other
         // names.
         if (!hasAnswered) failedAtMs.set(nameOf(server), clock.monotonicMs());
-        log.debug('a resolver was of no help', { resolver: nameOf(server), why: messageOf(error) });
+        log.debug('a resolver was of no help', { resolver: nameOf(server), why: errorMessageOf(error) });
         // Asking the same server again would give the same answer.
         if (servers.length === 1 && hasAnswered) break;
       }
@@ -230,7 +230,7 @@ const codeOf = (message: Uint8Array): number => (message[3] ?? 0) & 15;
 const isCut = (message: Uint8Array): boolean => ((message[2] ?? 0) & 2) !== 0;
 
 interface Way {
-  way: DatagramWay;
+  way: DatagramTransport;
   /** The EDNS options; undefined sends the question without EDNS. */
   edns: { dnssec: boolean } | undefined;
 }
@@ -276,7 +276,7 @@ function createResolver(options: {
       return await send(target, question, { way: 'tcp', edns });
     } catch (error) {
       if (((reply[6] ?? 0) << 8) + (reply[7] ?? 0) === 0) throw error;
-      log.debug('a resolver cuts its answers, and is not reached by TCP', { why: messageOf(error) });
+      log.debug('a resolver cuts its answers, and is not reached by TCP', { why: errorMessageOf(error) });
       return reply;
     }
   }

@@ -4,7 +4,7 @@
  */
 import { FNV_START, fnvStep } from '#src/base/fnv1a.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import type { DatagramWay } from '#src/base/ports/datagrams.ts';
+import type { DatagramTransport } from '#src/base/ports/datagrams.ts';
 
 const ENTRIES_MAX = { udp: 20_000, tcp: 1000 };
 /**
@@ -27,9 +27,9 @@ interface Known {
 
 interface Replies {
   /** Finds a cached reply. Each transport has its own cache, because TCP replies may be longer. */
-  find(way: DatagramWay, question: Uint8Array): Known | undefined;
+  find(way: DatagramTransport, question: Uint8Array): Known | undefined;
   /** Stores an entry, copying all its bytes. */
-  keep(way: DatagramWay, known: Known): void;
+  keep(way: DatagramTransport, known: Known): void;
   clear(): void;
 }
 

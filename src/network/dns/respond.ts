@@ -4,7 +4,7 @@
  */
 import type { Answer } from 'dns-packet';
 import type { NetworkPod } from '#src/api/network-pod.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { DatagramClient } from '#src/base/ports/datagrams.ts';
@@ -117,7 +117,7 @@ export function createResponder(options: {
       const response = await lookFurther(asked, pod);
       reply = response && writeReply(asked, response);
     } catch (error) {
-      log.warn('a question could not be answered', { name: asked.question.name, error: messageOf(error) });
+      log.warn('a question could not be answered', { name: asked.question.name, error: errorMessageOf(error) });
     }
     counts[reply ? 'forwarded' : 'cluster'] += 1;
     send(reply ?? otherwise());

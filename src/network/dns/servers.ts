@@ -3,7 +3,7 @@
  * configured to use it while another cluster of the host had the address of kube-dns.
  * Owns: the listeners, and what is known of other clusters at these addresses.
  */
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Datagrams, DatagramServer } from '#src/base/ports/datagrams.ts';
@@ -93,11 +93,11 @@ export function createDnsServers(options: ServerOptions): DnsServers {
       foreign.delete(ip);
       log.info('answering names', { address: `${ip}:${DNS_PORT}` });
     } catch (error) {
-      if (!failures.has(ip)) log.warn('names are not answered', { address: ip, error: messageOf(error) });
+      if (!failures.has(ip)) log.warn('names are not answered', { address: ip, error: errorMessageOf(error) });
       if (isFault(error, 'DNS_OTHER_CLUSTER')) foreign.set(ip, clock.monotonicMs());
       else if (!isFault(error, 'DNS_LEFT')) foreign.delete(ip);
       const isHelped = foreign.has(ip) && own.isOpen();
-      failures.set(ip, `${isHelped ? '' : 'Pods find no Services by their names: '}${messageOf(error)}`);
+      failures.set(ip, `${isHelped ? '' : 'Pods find no Services by their names: '}${errorMessageOf(error)}`);
       if (isFault(error, 'DATAGRAM_PERMISSION')) await openHigh(ip);
     }
   }
@@ -128,7 +128,7 @@ export function createDnsServers(options: ServerOptions): DnsServers {
       await own.open();
       for (const ip of wanted) {
         if (servers.has(ip) || isStopped()) continue;
-        await open(ip).catch((error: unknown) => void failures.set(ip, messageOf(error)));
+        await open(ip).catch((error: unknown) => void failures.set(ip, errorMessageOf(error)));
       }
       return wanted.every((ip) => servers.has(ip)) && !own.isAwaited();
     },
@@ -162,7 +162,7 @@ function createOwnServer(options: ServerOptions): {
         server = await listen(options, nodeIp, DNS_PORT);
         trouble = undefined;
       } catch (error) {
-        const message = messageOf(error);
+        const message = errorMessageOf(error);
         // This is only a debug message: while kube-dns has its address, only Pods that were configured earlier need
         // this server.
         if (message !== trouble)

@@ -2,7 +2,7 @@
  * What each annotation needs in order to take effect: the annotation that it depends on, and a value of the right form.
  * Without these checks, a wrong annotation would look like one that was never written. Pure.
  */
-import { tryRegexp } from '#src/base/re2.ts';
+import { tryCompileRegexp } from '#src/base/re2.ts';
 import { addressesOf, boolOf, numberOf, plainOf, tokenOf } from './annotation-values.ts';
 
 export interface Rule {
@@ -101,7 +101,7 @@ export const RULES: Readonly<Record<string, Rule>> = {
   'canary-by-header-value': { beside: ['canary-by-header'] },
   'canary-by-header-pattern': {
     beside: ['canary-by-header'],
-    fits: (value) => tryRegexp(value) !== undefined,
+    fits: (value) => tryCompileRegexp(value) !== undefined,
     want: 'a regular expression',
   },
   'canary-by-cookie': CANARY,

@@ -21,7 +21,7 @@ import {
 import { RETRIES_MAX, type Retry, type Cors, type Handling } from './route.ts';
 import { closedBy, isSnippet } from './snippets.ts';
 import { isIpv4, isIpv6 } from '#src/api/names.ts';
-import { localRangeOf } from '#src/base/local-addresses.ts';
+import { localAddressRangeOf } from '#src/base/local-addresses.ts';
 
 export const PREFIX = 'nginx.ingress.kubernetes.io/';
 
@@ -256,7 +256,7 @@ function clientCertificates(name: string, { get, secret, close }: Asked): Handli
 function externalAuth(url: string, { get, close }: Asked): Handling | undefined {
   if (!/^https?:\/\/[^\s/]+/.test(url)) return close('auth-url', 'a URL');
   const host = URL.parse(url)?.hostname.replace(/^\[|\]$/g, '') ?? '';
-  if ((isIpv4(host) || isIpv6(host)) && localRangeOf(host) !== undefined)
+  if ((isIpv4(host) || isIpv6(host)) && localAddressRangeOf(host) !== undefined)
     return close('auth-url', 'a URL of a Service or of another machine');
   const method = get('auth-method') ?? 'GET';
   if (!/^[A-Z]+$/.test(method)) return close('auth-method', 'a method of HTTP');

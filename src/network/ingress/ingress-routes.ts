@@ -6,7 +6,7 @@
  */
 import type { Secret } from '#src/api/objects/namespace.ts';
 import type { HTTPIngressPath, Ingress, IngressBackend } from '#src/api/objects/networking.ts';
-import { tryRegexp } from '#src/base/re2.ts';
+import { tryCompileRegexp } from '#src/base/re2.ts';
 import { isAsking } from './acme/wanted.ts';
 import { type Asked, boolOf, flagOf, numberOf, wordsOf } from './annotation-values.ts';
 import { handlingOf, PREFIX, type Problem } from './annotations.ts';
@@ -153,7 +153,7 @@ export function madeOf(ingress: Ingress, facts: Referred): Made {
   }
   const isReadable = (path: HTTPIngressPath): boolean => {
     const { type, value } = pathOf(path, mayBeRegex);
-    if (type !== 'regex' || tryRegexp(value) !== undefined) return true;
+    if (type !== 'regex' || tryCompileRegexp(value) !== undefined) return true;
     problems.push({ reason: 'BadAnnotation', message: `path ${value} is no regular expression: it is not served` });
     return false;
   };

@@ -16,7 +16,7 @@ import { createApplier } from '#src/network/applier.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
-import type { Companions } from '#src/base/ports/companions.ts';
+import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { createVault, type Vault } from './acme/order-store.ts';
@@ -35,7 +35,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { createEventRecorder, type EventNote, type EventRecorder, type Subject } from '#src/client/event-recorder.ts';
 import type { Informer } from '#src/client/informer.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { advance, RENEWAL_MS, type Ground } from './acme/advance.ts';
 import { decode, isOrder, orderNameOf, ORDERS_NAMESPACE } from './acme/orders.ts';
 import type { ProbeTarget } from '#src/base/ports/prober.ts';
@@ -71,7 +71,7 @@ export interface IngressOptions {
   log: Log;
   random: Random;
   crypto: Crypto;
-  companions: Companions;
+  companions: HelperProcesses;
   /**
    * The dependencies for ordering certificates. Without them, users and other programs must provide all certificates.
    */
@@ -402,7 +402,7 @@ async function tried(one: Wanted, ground: Ground): Promise<number> {
   } catch (error) {
     // Another writer, such as the previous leader, wrote first. The next attempt continues from the stored state.
     if (isApiError(error, 'Conflict') || isApiError(error, 'AlreadyExists')) return TROUBLE_MS_MIN;
-    const message = `Secret ${one.secretName} cannot be written: ${messageOf(error)}`;
+    const message = `Secret ${one.secretName} cannot be written: ${errorMessageOf(error)}`;
     ground.recordEvent({ type: 'Warning', reason: 'CertificateFailed', message });
     return TROUBLE_MS;
   }

@@ -13,8 +13,8 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import { observe } from '#src/base/problems.ts';
-import { Slices } from '#src/base/slices.ts';
+import { reportOrClearProblem } from '#src/base/problems.ts';
+import { TimeSlicer } from '#src/base/slices.ts';
 import type { Cache, MetadataOnly } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { byService } from '#src/client/indices.ts';
@@ -116,7 +116,7 @@ export function createIngressStock(options: {
   async function advanceIngresses(): Promise<void> {
     for (const key of unread) due.ingresses.add(key);
     unread.clear();
-    const pauses = new Slices(clock, INGRESSES_PER_SLICE);
+    const pauses = new TimeSlicer(clock, INGRESSES_PER_SLICE);
     const known = classes.list();
     for (const key of due.ingresses) {
       // A change from now on makes the Ingress due again.
@@ -168,7 +168,7 @@ export function createIngressStock(options: {
     await readSecrets.load([defaultCertificate]);
     const [namespace = '', name = ''] = defaultCertificate.split('/');
     const found = certificateFrom(readSecrets.get(namespace, name)?.data ?? {});
-    observe(
+    reportOrClearProblem(
       options.log.problems,
       NO_DEFAULT,
       'problem' in found ? `Secret ${defaultCertificate} ${found.problem}` : undefined,

@@ -2,12 +2,12 @@
  * Keeps this node's ingress proxy running while there is traffic to serve. If the proxy dies, it is restarted with the
  * complete routing table.
  */
-import { keepCompanion } from '#src/base/kept-companion.ts';
+import { superviseChild } from '#src/base/kept-companion.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { Companions } from '#src/base/ports/companions.ts';
+import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import { HANDOVER_SOCKET, PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
+import { HANDOVER_SOCKET, INGRESS_PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
 import type { Ledger } from './pending-changes.ts';
 import { END_MS_MAX, type FromProxy, type ProxySettings } from './messages.ts';
 
@@ -50,7 +50,7 @@ export interface Runner {
 
 export function createRunner(options: {
   ledger: Ledger;
-  companions: Companions;
+  companions: HelperProcesses;
   clock: Clock;
   log: Log;
   host: string;
@@ -97,7 +97,7 @@ export function createRunner(options: {
     return [{ type: 'change', change }];
   }
 
-  const proxy = keepCompanion({
+  const proxy = superviseChild({
     companions,
     clock,
     log,
@@ -112,7 +112,7 @@ export function createRunner(options: {
         host,
         logFile: companions.logFile(LOG),
         isTableNext: true,
-        handoverPath: `${companions.folder(PROXY_FOLDER)}/${HANDOVER_SOCKET}`,
+        handoverPath: `${companions.folder(INGRESS_PROXY_FOLDER)}/${HANDOVER_SOCKET}`,
         ...settings,
       },
       ...changes(true),

@@ -2,7 +2,7 @@
  * Snippet annotations are nginx configuration, which this proxy does not run. Snippets that reject requests protect
  * paths, though, so the proxy blocks those paths. Pure.
  */
-import { tryRegexp } from '#src/base/re2.ts';
+import { tryCompileRegexp } from '#src/base/re2.ts';
 import type { Handling } from './route.ts';
 
 /**
@@ -26,7 +26,7 @@ export function closedBy(annotation: string, snippet: string): Pick<Handling, 'c
   const rest = code.replaceAll(LOCATION, (whole, sign: string | undefined, place: string, body: string) => {
     if (!REFUSING.test(body)) return '';
     const pattern = patternOf(sign, place.replaceAll(/^["']|["']$/g, ''));
-    if (tryRegexp(pattern) === undefined) return whole;
+    if (tryCompileRegexp(pattern) === undefined) return whole;
     closedPaths.push(pattern);
     return '';
   });

@@ -10,13 +10,13 @@ import { truncateNodeProblems } from '#src/api/node-problems.ts';
 import type { ObjectList } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { ZONE_LABEL } from '#src/api/well-known.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { createMetrics } from '#src/base/metrics.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { RelayListener } from '#src/base/ports/relay.ts';
-import { writeWhole } from '#src/base/ports/whole-file.ts';
+import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
 import { createCache } from '#src/client/cache.ts';
 import { type ListStore, type RememberingClient, rememberingClient } from '#src/client/remote/remembered.ts';
 import { createRemoteClient } from '#src/client/remote/remote-client.ts';
@@ -184,7 +184,7 @@ export function createAgent(options: NodeOptions): AgentNode {
           await writeIdentity(disk, { ...identity, peers, apis }, keys);
         })
         .catch((error: unknown) =>
-          log.warn('failed to save the data received from the servers', { error: messageOf(error) }, NOT_SAVED),
+          log.warn('failed to save the data received from the servers', { error: errorMessageOf(error) }, NOT_SAVED),
         );
     };
     return createServerChoice({
@@ -346,7 +346,7 @@ function createListFiles(disk: Disk): ListStore {
     },
     async save(name, list) {
       if (!(await disk.exists(FOLDER))) await disk.makeDirectory(FOLDER);
-      await writeWhole(disk, pathOf(name), JSON.stringify(list));
+      await writeFileAtomic(disk, pathOf(name), JSON.stringify(list));
     },
   };
 }

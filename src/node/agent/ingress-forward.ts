@@ -4,7 +4,7 @@
  */
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { LastingListener, LastingRelay } from '#src/base/ports/relay.ts';
@@ -59,7 +59,7 @@ export function createIngressDoor(options: {
       try {
         listener = await relay.listen({ host, ports, targetsKnown });
       } catch (error) {
-        log.info('this agent does not serve Ingress traffic', { why: messageOf(error) });
+        log.info('this agent does not serve Ingress traffic', { why: errorMessageOf(error) });
       }
     },
     leaveOpen: async () => await listener?.leaveToStandIn(),

@@ -3,7 +3,7 @@
  * server as long as it responds, and fails over within seconds.
  */
 import { createLoop, pause } from '#src/base/loop.ts';
-import type { HttpAnswer } from '#src/base/ports/http.ts';
+import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import { AGENT_API, type CarriedHead, type CarriedRequest, decodeHead } from '#src/client/remote/link-requests.ts';
 import type { Ask } from '#src/client/remote/remote-client.ts';
@@ -12,7 +12,7 @@ import { nodeOf } from '#src/cluster/member-names.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Relative, Wire } from '#src/consensus/wire/wire.ts';
 import { type AgentReport, REPORT_METHOD, type Servers } from '../agent-report.ts';
 import { heardNow } from '../peer-liveness.ts';
@@ -125,7 +125,7 @@ export function createServerChoice(options: {
     }
   }
 
-  async function ask({ body, ...request }: Parameters<Ask>[0]): Promise<HttpAnswer> {
+  async function ask({ body, ...request }: Parameters<Ask>[0]): Promise<HttpStreamingResponse> {
     const stream = await openAny(request);
     const late = clock.after(HEAD_TIMEOUT_MS, () => stream.cancel('no answer'));
     try {
@@ -175,7 +175,7 @@ export function createServerChoice(options: {
         else return take(name, answer);
       } catch (error) {
         if (isFault(error, 'CLUSTER_OLD_COPY') || isFault(error, 'CLUSTER_NAME_TAKEN')) options.onRemoved(error);
-        log.debug('failed to send a report to a server', { server: name, why: messageOf(error) });
+        log.debug('failed to send a report to a server', { server: name, why: errorMessageOf(error) });
       }
     }
     if (unled !== undefined) return unled();
@@ -247,7 +247,7 @@ export function createServerChoice(options: {
   };
 }
 
-async function answerOf(stream: ByteStream): Promise<HttpAnswer> {
+async function answerOf(stream: ByteStream): Promise<HttpStreamingResponse> {
   let bytes: Uint8Array = new Uint8Array();
   let read: { head: CarriedHead; rest: Uint8Array } | undefined;
   while (read === undefined) {

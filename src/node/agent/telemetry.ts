@@ -8,7 +8,7 @@ import type { KnownPlaces } from '#src/kubelet/figures.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { askServer, KEEPS_NONE, refuseOthers, type Ask } from '#src/telemetry/between-nodes.ts';
 import { createPodAnswers } from '#src/telemetry/pods.ts';
 import { createTelemetry, type Follower, type Telemetry } from '#src/telemetry/telemetry.ts';
@@ -108,7 +108,7 @@ function followServers(options: { clock: Clock; log: Log; view: () => Promise<un
     look,
     pauseMs: LOOK_MS,
     failed: (error) =>
-      log.debug('failed to send the scrape targets to the telemetry process', { error: messageOf(error) }),
+      log.debug('failed to send the scrape targets to the telemetry process', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'scrape-targets',

@@ -5,10 +5,10 @@
  */
 import { PendingCalls } from '#src/base/pending-calls.ts';
 import { createLoop } from '#src/base/loop.ts';
-import { assert, Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { assert, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
-import type { Key, Operation, StoreEvent, Transaction } from '#src/base/store/command.ts';
-import type { Freshness, Reader, StoreView, StoreWatch } from '#src/base/store/view.ts';
+import type { StoreEvent, StoreKey, StoreOperation, Transaction } from '#src/base/store/command.ts';
+import type { ReadFreshness, StoreReader, StoreView, StoreWatch } from '#src/base/store/view.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { createStore, SnapshotReader, type Store } from '#src/consensus/store/store.ts';
 import { QUOTA_COUNTERS } from '#src/server/registry/keys.ts';
@@ -22,7 +22,7 @@ export type ToFed =
    * The current values of the quota counters that have changed. Counters have no history, so they may be ahead of the
    * events.
    */
-  | { type: 'counters'; values: [Key, number][] }
+  | { type: 'counters'; values: [StoreKey, number][] }
   /** Compacts the history up to this revision. */
   | { type: 'compact'; revision: number }
   | { type: 'confirmed'; id: number; revision: number }
@@ -79,7 +79,7 @@ export interface Feed {
  */
 export function createFeed(options: {
   store: Store;
-  reader: Reader;
+  reader: StoreReader;
   clock: Clock;
   outage: () => string | undefined;
   send: (message: ToFed) => void;
@@ -95,7 +95,7 @@ export function createFeed(options: {
   let sequence = 0;
   let compacted = 0;
   let hasSnapshot = false;
-  const changedCounters = new Set<Key>();
+  const changedCounters = new Set<StoreKey>();
   const unwatchCounters = store.watchCounters((key) => {
     if (key.startsWith(QUOTA_COUNTERS)) changedCounters.add(key);
   });
@@ -162,7 +162,7 @@ export function createFeed(options: {
       send({ type: 'confirmed', id, revision });
     } catch (error) {
       const { code, retry } = isFault(error) ? error : { code: 'REPLICA_NOT_READY', retry: 'later' as const };
-      send({ type: 'unconfirmed', id, code, message: messageOf(error), retry });
+      send({ type: 'unconfirmed', id, code, message: errorMessageOf(error), retry });
     }
   }
 
@@ -186,7 +186,7 @@ export function createFeed(options: {
   run().then(
     () => undefined,
     (error: unknown) => {
-      if (!isOver) options.failed(messageOf(error));
+      if (!isOver) options.failed(errorMessageOf(error));
       stop();
     },
   );
@@ -222,7 +222,7 @@ interface Waiting {
  * The worker's side of the feed. All reads in one event-loop turn are confirmed by a single request, as on the server
  * itself.
  */
-export class FedReader implements Reader {
+export class FedReader implements StoreReader {
   readonly #clock: Clock;
   readonly #send: (message: FromFed) => void;
   readonly #store = createStore();
@@ -303,7 +303,7 @@ export class FedReader implements Reader {
     return this.#contact && this.#contact.ageMs + this.#clock.monotonicMs() - this.#contact.atMs;
   }
 
-  confirm(freshness: Freshness, { deadlineMs }: { deadlineMs: number }): Promise<StoreView> {
+  confirm(freshness: ReadFreshness, { deadlineMs }: { deadlineMs: number }): Promise<StoreView> {
     const { revision } = this.#store;
     if (freshness.type === 'any' || (freshness.type === 'atLeast' && revision >= freshness.revision))
       return Promise.resolve(this.#store);
@@ -373,8 +373,8 @@ export class FedReader implements Reader {
     this.#apply(encodeCommand({ version: 1, type: 'compact', revision }));
   }
 
-  #setCounters(values: readonly [Key, number][]): void {
-    const changes = values.map(([key, value]): Operation => {
+  #setCounters(values: readonly [StoreKey, number][]): void {
+    const changes = values.map(([key, value]): StoreOperation => {
       return { type: 'addBounded', key, delta: value - this.#store.counter(key), max: Number.MAX_SAFE_INTEGER };
     });
     this.#changeCounters(changes.map((change) => ({ conditions: [], operations: [change] })));

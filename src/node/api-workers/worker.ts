@@ -6,9 +6,15 @@
  */
 import type { Keys } from '#src/cluster/identity.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Connection, HttpClientIdentity, HttpRequest, HttpServer, Passage } from '#src/base/ports/http.ts';
+import type {
+  AcceptedConnection,
+  HelperRequestForwarder,
+  HttpClientIdentity,
+  HttpRequest,
+  HttpServer,
+} from '#src/base/ports/http.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
-import { createMetrics, type Counted } from '#src/base/metrics.ts';
+import { createMetrics, type MetricSeriesDelta } from '#src/base/metrics.ts';
 import { createApiServer, type VersionInfo } from '#src/server/apiserver/apiserver.ts';
 import { parseTarget } from '#src/server/apiserver/request-path.ts';
 import type { ServedKinds } from '#src/server/registry/served-kinds.ts';
@@ -16,7 +22,7 @@ import { createAccessGuard } from '../access-guard.ts';
 import type { NodeConfig } from '../config.ts';
 import { type CompanionKeys, companionRegistryOf, type RegistrySettings, withoutPeer } from '../companion-registry.ts';
 import { FedReader, type FromFed, type ToFed } from './feed.ts';
-import { createLogSender, type LogMessage } from '#src/base/log-relay.ts';
+import { createLogSender, type RelayedLogMessage } from '#src/base/log-relay.ts';
 import type { ProblemMessage } from '#src/base/problem-relay.ts';
 import { isSpent } from '#src/server/registry/tokens/spent-tokens.ts';
 
@@ -41,11 +47,11 @@ export type FromWorker =
   | { type: 'begun' }
   /** The worker accepts connections from now on. */
   | { type: 'ready' }
-  | LogMessage
+  | RelayedLogMessage
   | ProblemMessage
   | { type: 'audit'; line: Uint8Array }
   /** The worker's metrics. Sent every second, even when empty, as a heartbeat. */
-  | { type: 'counted'; counted: Counted[] }
+  | { type: 'counted'; counted: MetricSeriesDelta[] }
   /** A client certificate was used. */
   | { type: 'used'; fingerprint: string; client: Pick<HttpClientIdentity, 'expiresMs'> & { name: string } };
 
@@ -53,14 +59,14 @@ export type FromWorker =
 const LOOK_MS = 1000;
 
 export interface ApiWorker {
-  take(message: ToWorker, connection?: Connection): void;
+  take(message: ToWorker, connection?: AcceptedConnection): void;
   /** Stops the worker, giving requests in progress a short time to finish. */
   stop(): Promise<void>;
 }
 
 export function createApiWorker(options: {
   ports: Pick<Ports, 'clock' | 'random' | 'crypto' | 'http' | 'webKeys'>;
-  passage: Passage;
+  passage: HelperRequestForwarder;
   send: (message: FromWorker) => void;
   failed: (error: unknown) => void;
 }): ApiWorker {

@@ -5,12 +5,12 @@
  * Owns: the number of workers, which one gets a connection, and what a worker is sent.
  * Read next: feed.ts (the state), worker.ts (the other side).
  */
-import { keepCompanion, type KeptCompanion } from '#src/base/kept-companion.ts';
+import { superviseChild, type SupervisedChild } from '#src/base/kept-companion.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { HttpHelpers } from '#src/base/ports/http.ts';
-import type { Counted } from '#src/base/metrics.ts';
-import { messageOf } from '#src/base/fault.ts';
-import { writeRelayed } from '#src/base/log-relay.ts';
+import type { MetricSeriesDelta } from '#src/base/metrics.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import { writeRelayedLogLine } from '#src/base/log-relay.ts';
 import { type CompanionKeys, companionKeysOf, registrySettingsOf } from '../companion-registry.ts';
 import type { NodeConfig } from '../config.ts';
 import type { Ground } from '../shared-parts.ts';
@@ -74,14 +74,14 @@ export interface ApiWorkers {
 }
 
 interface Worker {
-  kept: KeptCompanion;
+  kept: SupervisedChild;
   feed: Feed | undefined;
   /** Whether the worker accepts connections. */
   isReady: boolean;
   /** The number of checks since the worker's last message. */
   quietLooks: number;
   /** The worker's contributions to each gauge, which are removed when it exits. */
-  gauges: Map<string, Counted>;
+  gauges: Map<string, MetricSeriesDelta>;
 }
 
 export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: AuditLog | undefined }): ApiWorkers {
@@ -100,14 +100,14 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
 
   function hire(): Worker {
     const worker: Worker = {
-      kept: undefined as unknown as KeptCompanion,
+      kept: undefined as unknown as SupervisedChild,
       feed: undefined,
       isReady: false,
       quietLooks: 0,
       gauges: new Map(),
     };
     const send = (message: ToWorker): void => worker.kept.send(message);
-    worker.kept = keepCompanion({
+    worker.kept = superviseChild({
       companions: companions!,
       clock,
       log,
@@ -167,14 +167,17 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
         log.info('an API worker accepts connections', { of: count });
         return;
       case 'log':
-        writeRelayed(log, message);
+        writeRelayedLogLine(log, message);
         return;
       case 'audit':
         auditLog?.write(message.line);
         return;
       case 'used':
         records.access.used(message.fingerprint, message.client, clock.wallMs()).catch((error: unknown) => {
-          log.debug('failed to record the use of a kubeconfig', { name: message.client.name, why: messageOf(error) });
+          log.debug('failed to record the use of a kubeconfig', {
+            name: message.client.name,
+            why: errorMessageOf(error),
+          });
         });
         return;
       case 'counted':
@@ -227,7 +230,7 @@ export function createApiWorkers(ground: Ground, { auditLog }: { auditLog: Audit
   };
 }
 
-function keepGauge({ gauges }: Worker, one: Counted): void {
+function keepGauge({ gauges }: Worker, one: MetricSeriesDelta): void {
   const key = `${one.name} ${JSON.stringify(one.labels)}`;
   gauges.set(key, { ...one, value: (gauges.get(key)?.value ?? 0) + one.value });
 }

@@ -4,7 +4,7 @@
  */
 import { ApiError, isApiError } from '#src/api/api-error.ts';
 import { PendingCalls } from '#src/base/pending-calls.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 
 type SentError = { message: string } & (
@@ -81,7 +81,7 @@ export const isCallMessage = (message: { type: string }): message is CallMessage
   message.type === 'call' || message.type === 'result' || message.type === 'failure';
 
 function sentFormOf(error: unknown): SentError {
-  const message = messageOf(error);
+  const message = errorMessageOf(error);
   if (isApiError(error))
     return { is: 'ApiError', message, status: error.status, reason: error.reason, details: error.details };
   return isFault(error) ? { is: 'Fault', message, code: error.code, retry: error.retry } : { is: 'Error', message };

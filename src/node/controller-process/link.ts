@@ -4,17 +4,17 @@
  * can change nothing.
  */
 import { Fault } from '#src/base/fault.ts';
-import { keepCompanion } from '#src/base/kept-companion.ts';
-import { writeRelayed } from '#src/base/log-relay.ts';
+import { superviseChild } from '#src/base/kept-companion.ts';
+import { writeRelayedLogLine } from '#src/base/log-relay.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Counted, Metrics } from '#src/base/metrics.ts';
+import type { Metrics, MetricSeriesDelta } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { Companions } from '#src/base/ports/companions.ts';
+import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import type { ProblemMessage } from '#src/base/problem-relay.ts';
 import type { Proposer } from '#src/base/store/command.ts';
-import type { Reader } from '#src/base/store/view.ts';
+import type { StoreReader } from '#src/base/store/view.ts';
 import { decodeItem } from '#src/consensus/store/codec.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import { createFeed, type Feed } from '../api-workers/feed.ts';
@@ -52,12 +52,12 @@ const FAILED: ProblemKind = {
 };
 
 export interface LinkOptions {
-  companions: Companions;
+  companions: HelperProcesses;
   clock: Clock;
   log: Log;
   metrics: Metrics;
   store: Store;
-  reader: Reader;
+  reader: StoreReader;
   /** The proposer for the process's writes. It accepts plaintext values. */
   proposer: Proposer;
   services: Omit<ServerMethods, 'propose'>;
@@ -93,7 +93,7 @@ interface Session {
   missedReports: number;
   /** The keys last sent to the process, as JSON. */
   keys: string;
-  gauges: Map<string, Counted>;
+  gauges: Map<string, MetricSeriesDelta>;
 }
 
 /** Creates the link. `changed` is called when `state` changes on its own, without a method call. */
@@ -105,7 +105,7 @@ export function createProcessLink(options: LinkOptions, changed: () => void): Pr
   /** Why the last process exited. It is reported as a problem until the next process is running the controllers. */
   let failure: string | undefined;
   const send = (message: ToProcess): void => kept.send(message);
-  const kept = keepCompanion({
+  const kept = superviseChild({
     companions,
     clock,
     log,
@@ -188,7 +188,7 @@ export function createProcessLink(options: LinkOptions, changed: () => void): Pr
     if (session === undefined) return;
     session.missedReports = 0;
     if (isCallMessage(message)) session.calls.take(message);
-    else if (message.type === 'log') writeRelayed(log, message);
+    else if (message.type === 'log') writeRelayedLogLine(log, message);
     else if (message.type === 'counted') addCounted(session, message.counted);
     else if (message.type === 'begun')
       session.feed = createFeed({ store, reader, clock, send, outage: () => undefined, failed: giveUp });
@@ -198,7 +198,7 @@ export function createProcessLink(options: LinkOptions, changed: () => void): Pr
     } else session.feed?.take(message);
   }
 
-  function addCounted({ gauges }: Session, counted: readonly Counted[]): void {
+  function addCounted({ gauges }: Session, counted: readonly MetricSeriesDelta[]): void {
     metrics.add(counted.filter(({ type }) => type !== 'gauge'));
     for (const one of counted.filter(({ type }) => type === 'gauge')) {
       const key = `${one.name} ${JSON.stringify(one.labels)}`;

@@ -1,6 +1,6 @@
 /** The messages between a leader and its controller process. */
-import type { LogMessage } from '#src/base/log-relay.ts';
-import type { Counted } from '#src/base/metrics.ts';
+import type { RelayedLogMessage } from '#src/base/log-relay.ts';
+import type { MetricSeriesDelta } from '#src/base/metrics.ts';
 import type { ProblemMessage } from '#src/base/problem-relay.ts';
 import type { TransactionResult } from '#src/base/store/command.ts';
 import type { FromFed, ToFed } from '../api-workers/feed.ts';
@@ -31,14 +31,14 @@ export type ToProcess =
 export type FromProcess =
   | FromFed
   | CallMessage
-  | LogMessage
+  | RelayedLogMessage
   | ProblemMessage
   /** The process has started and is waiting for the state. */
   | { type: 'begun' }
   /** The process's caches are complete, so it can take over at once. */
   | { type: 'ready' }
   /** The process's metrics. Sent even when empty, as a heartbeat. */
-  | { type: 'counted'; counted: Counted[] };
+  | { type: 'counted'; counted: MetricSeriesDelta[] };
 
 export interface Proposed {
   results: TransactionResult[];

@@ -2,8 +2,8 @@
  * The self-test with a real container. The other tests use a network namespace that the node creates itself; only this
  * test shows that containers started by the engine are in the same network and get a working resolver.
  */
-import { isFault, messageOf } from '#src/base/fault.ts';
-import type { Dataplane, TestResult } from '#src/base/ports/dataplane.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import type { Dataplane, NetworkCheckResult } from '#src/base/ports/dataplane.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import type { SelfTestImage } from '../options.ts';
 import { type Probe, unlessPassed } from './self-tests.ts';
@@ -20,12 +20,12 @@ interface ContainerProbeParts {
 }
 
 export function containerProbe({ provideImage, dataplane, kubelet }: ContainerProbeParts): Probe<'container'> {
-  async function test(): Promise<TestResult> {
+  async function test(): Promise<NetworkCheckResult> {
     let program: SelfTestImage;
     try {
       program = await provideImage();
     } catch (error) {
-      return { result: 'not measured', detail: `the container has no image: ${messageOf(error)}` };
+      return { result: 'not measured', detail: `the container has no image: ${errorMessageOf(error)}` };
     }
     try {
       const command = [...program.command, SERVICE, String(PORT)];
@@ -39,7 +39,7 @@ export function containerProbe({ provideImage, dataplane, kubelet }: ContainerPr
       const isElsewhere = isFault(error, 'RUNTIME_UNAVAILABLE') || isFault(error, 'KUBELET_NO_ADDRESS');
       return {
         result: isElsewhere ? 'not measured' : 'failed',
-        detail: `a container did not run: ${messageOf(error)}`,
+        detail: `a container did not run: ${errorMessageOf(error)}`,
       };
     }
   }

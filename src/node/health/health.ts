@@ -8,7 +8,7 @@ import type { Metrics } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Problem, ProblemKind } from '#src/base/ports/problems.ts';
-import { observe } from '#src/base/problems.ts';
+import { reportOrClearProblem } from '#src/base/problems.ts';
 import { createSelfTests, type Probe, type SelfTest, type SelfTests } from './self-tests.ts';
 
 const LOOK_MS = 2000;
@@ -62,8 +62,8 @@ export function createHealth(options: {
   function look(): void {
     const { cutOff, alarms } = options.member();
     problems.setLeaderless(cutOff !== undefined);
-    observe(problems, CUT_OFF, cutOff);
-    observe(problems, ALARM, alarms.join('; ') || undefined);
+    reportOrClearProblem(problems, CUT_OFF, cutOff);
+    reportOrClearProblem(problems, ALARM, alarms.join('; ') || undefined);
     const now = problems.list();
     const next = new Map(now.map((problem) => [`${problem.part} ${problem.effect}`, problem]));
     const begun = [...next].flatMap(([key, problem]) => (known.has(key) ? [] : problem));

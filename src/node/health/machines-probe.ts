@@ -5,9 +5,15 @@
  */
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { Crossing, Dataplane, Echo, PodRoute, TestResult } from '#src/base/ports/dataplane.ts';
+import type {
+  Dataplane,
+  NetworkCheckResult,
+  PodRoute,
+  RouteEchoResult,
+  RouteTestResult,
+} from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { NodeCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
@@ -26,12 +32,12 @@ import { podRoutes } from '#src/network/routes.ts';
 import { type Probe, type ResultOf, unlessPassed } from './self-tests.ts';
 
 const BEFORE = ['services'];
-const NOT_LISTED: TestResult = { result: 'pending', detail: 'the node has not read the Nodes yet' };
-const NOT_ROUTED: TestResult = {
+const NOT_LISTED: NetworkCheckResult = { result: 'pending', detail: 'the node has not read the Nodes yet' };
+const NOT_ROUTED: NetworkCheckResult = {
   result: 'not measured',
   detail: 'Pods here have no routes to other machines; their connections go over the peer links',
 };
-const ECHOES: readonly Echo[] = ['full', 'small', 'none'];
+const ECHOES: readonly RouteEchoResult[] = ['full', 'small', 'none'];
 
 interface MachinesProbeParts {
   clock: Clock;
@@ -46,7 +52,7 @@ interface MachinesProbeParts {
 interface PathResult {
   name: string;
   route: PodRoute;
-  crossing: Crossing;
+  crossing: RouteTestResult;
   verdict: PathVerdict;
 }
 
@@ -56,7 +62,7 @@ export function machinesProbe(parts: MachinesProbeParts): Probe<'machines'> {
   const nodes = parts.cache.shared<Node>('nodes');
   let histories = new Map<string, PathHistory>();
 
-  async function test(resultOf: ResultOf): Promise<TestResult | undefined> {
+  async function test(resultOf: ResultOf): Promise<NetworkCheckResult | undefined> {
     const own = nodes.get(undefined, nodeName);
     if (!nodes.isSynced() || own === undefined) return NOT_LISTED;
     const others = nodes.list().filter((node) => ![undefined, machineOf(own)].includes(machineOf(node)));
@@ -107,7 +113,7 @@ export function machinesProbe(parts: MachinesProbeParts): Probe<'machines'> {
       await client.patch(NODES, nodeName, { type: 'merge', body: { metadata: { annotations } } });
     } catch (error) {
       // The next round tries again, and the kubelet reports a Node that cannot be written.
-      log.debug('the result of the self-test is not published', { error: messageOf(error) });
+      log.debug('the result of the self-test is not published', { error: errorMessageOf(error) });
       return;
     }
     for (const { name, route } of changes)
@@ -151,7 +157,7 @@ export function machinesProbe(parts: MachinesProbeParts): Probe<'machines'> {
 
 const takesPart = (node: Node): boolean => answersSelfTest(node) && isAnswering(node);
 
-const rankOf = ({ echo, otherWay = 'none' }: Crossing): number =>
+const rankOf = ({ echo, otherWay = 'none' }: RouteTestResult): number =>
   ECHOES.indexOf(echo) * ECHOES.length + ECHOES.indexOf(otherWay);
 
 const namesOf = (paths: readonly PathResult[]): string => someNames(paths.map(({ name }) => name));
@@ -159,7 +165,7 @@ const namesOf = (paths: readonly PathResult[]): string => someNames(paths.map(({
 const bytesOf = (paths: readonly PathResult[]): number => Math.min(...paths.map(({ crossing }) => crossing.bytes));
 
 /** Combines the results. The test passes only if it passed with every machine. */
-function summaryOf(paths: readonly PathResult[], { untested }: { untested: readonly Node[] }): TestResult {
+function summaryOf(paths: readonly PathResult[], { untested }: { untested: readonly Node[] }): NetworkCheckResult {
   const {
     passed = [],
     failed = [],

@@ -1,9 +1,9 @@
 /** The self-test probes of a node. Each probe takes the same path as user traffic. */
 import type { Service } from '#src/api/objects/service.ts';
 import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { Dataplane, NetworkTestResults, TestResult } from '#src/base/ports/dataplane.ts';
+import type { Dataplane, NetworkCheckResult, NetworkTestResults } from '#src/base/ports/dataplane.ts';
 import type { Prober } from '#src/base/ports/prober.ts';
 import type { RuntimeInfo } from '#src/base/ports/runtime.ts';
 import type { NodeCache } from '#src/client/cache.ts';
@@ -15,7 +15,7 @@ import type { Probe } from './self-tests.ts';
 
 /** How long to wait for the API and DNS Services, which a new cluster creates shortly after its first node starts. */
 const FIRST_OBJECTS_MS = 15_000;
-const PENDING: TestResult = { result: 'pending', detail: 'the node has not read the Services yet' };
+const PENDING: NetworkCheckResult = { result: 'pending', detail: 'the node has not read the Services yet' };
 const IN_ENGINE_NETWORK =
   "Pods are in the container engine's own network, which does not lead to Services or their DNS";
 const HOST_RESOLVERS = "Pods use this machine's resolvers, which do not know the names of Services";
@@ -81,7 +81,7 @@ export function onPathOfPods(
   found: NetworkTestResults,
   { podNetwork, hasResolver }: { podNetwork: RuntimeInfo['network']; hasResolver: boolean },
 ): NetworkTestResults {
-  const unproven = (test: TestResult, detail: string): TestResult =>
+  const unproven = (test: NetworkCheckResult, detail: string): NetworkCheckResult =>
     test.result === 'passed' ? { result: 'not measured', detail } : test;
   if (podNetwork === 'bridge')
     return { services: unproven(found.services, IN_ENGINE_NETWORK), dns: unproven(found.dns, IN_ENGINE_NETWORK) };
@@ -124,8 +124,8 @@ export function telemetryProbe(telemetry: Telemetry): Probe<'telemetry'> {
   };
 }
 
-const resultOf = (what: string, attempt: Promise<unknown>): Promise<TestResult> =>
+const resultOf = (what: string, attempt: Promise<unknown>): Promise<NetworkCheckResult> =>
   attempt.then(
     () => ({ result: 'passed', detail: `${what} succeeded` }),
-    (error: unknown) => ({ result: 'failed', detail: `${what} failed: ${messageOf(error)}` }),
+    (error: unknown) => ({ result: 'failed', detail: `${what} failed: ${errorMessageOf(error)}` }),
   );

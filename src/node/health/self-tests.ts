@@ -7,9 +7,9 @@ import { backoffMs } from '#src/base/backoff.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { TestResult } from '#src/base/ports/dataplane.ts';
+import type { NetworkCheckResult } from '#src/base/ports/dataplane.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import { observe } from '#src/base/problems.ts';
+import { reportOrClearProblem } from '#src/base/problems.ts';
 
 /**
  * The interval between runs. Together with the time that a failure must last, it ensures that a failure is reported
@@ -22,14 +22,14 @@ const AFTER_CHANGE_MS = 10_000;
 const RETRY = { firstMs: 100, maxMs: 3000 };
 const COSTLY_RETRY = { firstMs: 500, maxMs: EVERY_MS };
 
-export interface SelfTest extends TestResult {
+export interface SelfTest extends NetworkCheckResult {
   name: string;
   /** Only for a failed test: the `part` of the problem that the failure becomes if it lasts. */
   part?: string;
 }
 
 /** Returns the latest result of one of this node's tests. */
-export type ResultOf = (name: string) => TestResult | undefined;
+export type ResultOf = (name: string) => NetworkCheckResult | undefined;
 
 /** One attempt that gives the results of one or more tests. */
 export interface Probe<Name extends string = string> {
@@ -39,7 +39,7 @@ export interface Probe<Name extends string = string> {
    * Runs the probe. A test without a result does not currently apply to this node. Rejects if the probe itself cannot
    * run.
    */
-  run(resultOf: ResultOf): Promise<Partial<Record<Name, TestResult>>>;
+  run(resultOf: ResultOf): Promise<Partial<Record<Name, NetworkCheckResult>>>;
   /**
    * The tests that this probe depends on. It runs when their results change, instead of after each change of the rules.
    */
@@ -64,7 +64,7 @@ export interface SelfTests {
 
 export function createSelfTests(options: { clock: Clock; log: Log; probes: readonly Probe[] }): SelfTests {
   const { clock } = options;
-  const results = new Map<string, TestResult>();
+  const results = new Map<string, NetworkCheckResult>();
   const runners = options.probes.map((probe) => createRunner(probe, { ...options, results, onResult }));
 
   function onResult(name: string): void {
@@ -100,7 +100,7 @@ export function createSelfTests(options: { clock: Clock; log: Log; probes: reado
 interface RunnerParts {
   clock: Clock;
   log: Log;
-  results: Map<string, TestResult>;
+  results: Map<string, NetworkCheckResult>;
   /** Called when a test's result differs from its previous one. */
   onResult: (name: string) => void;
 }
@@ -115,7 +115,8 @@ function createRunner(probe: Probe, { clock, log, results, onResult }: RunnerPar
   let next: PromiseWithResolvers<void> | undefined;
   let unwatch: (() => void) | undefined;
 
-  const has = (result: TestResult['result']): boolean => tests.some(([name]) => results.get(name)?.result === result);
+  const has = (result: NetworkCheckResult['result']): boolean =>
+    tests.some(([name]) => results.get(name)?.result === result);
 
   function record(resultOf: ResultOf): void {
     for (const [name, kind] of tests) {
@@ -126,7 +127,7 @@ function createRunner(probe: Probe, { clock, log, results, onResult }: RunnerPar
         log.debug('a self-test failed', { name, detail: failure });
       if (found === undefined) results.delete(name);
       else results.set(name, found);
-      observe(log.problems, kind, failure);
+      reportOrClearProblem(log.problems, kind, failure);
       if (before !== undefined && found?.result !== before.result) onResult(name);
     }
   }
@@ -205,7 +206,7 @@ function createRunner(probe: Probe, { clock, log, results, onResult }: RunnerPar
  * Returns the result to report for a test whose prerequisites have not all passed; undefined if they have, and it can
  * run.
  */
-export function unlessPassed(names: readonly string[], resultOf: ResultOf): TestResult | undefined {
+export function unlessPassed(names: readonly string[], resultOf: ResultOf): NetworkCheckResult | undefined {
   for (const name of names) {
     const { result = 'not measured', detail = '' } = resultOf(name) ?? {};
     if (result === 'failed') return { result: 'not measured', detail: `the self-test '${name}' fails` };

@@ -1,8 +1,8 @@
 /** A store without consensus or disk: a proposal is applied in the next event-loop turn, and every read is current. */
 import { assert, Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { Command, Proposer, Transaction, TransactionResult } from '#src/base/store/command.ts';
-import type { Reader } from '#src/base/store/view.ts';
+import type { Proposer, StoreCommand, Transaction, TransactionResult } from '#src/base/store/command.ts';
+import type { StoreReader } from '#src/base/store/view.ts';
 import { DEFAULT_SETTINGS, RETAIN_SLACK, SAMPLE_INTERVAL_MS } from '#src/consensus/replica/settings.ts';
 import { addSample, compactionTarget, type RetentionSample } from '#src/consensus/replica/state/retention.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
@@ -12,7 +12,7 @@ import { createStore } from '#src/consensus/store/store.ts';
 export const ONLY_TERM = 1;
 const SESSION = 'memory';
 
-export class MemoryReplica implements Proposer, Reader {
+export class MemoryReplica implements Proposer, StoreReader {
   readonly #clock: Clock;
   readonly #store = createStore();
   readonly #samples: RetentionSample[] = [];
@@ -31,16 +31,16 @@ export class MemoryReplica implements Proposer, Reader {
     return results;
   }
 
-  confirm: Reader['confirm'] = (freshness) => {
+  confirm: StoreReader['confirm'] = (freshness) => {
     const { revision } = this.#store;
     if (freshness.type !== 'atLeast' || freshness.revision <= revision) return Promise.resolve(this.#store);
     const message = `revision ${freshness.revision} is ahead of ${revision}`;
     return Promise.reject(new Fault('REPLICA_FUTURE_REVISION', message, 'later'));
   };
 
-  local: Reader['local'] = () => this.#store;
+  local: StoreReader['local'] = () => this.#store;
 
-  ageMs: Reader['ageMs'] = () => 0;
+  ageMs: StoreReader['ageMs'] = () => 0;
 
   /** Keeps as much history as a server does. */
   #compactHistory(): void {
@@ -67,7 +67,7 @@ export class MemoryReplica implements Proposer, Reader {
     return item.outcome.results;
   }
 
-  #apply(command: Command) {
+  #apply(command: StoreCommand) {
     return this.#store.apply({ index: this.#store.appliedIndex + 1, term: ONLY_TERM, data: encodeCommand(command) });
   }
 }

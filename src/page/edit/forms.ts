@@ -1,5 +1,5 @@
 /** Forms that build common objects from a few inputs: a website, a database, a nightly job. Pure. */
-import { writeDocument } from '#src/base/kubernetes-yaml.ts';
+import { writeYamlDocument } from '#src/base/kubernetes-yaml.ts';
 
 export interface Field {
   name: string;
@@ -285,7 +285,7 @@ export function beginning({ fields }: Form): Values {
 export const textFrom = (form: Form, values: Values, namespace: string): string =>
   form
     .objects(values, namespace)
-    .map((object) => writeDocument(object))
+    .map((object) => writeYamlDocument(object))
     .join('---\n');
 
 /** Returns the first validation error of each visible field. */

@@ -12,7 +12,7 @@ import { openEditor, type Editor } from './editor.ts';
 import { FORMS, type Form, beginning, textFrom, troublesOf, type Field, type Values } from './forms.ts';
 import type { Step } from './steps.ts';
 import { parseAllDocuments } from 'yaml';
-import { writeDocument } from '#src/base/kubernetes-yaml.ts';
+import { writeYamlDocument } from '#src/base/kubernetes-yaml.ts';
 import type { KubeObject } from '../cluster/live-object.ts';
 import { EDITED, mistakeText, readEdited, type Mistake } from './yaml-text.ts';
 import { useNamespaces } from '../parts/namespace-select.tsx';
@@ -179,7 +179,7 @@ function beginningOf(kind: Kind | undefined, namespace: string): string {
   const apiVersion = kind.group === '' ? kind.version : `${kind.group}/${kind.version}`;
   const metadata = { name: NAME, ...(kind.isNamespaced ? { namespace } : {}) };
   const object = { apiVersion, kind: kind.kind, metadata, ...(FIELDS[kind.kind] ?? { spec: {} }) };
-  return writeDocument(object);
+  return writeYamlDocument(object);
 }
 
 /** The maximum number of objects in one YAML text. */

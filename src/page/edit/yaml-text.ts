@@ -1,6 +1,6 @@
 /** Converts objects to YAML and back. This file is loaded with the editor and with the first change. */
 import { LineCounter, parseDocument, type Document, type Node } from 'yaml';
-import { readDocument, UNTYPED, writeDocument, YamlProblem } from '#src/base/kubernetes-yaml.ts';
+import { readYamlDocument, UNTYPED_YAML_OPTIONS, writeYamlDocument, YamlProblem } from '#src/base/kubernetes-yaml.ts';
 import type { KubeObject } from '../cluster/live-object.ts';
 
 /** The annotation in which kubectl keeps a copy of the whole object. */
@@ -19,7 +19,7 @@ export function readable(object: KubeObject): KubeObject {
  */
 export function textOf(object: KubeObject): string {
   const { apiVersion, kind, metadata, ...fields } = readable(object);
-  return writeDocument({ apiVersion, kind, metadata, ...fields });
+  return writeYamlDocument({ apiVersion, kind, metadata, ...fields });
 }
 
 export interface Mistake {
@@ -40,7 +40,7 @@ export interface Parsed {
 }
 
 /** Parser options for the editor, which shows positions itself. */
-export const EDITED = { ...UNTYPED, prettyErrors: false } as const;
+export const EDITED = { ...UNTYPED_YAML_OPTIONS, prettyErrors: false } as const;
 
 /** Reads a document that was parsed with `EDITED`, as kubectl would. The value is null if there are errors. */
 export function readEdited(document: Document.Parsed): { value: unknown; mistakes: Mistake[] } {
@@ -51,7 +51,7 @@ export function readEdited(document: Document.Parsed): { value: unknown; mistake
   }));
   if (mistakes.length > 0) return { value: null, mistakes };
   try {
-    const { value, duplicates } = readDocument(document);
+    const { value, duplicates } = readYamlDocument(document);
     if (duplicates.length === 0) return { value: structuredClone(value), mistakes };
     const twice = duplicates.map((field) => ({ ...placeOf(document, field), message: `duplicate field ${field}` }));
     return { value: null, mistakes: twice };

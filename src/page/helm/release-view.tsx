@@ -1,5 +1,5 @@
 /** One Helm release: its objects, values and history. */
-import { writeDocument } from '#src/base/kubernetes-yaml.ts';
+import { writeYamlDocument } from '#src/base/kubernetes-yaml.ts';
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { ChartRepository } from '#src/dashboard/answers.ts';
@@ -234,7 +234,7 @@ function FromRepositories({ chart, open }: { chart: string; open: (opened: Opene
 }
 
 const yamlOf = (values: object | null | undefined): string =>
-  Object.keys(values ?? {}).length === 0 ? '' : writeDocument(values);
+  Object.keys(values ?? {}).length === 0 ? '' : writeYamlDocument(values);
 
 function Values({ release }: { release: Release }): JSX.Element {
   const [isWhole, setWhole] = useState(false);

@@ -1,5 +1,5 @@
 /** The objects of a Helm release, and the steps from one revision to another, performed as Helm does. */
-import { readDocuments } from '#src/base/kubernetes-yaml.ts';
+import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
 import { kindNamed, kindOf } from '../cluster/kinds.ts';
 import type { KubeObject } from '../cluster/object.ts';
 import type { Step } from '../edit/steps.ts';
@@ -18,7 +18,7 @@ export const hasHooks = ({ hooks }: Release, act: 'rollback' | 'upgrade'): boole
  */
 export function objectsOf({ manifest = '', namespace }: Release): { objects: KubeObject[]; unknown: string[] } {
   const unknown: string[] = [];
-  const objects = readDocuments(manifest).flatMap((document): KubeObject[] => {
+  const objects = readYamlDocuments(manifest).flatMap((document): KubeObject[] => {
     const object = structuredClone(document) as KubeObject | null;
     if (object?.kind === undefined || object.metadata === undefined) return [];
     const kind = kindNamed(object.kind, object.apiVersion);

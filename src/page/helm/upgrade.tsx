@@ -5,7 +5,7 @@
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import { ChartProblem, readChart, readFields, withValues, type Chart } from '#src/dashboard/helm/chart.ts';
-import { writeDocument } from '#src/base/kubernetes-yaml.ts';
+import { writeYamlDocument } from '#src/base/kubernetes-yaml.ts';
 import { checkInstalled } from '#src/dashboard/helm/installed.ts';
 import { renderChart, type Cluster } from '#src/dashboard/helm/render.ts';
 import { kindNamed, kinds, pathOf } from '../cluster/kinds.ts';
@@ -29,7 +29,9 @@ export function Upgrade(props: {
 }): JSX.Element {
   const { now, deployed, archive, named = archive.name, close } = props;
   const [chart, setChart] = useState<Chart>();
-  const [text, setText] = useState(() => (Object.keys(now.config ?? {}).length === 0 ? '' : writeDocument(now.config)));
+  const [text, setText] = useState(() =>
+    Object.keys(now.config ?? {}).length === 0 ? '' : writeYamlDocument(now.config),
+  );
   const [problem, setProblem] = useState('');
   const [isBusy, setBusy] = useState(false);
   const [made, setMade] = useState<{ next: Release; change: ReleaseChange }>();

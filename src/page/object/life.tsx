@@ -2,7 +2,7 @@
 import lives, { type Graph } from 'virtual:lives';
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import { decisionText, eventText, stateText, transitionText } from '#src/base/state-texts.ts';
+import { decisionText, machineEventText, stateText, transitionText } from '#src/base/state-texts.ts';
 import type { Kind } from '../cluster/kinds.ts';
 import type { KubeObject } from '../cluster/live-object.ts';
 import { reachable } from '../parts/reachable.ts';
@@ -62,7 +62,8 @@ const ANY_STATE = '*';
 
 /** Describes when a transition is taken; '' for a lifecycle defined as a table, which has no such information. */
 function conditionOf({ from, event, guard }: Arrow, { states }: Graph): string {
-  if (event !== undefined) return `${eventText(event) || 'observed'}${guard === undefined ? '' : `, if ${guard}`}`;
+  if (event !== undefined)
+    return `${machineEventText(event) || 'observed'}${guard === undefined ? '' : `, if ${guard}`}`;
   if (guard !== undefined) return `if ${guard}`;
   return states.some(({ name, isChoice }) => name === from && isChoice) ? 'otherwise' : '';
 }

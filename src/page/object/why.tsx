@@ -1,6 +1,6 @@
 /** Shows `kontiki why` as a chain: what the object waits for, what that waits for, down to the cause. Each link leads to its object. */
 import type { JSX } from 'preact';
-import { linkStateText } from '#src/base/state-texts.ts';
+import { whyLinkStateText } from '#src/base/state-texts.ts';
 import { kindOf, pathOf, type Kind } from '../cluster/kinds.ts';
 import type { KubeObject } from '../cluster/live-object.ts';
 import { Command } from '../parts/command.tsx';
@@ -62,7 +62,7 @@ export function WhyChain({ kind, object }: { kind: Kind; object: KubeObject }): 
   if (!isWaiting && value?.remedy === undefined && value?.problems === undefined)
     return (
       <section class="card why calm">
-        <State state={wordsOf(linkStateText(first))} tone={toneOf(first.state)} />{' '}
+        <State state={wordsOf(whyLinkStateText(first))} tone={toneOf(first.state)} />{' '}
         <span class="soft">
           · {first.waitsFor === undefined ? 'No problems found.' : <Code text={`Waits for ${first.waitsFor}.`} />}
         </span>
@@ -80,7 +80,7 @@ export function WhyChain({ kind, object }: { kind: Kind; object: KubeObject }): 
             <div>
               {at === 0 ? <b>{name}</b> : <ObjectLink kind={type} namespace={namespace} name={name} withKind />}{' '}
               <State
-                state={wordsOf(linkStateText({ kind: type, state, actor }), waitsFor)}
+                state={wordsOf(whyLinkStateText({ kind: type, state, actor }), waitsFor)}
                 tone={at === chain.length - 1 && !isRunningJob ? 'bad' : 'wait'}
               />
             </div>

@@ -3,7 +3,7 @@ import { buildApiGroupEntry } from '#src/api/discovery.ts';
 import { findKindByResource } from '#src/api/kinds.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { HttpAnswer, HttpRequest, HttpUpgrade, RawStream } from '#src/base/ports/http.ts';
+import type { HttpRequest, HttpStreamingResponse, HttpUpgrade, RawStream } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
 import { type Aggregation, inOnePart } from '#src/server/registry/aggregation.ts';
 import type { ApiService } from '#src/server/registry/api-services.ts';
@@ -137,7 +137,7 @@ export async function passUpgradeOn(
 }
 
 /** Reads the start of an error response's body, which is a Status or plain text. */
-async function beginningOf(answer: HttpAnswer): Promise<Uint8Array> {
+async function beginningOf(answer: HttpStreamingResponse): Promise<Uint8Array> {
   const parts: Uint8Array[] = [];
   let bytes = 0;
   for (let part = await answer.read(); part !== undefined && bytes < REFUSAL_BYTES_MAX; part = await answer.read()) {

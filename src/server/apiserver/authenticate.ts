@@ -1,6 +1,6 @@
 /** Authentication: by the name in a verified client certificate or by a token, then impersonation. */
 import { ApiError } from '#src/api/api-error.ts';
-import { REPEATED, type HttpRequest } from '#src/base/ports/http.ts';
+import { REPEATED_HEADER_SEPARATOR, type HttpRequest } from '#src/base/ports/http.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Impersonated } from '#src/server/registry/impersonate.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
@@ -99,7 +99,7 @@ function impersonatedIn({ headers }: HttpRequest): Impersonated | undefined {
 
 function listOf(header: string): string[] {
   return header
-    .split(REPEATED)
+    .split(REPEATED_HEADER_SEPARATOR)
     .filter((name) => name !== '')
     .map(textOf);
 }

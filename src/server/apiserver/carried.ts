@@ -6,7 +6,7 @@ import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { AGENT_API, type CarriedRequest, encodeHead } from '#src/client/remote/link-requests.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 
 /** The bytes buffered for a slow agent before backpressure reaches the API server. */
 const BUFFERED_MAX = 256 * 1024;
@@ -124,7 +124,7 @@ function responseTo(stream: ByteStream): HttpResponse {
         close();
       });
     },
-    abort: (reason) => stream.cancel(messageOf(reason)),
+    abort: (reason) => stream.cancel(errorMessageOf(reason)),
     onClose(handle) {
       if (isClosed) handle();
       else closers.push(handle);

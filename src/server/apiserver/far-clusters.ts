@@ -10,7 +10,7 @@ import type { Http, HttpHeaders, HttpOpenOptions, HttpUpgrade } from '#src/base/
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { authorize, bodyOf } from './aggregated.ts';
 import type { Exchange } from './exchange.ts';
 import { joined } from './list-answer.ts';
@@ -101,7 +101,7 @@ export async function passToCluster(
   const sized = { ...asked, hasBody: body !== undefined, ...(length === undefined ? {} : { length }) };
   const stream = await opened(cluster, () => at.far.open(cluster, sized, identity));
   response.onClose(() => stream.cancel('the client went away'));
-  if (body !== undefined) void send(stream, body).catch((error: unknown) => stream.cancel(messageOf(error)));
+  if (body !== undefined) void send(stream, body).catch((error: unknown) => stream.cancel(errorMessageOf(error)));
   else stream.end();
   const answer = await opened(cluster, () => answerOf(stream));
   if (!exchange.head(answer.status, answer.headers)) return stream.cancel('the client went away');
@@ -198,8 +198,8 @@ async function opened<T>(cluster: string, work: () => Promise<T>): Promise<T> {
   } catch (error) {
     if (error instanceof ApiError) throw error;
     if (isFault(error, 'FEDERATION_UNKNOWN_CLUSTER'))
-      throw new ApiError(404, 'NotFound', messageOf(error), { cause: error });
-    throw new ApiError(503, 'ServiceUnavailable', `cluster ${cluster} is not reached: ${messageOf(error)}`, {
+      throw new ApiError(404, 'NotFound', errorMessageOf(error), { cause: error });
+    throw new ApiError(503, 'ServiceUnavailable', `cluster ${cluster} is not reached: ${errorMessageOf(error)}`, {
       cause: error,
     });
   }

@@ -6,7 +6,7 @@
 import { ApiError } from '#src/api/api-error.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { FairTurns } from '#src/base/fair-turns.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -268,11 +268,11 @@ async function serveRoute(
   } catch (error) {
     const reply = replyTo(state, route, error);
     isMistake = reply.status === 500;
-    if (isMistake) state.options.log.warn('a request failed', { path: asked.path, error: messageOf(error) });
+    if (isMistake) state.options.log.warn('a request failed', { path: asked.path, error: errorMessageOf(error) });
     if (!response.hasHead) {
-      trail?.refused(error instanceof ApiError ? error : new ApiError(reply.status, '', messageOf(error)));
+      trail?.refused(error instanceof ApiError ? error : new ApiError(reply.status, '', errorMessageOf(error)));
       sendReply(response, reply);
-    } else if (!response.closed) response.abort(messageOf(error));
+    } else if (!response.closed) response.abort(errorMessageOf(error));
   }
   seat?.release();
   trail?.complete(isMistake);
@@ -574,7 +574,7 @@ function refuse({ options, loggedAtMs }: GateState, exchange: Exchange, error: u
   if (refusal.status >= 500 && !isReported && isNews()) {
     loggedAtMs.set(refusal.message, nowMs);
     const { method, url } = exchange.request;
-    options.log.warn('a request failed', { method, url, status: refusal.status, error: messageOf(error) });
+    options.log.warn('a request failed', { method, url, status: refusal.status, error: errorMessageOf(error) });
     if (isMistake && error instanceof Error) options.log.error('this is a mistake of ours', { stack: error.stack });
   }
   if (!exchange.answered) {

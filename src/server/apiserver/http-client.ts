@@ -2,7 +2,7 @@
  * A minimal HTTP/1.1 client over a byte stream into a Pod: one request and one response. After a 101 the caller gets
  * the connection; otherwise it is closed. It implements only what a proxy needs, with every size bounded. RFC 9112.
  */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 
 export const HEAD_BYTES_MAX = 64 * 1024;
@@ -47,7 +47,7 @@ export async function askOver(stream: ByteStream, request: SentRequest): Promise
   void (async () => {
     await stream.write(head);
     if (body !== undefined) await writeBody(stream, body, isChunked);
-  })().catch((error: unknown) => stream.cancel(messageOf(error))); // The stream is cancelled on failure, so that the server does not mistake a partial request for a complete one.
+  })().catch((error: unknown) => stream.cancel(errorMessageOf(error))); // The stream is cancelled on failure, so that the server does not mistake a partial request for a complete one.
   const source = new Source(stream);
   for (let interim = 0; interim < INTERIM_ANSWERS_MAX; interim += 1) {
     const { status, headers } = parseHead(await source.head());

@@ -3,12 +3,12 @@
  * between.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
-import { byteLengthOf } from '#src/base/store/command.ts';
+import { storedValueByteLength } from '#src/base/store/command.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 import { LARGE_BYTES } from '#src/server/registry/large-writes.ts';
 import type { RawObject } from '#src/server/registry/raw.ts';
 import type { RawList } from '#src/server/registry/read.ts';
-import { SharedSlices, waitInLine } from '#src/base/shared-slices.ts';
+import { SharedTimeSlicer, waitForSharedSlice } from '#src/base/shared-slices.ts';
 import type { Exchange } from './exchange.ts';
 import { PARTIAL_END, partialStart, tableFor, type Presenter } from './present.ts';
 import { sendProtobufList } from './protobuf-answer.ts';
@@ -43,8 +43,8 @@ function metaOf(list: RawList): ListMeta {
 export async function sendList(exchange: Exchange, presenter: Presenter, list: RawList): Promise<void> {
   const { presentation, kind, clock } = presenter;
   // Lists that one round of the quorum has confirmed begin in the same turn, and none can pause while it decrypts an object.
-  if (list.items.slice(0, FIRST_OBJECTS).some(({ value }) => byteLengthOf(value) >= LARGE_BYTES))
-    await waitInLine(clock);
+  if (list.items.slice(0, FIRST_OBJECTS).some(({ value }) => storedValueByteLength(value) >= LARGE_BYTES))
+    await waitForSharedSlice(clock);
   if (await sendProtobufList(exchange, presenter, list, metaOf(list))) return;
   if (presentation.form === 'table') {
     const { rows: _none, ...head } = tableFor(presenter, [], { listMeta: metaOf(list) });
@@ -88,7 +88,7 @@ async function sendJoined(
   end: Uint8Array,
 ): Promise<void> {
   const { exchange, clock } = to;
-  const slices = new SharedSlices(clock, LIST_CHUNK_BYTES);
+  const slices = new SharedTimeSlicer(clock, LIST_CHUNK_BYTES);
   let waiting: Uint8Array[] = [start];
   let bytes = start.length;
   let started = false;
@@ -144,7 +144,7 @@ export async function writeAndYield(
   const isTaken =
     chunk instanceof Uint8Array ? response.write(chunk) : (response.writeAll?.(chunk) ?? response.write(joined(chunk)));
   if (!isTaken) await drained(response, clock);
-  await waitInLine(clock);
+  await waitForSharedSlice(clock);
   return !response.closed;
 }
 

@@ -18,7 +18,7 @@ import {
 import { FNV_START, fnvStep } from '#src/base/fnv1a.ts';
 import type { Metrics } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { Slices } from '#src/base/slices.ts';
+import { TimeSlicer } from '#src/base/slices.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 import { jsonWebKeys, openIdConfiguration, type TokenKeys } from '#src/server/registry/tokens/tokens.ts';
 import type { RemoteGroup } from './aggregated.ts';
@@ -142,7 +142,7 @@ type DocumentOf = (path: string) => Promise<CachedDocument | undefined>;
 const SLICE_CHARACTERS = 64 * 1024;
 
 async function makeDocument(clock: Clock, parts: Iterable<string>): Promise<CachedDocument> {
-  const slices = new Slices(clock, SLICE_CHARACTERS);
+  const slices = new TimeSlicer(clock, SLICE_CHARACTERS);
   const texts: string[] = [];
   for (const part of parts) {
     texts.push(part);

@@ -10,7 +10,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpWebSocket } from '#src/base/ports/http.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { encodeLengthFrame, LengthFrameReader } from '#src/base/length-frames.ts';
 import { chosenContainer } from './pod-logs.ts';
 import { booleanOf } from './query.ts';
@@ -161,7 +161,7 @@ async function relayOut(
     }
     if (!at.closed.value) socket.close(1000, '');
   } catch (error) {
-    stream.cancel(messageOf(error));
+    stream.cancel(errorMessageOf(error));
     if (!at.closed.value) socket.close(1011, closeReason(error));
   }
 }
@@ -172,7 +172,7 @@ function outcome(message: Uint8Array, protocol: string): Uint8Array {
 
 /** The reason in a close frame has at most 123 bytes (RFC 6455 §5.5). */
 function closeReason(error: unknown): string {
-  return messageOf(error)
+  return errorMessageOf(error)
     .replaceAll(/[^\x20-\x7e]/g, '?')
     .slice(0, 120);
 }

@@ -9,7 +9,7 @@ import type { HttpWebSocket } from '#src/base/ports/http.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
 import type { SpdyStream } from '#src/base/spdy/spdy.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { openKubeletStream } from './kubelet-stream.ts';
 import { clientDrained, idleGuard } from './stream-socket.ts';
 
@@ -50,7 +50,7 @@ export async function dialPod(
 /** The message of a failure, in the wording that users search for. */
 function forwardFailure({ pod }: ForwardTarget, port: number, error: unknown): Uint8Array {
   const { name = '', uid = '' } = pod.metadata;
-  return new TextEncoder().encode(`error forwarding port ${port} to pod ${name}, uid ${uid}: ${messageOf(error)}`);
+  return new TextEncoder().encode(`error forwarding port ${port} to pod ${name}, uid ${uid}: ${errorMessageOf(error)}`);
 }
 
 /** Pairs the streams of one SPDY connection and forwards each pair. */
@@ -143,7 +143,7 @@ async function copyIn(data: SpdyStream, stream: ByteStream): Promise<void> {
     }
     stream.end();
   } catch (error) {
-    stream.cancel(messageOf(error));
+    stream.cancel(errorMessageOf(error));
   }
 }
 

@@ -8,8 +8,8 @@ import {
   encodeProtobufObject,
   protobufTypeOf,
 } from '#src/api/protobuf-encode.ts';
-import { SharedSlices } from '#src/base/shared-slices.ts';
-import { byteLengthOf } from '#src/base/store/command.ts';
+import { SharedTimeSlicer } from '#src/base/shared-slices.ts';
+import { storedValueByteLength } from '#src/base/store/command.ts';
 import type { RawList } from '#src/server/registry/read.ts';
 import type { Exchange } from './exchange.ts';
 import { prefersProtobuf, PROTOBUF_TYPE } from './negotiate.ts';
@@ -40,12 +40,13 @@ export async function sendProtobufList(
 ): Promise<boolean> {
   if (!wantsProtobuf(exchange, presenter)) return false;
   const { kind, clock } = presenter;
-  if (list.items.reduce((sum, { value }) => sum + byteLengthOf(value), 0) > PROTOBUF_LIST_BYTES_MAX) return false;
+  if (list.items.reduce((sum, { value }) => sum + storedValueByteLength(value), 0) > PROTOBUF_LIST_BYTES_MAX)
+    return false;
   const encoder = encodeProtobufList(kind, metadata);
-  const slices = new SharedSlices(clock, SLICE_BYTES);
+  const slices = new SharedTimeSlicer(clock, SLICE_BYTES);
   for (const item of list.items) {
     encoder.add(item.object());
-    if (slices.isOver(byteLengthOf(item.value))) await slices.next();
+    if (slices.isOver(storedValueByteLength(item.value))) await slices.next();
   }
   exchange.sendBytes(200, PROTOBUF_TYPE, encoder.end());
   return true;

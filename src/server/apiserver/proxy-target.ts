@@ -3,7 +3,7 @@ import { ApiError } from '#src/api/api-error.ts';
 import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import { badRequest } from '#src/server/registry/refusals.ts';
@@ -73,7 +73,7 @@ function reach(streams: Peers, { pod, port, tls }: { pod: Pod; port: number; tls
       try {
         return await dialPod({ streams, pod }, port, tls);
       } catch (error) {
-        throw unavailable(`error trying to reach service: ${messageOf(error)}`);
+        throw unavailable(`error trying to reach service: ${errorMessageOf(error)}`);
       }
     },
   };

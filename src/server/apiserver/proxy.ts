@@ -5,8 +5,8 @@
  */
 import { ApiError } from '#src/api/api-error.ts';
 import type { ApiKind, ApiVerb } from '#src/api/kinds.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
-import { isOwnCookie, withoutOwnCookies } from '#src/base/own-cookies.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { isDashboardCookie, withoutDashboardCookies } from '#src/base/own-cookies.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpHeaders, HttpRequest, HttpUpgrade, RawStream } from '#src/base/ports/http.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
@@ -133,7 +133,7 @@ async function ask(stream: ByteStream, at: Asked): Promise<Answer> {
   if (!/^[\x21-\x7e]+$/.test(path)) throw badRequest('the path holds characters that a URL has not');
   const named = (request.headers['connection'] ?? '').split(',').map((name) => name.trim().toLowerCase());
   const dropped = new Set([...HOP_BY_HOP, ...CREDENTIALS, ...named, 'host', 'content-length', 'expect']);
-  const kept = Object.entries(withoutOwnCookies(request.headers)).filter(
+  const kept = Object.entries(withoutDashboardCookies(request.headers)).filter(
     ([name]) => !dropped.has(name) && !name.startsWith(':') && !name.startsWith('impersonate-'),
   );
   const forwardedFor = [request.headers['x-forwarded-for'], request.remoteAddress].filter(
@@ -154,7 +154,7 @@ async function ask(stream: ByteStream, at: Asked): Promise<Answer> {
     const asked = { method: request.method, target: path, headers };
     return await askOver(stream, body === undefined ? asked : { ...asked, body });
   } catch (error) {
-    stream.cancel(messageOf(error));
+    stream.cancel(errorMessageOf(error));
     if (isFault(error)) throw unavailable(`error trying to reach service: ${error.message}`);
     throw error;
   }
@@ -205,7 +205,7 @@ function answerHeaders(
   const dropped = new Set([...HOP_BY_HOP, ...named]);
   const headers: ResponseHeaders = {};
   for (const [name, value] of answer.headers) {
-    if (dropped.has(name) || (name === 'set-cookie' && isOwnCookie(value))) continue;
+    if (dropped.has(name) || (name === 'set-cookie' && isDashboardCookie(value))) continue;
     const before = headers[name];
     headers[name] = before === undefined ? value : [...(Array.isArray(before) ? before : [before]), value];
   }
@@ -234,7 +234,7 @@ async function answerWith(
     exchange.response.end();
   } catch (error) {
     // The head has already been sent, so only aborting the connection tells the client that the response is incomplete.
-    exchange.response.abort(messageOf(error));
+    exchange.response.abort(errorMessageOf(error));
   }
   stream.cancel('the answer is whole');
 }

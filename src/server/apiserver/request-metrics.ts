@@ -3,7 +3,7 @@
  * only known values: all methods and resources that clients invent are counted together.
  */
 import { type ApiKind, BUILT_IN_KINDS, findKindByResource } from '#src/api/kinds.ts';
-import type { Labels, Metrics, MetricSeries } from '#src/base/metrics.ts';
+import type { MetricLabels, Metrics, MetricSeries } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { RequestInfo } from './request-info.ts';
 
@@ -144,7 +144,7 @@ export function createRequestMetrics(setup: {
 
 /** The metric series for all requests with the same labels. */
 interface RequestSeries {
-  labels: Labels;
+  labels: MetricLabels;
   long: MetricSeries;
   /** The request counters, keyed by response status. */
   codes: Map<number, MetricSeries>;
@@ -156,10 +156,10 @@ interface RequestSeries {
  * A cache that finds a request's series without formatting its labels again. Names that clients invent are not cached.
  */
 class KnownRequests {
-  readonly #make: (labels: Labels) => RequestSeries;
+  readonly #make: (labels: MetricLabels) => RequestSeries;
   readonly #known = new Map<ApiKind, Map<string, RequestSeries>>();
 
-  constructor(make: (labels: Labels) => RequestSeries) {
+  constructor(make: (labels: MetricLabels) => RequestSeries) {
     this.#make = make;
   }
 
@@ -182,7 +182,7 @@ function scopeOf({ name, verb, namespace }: RequestInfo): string {
   return namespace !== '' ? 'namespace' : 'cluster';
 }
 
-function labelsOf(info: RequestInfo, query: URLSearchParams): Labels {
+function labelsOf(info: RequestInfo, query: URLSearchParams): MetricLabels {
   const kind = info.isResource ? findKindByResource(info) : undefined;
   const base = { verb: VERBS[info.verb] ?? 'other', dry_run: query.get('dryRun') === 'All' ? 'All' : '' };
   const none = { group: '', version: '', resource: '', subresource: '', scope: '', component: 'apiserver' };
@@ -199,7 +199,7 @@ function knownPath(path: string): string {
   return known.includes(first) ? `/${first}` : '';
 }
 
-function watchedKind(info: RequestInfo): Labels | undefined {
+function watchedKind(info: RequestInfo): MetricLabels | undefined {
   if (info.verb !== 'watch') return undefined;
   const kind = findKindByResource(info);
   return kind === undefined ? undefined : { group: kind.group, version: kind.version, kind: kind.kind };

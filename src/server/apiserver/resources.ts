@@ -8,8 +8,8 @@ import { scalePrinter } from '#src/api/tables/autoscaling.ts';
 import { type ExpectedBody, readDeleteBody, readObjectBody, readPatchBody } from './body.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import { waitInLine } from '#src/base/shared-slices.ts';
-import { byteLengthOf } from '#src/base/store/command.ts';
+import { waitForSharedSlice } from '#src/base/shared-slices.ts';
+import { storedValueByteLength } from '#src/base/store/command.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 import type { PatchType, Write } from '#src/client/client.ts';
 import type { Place, WriteAnswer } from '#src/server/registry/plan.ts';
@@ -131,7 +131,7 @@ async function handleNamed(call: Call): Promise<void> {
       const resourceVersion = exchange.query.get('resourceVersion') ?? undefined;
       const raw = await verbs.get(kind, { ...place, resourceVersion });
       markAge(exchange, verbs);
-      if (byteLengthOf(raw.value) >= LARGE_BYTES) await waitInLine(call.clock);
+      if (storedValueByteLength(raw.value) >= LARGE_BYTES) await waitForSharedSlice(call.clock);
       sendOne(call, presenter, raw);
       return;
     }

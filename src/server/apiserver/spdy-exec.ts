@@ -2,7 +2,7 @@
  * exec and attach over SPDY/3.1. There is a stream each for error, stdin, stdout, stderr and resize, named by the header
  * `streamType`. They are relayed to and from the channels of the kubelet (pod-exec.ts).
  */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { encodeLengthFrame, LengthFrameReader } from '#src/base/length-frames.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
@@ -85,11 +85,11 @@ export async function relaySpdyExec(
     void relayResizes(streams.get('resize'), write);
     await relayOutput(streams, stream, at.protocol);
   } catch (error) {
-    stream.cancel(messageOf(error));
+    stream.cancel(errorMessageOf(error));
     // A relay failure is reported on the error stream, where the client expects the outcome.
     await streams
       .get('error')
-      ?.write(statusFor(at.protocol, failure(messageOf(error))))
+      ?.write(statusFor(at.protocol, failure(errorMessageOf(error))))
       .catch(() => undefined); // The client has disconnected, so the failure cannot be reported.
   }
   for (const type of ['stdout', 'stderr', 'error', 'stdin', 'resize'] as const) streams.get(type)?.end();

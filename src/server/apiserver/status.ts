@@ -1,6 +1,6 @@
 /** Builds Status responses. Every error that the server returns passes through this file. */
 import { ApiError, type StatusDetails } from '#src/api/api-error.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 
 export interface Status {
   apiVersion: 'v1';
@@ -98,8 +98,8 @@ export function apiErrorOf(error: unknown, outage?: () => string | undefined): A
 }
 
 function internal(error: unknown): ApiError {
-  return new ApiError(500, 'InternalError', `Internal error occurred: ${messageOf(error)}`, {
-    details: { causes: [{ reason: '', message: messageOf(error) }] },
+  return new ApiError(500, 'InternalError', `Internal error occurred: ${errorMessageOf(error)}`, {
+    details: { causes: [{ reason: '', message: errorMessageOf(error) }] },
     cause: error,
   });
 }

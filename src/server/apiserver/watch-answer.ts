@@ -7,7 +7,7 @@ import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import { utf8 } from '#src/server/registry/bytes.ts';
 import type { RawObject } from '#src/server/registry/raw.ts';
-import { Slices } from '#src/base/slices.ts';
+import { TimeSlicer } from '#src/base/slices.ts';
 import type { RawWatch, RawWatchEvent } from '#src/server/registry/watch.ts';
 import type { Exchange } from './exchange.ts';
 import { joined, LIST_CHUNK_BYTES, STALLED_READER_MS } from './list-answer.ts';
@@ -100,7 +100,7 @@ export async function sendWatch(
 type Encode = (event: RawWatchEvent) => Uint8Array;
 
 async function pump(exchange: Exchange, clock: Clock, watch: RawWatch, encode: Encode): Promise<void> {
-  const slices = new Slices(clock, LIST_CHUNK_BYTES);
+  const slices = new TimeSlicer(clock, LIST_CHUNK_BYTES);
   for (;;) {
     const events = await watch.next();
     if (events === undefined) return;

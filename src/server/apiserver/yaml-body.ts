@@ -1,6 +1,6 @@
 /** Reads the YAML body of a request: one document, read as kubectl reads a file. */
 import { parseAllDocuments, type Document } from 'yaml';
-import { isVoid, readDocument, UNTYPED, YamlProblem } from '#src/base/kubernetes-yaml.ts';
+import { isEmptyYamlNode, readYamlDocument, UNTYPED_YAML_OPTIONS, YamlProblem } from '#src/base/kubernetes-yaml.ts';
 import type { ParsedJson } from '#src/base/strict-json.ts';
 import { decodeText, EncodingError } from '#src/base/text.ts';
 
@@ -11,7 +11,7 @@ export function readYaml(bytes: Uint8Array): ParsedJson {
   const text = decodeYamlText(bytes);
   let documents: Document.Parsed[];
   try {
-    documents = parseAllDocuments(text, UNTYPED) as Document.Parsed[];
+    documents = parseAllDocuments(text, UNTYPED_YAML_OPTIONS) as Document.Parsed[];
   } catch (error) {
     if (error instanceof RangeError) throw new YamlProblem(TOO_DEEP, { cause: error });
     throw error;
@@ -20,12 +20,12 @@ export function readYaml(bytes: Uint8Array): ParsedJson {
   for (const document of documents) {
     const [problem] = document.errors;
     if (problem !== undefined) throw new YamlProblem(inWords(problem.message));
-    if (!isVoid(document.contents)) filled.push(document);
+    if (!isEmptyYamlNode(document.contents)) filled.push(document);
   }
   if (filled.length > 1)
     throw new YamlProblem(`yaml: the text holds ${filled.length} documents; a request takes one, send each alone`);
   const [document] = filled;
-  return document === undefined ? { value: null, duplicates: [] } : readDocument(document);
+  return document === undefined ? { value: null, duplicates: [] } : readYamlDocument(document);
 }
 
 const TOO_DEEP = 'yaml: the text is nested too deeply';

@@ -3,10 +3,10 @@
  * with the caller's identity in headers, which that server trusts because of our front-proxy certificate.
  */
 import { ApiError } from '#src/api/api-error.ts';
-import type { HttpAnswer, HttpFetchOptions, HttpHeaders } from '#src/base/ports/http.ts';
+import type { HttpFetchOptions, HttpHeaders, HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { findKindByResource } from '#src/api/kinds.ts';
 import { findCondition } from '#src/api/object.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
 import { remoteApiService, remoteApiServices, type ApiService } from './api-services.ts';
 import type { Identity } from '#src/client/client.ts';
@@ -14,7 +14,7 @@ import type { RegistryCore } from './core.ts';
 import { decodeValue, utf8 } from './bytes.ts';
 import { objectKey } from './keys.ts';
 import { endpointOf, WEBHOOK_ANSWER_BYTES_MAX } from './webhook-client.ts';
-import { withoutOwnCookies } from '#src/base/own-cookies.ts';
+import { withoutDashboardCookies } from '#src/base/own-cookies.ts';
 
 export interface ProxiedRequest {
   method: string;
@@ -47,7 +47,7 @@ export interface Aggregation {
   /**
    * Proxies a request, streaming both bodies. @throws ApiError 503 if the server is not Available or cannot be reached.
    */
-  send(service: ApiService, request: ProxiedRequest): Promise<HttpAnswer>;
+  send(service: ApiService, request: ProxiedRequest): Promise<HttpStreamingResponse>;
   /**
    * Sends a request with this server's own identity, which every extension server trusts. The body is undefined if it
    * is not JSON. @throws ApiError 503.
@@ -82,7 +82,7 @@ const KEPT_BACK =
 
 export function createAggregation(core: RegistryCore): Aggregation {
   /** Sends a request to the aggregated server. @throws ApiError 503 if it cannot be reached. */
-  async function reach(service: ApiService, request: ProxiedRequest): Promise<HttpAnswer> {
+  async function reach(service: ApiService, request: ProxiedRequest): Promise<HttpStreamingResponse> {
     const { namespace = '', name = '', port = 443 } = service.spec?.service ?? {};
     const { http } = core;
     if (http === undefined) throw unavailable('this server makes no calls');
@@ -101,7 +101,7 @@ export function createAggregation(core: RegistryCore): Aggregation {
         ...own,
       });
     } catch (error) {
-      throw unavailable(messageOf(error), error);
+      throw unavailable(errorMessageOf(error), error);
     }
   }
 
@@ -162,7 +162,7 @@ export function createAggregation(core: RegistryCore): Aggregation {
       const outcomes = await Promise.allSettled(attempts);
       if (outcomes.some(({ status }) => status === 'fulfilled')) return undefined;
       const [first] = outcomes;
-      const why = first?.status === 'rejected' ? messageOf(first.reason) : '';
+      const why = first?.status === 'rejected' ? errorMessageOf(first.reason) : '';
       return `failing or missing response from ${shownUrl(core, service)}: ${why}`;
     },
   };
@@ -181,7 +181,7 @@ function valueOf(bytes: Uint8Array): unknown {
   }
 }
 
-async function whole(answer: HttpAnswer): Promise<Uint8Array> {
+async function whole(answer: HttpStreamingResponse): Promise<Uint8Array> {
   const parts: Uint8Array[] = [];
   let length = 0;
   for (let part = await answer.read(); part !== undefined; part = await answer.read()) {
@@ -234,7 +234,8 @@ function unavailable(why: string, cause?: unknown): ApiError {
 
 function headersFor({ headers, identity, length, upgrade }: ProxiedRequest): NonNullable<HttpFetchOptions['headers']> {
   const sent: NonNullable<HttpFetchOptions['headers']> = {};
-  for (const [name, value] of Object.entries(withoutOwnCookies(headers))) if (!KEPT_BACK.test(name)) sent[name] = value;
+  for (const [name, value] of Object.entries(withoutDashboardCookies(headers)))
+    if (!KEPT_BACK.test(name)) sent[name] = value;
   if (length !== undefined) sent['content-length'] = String(length);
   if (upgrade !== undefined) Object.assign(sent, { connection: 'Upgrade', upgrade });
   sent['x-remote-user'] = inHeader(identity.user);

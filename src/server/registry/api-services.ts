@@ -8,7 +8,7 @@ import { type ConditionLike, formatTime, type KubeObject, type ObjectMeta, withC
 import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { Value } from '#src/base/store/command.ts';
+import type { StoredValue } from '#src/base/store/command.ts';
 import { decodeValue } from './bytes.ts';
 import type { RegistryCore } from './core.ts';
 import { objectKey, objectRange } from './keys.ts';
@@ -118,7 +118,7 @@ export function remoteApiService(core: RegistryCore, group: string, version: str
  * modified.
  */
 export function remoteApiServices(core: RegistryCore): () => readonly ApiService[] {
-  let known: { values: readonly Value[]; services: readonly ApiService[] } = { values: [], services: [] };
+  let known: { values: readonly StoredValue[]; services: readonly ApiService[] } = { values: [], services: [] };
   return () => {
     const { items } = core.reader.local().range({ ...objectRange(kindOf(), undefined), ...WHOLE_RANGE });
     const isSame = items.length === known.values.length && items.every(({ value }, at) => value === known.values[at]);
@@ -130,7 +130,7 @@ export function remoteApiServices(core: RegistryCore): () => readonly ApiService
   };
 }
 
-function servicesIn(values: readonly Value[]): readonly ApiService[] {
+function servicesIn(values: readonly StoredValue[]): readonly ApiService[] {
   return values
     .map((value) => decodeValue(value) as unknown as ApiService)
     .filter(({ spec }) => spec?.service !== undefined)

@@ -6,7 +6,7 @@
 import { isApiError } from '#src/api/api-error.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
-import { pemsIn } from '#src/base/pem.ts';
+import { splitPemBlocks } from '#src/base/pem.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
 import type { Client, WriteOptions } from '#src/client/client.ts';
 import { utf8 } from './bytes.ts';
@@ -51,9 +51,9 @@ function merged(
       continue;
     }
     let held = before[key] ?? '';
-    for (const pem of pemsIn(held))
+    for (const pem of splitPemBlocks(held))
       if (ended.includes(toHex(sha256(utf8(`${pem.trim()}\n`))))) held = held.replace(pem, '');
-    const parts = pemsIn(value);
+    const parts = splitPemBlocks(value);
     for (const pem of parts.length === 0 ? [value] : parts)
       if (!held.includes(pem.trim())) held = held.trim() === '' ? pem : `${held.trimEnd()}\n${pem}`;
     next[key] = held;

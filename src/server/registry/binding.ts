@@ -3,7 +3,7 @@ import type { ApiKind } from '#src/api/kinds.ts';
 import { formatTime, type KubeObject, withCondition } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
-import type { Value } from '#src/base/store/command.ts';
+import type { StoredValue } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Write } from '#src/client/client.ts';
 import { after, asksOthers } from './admission/admission.ts';
@@ -57,7 +57,7 @@ function quickBindingOf(
   view: StoreView,
   { kind, namespace, name, identity, options }: Asked,
   { uid, node, labels }: Pick<QuickBinding, 'uid' | 'node' | 'labels'>,
-): { pod: Value; binding: QuickBinding } | undefined {
+): { pod: StoredValue; binding: QuickBinding } | undefined {
   if (nodeNameOf(identity) !== undefined || asksOthers(core, view)) return undefined;
   const key = objectKey(kind, namespace, name);
   const pod = view.get(key);

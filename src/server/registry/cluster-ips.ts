@@ -7,7 +7,7 @@ import type { Service } from '#src/api/objects/service.ts';
 import { cidrBaseAddress } from '#src/api/second-family.ts';
 import { formatIpv6 } from '#src/base/ip-numbers.ts';
 import type { Random } from '#src/base/ports/random.ts';
-import type { Key } from '#src/base/store/command.ts';
+import type { StoreKey } from '#src/base/store/command.ts';
 import type { RegistryCore } from './core.ts';
 import { serviceIpKey } from './keys.ts';
 
@@ -24,7 +24,7 @@ interface Range {
 }
 
 type Place = Pick<RegistryCore, 'config' | 'random'>;
-type Taken = (key: Key) => boolean;
+type Taken = (key: StoreKey) => boolean;
 type Refuse = (cause: StatusCause) => ApiError;
 
 function rangeOf({ config }: Place, family: string): Range | undefined {
@@ -37,7 +37,7 @@ function rangeOf({ config }: Place, family: string): Range | undefined {
 }
 
 /** Returns the store key of an address, which is the same however the address is spelled. */
-export function clusterIpKey(ip: string): Key {
+export function clusterIpKey(ip: string): StoreKey {
   const cidr = ip.includes(':') ? parseCidr(`${ip}/128`) : undefined;
   return serviceIpKey(cidr ? formatIpv6(cidr.address) : ip);
 }

@@ -5,8 +5,8 @@
 import { ApiError } from '#src/api/api-error.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import { isFault } from '#src/base/fault.ts';
-import { Slices } from '#src/base/slices.ts';
-import type { Condition, Key, Transaction, TransactionResult } from '#src/base/store/command.ts';
+import { TimeSlicer } from '#src/base/slices.ts';
+import type { StoreKey, Transaction, TransactionCondition, TransactionResult } from '#src/base/store/command.ts';
 import type { Identity, WriteOptions } from '#src/client/client.ts';
 import { inStoredVersion, withConversions } from './conversion.ts';
 import { judged, type RegistryCore, viewOf, WRITE_DEADLINE_MS } from './core.ts';
@@ -88,7 +88,7 @@ export async function commitAll(
 }
 
 /** Returns the key whose condition failed. */
-function lostKey(transaction: Transaction | undefined, result: TransactionResult | undefined): Key | undefined {
+function lostKey(transaction: Transaction | undefined, result: TransactionResult | undefined): StoreKey | undefined {
   if (result?.ok !== false || result.failed.type !== 'condition') return undefined;
   const condition = transaction?.conditions[result.failed.index];
   return condition !== undefined && 'key' in condition ? condition.key : undefined;
@@ -114,7 +114,7 @@ type Part = [number, Plan][];
 /** Plans writes until there are enough for one proposal, and returns them. */
 async function planPart(core: RegistryCore, batch: Batch): Promise<Part> {
   const { planners, waiting, plansAtOnce, options, done, planned } = batch;
-  const slices = new Slices(core.clock, PLAN_SLICE_WRITES);
+  const slices = new TimeSlicer(core.clock, PLAN_SLICE_WRITES);
   let bytes = planned.reduce((sum, [, plan]) => sum + bytesMovedBy(plan), 0);
   while (batch.next < waiting.length && bytes < BATCH_BYTES_MAX) {
     const some = waiting.slice(batch.next, batch.next + plansAtOnce);
@@ -249,7 +249,7 @@ function refusalOf(error: unknown): { committed: Committed } {
 }
 
 function transactionOf(plan: Plan, options: WriteOptions): Transaction {
-  const fence: Condition[] = options.term === undefined ? [] : [{ type: 'entryTerm', term: options.term }];
+  const fence: TransactionCondition[] = options.term === undefined ? [] : [{ type: 'entryTerm', term: options.term }];
   return { conditions: [...fence, ...plan.conditions], operations: plan.operations };
 }
 

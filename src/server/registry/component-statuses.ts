@@ -5,7 +5,7 @@
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { ListOptions } from '#src/client/client.ts';
 import { type RegistryCore, viewOf } from './core.ts';
 import { foundRaw, type RawObject } from './raw.ts';
@@ -38,7 +38,7 @@ async function problemOf(core: RegistryCore): Promise<string | undefined> {
     await viewOf(core, { type: 'linearizable' });
     return undefined;
   } catch (error) {
-    if (isApiError(error) || isFault(error)) return messageOf(error);
+    if (isApiError(error) || isFault(error)) return errorMessageOf(error);
     throw error;
   }
 }

@@ -1,6 +1,6 @@
 /** The settings of the registry, and of external authentication and authorization servers. */
 import type { PodSecuritySettings } from '#src/api/pod-security.ts';
-import type { WebAlgorithm } from '#src/base/ports/web-keys.ts';
+import type { JwtSigningAlgorithm } from '#src/base/ports/web-keys.ts';
 
 export interface AccessWebhookSettings {
   server: ReviewServer;
@@ -29,7 +29,7 @@ export interface OidcSettings {
   groupsPrefix: string;
   /** Claims that must have exactly these values. */
   requiredClaims: Record<string, string>;
-  signingAlgorithms: readonly WebAlgorithm[];
+  signingAlgorithms: readonly JwtSigningAlgorithm[];
   /** The CA certificates to trust; by default the system's. */
   authorityPem?: string | undefined;
   /** For the dashboard's login: this client's secret, if the issuer requires one, and the scopes to request. */

@@ -2,17 +2,17 @@
  * Serializes writes that have lost a race for the same key. Otherwise each round of N such writes would have one winner
  * and N - 1 wasted plans. A write without contention never gets here.
  */
-import type { Key } from '#src/base/store/command.ts';
+import type { StoreKey } from '#src/base/store/command.ts';
 
 export class Contention {
   /**
    * For each key, a promise that resolves when the last queued write is done. Each entry belongs to a running request,
    * which bounds the map's size.
    */
-  readonly #last = new Map<Key, Promise<void>>();
+  readonly #last = new Map<StoreKey, Promise<void>>();
 
   /** Resolves when the earlier writes of this key are done, with the function that ends this write's turn. */
-  async turn(key: Key): Promise<() => void> {
+  async turn(key: StoreKey): Promise<() => void> {
     const before = this.#last.get(key);
     const { promise, resolve } = Promise.withResolvers<void>();
     this.#last.set(key, promise);

@@ -7,7 +7,7 @@ import { buildConversionReview, ConversionNeeded, readConversionReview } from '#
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { reviewVersionOf } from '#src/api/review-versions.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { ListOptions, WatchOptions } from '#src/client/client.ts';
 import { splitAroundRevision } from './bytes.ts';
 import type { RegistryCore, WebhookContext } from './core.ts';
@@ -46,7 +46,7 @@ async function convert(
       const { clientConfig = {} } = conversion.webhook;
       answer = await callWebhook(core, clientConfig, buildConversionReview(asked), CONVERSION_TIMEOUT_MS);
     } catch (error) {
-      throw refuse(messageOf(error), error);
+      throw refuse(errorMessageOf(error), error);
     }
     const read = readConversionReview(answer, asked);
     if ('problem' in read) throw refuse(read.problem);

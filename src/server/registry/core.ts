@@ -12,8 +12,8 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import type { WebKeys } from '#src/base/ports/web-keys.ts';
-import type { Proposer, Key } from '#src/base/store/command.ts';
-import type { Freshness, Reader, StoreView } from '#src/base/store/view.ts';
+import type { Proposer, StoreKey } from '#src/base/store/command.ts';
+import type { ReadFreshness, StoreReader, StoreView } from '#src/base/store/view.ts';
 import type { Rbac } from './access-questions.ts';
 import type { Alike } from './alike.ts';
 import type { RegistryConfig, SettingsChecks } from './config.ts';
@@ -28,7 +28,7 @@ import { CONFIRM_DEADLINE_MS, type ServedKinds } from './served-kinds.ts';
 import type { StoreLimit, StoreQuota } from './store-quota.ts';
 import type { Lookups } from './stored-objects.ts';
 import type { TokenJudge, TokenKeys } from './tokens/tokens.ts';
-import type { Turns } from '#src/base/turns.ts';
+import type { EventLoopTurnQueue } from '#src/base/turns.ts';
 import type { Waits } from './waits.ts';
 
 export interface RegistryPorts {
@@ -36,7 +36,7 @@ export interface RegistryPorts {
   random: Random;
   log: Log;
   proposer: Proposer;
-  reader: Reader;
+  reader: StoreReader;
   /** Signs and verifies ServiceAccount tokens; absent if the server issues none. */
   tokens?: TokenKeys;
   /** Verifies tokens of an OpenID issuer. */
@@ -80,7 +80,7 @@ export interface RegistryCore extends RegistryPorts {
   /** Verifies bearer tokens; absent if no tokens are accepted. */
   judgeToken?: TokenJudge;
   /** Shares event-loop turns fairly among all open watches. */
-  turns: Turns;
+  turns: EventLoopTurnQueue;
   /** The audit annotations that webhooks and policies add to one request, keyed by `name/key`. */
   annotations?: Record<string, string>;
   /** Measures how long one request has waited for others. */
@@ -93,7 +93,7 @@ export interface RegistryCore extends RegistryPorts {
 export type Uses<Part extends keyof RegistryCore> = Pick<RegistryCore, Part>;
 
 /** The dependencies of a webhook call. It reads the local state, and cannot wait for a confirmed read. */
-export type WebhookContext = Uses<'http' | 'random' | 'waits'> & { reader: Pick<Reader, 'local'> };
+export type WebhookContext = Uses<'http' | 'random' | 'waits'> & { reader: Pick<StoreReader, 'local'> };
 
 /** The dependencies of admission: its plugins, policies and webhooks. */
 export type AdmissionContext = WebhookContext &
@@ -112,7 +112,7 @@ export type OfRequest = Pick<RegistryCore, 'waits' | 'newest'>;
  * Returns a view of the store once the local state has the requested freshness. @throws ApiError 504 if the revision
  * does not arrive in time.
  */
-export async function viewOf(core: RegistryCore, freshness: Freshness): Promise<StoreView> {
+export async function viewOf(core: RegistryCore, freshness: ReadFreshness): Promise<StoreView> {
   if (freshness.type === 'linearizable' && core.newest !== undefined)
     return await viewOf(core, { type: 'atLeast', revision: await core.newest });
   const deadlineMs = freshness.type === 'atLeast' ? FRESHNESS_DEADLINE_MS : CONFIRM_DEADLINE_MS;
@@ -131,7 +131,7 @@ export async function viewOf(core: RegistryCore, freshness: Freshness): Promise<
  * rejection stands and no webhook is called again.
  */
 export class RefusalOfObject extends ApiError {
-  readonly judged: { key: Key; revision: number };
+  readonly judged: { key: StoreKey; revision: number };
 
   constructor(judged: RefusalOfObject['judged'], ...refusal: ConstructorParameters<typeof ApiError>) {
     super(...refusal);

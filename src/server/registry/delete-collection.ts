@@ -3,8 +3,8 @@ import { ApiError } from '#src/api/api-error.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { ObjectMeta } from '#src/api/object.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
-import { SharedSlices } from '#src/base/shared-slices.ts';
-import { byteLengthOf } from '#src/base/store/command.ts';
+import { SharedTimeSlicer } from '#src/base/shared-slices.ts';
+import { storedValueByteLength } from '#src/base/store/command.ts';
 import type { DeleteOptions, Identity, ListOptions } from '#src/client/client.ts';
 import { commitAll, DELETIONS_AT_ONCE } from './commit.ts';
 import { listConverted } from './conversion.ts';
@@ -65,11 +65,11 @@ export async function deleteCollection(
 }
 
 async function metadataOf(core: RegistryCore, raws: readonly RawObject[]): Promise<ObjectMeta[]> {
-  const slices = new SharedSlices(core.clock, DELETE_SLICE_BYTES);
+  const slices = new SharedTimeSlicer(core.clock, DELETE_SLICE_BYTES);
   const found: ObjectMeta[] = [];
   for (const raw of raws) {
     found.push(parseExactJson(raw.metadata()) as ObjectMeta);
-    if (slices.isOver(byteLengthOf(raw.value))) await slices.next();
+    if (slices.isOver(storedValueByteLength(raw.value))) await slices.next();
   }
   return found;
 }

@@ -10,7 +10,7 @@ import { isPodTerminal } from '#src/api/pod-state.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { DeleteOptions } from '#src/client/client.ts';
-import { byteLengthOf, type Key, type Value } from '#src/base/store/command.ts';
+import { type StoredValue, storedValueByteLength, type StoreKey } from '#src/base/store/command.ts';
 import { after, optionsOf } from './admission/admission.ts';
 import { requireOwnBoundPod } from './admission/node-restriction.ts';
 import type { RegistryCore } from './core.ts';
@@ -60,13 +60,13 @@ export function planDelete(core: RegistryCore, request: AskedDeletion): Planner 
   return (view) => {
     refuseProtected(kind, name);
     const value = view.get(key);
-    return after(betweenStages(core.clock, value && byteLengthOf(value)), () => planFrom(view));
+    return after(betweenStages(core.clock, value && storedValueByteLength(value)), () => planFrom(view));
   };
 }
 
 interface Started {
-  key: Key;
-  value: Value;
+  key: StoreKey;
+  value: StoredValue;
   current: NamedObject;
   marked: NamedObject;
   warnings: string[];
@@ -100,7 +100,7 @@ function begin(core: RegistryCore, view: StoreView, request: AskedDeletion, star
     key,
     result: marked,
     revision: value.modRevision,
-    bytes: byteLengthOf(value),
+    bytes: storedValueByteLength(value),
     isApply: false,
     sentWarnings: warnings,
     conditions: [],

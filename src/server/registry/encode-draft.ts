@@ -5,7 +5,7 @@ import { type ApiKind, missingControllerWarnings } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import { objectWarnings } from '#src/api/warnings.ts';
-import type { Operation } from '#src/base/store/command.ts';
+import type { StoreOperation } from '#src/base/store/command.ts';
 import { type Draft, isPodKind } from './admission/attributes.ts';
 import { releaseGroupKey } from './admission/definition-names.ts';
 import { releaseQuota } from './admission/resource-quota.ts';
@@ -40,7 +40,7 @@ function planNew(draft: Draft<Uses<'config' | 'random'>>): Plan {
   // The JSON in `likeness` is reused, since it equals the stored object's unless a conversion or new addresses have
   // changed it.
   const content = stored === result && allocation === undefined ? draft.likeness?.content : undefined;
-  const put: Operation = { type: 'put', key, ...splitAroundRevision(stored, content) };
+  const put: StoreOperation = { type: 'put', key, ...splitAroundRevision(stored, content) };
   const marker = isNamespaceKind(kind) ? [openMarker(name)] : [];
   return {
     resource: kind,
@@ -94,7 +94,7 @@ function planChanged(draft: Draft<Uses<'clock' | 'lookups'>>, old: NamedObject):
       operations: [...removalOf(draft, old), ...(endpoints?.operations ?? []), ...(group?.operations ?? [])],
     };
   }
-  const put: Operation = { type: 'put', key, ...splitAroundRevision(convertToStored(kind, result)) };
+  const put: StoreOperation = { type: 'put', key, ...splitAroundRevision(convertToStored(kind, result)) };
   const { deletionTimestamp } = old.metadata;
   const isMarked = deletionTimestamp === undefined && result.metadata.deletionTimestamp !== undefined;
   const marker = isMarked && isNamespaceKind(kind) ? [closeMarker(name)] : [];
@@ -118,8 +118,11 @@ function warningsOfChange({ kind, operation, result, ...draft }: Draft<unknown>,
  * Returns the operations that remove an object, starting with its own delete. They release what the stored object
  * holds, not what this write would have left.
  */
-function removalOf({ core, view, kind, key, name }: Draft<Uses<'clock' | 'lookups'>>, old: NamedObject): Operation[] {
-  const operations: Operation[] = [{ type: 'delete', key }];
+function removalOf(
+  { core, view, kind, key, name }: Draft<Uses<'clock' | 'lookups'>>,
+  old: NamedObject,
+): StoreOperation[] {
+  const operations: StoreOperation[] = [{ type: 'delete', key }];
   if (isServiceKind(kind)) operations.push(...releaseAddresses(view, old));
   if (isNamespaceKind(kind)) operations.push(closeMarker(name));
   return [...operations, ...releaseQuota({ core, view }, kind, old, core.clock.wallMs())];

@@ -17,7 +17,7 @@ import { controllerOf, formatTime, type KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PodDisruptionBudget } from '#src/api/objects/policy.ts';
 import { isPodActive, isPodTerminal } from '#src/api/pod-state.ts';
-import type { Value } from '#src/base/store/command.ts';
+import type { StoredValue } from '#src/base/store/command.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { DeleteOptions } from '#src/client/client.ts';
 import { after } from './admission/admission.ts';
@@ -87,7 +87,7 @@ function ignoresBudgets(pod: PodObject): boolean {
 
 interface FoundBudget {
   key: string;
-  value: Value;
+  value: StoredValue;
   kind: ApiKind;
   budget: BudgetObject;
 }

@@ -1,8 +1,8 @@
 /** Implements `Client` inside the process of the registry: the same verbs, with objects instead of bytes. */
 import type { KubeObject, ObjectList } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { Slices } from '#src/base/slices.ts';
-import { byteLengthOf } from '#src/base/store/command.ts';
+import { TimeSlicer } from '#src/base/slices.ts';
+import { storedValueByteLength } from '#src/base/store/command.ts';
 import { writingVerbs, type Client, type ListOptions, type ObjectWatch, type WatchEvent } from '#src/client/client.ts';
 import type { RegistryCore } from './core.ts';
 import { LARGE_BYTES } from './large-writes.ts';
@@ -64,10 +64,10 @@ async function decodeInSlices<T extends KubeObject>(
   isLean: boolean | undefined,
 ): Promise<T[]> {
   const objects: T[] = [];
-  const slices = new Slices(core.clock, DECODE_SLICE_BYTES);
+  const slices = new TimeSlicer(core.clock, DECODE_SLICE_BYTES);
   for (const raw of raws) {
     objects.push(raw.object(isLean) as KubeObject as T);
-    if (slices.isOver(byteLengthOf(raw.value))) await slices.next();
+    if (slices.isOver(storedValueByteLength(raw.value))) await slices.next();
   }
   return objects;
 }
@@ -85,7 +85,7 @@ function objectWatch<T extends KubeObject>(
       if (event === undefined) return undefined;
       // Yield directly instead of queueing with the lists: behind a hundred of them, the node's cache would fall out of
       // the retained history.
-      if (event.type !== 'BOOKMARK' && byteLengthOf(event.object.value) >= LARGE_BYTES)
+      if (event.type !== 'BOOKMARK' && storedValueByteLength(event.object.value) >= LARGE_BYTES)
         await new Promise<void>((resolve) => core.clock.soon(resolve));
       return objectEvent<T>(event, isLean);
     },

@@ -1,6 +1,6 @@
 /** The keys of objects in the store, and marker keys, whose presence is a condition of other writes. */
 import type { ApiKind } from '#src/api/kinds.ts';
-import type { Key } from '#src/base/store/command.ts';
+import type { StoreKey } from '#src/base/store/command.ts';
 
 function prefixOf(kind: ApiKind, namespace: string | undefined): string {
   // The core group has an empty name: `pods/` becomes `core/pods/`.
@@ -9,7 +9,7 @@ function prefixOf(kind: ApiKind, namespace: string | undefined): string {
   return namespace === undefined ? base : `${base}${namespace}/`;
 }
 
-export function objectKey(kind: ApiKind, namespace: string | undefined, name: string): Key {
+export function objectKey(kind: ApiKind, namespace: string | undefined, name: string): StoreKey {
   return prefixOf(kind, kind.namespaced ? (namespace ?? '') : undefined) + name;
 }
 
@@ -17,7 +17,7 @@ export function objectKey(kind: ApiKind, namespace: string | undefined, name: st
  * Returns the key range of a kind's objects. It covers all keys below the prefix's slash, because '0' is the code unit
  * after '/'.
  */
-export function objectRange(kind: ApiKind, namespace: string | undefined): { from: Key; to: Key } {
+export function objectRange(kind: ApiKind, namespace: string | undefined): { from: StoreKey; to: StoreKey } {
   const from = prefixOf(kind, kind.namespaced ? namespace : undefined);
   return { from, to: `${from.slice(0, -1)}0` };
 }
@@ -26,34 +26,34 @@ export function objectRange(kind: ApiKind, namespace: string | undefined): { fro
  * Returns the marker key that exists while a namespace accepts new objects. Every create in the namespace has this key
  * as a condition, and deleting the namespace removes it.
  */
-export function openNamespaceKey(namespace: string): Key {
+export function openNamespaceKey(namespace: string): StoreKey {
   return `/kontiki/open-namespaces/${namespace}`;
 }
 
 /** Returns the marker key that exists while a Service owns this address. */
-export function serviceIpKey(ip: string): Key {
+export function serviceIpKey(ip: string): StoreKey {
   return `/kontiki/service-ips/${ip}`;
 }
 
 /** Returns the marker key that exists while a Service owns this node port. Each protocol has its own ports. */
-export function nodePortKey(protocol: string, port: number): Key {
+export function nodePortKey(protocol: string, port: number): StoreKey {
   return `/kontiki/node-ports/${protocol.toLowerCase()}/${port}`;
 }
 
 /** Returns the key that is written with every CRD of the group, and deleted with the last one. */
-export function definitionNamesKey(group: string): Key {
+export function definitionNamesKey(group: string): StoreKey {
   return `/kontiki/definition-names/${group}`;
 }
 
 /** The smallest key after `key`. */
-export function keyAfter(key: Key): Key {
+export function keyAfter(key: StoreKey): StoreKey {
   return `${key}\u0000`;
 }
 
 export const QUOTA_COUNTERS = '/kontiki/quota/';
 
 /** Returns the key of the counter for one resource's usage in the quota with this uid. */
-export function quotaCounterKey(namespace: string, uid: string, resource: string): Key {
+export function quotaCounterKey(namespace: string, uid: string, resource: string): StoreKey {
   return `${QUOTA_COUNTERS}${namespace}/${uid}/${resource}`;
 }
 

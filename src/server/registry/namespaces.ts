@@ -3,7 +3,7 @@ import type { ApiKind } from '#src/api/kinds.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import { NAMESPACES } from '#src/api/resources.ts';
 import { NAMESPACE_NAME_LABEL } from '#src/api/well-known.ts';
-import type { Condition, Operation } from '#src/base/store/command.ts';
+import type { StoreOperation, TransactionCondition } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { markerBytes } from './bytes.ts';
 import { openNamespaceKey } from './keys.ts';
@@ -22,7 +22,12 @@ export function isNamespaceKind(kind: ApiKind): boolean {
  * Returns the condition for every create in a namespace. @throws ApiError 404 if the namespace does not exist, 403
  * while it is being deleted.
  */
-export function requireOpenNamespace(view: StoreView, kind: ApiKind, namespace: string, name: string): Condition {
+export function requireOpenNamespace(
+  view: StoreView,
+  kind: ApiKind,
+  namespace: string,
+  name: string,
+): TransactionCondition {
   const key = openNamespaceKey(namespace);
   if (view.get(key) !== undefined) return { type: 'exists', key };
   const stored = view.get(NAMESPACE_KEY_PREFIX + namespace);
@@ -36,7 +41,7 @@ export function requireOpenNamespace(view: StoreView, kind: ApiKind, namespace: 
   ]);
 }
 
-export function openMarker(namespace: string): Operation {
+export function openMarker(namespace: string): StoreOperation {
   return { type: 'put', key: openNamespaceKey(namespace), ...markerBytes({ namespace }) };
 }
 
@@ -44,7 +49,7 @@ export function openMarker(namespace: string): Operation {
  * Returns the operation that removes a namespace's marker. Unlike `delete`, it also works if the marker is already
  * gone.
  */
-export function closeMarker(namespace: string): Operation {
+export function closeMarker(namespace: string): StoreOperation {
   const key = openNamespaceKey(namespace);
   return { type: 'deleteRange', from: key, to: `${key}\u0000`, limit: 1 };
 }

@@ -10,8 +10,8 @@ import { LOCAL_PATH_NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
 import { MIRROR_POD_ANNOTATION } from '#src/api/well-known.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { assert } from '#src/base/fault.ts';
-import type { Key, Value } from '#src/base/store/command.ts';
-import type { Reader } from '#src/base/store/view.ts';
+import type { StoredValue, StoreKey } from '#src/base/store/command.ts';
+import type { StoreReader } from '#src/base/store/view.ts';
 import { keyAfter, objectKey, objectRange } from './keys.ts';
 import type { IsRelated } from './node-authorizer.ts';
 import { objectOf, rawOf, type DecodedCache, type NamedObject } from './raw.ts';
@@ -42,13 +42,13 @@ function kindOf(resource: ResourceRef): ApiKind {
   return kind;
 }
 
-export function createNodeRelations(reader: Reader, decoded: DecodedCache): IsRelated {
+export function createNodeRelations(reader: StoreReader, decoded: DecodedCache): IsRelated {
   const pods = kindOf(PODS);
   /**
    * For each relation, the key of the Pod that last proved it. The Pod is read again each time, so a relation ends with
    * its Pod.
    */
-  const witnesses = new BoundedCache<string, Key>({ bytesMax: WITNESS_BYTES_MAX });
+  const witnesses = new BoundedCache<string, StoreKey>({ bytesMax: WITNESS_BYTES_MAX });
 
   function find<T>(resource: ResourceRef, namespace: string | undefined, name: string): (NamedObject & T) | undefined {
     const kind = kindOf(resource);
@@ -66,7 +66,7 @@ export function createNodeRelations(reader: Reader, decoded: DecodedCache): IsRe
   ): boolean {
     const view = reader.local();
     const selection = selectionOf(pods, { fieldSelector: `spec.nodeName=${node.replaceAll(/[\\,=]/g, '\\$&')}` });
-    const shows = (value: Value | undefined): boolean => {
+    const shows = (value: StoredValue | undefined): boolean => {
       if (value === undefined) return false;
       const decode = (): NamedObject => objectOf(pods, value);
       if (!selection.selects(rawOf(pods, value), { decode })) return false;

@@ -8,7 +8,7 @@ import { toNetworkPod } from '#src/api/network-pod.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { LOCAL_PATH_NODE_ATTRIBUTE } from '#src/api/volume-binding.ts';
-import type { Value } from '#src/base/store/command.ts';
+import type { StoredValue } from '#src/base/store/command.ts';
 import { NotPermitted } from './access-questions.ts';
 import { isAllowed } from './authorize.ts';
 import { watchConverted } from './conversion.ts';
@@ -22,7 +22,7 @@ import type { RawWatch, RawWatchEvent } from './watch.ts';
 /**
  * The reduced form of each Pod, keyed by stored version. All watches share these objects, and so their encoded frames.
  */
-const reduced = new WeakMap<Value, RawObject>();
+const reduced = new WeakMap<StoredValue, RawObject>();
 /** The JSON of each reduced Pod without its revision, which differs with every change. */
 const shownTexts = new WeakMap<RawObject, string>();
 

@@ -2,7 +2,7 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Http } from '#src/base/ports/http.ts';
-import { assert, messageOf } from '#src/base/fault.ts';
+import { assert, errorMessageOf } from '#src/base/fault.ts';
 import type { AccessWebhook } from './access-questions.ts';
 import { AnswerCache, askReview } from './review-server.ts';
 import { createIssuerKeys } from './tokens/issuer-keys.ts';
@@ -66,7 +66,7 @@ function createTokenWebhook(
         'the webhook for tokens does not answer; a token that only it knows is refused',
         {
           url: server.url,
-          error: messageOf(error),
+          error: errorMessageOf(error),
         },
         WEBHOOK_DOWN,
       );

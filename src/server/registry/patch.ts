@@ -6,7 +6,7 @@ import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { applyResizeToPodSpec } from '#src/api/validation/resize.ts';
-import { byteLengthOf, type Key, type Value } from '#src/base/store/command.ts';
+import { type StoredValue, storedValueByteLength, type StoreKey } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { after, optionsOf } from './admission/admission.ts';
 import { type Draft, isFromOutside } from './admission/attributes.ts';
@@ -41,7 +41,7 @@ export interface Change {
    * The version that the caller read before it waited. The plan is based on it, so that a change in between restarts
    * the write instead of causing a conflict.
    */
-  from?: Value;
+  from?: StoredValue;
 }
 
 /** The fields that each subresource may write, in addition to those of metadata. The other fields keep their values. */
@@ -73,7 +73,7 @@ export function planUpdate(core: RegistryCore, asked: Asked, change: Change): Pl
     // count as a change.
     if (kind.custom === undefined) addAlwaysSerializedFields(kind.typeName, old);
     requireOwnBoundPod(kind, identity, old);
-    const bytes = Math.max(byteLengthOf(value), options.bodyBytes ?? 0);
+    const bytes = Math.max(storedValueByteLength(value), options.bodyBytes ?? 0);
     return after(betweenStages(core.clock, bytes), () => {
       const produced = change.produce(old, view);
       return after(betweenStages(core.clock, bytes), () =>
@@ -85,7 +85,7 @@ export function planUpdate(core: RegistryCore, asked: Asked, change: Change): Pl
 
 interface Started {
   change: Change;
-  key: Key;
+  key: StoreKey;
   revision: number;
   old: NamedObject;
   produced: ReturnType<Change['produce']>;

@@ -1,6 +1,6 @@
 /** Rules for non-resource paths. They come from roles and from the built-in rules. */
 import { findKindByResource } from '#src/api/kinds.ts';
-import type { Reader } from '#src/base/store/view.ts';
+import type { StoreReader } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
 import { objectKey } from './keys.ts';
 
@@ -14,7 +14,7 @@ export interface PathQuestion {
 }
 
 /** Whether the default roles that every cluster starts with have been written. */
-export function hasFirstRoles(reader: Reader): boolean {
+export function hasFirstRoles(reader: StoreReader): boolean {
   const kind = findKindByResource({ group: 'rbac.authorization.k8s.io', version: 'v1', resource: 'clusterroles' });
   return kind !== undefined && reader.local().get(objectKey(kind, undefined, FIRST_ROLE)) !== undefined;
 }

@@ -6,7 +6,7 @@
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import type { Key, Value } from '#src/base/store/command.ts';
+import type { StoredValue, StoreKey } from '#src/base/store/command.ts';
 import { utf8 } from './bytes.ts';
 import type { Plan } from './plan.ts';
 import { objectOf, type NamedObject } from './raw.ts';
@@ -38,7 +38,7 @@ const HEAD_OF_BOOK_MAX = 512;
 const HEAD_OF_BOOK = /^\{"manager":"([ !#-[\]-~]*)","operation":"(Apply|Update)","apiVersion":"v1","time":"([^"]*)",$/;
 
 export interface QuickBinding {
-  readonly key: Key;
+  readonly key: StoreKey;
   readonly name: string;
   readonly uid: string;
   readonly node: string;
@@ -77,7 +77,7 @@ export class QuickBindings {
    * Plans a binding on the fast path. Returns undefined if it must be planned as a normal update, from which `learn`
    * then takes the texts.
    */
-  plan(kind: ApiKind, pod: Value, binding: QuickBinding): Plan | undefined {
+  plan(kind: ApiKind, pod: StoredValue, binding: QuickBinding): Plan | undefined {
     const texts = this.#texts.get(writerKey(binding));
     const places = texts && placesIn(pod, binding);
     if (texts === undefined || places === undefined) return undefined;
@@ -101,7 +101,7 @@ export class QuickBindings {
   }
 
   /** Learns the texts from the plan that the normal path produced for this Pod. */
-  learn(pod: Value, binding: QuickBinding, { object, operations }: Plan): void {
+  learn(pod: StoredValue, binding: QuickBinding, { object, operations }: Plan): void {
     const places = placesIn(pod, binding);
     const [put, ...more] = operations;
     if (places === undefined || put?.type !== 'put' || more.length > 0) return;
@@ -125,7 +125,7 @@ export class QuickBindings {
     this.#texts.set(writerKey(binding), texts);
   }
 
-  #join(pod: Value, { node, labels = {}, time }: QuickBinding, at: Places, texts: Texts): Uint8Array {
+  #join(pod: StoredValue, { node, labels = {}, time }: QuickBinding, at: Places, texts: Texts): Uint8Array {
     const { bytes, revisionAt, revisionLength } = pod;
     if (this.#newest?.texts !== texts || this.#newest.time !== time)
       this.#newest = { texts, time, book: utf8(texts.book.join(time)), status: utf8(texts.status.join(time)) };
@@ -149,7 +149,7 @@ export class QuickBindings {
  * write.
  */
 function placesIn(
-  { bytes, revisionAt, revisionLength }: Value,
+  { bytes, revisionAt, revisionLength }: StoredValue,
   { uid, labels, manager, time }: QuickBinding,
 ): Places | undefined {
   const metadataEnd = indexOf.call(bytes, SPEC, revisionAt);

@@ -9,8 +9,8 @@ import { createLoop } from '#src/base/loop.ts';
 import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { ResourceQuota } from '#src/api/objects/policy.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
-import type { Operation } from '#src/base/store/command.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import type { StoreOperation } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { concerns, countName, textOf, usageOf } from './admission/quota-usage.ts';
 import { splitAroundRevision } from './bytes.ts';
@@ -74,7 +74,7 @@ export function createQuotaKeeper(core: RegistryCore): QuotaKeeper {
     clock: core.clock,
     look: () => round(office),
     pauseMs: MIRROR_MS,
-    failed: (error) => core.log.warn('quotas are not counted; trying again', { error: messageOf(error) }),
+    failed: (error) => core.log.warn('quotas are not counted; trying again', { error: errorMessageOf(error) }),
     log: core.log,
     problem: {
       part: 'quotas',
@@ -136,7 +136,7 @@ async function settle(core: RegistryCore, { kind, key, counted, term }: Settling
   const asked = view.counter(recountKey);
   const actual = await countNamespace(core, view, fresh, view.revision);
   if (actual === undefined) return;
-  const corrections = Object.keys(fresh.spec?.hard ?? {}).flatMap((resource): Operation[] => {
+  const corrections = Object.keys(fresh.spec?.hard ?? {}).flatMap((resource): StoreOperation[] => {
     const delta = (actual.get(resource) ?? 0) - (used.get(resource) ?? 0);
     const counterKey = quotaCounterKey(fresh.metadata.namespace ?? '', uid, resource);
     return delta === 0 ? [] : [{ type: 'addBounded', key: counterKey, delta, max: Number.MAX_SAFE_INTEGER }];
@@ -183,7 +183,7 @@ async function write(
     revision: number;
     quota: ResourceQuota;
     status: QuotaStatus;
-    corrections?: Operation[];
+    corrections?: StoreOperation[];
     term: number | undefined;
   },
 ): Promise<boolean> {

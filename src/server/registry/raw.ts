@@ -4,7 +4,7 @@ import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
-import type { Value } from '#src/base/store/command.ts';
+import type { StoredValue } from '#src/base/store/command.ts';
 import { decodeValue, utf8 } from './bytes.ts';
 import { skimLabels, type Skimmed, skimMetadata } from './skim-metadata.ts';
 
@@ -16,7 +16,7 @@ export interface RawObject {
   readonly bytes: Uint8Array;
   readonly revision: number;
   /** The stored value, which is identical for two raw objects of the same write. */
-  readonly value: Value;
+  readonly value: StoredValue;
   /** Decodes a new object on each call. With `isLean`, managedFields may be left out. */
   object(isLean?: boolean): NamedObject;
   /** Returns the bytes of the object's `metadata`. */
@@ -38,7 +38,7 @@ const { indexOf } = Buffer.prototype;
  * Returns true if readers can get the stored bytes themselves. They cannot when an earlier release has stored a null for a field
  * that an apply had removed: such a field is read as absent.
  */
-function isReady(kind: ApiKind, value: Value): boolean {
+function isReady(kind: ApiKind, value: StoredValue): boolean {
   if (!isStoredForm(kind)) return false;
   const { bytes, revisionAt } = value;
   // In a custom resource any field may have such a null, and its schema says which nulls are allowed.
@@ -48,14 +48,14 @@ function isReady(kind: ApiKind, value: Value): boolean {
   return indexOf.call(end < 0 ? bytes : bytes.subarray(revisionAt, end), LEFT_NULL) < 0;
 }
 
-export function objectOf(kind: ApiKind, value: Value, isLean = false): NamedObject {
+export function objectOf(kind: ApiKind, value: StoredValue, isLean = false): NamedObject {
   // A custom resource may have a field of its own with the name managedFields.
   const stored = decodeValue(value, isLean && kind.custom === undefined);
   const isAsStored = kind.custom === undefined ? isStoredForm(kind) : isReady(kind, value);
   return isAsStored ? stored : (convertToVersion(kind, stored) as NamedObject);
 }
 
-export function rawOf(kind: ApiKind, value: Value): RawObject {
+export function rawOf(kind: ApiKind, value: StoredValue): RawObject {
   return new StoredRaw(kind, value);
 }
 
@@ -67,11 +67,11 @@ export function foundRaw(kind: ApiKind, object: KubeObject): RawObject {
 
 /** A stored value as a `RawObject`. A list has one for each object, so it converts and encodes only on demand. */
 class StoredRaw implements RawObject {
-  readonly value: Value;
+  readonly value: StoredValue;
   readonly #kind: ApiKind;
   #bytes: Uint8Array | undefined;
 
-  constructor(kind: ApiKind, value: Value) {
+  constructor(kind: ApiKind, value: StoredValue) {
     this.#kind = kind;
     this.value = value;
   }
@@ -101,7 +101,7 @@ class StoredRaw implements RawObject {
 
 /** A `RawObject` with the value and revision of `at`, but with a different object, which is built on demand. */
 export class MadeRaw implements RawObject {
-  readonly value: Value;
+  readonly value: StoredValue;
   readonly revision: number;
   readonly #make: () => NamedObject;
   #json: string | undefined;
@@ -142,13 +142,13 @@ const SKIMMED_MAX = 512;
 /** A cache of recently decoded values. The objects are shared and must not be modified. */
 export class DecodedCache {
   /** Decoded objects by value. Each is stored with its kind, since another version of a kind has other fields. */
-  readonly #objects = new BoundedCache<Value, { kind: ApiKind | 'stored'; object: NamedObject }[]>({
+  readonly #objects = new BoundedCache<StoredValue, { kind: ApiKind | 'stored'; object: NamedObject }[]>({
     bytesMax: DECODED_BYTES_MAX,
   });
   /** Labels of the most recently selected values, for the next selector. */
-  readonly #labels = new BoundedCache<Value, Skimmed>({ bytesMax: 4 * MIB, entriesMax: SKIMMED_MAX });
+  readonly #labels = new BoundedCache<StoredValue, Skimmed>({ bytesMax: 4 * MIB, entriesMax: SKIMMED_MAX });
 
-  skim(value: Value): Skimmed {
+  skim(value: StoredValue): Skimmed {
     const known = this.#labels.get(value);
     if (known !== undefined) return known;
     const labels = skimLabels(value);
@@ -156,7 +156,7 @@ export class DecodedCache {
     return labels;
   }
 
-  peek(kind: ApiKind, value: Value): NamedObject {
+  peek(kind: ApiKind, value: StoredValue): NamedObject {
     const as = isStoredForm(kind) ? 'stored' : kind;
     const known = this.#objects.get(value);
     const found = known?.find((one) => one.kind === as);

@@ -5,7 +5,7 @@
 import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { ClusterRole, ClusterRoleBinding, PolicyRule, RoleBinding, Subject } from '#src/api/objects/access.ts';
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
-import type { Reader, StoreView } from '#src/base/store/view.ts';
+import type { StoreReader, StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Question, Rbac, RoleGrant, RoleRefLike } from './access-questions.ts';
 import { objectKey } from './keys.ts';
@@ -15,7 +15,7 @@ import { Lookups } from './stored-objects.ts';
 
 const GROUP = 'rbac.authorization.k8s.io';
 
-export function createRbac(reader: Reader, decoded: DecodedCache): Rbac {
+export function createRbac(reader: StoreReader, decoded: DecodedCache): Rbac {
   /** A cache, so that reads between two writes reuse the same decoded bindings. */
   const lookups = new Lookups(decoded);
   const kindOf = (resource: string): ApiKind | undefined =>

@@ -6,9 +6,9 @@ import type { ApiError } from '#src/api/api-error.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import { parseFieldSelector, parseLabelSelector } from '#src/api/selectors.ts';
 import { isFault } from '#src/base/fault.ts';
-import { SharedSlices } from '#src/base/shared-slices.ts';
-import { byteLengthOf, type Key, type Value } from '#src/base/store/command.ts';
-import type { Freshness, KeyRange, RangeResult, StoreView } from '#src/base/store/view.ts';
+import { SharedTimeSlicer } from '#src/base/shared-slices.ts';
+import { type StoredValue, storedValueByteLength, type StoreKey } from '#src/base/store/command.ts';
+import type { KeyRange, RangeResult, ReadFreshness, StoreView } from '#src/base/store/view.ts';
 import type { ListOptions } from '#src/client/client.ts';
 import { parseRevision, type RegistryCore, viewOf } from './core.ts';
 import { keyAfter, objectKey, objectRange } from './keys.ts';
@@ -54,7 +54,7 @@ export interface Selection {
   everything: boolean;
   matches(object: NamedObject): boolean;
   /** Like `matches`, but for a stored value, which it decodes only if necessary. */
-  selects(raw: RawObject, look: { decode: () => NamedObject; skim?: (value: Value) => Skimmed }): boolean;
+  selects(raw: RawObject, look: { decode: () => NamedObject; skim?: (value: StoredValue) => Skimmed }): boolean;
   /** The only name that can match, if the field selector names one. */
   name: string | undefined;
 }
@@ -100,7 +100,7 @@ export function selectedRange(
   kind: ApiKind,
   namespace: string | undefined,
   selection: Selection,
-): { from: Key; to: Key } {
+): { from: StoreKey; to: StoreKey } {
   const isPlaced = !kind.namespaced || (namespace !== undefined && namespace !== '');
   if (selection.name === undefined || !isPlaced) return objectRange(kind, namespace);
   const from = objectKey(kind, namespace, selection.name);
@@ -124,7 +124,7 @@ export async function readObject(
   return rawOf(kind, again);
 }
 
-export function freshnessOf(resourceVersion: string | undefined): Freshness {
+export function freshnessOf(resourceVersion: string | undefined): ReadFreshness {
   if (resourceVersion === undefined || resourceVersion === '') return { type: 'linearizable' };
   const revision = parseRevision(resourceVersion);
   return revision === 0 ? { type: 'any' } : { type: 'atLeast', revision };
@@ -132,7 +132,7 @@ export function freshnessOf(resourceVersion: string | undefined): Freshness {
 
 /** The start and the revision of a list; an undefined revision means the newest of the view. */
 interface ListPlan {
-  freshness: Freshness;
+  freshness: ReadFreshness;
   atRevision: number | undefined;
   after: string | undefined;
 }
@@ -175,16 +175,16 @@ export async function readList(core: RegistryCore, kind: ApiKind, options: ListO
 interface Page {
   view: StoreView;
   kind: ApiKind;
-  range: { from: Key; to: Key };
+  range: { from: StoreKey; to: StoreKey };
   limit: number;
   plan: ListPlan;
   /** The start of the whole range, to which continue tokens are relative. */
-  prefix: Key;
+  prefix: StoreKey;
 }
 
 function rangeAt(
   page: Page,
-  from: Key,
+  from: StoreKey,
   limit: number,
   at: { revision?: number | undefined; uncounted?: boolean },
 ): RangeResult {
@@ -225,7 +225,7 @@ export async function readRange(
   const { from, to, limit, atRevision } = range;
   const objectsMax = limit === 0 ? Infinity : limit;
   const bytesMax = limit === 0 ? Infinity : PAGE_BYTES_MAX;
-  const slices = new SharedSlices(core.clock, READ_SLICE_OBJECTS);
+  const slices = new SharedTimeSlicer(core.clock, READ_SLICE_OBJECTS);
   const first = view.range({
     from,
     to,
@@ -238,7 +238,7 @@ export async function readRange(
   const items = [...first.items];
   let bytes = 0;
   for (let step = first; step.more && items.length < objectsMax;) {
-    for (const { value } of step.items) bytes += byteLengthOf(value);
+    for (const { value } of step.items) bytes += storedValueByteLength(value);
     const last = items.at(-1);
     if (last === undefined || bytes >= bytesMax) break;
     if (slices.isOver(step.items.length)) await slices.next();
@@ -293,7 +293,7 @@ async function readSelected(core: RegistryCore, page: Page, selection: Selection
       ? await rangeOf(core, page)
       : rangeAt(page, from, step, { revision: page.plan.atRevision, uncounted: true });
   const revision = found.revision;
-  const slices = new SharedSlices(core.clock, SELECT_SLICE_BYTES);
+  const slices = new SharedTimeSlicer(core.clock, SELECT_SLICE_BYTES);
   for (;;) {
     for (const item of found.items) {
       const raw = rawOf(kind, item.value);
@@ -305,7 +305,7 @@ async function readSelected(core: RegistryCore, page: Page, selection: Selection
         return { revision, items, continue: encodeToken({ revision, after: from }), remainingItemCount: undefined };
       }
       items.push(raw);
-      bytes += byteLengthOf(item.value);
+      bytes += storedValueByteLength(item.value);
       from = item.key.slice(page.prefix.length);
     }
     const last = found.items.at(-1);

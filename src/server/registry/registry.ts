@@ -21,7 +21,7 @@ import { servedKinds, type ServedKinds } from './served-kinds.ts';
 import { StoreQuota } from './store-quota.ts';
 import { Lookups } from './stored-objects.ts';
 import { spend, spendAll } from './tokens/spent-tokens.ts';
-import { Turns } from '#src/base/turns.ts';
+import { EventLoopTurnQueue } from '#src/base/turns.ts';
 import { WATCHES_A_TURN } from './watch.ts';
 import { Alike } from './alike.ts';
 import { WebhookFailures } from './admission/webhook-failures.ts';
@@ -131,7 +131,7 @@ export function createRegistry(from: RegistryPorts & { config: RegistryConfig })
     kinds: servedKinds(from.reader),
     programs: new Programs(),
     webhookFailures: new WebhookFailures(from.log.scope('registry')),
-    turns: new Turns(from.clock, WATCHES_A_TURN),
+    turns: new EventLoopTurnQueue(from.clock, WATCHES_A_TURN),
   };
   const placeNow = () => ({ proposer: core.proposer, view: core.reader.local(), nowMs: core.clock.wallMs() });
   const judges = [...(core.tokens === undefined ? [] : [createTokenJudge(core, core.tokens)]), ...outside.judges];

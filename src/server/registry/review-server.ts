@@ -2,7 +2,7 @@
  * A client for an external review webhook, configured by a kubeconfig, that answers access reviews or token reviews.
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { utf8 } from './bytes.ts';
 import type { ReviewServer } from './config.ts';
@@ -36,7 +36,7 @@ export async function askReview(
   try {
     said = JSON.parse(new TextDecoder().decode(answer.body)) as typeof said;
   } catch (error) {
-    throw new Error(`its answer is not valid JSON: ${messageOf(error)}`, { cause: error });
+    throw new Error(`its answer is not valid JSON: ${errorMessageOf(error)}`, { cause: error });
   }
   const status = said?.status;
   if (said?.kind !== review.kind || typeof status !== 'object' || status === null)

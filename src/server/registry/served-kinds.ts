@@ -7,8 +7,8 @@ import { servedKindsOfCrd } from '#src/api/custom/custom-kinds.ts';
 import type { CustomResourceDefinition } from '#src/api/custom/definition.ts';
 import { type ApiKind, type ApiVerb, BUILT_IN_KINDS, findKindByName, findKindByResource } from '#src/api/kinds.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import type { Value } from '#src/base/store/command.ts';
-import { type Reader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import type { StoredValue } from '#src/base/store/command.ts';
+import { type StoreReader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { decodeValue } from './bytes.ts';
 import { objectKey, objectRange } from './keys.ts';
 import { methodNotAllowed } from './refusals.ts';
@@ -31,19 +31,19 @@ export interface ServedKinds {
 }
 
 interface Ready {
-  value: Value;
+  value: StoredValue;
   kinds: readonly ApiKind[];
 }
 
 /** The deadline for a linearizable read, long enough to outlast one leader election. */
 export const CONFIRM_DEADLINE_MS = 10_000;
 
-export function servedKinds(reader: Reader): ServedKinds {
+export function servedKinds(reader: StoreReader): ServedKinds {
   /** The kinds of each stored CRD, keyed by its store key. */
   const ready = new Map<string, Ready>();
-  let whole: { kinds: readonly ApiKind[]; values: readonly Value[] } = { kinds: BUILT_IN_KINDS, values: [] };
+  let whole: { kinds: readonly ApiKind[]; values: readonly StoredValue[] } = { kinds: BUILT_IN_KINDS, values: [] };
 
-  const kindsOf = (key: string, value: Value): readonly ApiKind[] => {
+  const kindsOf = (key: string, value: StoredValue): readonly ApiKind[] => {
     const known = ready.get(key);
     if (known?.value === value) return known.kinds;
     // A built-in kind takes precedence, so a CRD for the same resource is not served.

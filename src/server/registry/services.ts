@@ -7,7 +7,7 @@ import type { ApiKind } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
 import type { Service, ServicePort, ServiceSpec } from '#src/api/objects/service.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
-import type { Condition, Key, Operation } from '#src/base/store/command.ts';
+import type { StoreKey, StoreOperation, TransactionCondition } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { isHeldBy, markerBytes } from './bytes.ts';
 import { clusterIpKey, fillClusterIps, pick } from './cluster-ips.ts';
@@ -17,8 +17,8 @@ import type { NamedObject } from './raw.ts';
 import { settleFamilies } from './service-families.ts';
 
 export interface Allocation {
-  conditions: Condition[];
-  operations: Operation[];
+  conditions: TransactionCondition[];
+  operations: StoreOperation[];
 }
 
 type ServiceObject = NamedObject & Service;
@@ -75,7 +75,7 @@ export function allocateAddresses(
   const name = service.metadata.name ?? '';
   const refuse = (cause: StatusCause): ApiError => invalidObjectError(place.kind, name, [cause]);
   const owned = new Set(old === undefined ? [] : allocatedKeys(old));
-  const taken = (key: Key): boolean => !owned.has(key) && place.view.get(key) !== undefined;
+  const taken = (key: StoreKey): boolean => !owned.has(key) && place.view.get(key) !== undefined;
   keepAllocated(service, old, taken);
   dropForeignFields(service, old);
   if (service.spec?.type === 'ExternalName') dropAddresses(service.spec);
@@ -94,12 +94,12 @@ export function allocateAddresses(
   const dropped = old === undefined ? [] : heldKeys(place.view, old).filter((key) => !wanted.includes(key));
   return {
     conditions: fresh.map((key) => ({ type: 'absent', key })),
-    operations: [...fresh.map((key): Operation => ({ type: 'put', key, ...holder })), ...dropped.map(releaseOf)],
+    operations: [...fresh.map((key): StoreOperation => ({ type: 'put', key, ...holder })), ...dropped.map(releaseOf)],
   };
 }
 
 /** Operations that free the addresses and ports of a removed Service. */
-export function releaseAddresses(view: StoreView, object: NamedObject): Operation[] {
+export function releaseAddresses(view: StoreView, object: NamedObject): StoreOperation[] {
   return heldKeys(view, object as ServiceObject).map(releaseOf);
 }
 
@@ -107,7 +107,7 @@ export function releaseAddresses(view: StoreView, object: NamedObject): Operatio
  * Returns the keys that this Service really holds. Another Service may hold the key of a port that this one uses
  * without a key.
  */
-function heldKeys(view: StoreView, service: ServiceObject): Key[] {
+function heldKeys(view: StoreView, service: ServiceObject): StoreKey[] {
   return allocatedKeys(service).filter((key) => {
     const value = view.get(key);
     return value !== undefined && isHeldBy(value, holderOf(service));
@@ -118,13 +118,13 @@ function holderOf({ metadata }: ServiceObject): Record<string, string> {
   return { namespace: metadata.namespace ?? '', name: metadata.name ?? '', uid: metadata.uid ?? '' };
 }
 
-function releaseOf(key: Key): Operation {
+function releaseOf(key: StoreKey): StoreOperation {
   return { type: 'deleteRange', from: key, to: `${key}\u0000`, limit: 1 };
 }
 
-function allocatedKeys(service: ServiceObject): Key[] {
+function allocatedKeys(service: ServiceObject): StoreKey[] {
   const spec = service.spec;
-  const keys: Key[] = [];
+  const keys: StoreKey[] = [];
   keys.push(...clusterIpsOf(service).map(clusterIpKey));
   if (hasNodePorts(service)) {
     for (const port of spec?.ports ?? []) {
@@ -163,7 +163,11 @@ function hasHealthCheck({ spec }: ServiceObject): boolean {
 }
 
 /** An update that leaves out allocated values keeps them, as in Kubernetes. */
-function keepAllocated(service: ServiceObject, old: ServiceObject | undefined, taken: (key: Key) => boolean): void {
+function keepAllocated(
+  service: ServiceObject,
+  old: ServiceObject | undefined,
+  taken: (key: StoreKey) => boolean,
+): void {
   const spec = service.spec;
   const oldSpec = old?.spec;
   if (old === undefined || spec === undefined || oldSpec === undefined) return;
@@ -182,10 +186,14 @@ function keepAllocated(service: ServiceObject, old: ServiceObject | undefined, t
   if (hasNodePorts(service) && hasNodePorts(old)) keepNodePorts(spec.ports ?? [], oldSpec.ports ?? [], taken);
 }
 
-const nodeKeyOf = ({ protocol = 'TCP' }: ServicePort, nodePort: number): Key => nodePortKey(protocol, nodePort);
+const nodeKeyOf = ({ protocol = 'TCP' }: ServicePort, nodePort: number): StoreKey => nodePortKey(protocol, nodePort);
 
 /** A port keeps the node port of the old port with the same name, as in Kubernetes, or else of the one with the same number. */
-function keepNodePorts(ports: readonly ServicePort[], old: readonly ServicePort[], taken: (key: Key) => boolean): void {
+function keepNodePorts(
+  ports: readonly ServicePort[],
+  old: readonly ServicePort[],
+  taken: (key: StoreKey) => boolean,
+): void {
   const used = new Set(ports.map((port) => nodeKeyOf(port, port.nodePort ?? 0)));
   const isAlike: ((a: ServicePort, b: ServicePort) => boolean)[] = [
     (a, b) => (a.name ?? '') === (b.name ?? ''),
@@ -234,9 +242,9 @@ type Refuse = (cause: StatusCause) => ApiError;
 
 interface Ports {
   /** Returns true if another Service holds the key. */
-  taken: (key: Key) => boolean;
+  taken: (key: StoreKey) => boolean;
   /** The keys that the Service already holds. They stay valid even outside the current range. */
-  owned: ReadonlySet<Key>;
+  owned: ReadonlySet<StoreKey>;
 }
 
 function fillNodePorts(
@@ -253,7 +261,7 @@ function fillNodePorts(
   }
   const { from, to } = core.config.nodePortRange;
   fillHealthCheck(core, service, held, refuse);
-  const chosen = new Set<Key>(allocatedKeys({ ...service, spec: { ...service.spec, ports: [] } }));
+  const chosen = new Set<StoreKey>(allocatedKeys({ ...service, spec: { ...service.spec, ports: [] } }));
   ports.forEach((port, i) => {
     const nodePort = port.nodePort ?? 0;
     if (nodePort === 0) return;

@@ -6,7 +6,7 @@ import {
   type FieldSelectorTerm,
   selectorFieldPaths,
 } from '#src/api/selectors.ts';
-import type { Value } from '#src/base/store/command.ts';
+import type { StoredValue } from '#src/base/store/command.ts';
 import { stringEnd, valueEnd } from './skim-metadata.ts';
 
 const decoder = new TextDecoder();
@@ -20,7 +20,7 @@ const CLOSE_BRACE = 0x7d;
  * Matches a stored value against a field selector. Returns undefined if the bytes are not in the form that we write,
  * and must be decoded.
  */
-export type FieldSkimmer = (value: Value) => boolean | undefined;
+export type FieldSkimmer = (value: StoredValue) => boolean | undefined;
 
 /** Members to read; `true` means the whole value. */
 type Wanted = Map<string, Wanted | true>;

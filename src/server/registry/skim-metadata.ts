@@ -2,7 +2,7 @@
  * Reads the labels of a stored object without decoding the rest. The stored bytes begin `metadata` with the gap for the
  * revision (bytes.ts), so that little precedes `labels`. A string is skipped by a search for its end.
  */
-import type { Value } from '#src/base/store/command.ts';
+import type { StoredValue } from '#src/base/store/command.ts';
 
 type Labels = Record<string, string>;
 
@@ -28,14 +28,14 @@ const UNKNOWN: Skimmed = { known: false };
 const NONE: Skimmed = { known: true, labels: undefined };
 
 /** False if the labels of a stored object certainly fail the test. It neither decodes nor decrypts the object. */
-export function mayHaveLabels(value: Value, matches: (labels: Labels) => boolean): boolean {
+export function mayHaveLabels(value: StoredValue, matches: (labels: Labels) => boolean): boolean {
   const outline = value.outline?.members as { metadata?: { labels?: Labels } } | undefined;
   const skimmed: Skimmed =
     outline === undefined ? skimLabels(value) : { known: true, labels: outline.metadata?.labels };
   return !skimmed.known || matches(skimmed.labels ?? {});
 }
 
-export function skimLabels({ bytes, revisionAt, revisionLength }: Value): Skimmed {
+export function skimLabels({ bytes, revisionAt, revisionLength }: StoredValue): Skimmed {
   let at = revisionAt + revisionLength;
   if (bytes[at] !== QUOTE) return UNKNOWN;
   at += 1;
@@ -59,7 +59,7 @@ export function skimLabels({ bytes, revisionAt, revisionLength }: Value): Skimme
 const META_START = new TextEncoder().encode('{"resourceVersion":"');
 
 /** Returns the bytes of `metadata`; undefined if the bytes are not in the form that we write. */
-export function skimMetadata({ bytes, revisionAt }: Value): Uint8Array | undefined {
+export function skimMetadata({ bytes, revisionAt }: StoredValue): Uint8Array | undefined {
   const from = revisionAt - META_START.length;
   for (let i = 0; i < META_START.length; i += 1) if (bytes[from + i] !== META_START[i]) return undefined;
   const end = valueEnd(bytes, from);
@@ -74,7 +74,7 @@ const { indexOf } = Buffer.prototype;
  * Returns the byte range of `managedFields`, the last member of `metadata`, including the comma before it; undefined if
  * there are none.
  */
-export function skimManagedFields({ bytes, revisionAt }: Value): { from: number; to: number } | undefined {
+export function skimManagedFields({ bytes, revisionAt }: StoredValue): { from: number; to: number } | undefined {
   const from = indexOf.call(bytes, BOOKS, revisionAt);
   const to = from < 0 ? -1 : valueEnd(bytes, from + BOOKS.length - 1);
   return to < 0 || bytes[to] !== CLOSE_BRACE ? undefined : { from, to };

@@ -13,8 +13,8 @@
  */
 import { ApiError } from '#src/api/api-error.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { byteLengthOf, storedBytesOf } from '#src/base/store/command.ts';
-import type { Reader, StoreView } from '#src/base/store/view.ts';
+import { keyValueStateBytes, storedValueByteLength } from '#src/base/store/command.ts';
+import type { StoreReader, StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Plan } from './plan.ts';
 import { qualified } from './refusals.ts';
@@ -56,7 +56,7 @@ const LIMIT_KEPT_MS = 1000;
 
 interface QuotaPorts {
   clock: Clock;
-  reader: Reader;
+  reader: StoreReader;
   storeLimit?: (view: StoreView) => StoreLimit | undefined;
 }
 
@@ -118,7 +118,7 @@ export class StoreQuota {
 function writtenBy({ operations }: Plan): number {
   let bytes = 0;
   for (const one of operations)
-    if (one.type === 'put') bytes += storedBytesOf(one.key, one.head.length + one.tail.length);
+    if (one.type === 'put') bytes += keyValueStateBytes(one.key, one.head.length + one.tail.length);
   return bytes;
 }
 
@@ -132,7 +132,7 @@ function growthOf(plan: Plan, view: StoreView): number {
   for (const one of plan.operations) {
     const before = one.type === 'put' ? view.get(one.key) : undefined;
     if (one.type === 'put' && before !== undefined)
-      bytes -= storedBytesOf(one.key, byteLengthOf(before) - before.revisionLength);
+      bytes -= keyValueStateBytes(one.key, storedValueByteLength(before) - before.revisionLength);
   }
   return bytes;
 }

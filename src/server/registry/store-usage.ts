@@ -2,7 +2,7 @@
  * Finds the kind and namespace that use the most space in the store. It reads only keys and size totals, never values.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
-import { Slices } from '#src/base/slices.ts';
+import { TimeSlicer } from '#src/base/slices.ts';
 import { FIRST_KEY, type StoreView } from '#src/base/store/view.ts';
 
 /** The space used by the objects of one resource in one namespace. */
@@ -23,7 +23,7 @@ const SLICE_SHARES = 256;
  * registry's view would decrypt values.
  */
 export async function largestShare(view: StoreView, clock: Clock): Promise<StoreShare | undefined> {
-  const slices = new Slices(clock, SLICE_SHARES);
+  const slices = new TimeSlicer(clock, SLICE_SHARES);
   let largest: StoreShare | undefined;
   for (let { from } = OBJECTS; ;) {
     const [first] = view.range({ from, to: OBJECTS.to, ...FIRST_KEY, uncounted: true }).items;

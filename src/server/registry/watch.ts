@@ -6,7 +6,7 @@
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import { isFault } from '#src/base/fault.ts';
-import { byteLengthOf, type StoreEvent } from '#src/base/store/command.ts';
+import { storedValueByteLength, type StoreEvent } from '#src/base/store/command.ts';
 import type { StoreView, StoreWatch } from '#src/base/store/view.ts';
 import type { WatchOptions } from '#src/client/client.ts';
 import { viewOf, type RegistryCore } from './core.ts';
@@ -14,7 +14,7 @@ import { checkWatchOptions } from './list-options.ts';
 import { MadeRaw, rawOf, type NamedObject, type RawObject } from './raw.ts';
 import { freshnessOf, readRange, selectedRange, type Selection, selectionOf } from './read.ts';
 import { expired, tooOldRevision } from './refusals.ts';
-import { SharedSlices } from '#src/base/shared-slices.ts';
+import { SharedTimeSlicer } from '#src/base/shared-slices.ts';
 
 export type RawWatchEvent =
   /** `previous` is the object before a modification. It is set only if the watch has no selector. */
@@ -260,14 +260,14 @@ class PulledWatch implements RawWatch {
   }
 
   async #initialLot(): Promise<RawWatchEvent[]> {
-    const slices = new SharedSlices(this.#core.clock, INITIAL_LOT_BYTES);
+    const slices = new SharedTimeSlicer(this.#core.clock, INITIAL_LOT_BYTES);
     if (this.#given > 0) await slices.next();
     const { initial } = this.#start;
     const lot: RawWatchEvent[] = [];
     for (let isOver = false; !isOver && this.#given < initial.length;) {
       const object = initial[this.#given++];
       if (object === undefined) break;
-      isOver = slices.isOver(byteLengthOf(object.value));
+      isOver = slices.isOver(storedValueByteLength(object.value));
       if (this.#selection.everything || this.#selection.selects(object, { decode: () => object.object() }))
         lot.push({ type: 'ADDED', object });
     }
@@ -283,7 +283,7 @@ class PulledWatch implements RawWatch {
     const most = Math.min(this.#ready.length, SELECT_LOT_EVENTS);
     let count = 0;
     for (let bytes = 0; count < most && bytes < SELECT_LOT_BYTES; count++)
-      bytes += byteLengthOf(this.#ready[count]!.value);
+      bytes += storedValueByteLength(this.#ready[count]!.value);
     const lot = this.#ready.splice(0, count);
     this.#processed = Math.max(this.#processed, lot.at(-1)?.revision ?? 0);
     const seen: RawWatchEvent[] = [];

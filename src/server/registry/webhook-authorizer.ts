@@ -4,7 +4,7 @@
  * request waits for the webhook's response and is then checked again against the cached response
  * (apiserver/exchange.ts). Source: Kubernetes 1.36 apiserver/plugin/pkg/authorizer/webhook.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Http } from '#src/base/ports/http.ts';
@@ -47,7 +47,7 @@ export function createAccessWebhook(
         'the authorization webhook does not answer; what it would have to allow is refused',
         {
           url: server.url,
-          error: messageOf(error),
+          error: errorMessageOf(error),
         },
         WEBHOOK_DOWN,
       );

@@ -3,7 +3,7 @@ import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { parseStrictJson } from '#src/base/strict-json.ts';
 import { decodeValue, utf8 } from './bytes.ts';
 import type { WebhookContext } from './core.ts';
@@ -37,7 +37,7 @@ export async function callWebhook(
   try {
     return parseStrictJson(answer).value;
   } catch (error) {
-    throw failed(withCleanPath(target.url ?? serviceUrl(target)), messageOf(error), error);
+    throw failed(withCleanPath(target.url ?? serviceUrl(target)), errorMessageOf(error), error);
   }
 }
 
@@ -92,7 +92,7 @@ export function withCleanPath(url: string): string {
 
 /** Describes a failed webhook call. A timeout uses Go's wording, because clients match on it. */
 export function whyNoAnswer(error: unknown): string {
-  return isFault(error, 'HTTP_TIMEOUT') ? 'context deadline exceeded' : messageOf(error);
+  return isFault(error, 'HTTP_TIMEOUT') ? 'context deadline exceeded' : errorMessageOf(error);
 }
 
 function failed(url: string, why: string, cause?: unknown): Fault {

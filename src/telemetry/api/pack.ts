@@ -7,7 +7,7 @@
  *
  * Numbers are little-endian doubles, the native format of every machine that Kontiki runs on.
  */
-import { atOnce } from '#src/base/slices.ts';
+import { runToCompletion } from '#src/base/slices.ts';
 import { type Labels, Room, type Selection, type Series } from '../series/series.ts';
 
 interface Head {
@@ -29,7 +29,7 @@ export const packJson = (value: unknown): Uint8Array => new TextEncoder().encode
 export const unpackJson = (bytes: unknown): unknown => JSON.parse(new TextDecoder().decode(bytes as Uint8Array));
 
 export const packSeries = (series: readonly Series[], missing: string[] = []): Uint8Array =>
-  atOnce(packing(series, missing));
+  runToCompletion(packing(series, missing));
 
 /** Packs series and yields after each one, because stored values are decoded here. */
 export function* packing(series: readonly Series[], missing: string[] = []): Generator<void, Uint8Array> {

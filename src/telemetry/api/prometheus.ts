@@ -5,7 +5,7 @@
  * Read next: params.ts, all-nodes-source.ts, status.ts.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { formatQuery, evaluate, QUERY_LIMITS, QueryProblem, readExpression, type QueryTime } from '../promql/promql.ts';
 import type { Matcher, Series, SeriesStore } from '../series/series.ts';
 import { createClusterViews, type ViewSources } from './cluster-views.ts';
@@ -175,7 +175,7 @@ export function createApi(sources: ApiSources): (question: ApiQuestion) => Promi
       const isAsked = error instanceof QueryProblem;
       const errorType = error instanceof NotFound ? 'not_found' : isAsked ? error.errorType : 'internal';
       const status = error instanceof NotFound ? 404 : (STATUS[errorType] ?? 500);
-      return { status, body: JSON.stringify({ status: 'error', errorType, error: messageOf(error) }) };
+      return { status, body: JSON.stringify({ status: 'error', errorType, error: errorMessageOf(error) }) };
     }
   };
 }

@@ -3,7 +3,7 @@
  * Source: prometheus-operator 0.93, api reference (Receiver).
  */
 import { isApiError } from '#src/api/api-error.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Destination } from '#src/telemetry/notify/destinations.ts';
 import { type AccessFields, type KeySelector, wantedAccess } from './access-fields.ts';
 import { accessFor, lineOf, placeOfService, type Values } from './access.ts';
@@ -84,7 +84,7 @@ export async function receiverOf(given: GivenReceiver, place: Place): Promise<De
         found.push(await read(item, { ...place, at }));
       } catch (error) {
         if (isApiError(error)) throw error;
-        place.wrong(`${at}: ${messageOf(error)}`);
+        place.wrong(`${at}: ${errorMessageOf(error)}`);
       }
     }
   };

@@ -5,7 +5,7 @@
  */
 import { isApiError } from '#src/api/api-error.ts';
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { compileRegexp } from '#src/base/re2.ts';
 import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import type { Subject } from '#src/client/event-recorder.ts';
@@ -90,7 +90,7 @@ export async function readRoutings(
     } catch (error) {
       // A missing Secret is a configuration error. A Secret that is temporarily unreadable is read again later.
       if (isApiError(error)) throw error;
-      wrong(messageOf(error));
+      wrong(errorMessageOf(error));
     }
   }
   return found;
@@ -157,7 +157,7 @@ const testsOf = (given: readonly GivenMatcher[] = [], field: string): LabelTest[
     try {
       if (type.endsWith('~')) compileRegexp(value);
     } catch (error) {
-      throw new Error(`${field}[${i}].value is '${value.slice(0, 200)}': ${messageOf(error)}`);
+      throw new Error(`${field}[${i}].value is '${value.slice(0, 200)}': ${errorMessageOf(error)}`);
     }
     return { name, type, value };
   });
@@ -183,7 +183,7 @@ const timesOf = (given: readonly NamedTimes[]): Routing['times'] =>
       try {
         return [name, timeIntervals.map((one) => timeSpanOf(one))];
       } catch (error) {
-        throw new Error(`the time interval '${name}': ${messageOf(error)}`);
+        throw new Error(`the time interval '${name}': ${errorMessageOf(error)}`);
       }
     }),
   );

@@ -10,7 +10,7 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
-import { messageOf, Fault } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Ask } from '../between-nodes.ts';
 import type { Follower } from '../telemetry.ts';
 import { checkSettings, secretNamesIn } from '../settings-object.ts';
@@ -68,7 +68,7 @@ export function followCluster(options: {
     parse: readSettings,
     readSettings: (text) => checkSettings(readSettings(text) ?? {}),
     wrong(object, error) {
-      const message = messageOf(error);
+      const message = errorMessageOf(error);
       if (leads) mistaken(object, 'InvalidSettings', message);
       if (message !== warned) log.warn('the settings of telemetry do not count', { error: message });
       log.problems.failed(WRONG_SETTINGS, message);
@@ -227,7 +227,7 @@ function createMirror(options: {
       while (unsent !== undefined && isLeft(unsent)) await sendSome(unsent);
     },
     failed: (error) =>
-      log.debug('the state of the cluster was not accepted; sending it again', { error: messageOf(error) }),
+      log.debug('the state of the cluster was not accepted; sending it again', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'telemetry',

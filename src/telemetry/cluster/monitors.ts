@@ -4,7 +4,7 @@
  */
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { compileRegexp } from '#src/base/re2.ts';
 import { SCRAPE_LIMITS, type Relabeling, type ScrapeLimits } from '#src/telemetry/scrape/target.ts';
 import { durationMsOf } from '../durations.ts';
@@ -109,7 +109,7 @@ export function relabelingsOf(given: readonly Partial<Relabeling>[] = [], field 
     try {
       compileRegexp(regex);
     } catch (error) {
-      throw new Error(`${at}.regex is '${regex.slice(0, 200)}': ${messageOf(error)}`);
+      throw new Error(`${at}.regex is '${regex.slice(0, 200)}': ${errorMessageOf(error)}`);
     }
     return {
       action,

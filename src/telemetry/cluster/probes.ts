@@ -4,7 +4,7 @@
  */
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { ScrapeJob } from '#src/telemetry/scrape/job.ts';
 import type { Relabeling } from '#src/telemetry/scrape/target.ts';
 import { wantedAccess, type AccessFields } from './access-fields.ts';
@@ -67,7 +67,7 @@ export function addProbe(found: Found, { beyond }: Ground, probe: Probe): void {
       places.map(({ labels, name }) => ({ labels: { ...labels, __address__: prober }, name })),
     );
   } catch (error) {
-    found.dropped.push({ pool, why: messageOf(error), mistake: 'endpoint' });
+    found.dropped.push({ pool, why: errorMessageOf(error), mistake: 'endpoint' });
   }
 }
 

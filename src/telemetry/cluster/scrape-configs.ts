@@ -4,7 +4,7 @@
  * Source: prometheus-operator 0.93, api reference (ScrapeConfigSpec).
  */
 import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { TargetGroup } from '#src/telemetry/scrape/target-groups.ts';
 import type { Relabeling } from '#src/telemetry/scrape/target.ts';
 import type { ScrapeJob } from '#src/telemetry/scrape/job.ts';
@@ -67,7 +67,7 @@ export function addScrapeConfig(found: Found, ground: Ground, config: ScrapeConf
     try {
       return work();
     } catch (error) {
-      wrong(`${field}${messageOf(error)}`);
+      wrong(`${field}${errorMessageOf(error)}`);
       return undefined;
     }
   };

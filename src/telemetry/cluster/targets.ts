@@ -6,7 +6,7 @@
  * Read next: monitor-candidates.ts, scrape-configs.ts, probes.ts.
  */
 import type { Pod } from '#src/api/objects/pod.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { wantedAccess } from './access-fields.ts';
 import { annotated } from './annotated.ts';
 import { addTargets, type Found, type Ground, type Place } from './found-targets.ts';
@@ -89,7 +89,7 @@ function addMonitor(
       const twice = found.targets.slice(before).find(({ labels }) => OWN_JOBS.has(labels['job'] ?? ''));
       if (twice !== undefined) found.dropped.push({ pool, why: countedTwice(twice.labels['job']), mistake: 'twice' });
     } catch (error) {
-      found.dropped.push({ pool, why: messageOf(error), mistake: 'endpoint' });
+      found.dropped.push({ pool, why: errorMessageOf(error), mistake: 'endpoint' });
     }
   }
 }

@@ -8,7 +8,7 @@ import type { Client } from '#src/client/client.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Routing } from '#src/telemetry/notify/routing.ts';
 import type { ReportMistake } from './config-events.ts';
 import { listCustom, OPERATOR, type ClusterReader, type NodeView } from './reader.ts';
@@ -83,7 +83,7 @@ export function createClusterWatch(options: {
     } catch (error) {
       log.debug(
         'failed to send the scrape targets to the telemetry process',
-        { error: messageOf(error) },
+        { error: errorMessageOf(error) },
         STALE_TARGETS,
       );
     }

@@ -3,8 +3,8 @@
  * damaged history is started afresh.
  */
 import { statfsSync } from 'node:fs';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import { createLoop, type Loop } from '#src/base/loop.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Containers, Gap } from './files/containers.ts';
@@ -39,7 +39,7 @@ export class Keeper {
   readonly #options: KeeperOptions;
   /** The open history and its reader. Undefined before the first poll, and after damage that the next poll repairs. */
   #open: { history: History; containers: Containers } | undefined;
-  readonly #loop: Loop;
+  readonly #loop: PeriodicLoop;
   #writtenMs: number;
   #tidiedMs = -Infinity;
   #hasReported = false;
@@ -91,7 +91,7 @@ export class Keeper {
   }
 
   #failed(error: unknown): void {
-    const why = messageOf(error);
+    const why = errorMessageOf(error);
     if (!this.#hasReported) this.#options.log.warn('the output of containers is not kept at the moment', { why });
     this.#hasReported = true;
     this.#recover(error);
@@ -138,7 +138,7 @@ export class Keeper {
         history.abandon();
       }
     } catch (again) {
-      this.#options.log.error('the history of logs cannot be repaired', { why: messageOf(again) });
+      this.#options.log.error('the history of logs cannot be repaired', { why: errorMessageOf(again) });
     }
   }
 

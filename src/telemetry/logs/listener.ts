@@ -2,7 +2,7 @@
  * Keeps a port open as the settings require. There is only one server at a time, however quickly the settings change,
  * and a port that another program occupies is retried.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
@@ -54,9 +54,10 @@ export function createListener<T extends { port: number }>(options: {
       if (server !== undefined) log.info(`${what} are received`, { port });
     } catch (error) {
       if (asked === wanted) {
-        if (!hasWarned) log.warn(`${what} are not received; the port is tried again`, { port, why: messageOf(error) });
+        if (!hasWarned)
+          log.warn(`${what} are not received; the port is tried again`, { port, why: errorMessageOf(error) });
         hasWarned = true;
-        log.problems.failed(problem, messageOf(error));
+        log.problems.failed(problem, errorMessageOf(error));
         retry = clock.after(RETRY_MS, () => void open());
       }
     }

@@ -7,14 +7,14 @@
  * Read next: files/containers.ts (reading), store/history.ts (storing).
  */
 import { join } from 'node:path';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import type { FollowQuestion, SearchQuestion } from '#src/telemetry/log-questions.ts';
 import type { LogRecord } from '#src/telemetry/otlp/records.ts';
 import type { AskedOutput, PodFacts } from '#src/telemetry/pod-facts.ts';
 import type { ReceiverState } from '#src/telemetry/receiver-state.ts';
 import type { Part, PartOptions } from '#src/telemetry/telemetry.ts';
-import { watchClock } from '#src/base/stored-time.ts';
+import { watchClockJumps } from '#src/base/stored-time.ts';
 import { answerFollow, answerSearch } from './answers.ts';
 import { createContainers, type Gap } from './files/containers.ts';
 import { createForwardServer } from './forward/server.ts';
@@ -48,7 +48,7 @@ export function createLogs(options: PartOptions & { /** The containers' log fold
   const { directory, settings, clock, log, askNode } = options;
   const limits = { bytesMax: settings.maxSizeMb * 1024 * 1024, ageMsMax: settings.maxAgeHours * 3_600_000 };
   const nowMs = (): number => clock.wallMs();
-  const readClock = watchClock(clock);
+  const readClock = watchClockJumps(clock);
   /** The log settings. Nothing is read without them, because they define which lines must be excluded. */
   let set: { settings: LogSettings; secrets: Secrets } | undefined;
   let senders = new Map<string, Sender>();
@@ -123,8 +123,8 @@ export function createLogs(options: PartOptions & { /** The containers' log fold
       log.problems.ended(NO_SHARED_KEY);
     } catch (error) {
       receiver.use(undefined);
-      log.problems.failed(NO_SHARED_KEY, messageOf(error));
-      log.warn('the forward protocol is not received', { port, why: messageOf(error) });
+      log.problems.failed(NO_SHARED_KEY, errorMessageOf(error));
+      log.warn('the forward protocol is not received', { port, why: errorMessageOf(error) });
     }
   }
 

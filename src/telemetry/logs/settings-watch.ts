@@ -1,5 +1,5 @@
 /** Polls the log and trace settings. An error in them is reported once, and the previous settings stay in use. */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -57,7 +57,7 @@ export function watchSettings(options: {
     pauseMs: LOOK_MS,
     retryMs: FAILED_MS,
     failed(error) {
-      const why = messageOf(error);
+      const why = errorMessageOf(error);
       const until = used === '' ? '; until it is right, no output is read' : '';
       // Failures to get a response, such as a missing leader, are compared as one case, because they are not settings
       // errors and their message keeps changing.

@@ -1,14 +1,14 @@
 /** The user-defined log settings (docs/metrics.md). Without them nothing is forwarded, and no port is opened. */
 import { parse } from 'yaml';
 import {
-  type Check,
-  type Fields,
+  invalidFieldError,
   isListOf,
-  isShaped,
   isText,
-  optional,
+  matchesShape,
+  optionalCheck,
   requireFields,
-  wrongField,
+  type SettingsFields,
+  type ValueCheck,
 } from '#src/base/shape.ts';
 import {
   type Hidden,
@@ -46,22 +46,22 @@ export interface LogSettings {
 }
 
 const TEXT = isText(4096);
-const isForward: Check = (value) => typeof value === 'string' && /^(tcp|tls):\/\/[^/:]+(:\d+)?$/.test(value);
-const isPort: Check = (value) => Number.isInteger(value) && Number(value) > 0 && Number(value) < 65_536;
-const isNameLike: Check = (value) => typeof value === 'string' && /^[\w.-]{1,100}$/.test(value);
+const isForward: ValueCheck = (value) => typeof value === 'string' && /^(tcp|tls):\/\/[^/:]+(:\d+)?$/.test(value);
+const isPort: ValueCheck = (value) => Number.isInteger(value) && Number(value) > 0 && Number(value) < 65_536;
+const isNameLike: ValueCheck = (value) => typeof value === 'string' && /^[\w.-]{1,100}$/.test(value);
 
 const NAME_WANTED = 'letters, digits, dots and dashes';
-const PORT: Fields[string] = [optional(isPort), 'a port, from 1 to 65535'];
-const COMMON: Fields = {
-  name: [optional(isNameLike), NAME_WANTED],
-  namespaces: [optional(isListOf(TEXT, 1000)), 'a list of namespaces'],
+const PORT: SettingsFields[string] = [optionalCheck(isPort), 'a port, from 1 to 65535'];
+const COMMON: SettingsFields = {
+  name: [optionalCheck(isNameLike), NAME_WANTED],
+  namespaces: [optionalCheck(isListOf(TEXT, 1000)), 'a list of namespaces'],
   ...SERVER,
 };
-const SEND: Record<string, Fields> = {
+const SEND: Record<string, SettingsFields> = {
   elasticsearch: {
     ...COMMON,
     elasticsearch: URL_FIELD,
-    index: [optional(isNameLike), NAME_WANTED],
+    index: [optionalCheck(isNameLike), NAME_WANTED],
   },
   loki: { ...COMMON, loki: URL_FIELD },
   otlp: { ...COMMON, otlp: URL_FIELD },
@@ -69,14 +69,14 @@ const SEND: Record<string, Fields> = {
     ...COMMON,
     forward: [isForward, 'tcp://HOST:PORT, or tls://HOST:PORT'],
     sharedKey: PASSWORD,
-    tag: [optional(isNameLike), NAME_WANTED],
+    tag: [optionalCheck(isNameLike), NAME_WANTED],
   },
 };
 const SEND_MAX = 10;
-const TOP: Fields = {
-  leaveOut: [optional(isListOf(TEXT, 50)), 'a list of at most 50 regular expressions'],
-  send: [optional(isListOf(() => true, SEND_MAX)), `a list, of at most ${SEND_MAX} receivers`],
-  receive: [optional(isShaped({})), 'a mapping with forward or otlp'],
+const TOP: SettingsFields = {
+  leaveOut: [optionalCheck(isListOf(TEXT, 50)), 'a list of at most 50 regular expressions'],
+  send: [optionalCheck(isListOf(() => true, SEND_MAX)), `a list, of at most ${SEND_MAX} receivers`],
+  receive: [optionalCheck(matchesShape({})), 'a mapping with forward or otlp'],
 };
 const RECEIVE = {
   forward: { port: PORT, sharedKey: PASSWORD },
@@ -89,12 +89,12 @@ export function parseLogSettings(text: string): LogSettings {
   requireFields('', value, TOP);
   const { send = [], receive = {} } = value;
   for (const [at, one] of send.entries()) {
-    const kind = Object.keys(SEND).find((name) => isShaped({})(one) && Object.hasOwn(one, name));
+    const kind = Object.keys(SEND).find((name) => matchesShape({})(one) && Object.hasOwn(one, name));
     if (kind === undefined)
-      throw wrongField(`send[${at}]`, one, `a mapping with one of ${Object.keys(SEND).join(', ')}`);
+      throw invalidFieldError(`send[${at}]`, one, `a mapping with one of ${Object.keys(SEND).join(', ')}`);
     requireFields(`send[${at}]`, one, SEND[kind]!);
   }
-  const isMapping = optional(isShaped({}));
+  const isMapping = optionalCheck(matchesShape({}));
   requireFields('receive', receive, { forward: [isMapping, 'a mapping'], otlp: [isMapping, 'a mapping'] });
   for (const name of ['forward', 'otlp'] as const) requireFields(`receive.${name}`, receive[name] ?? {}, RECEIVE[name]);
   const names = send.map(nameOf);

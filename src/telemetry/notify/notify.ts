@@ -3,7 +3,7 @@
  * Read next: forms.ts (the payloads).
  */
 import { Backoff } from '#src/base/backoff.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -98,11 +98,11 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
       });
     } catch (error) {
       post.isFailing = true;
-      log.problems.failed(NOT_DELIVERED, messageOf(error), nameOf(receiver));
+      log.problems.failed(NOT_DELIVERED, errorMessageOf(error), nameOf(receiver));
       const retryMs = post.backoff.fail();
       log.warn('failed to send alerts; retrying', {
         to: nameOf(receiver),
-        why: messageOf(error),
+        why: errorMessageOf(error),
         inMs: retryMs,
       });
       if (posts.get(keyOf(receiver)) === post) post.timer = clock.after(retryMs, () => void send(post));
@@ -154,8 +154,8 @@ export function createNotifier(options: { clock: Clock; log: Log; sendMail?: Sen
       again(0);
     } catch (error) {
       Object.assign(post, { sentMs: 0, isFailing: true });
-      log.problems.failed(NOT_DELIVERED, messageOf(error), nameOf(receiver));
-      log.warn('failed to notify an Alertmanager', { to: receiver.alertmanager, why: messageOf(error) });
+      log.problems.failed(NOT_DELIVERED, errorMessageOf(error), nameOf(receiver));
+      log.warn('failed to notify an Alertmanager', { to: receiver.alertmanager, why: errorMessageOf(error) });
       again(RETRY_MS);
     } finally {
       post.isSending = false;

@@ -6,7 +6,7 @@
 import { Backoff } from '#src/base/backoff.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { ReceiverState } from '#src/telemetry/receiver-state.ts';
 import { alertKey, type Alert } from '../rules/alerts.ts';
 import type { Labels } from '../series/series.ts';
@@ -151,10 +151,10 @@ export function createRouter(options: {
       log.info('alerts were told', { to: `${routing.name}: ${route.receiver}`, firing: shown.firing.length });
     } catch (error) {
       group.isFailing = true;
-      log.problems.failed(NOT_DELIVERED, messageOf(error), nameOf(group));
+      log.problems.failed(NOT_DELIVERED, errorMessageOf(error), nameOf(group));
       const place = { to: `${routing.name}: ${route.receiver}, ${to.type}` };
       const retryMs = group.backoff.fail();
-      log.warn('failed to send alerts; retrying', { ...place, why: messageOf(error), inMs: retryMs });
+      log.warn('failed to send alerts; retrying', { ...place, why: errorMessageOf(error), inMs: retryMs });
       if (groups.get(group.key) === group) group.timer = clock.after(retryMs, () => void send(group));
     } finally {
       group.isSending = false;

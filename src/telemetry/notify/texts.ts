@@ -3,14 +3,21 @@
  * .Annotations.summary }}{{ end }}`.
  * Source: Alertmanager 0.34, template/template.go.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Alert } from '../rules/alerts.ts';
 import { FUNCTIONS } from '../rules/template/functions.ts';
-import type { Functions } from '#src/base/go-template/go.ts';
+import type { TemplateFunctions } from '#src/base/go-template/go.ts';
 import { parseTemplate } from '#src/base/go-template/parse.ts';
 import { runTemplate } from '#src/base/go-template/run.ts';
-import { timeOf } from '#src/base/go-template/times.ts';
-import { contentOf, isList, isMap, printed, Struct, type Value } from '#src/base/go-template/values.ts';
+import { goTimeFromSeconds } from '#src/base/go-template/times.ts';
+import {
+  formatTemplateValue,
+  GoStruct,
+  isTemplateList,
+  isTemplateMap,
+  type TemplateValue,
+  unwrapGoCollection,
+} from '#src/base/go-template/values.ts';
 import type { Labels } from '../series/series.ts';
 import { common, type Notice } from './forms.ts';
 
@@ -20,70 +27,71 @@ import { common, type Notice } from './forms.ts';
  */
 export type Texts = (text: string) => string;
 
-const items = (value: Value): readonly Value[] => {
-  const content = contentOf(value);
-  return isList(content) ? content : [];
+const items = (value: TemplateValue): readonly TemplateValue[] => {
+  const content = unwrapGoCollection(value);
+  return isTemplateList(content) ? content : [];
 };
 
-const OF_ALERTMANAGER: Functions = {
+const OF_ALERTMANAGER: TemplateFunctions = {
   ...FUNCTIONS,
   join: (_, separator, list) =>
     items(list)
-      .map((one) => printed(one))
-      .join(printed(separator)),
-  trimSpace: (_, text) => printed(text).trim(),
+      .map((one) => formatTemplateValue(one))
+      .join(formatTemplateValue(separator)),
+  trimSpace: (_, text) => formatTemplateValue(text).trim(),
   stringSlice: (_, ...values) => values,
   toJson: (_, value) => JSON.stringify(plain(value)),
 };
 
-function plain(value: Value): unknown {
-  const content = contentOf(value);
-  if (isList(content)) return content.map(plain);
-  if (isMap(content)) return Object.fromEntries(Object.entries(content).map(([name, one]) => [name, plain(one)]));
+function plain(value: TemplateValue): unknown {
+  const content = unwrapGoCollection(value);
+  if (isTemplateList(content)) return content.map(plain);
+  if (isTemplateMap(content))
+    return Object.fromEntries(Object.entries(content).map(([name, one]) => [name, plain(one)]));
   return typeof content === 'bigint' ? Number(content) : content;
 }
 
 /** Labels or annotations, with the methods that Alertmanager gives them. */
-function pairs(labels: Labels): Struct {
+function pairs(labels: Labels): GoStruct {
   const names = Object.keys(labels).toSorted((a, b) =>
     a === b ? 0 : a === 'alertname' || (b !== 'alertname' && a < b) ? -1 : 1,
   );
   const values = names.map((name) => labels[name] ?? '');
-  const sorted = names.map((name) => new Struct({ Name: name, Value: labels[name] ?? '' }));
-  return new Struct(
+  const sorted = names.map((name) => new GoStruct({ Name: name, Value: labels[name] ?? '' }));
+  return new GoStruct(
     {
-      SortedPairs: () => new Struct({ Names: () => names, Values: () => values }, '', sorted),
+      SortedPairs: () => new GoStruct({ Names: () => names, Values: () => values }, '', sorted),
       Names: () => names,
       Values: () => values,
       Remove: (given) => {
-        const gone = new Set(items(given).map((one) => printed(one)));
+        const gone = new Set(items(given).map((one) => formatTemplateValue(one)));
         return pairs(Object.fromEntries(Object.entries(labels).filter(([name]) => !gone.has(name))));
       },
     },
-    printed(labels),
+    formatTemplateValue(labels),
     labels,
   );
 }
 
-const alertOf = (alert: Alert, external: Labels): Struct => {
+const alertOf = (alert: Alert, external: Labels): GoStruct => {
   const beganMs = alert.firedAtMs ?? alert.activeAtMs;
-  return new Struct({
+  return new GoStruct({
     Status: alert.state,
     Labels: pairs({ ...external, ...alert.labels }),
     Annotations: pairs(alert.annotations),
-    StartsAt: timeOf(beganMs / 1000),
-    EndsAt: timeOf((alert.resolvedAtMs ?? 0) / 1000),
+    StartsAt: goTimeFromSeconds(beganMs / 1000),
+    EndsAt: goTimeFromSeconds((alert.resolvedAtMs ?? 0) / 1000),
     GeneratorURL: alert.sourceUrl ?? '',
     Fingerprint: '',
   });
 };
 
-function dataOf({ message, external, externalUrl, receiver, groupLabels }: Notice): Struct {
+function dataOf({ message, external, externalUrl, receiver, groupLabels }: Notice): GoStruct {
   const { firing, resolved } = message;
   const all = [...firing, ...resolved];
-  const structs = (alerts: readonly Alert[]): Struct[] => alerts.map((one) => alertOf(one, external));
-  const alerts = new Struct({ Firing: () => structs(firing), Resolved: () => structs(resolved) }, '', structs(all));
-  return new Struct({
+  const structs = (alerts: readonly Alert[]): GoStruct[] => alerts.map((one) => alertOf(one, external));
+  const alerts = new GoStruct({ Firing: () => structs(firing), Resolved: () => structs(resolved) }, '', structs(all));
+  return new GoStruct({
     Receiver: receiver,
     Status: firing.length > 0 ? 'firing' : 'resolved',
     Alerts: alerts,
@@ -133,7 +141,7 @@ export function textsFor(notice: Notice): Texts {
       const parsed = parseTemplate(GIVEN + text, OF_ALERTMANAGER);
       return runTemplate(parsed, { nowMs: 0, externalUrl: notice.externalUrl, query: () => [] }, data, {});
     } catch (error) {
-      return `<error in a template: ${messageOf(error)}>`;
+      return `<error in a template: ${errorMessageOf(error)}>`;
     }
   };
 }

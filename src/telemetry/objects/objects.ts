@@ -11,7 +11,7 @@ import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { constants, zstdCompressSync, zstdDecompressSync } from 'node:zlib';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type {
   Added,
@@ -25,7 +25,7 @@ import type {
 } from '#src/telemetry/object-questions.ts';
 import { OBJECTS_MB_DEFAULT } from '#src/telemetry/settings.ts';
 import type { Part, PartOptions } from '#src/telemetry/telemetry.ts';
-import { expiredBeforeMs, isInFuture, watchClock, type ClockReading } from '#src/base/stored-time.ts';
+import { expiredBeforeMs, isInFuture, watchClockJumps, type ClockReading } from '#src/base/stored-time.ts';
 
 /** The schema version. Increment it with every schema change, and keep reading the earlier versions. */
 const FORMAT = 1;
@@ -59,13 +59,13 @@ export function createObjects({ directory, settings, clock, log, askNode }: Part
   const history = openObjects(path, {
     bytesMax: maxObjectsMb * 1024 * 1024,
     ageMsMax: settings.maxAgeHours * 3_600_000,
-    now: watchClock(clock),
+    now: watchClockJumps(clock),
   });
   const tidying = createLoop({
     clock,
     look: () => history.tidy(),
     pauseMs: TIDY_MS,
-    failed: (error) => log.warn('old changes of objects are not removed', { why: messageOf(error) }),
+    failed: (error) => log.warn('old changes of objects are not removed', { why: errorMessageOf(error) }),
     log,
     problem: {
       part: 'object-history',
@@ -77,7 +77,7 @@ export function createObjects({ directory, settings, clock, log, askNode }: Part
   /** Has the node send its latest changes, so that a response includes them. Otherwise the response is some seconds old. */
   const catchUp = async (): Promise<void> => {
     await askNode('objects.record', null, { timeoutMs: ASK_NODE_MS }).catch((error: unknown) =>
-      log.debug('failed to send the newest object changes', { why: messageOf(error) }),
+      log.debug('failed to send the newest object changes', { why: errorMessageOf(error) }),
     );
   };
 

@@ -10,7 +10,7 @@ import {
   type ServerHttp2Stream,
 } from 'node:http2';
 import { gunzipSync } from 'node:zlib';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { partialSuccess } from './partial-success.ts';
 import { BODY_BYTES_MAX, type OtlpServer, type OtlpServerOptions, type Signal } from './server.ts';
 
@@ -83,7 +83,7 @@ async function grpcAnswer(
     const keep = read(signal, await messageIn(stream, headers['grpc-encoding']));
     body = partialSuccess(await keep(pod));
   } catch (error) {
-    status = { code: error instanceof Refusal ? error.code : CODES.unavailable, message: messageOf(error) };
+    status = { code: error instanceof Refusal ? error.code : CODES.unavailable, message: errorMessageOf(error) };
   }
   if (stream.closed || stream.destroyed) return;
   stream.on('wantTrailers', () =>
@@ -105,7 +105,7 @@ function read(signal: Signal, message: Buffer): ReturnType<Signal> {
   try {
     return signal(message, false);
   } catch (error) {
-    throw new Refusal(CODES.invalid, messageOf(error));
+    throw new Refusal(CODES.invalid, errorMessageOf(error));
   }
 }
 
@@ -131,6 +131,6 @@ async function messageIn(stream: ServerHttp2Stream, encoding: string | string[] 
   } catch (error) {
     throw (error as { code?: string }).code === 'ERR_BUFFER_TOO_LARGE'
       ? tooMuch()
-      : new Refusal(CODES.invalid, messageOf(error));
+      : new Refusal(CODES.invalid, errorMessageOf(error));
   }
 }

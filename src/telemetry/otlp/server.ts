@@ -4,7 +4,7 @@
  */
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http';
 import { gunzipSync } from 'node:zlib';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { PodFacts } from '#src/telemetry/pod-facts.ts';
 import { partialSuccess, partialSuccessJson } from './partial-success.ts';
 
@@ -80,7 +80,7 @@ async function answer(request: IncomingMessage, response: ServerResponse, option
       }
       keep = signal(body, isJson);
     } catch (error) {
-      refuse(400, messageOf(error));
+      refuse(400, errorMessageOf(error));
       return;
     }
     const kept = await keep(pod);
@@ -88,7 +88,7 @@ async function answer(request: IncomingMessage, response: ServerResponse, option
     response.end(isJson ? partialSuccessJson(kept) : partialSuccess(kept));
   } catch (error) {
     // Exporters repeat a request after a 503, but not after a 400 or 500.
-    if (!response.headersSent) refuse(503, messageOf(error));
+    if (!response.headersSent) refuse(503, errorMessageOf(error));
   }
 }
 

@@ -3,9 +3,9 @@
  * directly, and each series gets the labels that kube-prometheus' dashboards and alerts expect.
  * Read next: series-set.ts; base/metrics.ts and kubelet/figures.ts, which provide the values.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { Figures } from '#src/base/metrics.ts';
+import type { MetricSampleSnapshot } from '#src/base/metrics.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -39,7 +39,7 @@ export interface KnownFigures {
 /** The node's response to a `figures` request. */
 export interface NodeFigures {
   /** The metrics of the API server, the scheduler, the controllers and all other components. */
-  node: Figures;
+  node: MetricSampleSnapshot;
   kubelet: ReportedFigures;
   /** Pages of metrics as text, by job. */
   pages: Record<string, string>;
@@ -112,7 +112,7 @@ export function collectOwn(options: {
       store.append(atMs, series.take(figures, (clock.monotonicMs() - beganMs) / 1000));
       state.error = '';
     } catch (error) {
-      state.error = messageOf(error);
+      state.error = errorMessageOf(error);
       if (!isOver) log.debug('the node did not report its metrics', { error: state.error }, NO_FIGURES);
     }
     Object.assign(state, { lastMs: atMs, seconds: (clock.monotonicMs() - beganMs) / 1000 });
@@ -277,7 +277,7 @@ class Placed {
     return this.#first + this.#samples.length;
   }
 
-  take({ first, names, values }: Figures): Sample[] {
+  take({ first, names, values }: MetricSampleSnapshot): Sample[] {
     // After a removal, all names are sent again. A name that is not among them belongs to a series that has ended.
     const before = new Map(first === this.#first ? [] : this.#names.map((name, at) => [name, this.#samples[at]]));
     if (first !== this.#first) {

@@ -12,7 +12,7 @@ import { durationText } from '#src/telemetry/durations.ts';
 import type { LogFigures } from '#src/telemetry/logs/logs.ts';
 import { type ReceiverState, emitReceiverStates } from '#src/telemetry/receiver-state.ts';
 import type { Part, PartOptions } from '#src/telemetry/telemetry.ts';
-import { watchClock } from '#src/base/stored-time.ts';
+import { watchClockJumps } from '#src/base/stored-time.ts';
 import { answersToOthers } from '../api/answers.ts';
 import type { TargetMetadata } from '../api/cluster-views.ts';
 import { packJson } from '../api/pack.ts';
@@ -126,7 +126,7 @@ export function startCollecting(
     },
   });
   let dropped: ClusterView['dropped'] = [];
-  const readClock = watchClock(clock);
+  const readClock = watchClockJumps(clock);
   const checking = createLoop({ clock, look: () => store.check(readClock()), pauseMs: CHECK_MS });
   checking.start();
   const targets = (): TargetsView =>

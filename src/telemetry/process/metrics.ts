@@ -4,9 +4,9 @@
  * Read next: collecting.ts (the part that agents share), ../api/prometheus.ts, ../rules/evaluator.ts.
  */
 import { createHash } from 'node:crypto';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import { observe } from '#src/base/problems.ts';
+import { reportOrClearProblem } from '#src/base/problems.ts';
 import type { ClusterView, Problems } from '#src/telemetry/cluster/watch.ts';
 import { everywhere } from '../api/all-nodes-source.ts';
 import { packJson } from '../api/pack.ts';
@@ -47,7 +47,7 @@ export function createMetricsPart(options: PartOptions): Part {
   });
   const collecting = startCollecting(options, {
     after(atMs) {
-      observe(log.problems, OBJECTS_OMITTED, state.omitted());
+      reportOrClearProblem(log.problems, OBJECTS_OMITTED, state.omitted());
       if (view.rules !== undefined)
         append(atMs, [...state.samples(), { labels: { ...STATE_LABELS, __name__: 'up' }, value: 1 }]);
     },
@@ -153,7 +153,7 @@ function readRules(objects: readonly RuleSource[]): { groups: ReturnType<typeof 
       if (count > RULES_MAX) throw new Error(`${object.file}: there are more than ${RULES_MAX} rules in the cluster`);
       groups.push(...found);
     } catch (error) {
-      problems[object.file] = messageOf(error);
+      problems[object.file] = errorMessageOf(error);
     }
   return { groups, problems };
 }

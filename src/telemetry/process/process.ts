@@ -7,8 +7,8 @@
  */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { messageOf } from '#src/base/fault.ts';
-import { logOf } from '#src/base/log.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import { createLogFromWriter } from '#src/base/log.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
@@ -89,8 +89,8 @@ export function createTelemetryProcess(options: {
         open.push(part);
         Object.assign(questions, part.questions);
       } catch (error) {
-        log.error(`${name} cannot be kept`, { error: messageOf(error) });
-        log.problems.failed(PART_CLOSED, messageOf(error), name);
+        log.error(`${name} cannot be kept`, { error: errorMessageOf(error) });
+        log.problems.failed(PART_CLOSED, errorMessageOf(error), name);
       }
     }
     opened.resolve();
@@ -112,7 +112,7 @@ export function createTelemetryProcess(options: {
       try {
         await part.close();
       } catch (error) {
-        log.warn('a part did not close well', { error: messageOf(error) });
+        log.warn('a part did not close well', { error: errorMessageOf(error) });
       }
     }
     ended();
@@ -151,7 +151,7 @@ async function partsFor(role: 'agent' | undefined): Promise<typeof PARTS> {
 function logTo(send: (message: FromTelemetry) => void): Log {
   const problems = createProblemSender(send);
   const prefixed = (prefix: string): Log =>
-    logOf({
+    createLogFromWriter({
       problems,
       write: (level, message, fields) =>
         send({ type: 'log', level, message: `${prefix}${message}`, ...(fields && { fields }) }),

@@ -4,7 +4,7 @@
  * prometheus.io/docs/specs/prw/remote_write_spec.
  */
 import snappy from 'snappyjs';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Rejected } from '../otlp/partial-success.ts';
 import {
   readWriteRequest,
@@ -113,7 +113,7 @@ function uncompressed(body: Uint8Array): Uint8Array {
   try {
     return snappy.uncompress(body);
   } catch (error) {
-    throw new RequestProblem(`the body must be compressed with Snappy, as a block: ${messageOf(error)}`);
+    throw new RequestProblem(`the body must be compressed with Snappy, as a block: ${errorMessageOf(error)}`);
   }
 }
 

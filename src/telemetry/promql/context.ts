@@ -4,7 +4,7 @@ import type { Row } from './rows.ts';
 import { QueryProblem } from './problems.ts';
 import type { Expression } from './tree.ts';
 import type { Grid } from './windows.ts';
-import { Slices } from '#src/base/slices.ts';
+import { TimeSlicer } from '#src/base/slices.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 
 export interface Times {
@@ -42,13 +42,13 @@ const CELLS_A_SLICE = 200_000;
  */
 export class Budget {
   readonly #limits: QueryLimits;
-  readonly #slices: Slices;
+  readonly #slices: TimeSlicer;
   readonly #beganMs: number;
   #numbers = 0;
 
   constructor(limits: QueryLimits) {
     this.#limits = limits;
-    this.#slices = new Slices(limits.clock, CELLS_A_SLICE);
+    this.#slices = new TimeSlicer(limits.clock, CELLS_A_SLICE);
     this.#beganMs = limits.clock.monotonicMs();
   }
 

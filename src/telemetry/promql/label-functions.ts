@@ -1,5 +1,5 @@
 /** The functions label_replace, label_join and sorting by labels, which read no values. */
-import { compileRegexp, type Regexp, RegexpProblem } from '#src/base/re2.ts';
+import { compileRegexp, type Regexp, RegexpError } from '#src/base/re2.ts';
 import { QueryProblem } from './problems.ts';
 import { joined, keyOf, type Row, withLabel } from './rows.ts';
 
@@ -17,7 +17,7 @@ export function labelReplace(
     compileRegexp(pattern);
     regexp = compileRegexp(`^(?s:${pattern})$`);
   } catch (error) {
-    if (!(error instanceof RegexpProblem)) throw error;
+    if (!(error instanceof RegexpError)) throw error;
     throw new QueryProblem('execution', `invalid regular expression in label_replace(): ${pattern}`);
   }
   const names = groupNames(pattern);

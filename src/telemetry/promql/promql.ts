@@ -5,7 +5,7 @@
  * Never: the store; samples are read only through a `Source`.
  * Read next: read.ts (text → tree), evaluate.ts (tree → rows), call.ts (functions).
  */
-import { RegexpProblem } from '#src/base/re2.ts';
+import { RegexpError } from '#src/base/re2.ts';
 import { SelectorProblem } from '../series/matchers.ts';
 import type { Source } from '../series/series.ts';
 import { matrixAnswer, pointAt, type QueryResult, vectorAnswer } from './answer.ts';
@@ -57,7 +57,7 @@ export async function evaluate(
     const result = await resultOf(expression, grid, { context, isRange: !('timeMs' in time) });
     return { ...result, warnings: [...context.warnings], missing: [...context.missing].toSorted() };
   } catch (error) {
-    if (error instanceof RegexpProblem || error instanceof SelectorProblem)
+    if (error instanceof RegexpError || error instanceof SelectorProblem)
       throw new QueryProblem('execution', error.message);
     throw error;
   }

@@ -10,7 +10,7 @@ import snappy from 'snappyjs';
 import { randomInt } from 'node:crypto';
 import { Backoff } from '#src/base/backoff.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -172,7 +172,7 @@ class Sink {
       this.#dropped += before + count - this.#queue.samples;
       this.#log.warn(
         'samples for another store are lost',
-        { store: this.#store.url, error: messageOf(error) },
+        { store: this.#store.url, error: errorMessageOf(error) },
         SAMPLES_DROPPED,
       );
     }
@@ -191,7 +191,11 @@ class Sink {
         this.#backoff.reset();
       }
     } catch (error) {
-      this.#log.warn('waiting samples cannot be read', { store: this.#store.url, error: messageOf(error) }, STORE_DOWN);
+      this.#log.warn(
+        'waiting samples cannot be read',
+        { store: this.#store.url, error: errorMessageOf(error) },
+        STORE_DOWN,
+      );
       waitMs = this.#backoff.fail();
     }
     // Nothing else runs between the last check of the queue and this line, so a request that is added later is sent at once.
@@ -240,7 +244,7 @@ class Sink {
       return Math.min(retryAfterMs ?? ownMs, RETRY_MS_MAX);
     } catch (error) {
       this.#isFailing = true;
-      this.#log.debug('a store does not answer', { store: url, error: messageOf(error) }, STORE_DOWN);
+      this.#log.debug('a store does not answer', { store: url, error: errorMessageOf(error) }, STORE_DOWN);
       return this.#backoff.fail();
     }
   }

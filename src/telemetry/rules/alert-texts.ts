@@ -4,10 +4,10 @@
  * Source: Prometheus 3, rules/alerting.go.
  * Read next: src/base/go-template/, and template/functions.ts.
  */
-import type { Found } from '#src/base/go-template/go.ts';
+import type { TemplateQuerySample } from '#src/base/go-template/go.ts';
 import { parseTemplate } from '#src/base/go-template/parse.ts';
 import { runTemplate } from '#src/base/go-template/run.ts';
-import { Struct } from '#src/base/go-template/values.ts';
+import { GoStruct } from '#src/base/go-template/values.ts';
 import { FUNCTIONS } from './template/functions.ts';
 
 export interface TemplateData {
@@ -18,7 +18,7 @@ export interface TemplateData {
   externalUrl?: string;
   nowMs?: number;
   /** Runs a query for the template. Errors that it throws propagate unchanged. */
-  query?: (text: string) => readonly Found[];
+  query?: (text: string) => readonly TemplateQuerySample[];
 }
 
 export type Template = (data: TemplateData) => string;
@@ -34,7 +34,12 @@ export function compileTemplate(text: string): Template {
   if (!text.includes('{{')) return () => text;
   const parsed = parseTemplate(text, FUNCTIONS, GIVEN);
   return ({ labels, value, externalLabels = {}, externalUrl = '', nowMs = 0, query = () => [] }) => {
-    const data = new Struct({ Labels: labels, Value: value, ExternalLabels: externalLabels, ExternalURL: externalUrl });
+    const data = new GoStruct({
+      Labels: labels,
+      Value: value,
+      ExternalLabels: externalLabels,
+      ExternalURL: externalUrl,
+    });
     const variables = { $labels: labels, $value: value, $externalLabels: externalLabels, $externalURL: externalUrl };
     return runTemplate(parsed, { nowMs, externalUrl, query }, data, variables);
   };

@@ -3,7 +3,7 @@
  * and is resolved when the result no longer contains it. Pure.
  * Source: Prometheus 3, rules/alerting.go.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { isDueAgain, isInFuture } from '#src/base/stored-time.ts';
 import type { Labels, Sample } from '../series/series.ts';
 import type { TemplateData } from './alert-texts.ts';
@@ -129,7 +129,7 @@ function described<E>(
       try {
         return [key, template({ ...around, labels: own, value })];
       } catch (error) {
-        return [key, `<error expanding template: ${messageOf(error)}>`];
+        return [key, `<error expanding template: ${errorMessageOf(error)}>`];
       }
     });
   // An empty label of the rule removes the series' label of that name.

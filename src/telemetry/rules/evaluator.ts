@@ -3,8 +3,8 @@
  * results of recording rules and the state of alerts are stored as series on that node.
  * Read next: alerts.ts.
  */
-import { messageOf } from '#src/base/fault.ts';
-import { createLoop, type Loop } from '#src/base/loop.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Everywhere, RoundSource } from '../api/all-nodes-source.ts';
 import type { GroupView } from '../api/views.ts';
@@ -77,7 +77,7 @@ class GroupLoop {
   readonly #text: string;
   readonly #rules: RuleState[];
   readonly #limits: QueryLimits;
-  readonly #loop: Loop;
+  readonly #loop: PeriodicLoop;
   #isOver = false;
   /** True while alerts of a previous evaluator may not have been restored yet. */
   #isFirst: boolean;
@@ -153,7 +153,7 @@ class GroupLoop {
         await this.#evaluate(state, nowMs);
         Object.assign(state, { health: 'ok', error: '' });
       } catch (error) {
-        Object.assign(state, { health: 'err', error: messageOf(error) });
+        Object.assign(state, { health: 'err', error: errorMessageOf(error) });
       }
       if (this.#isOver) return;
       Object.assign(state, { atMs: nowMs, seconds: (clock.monotonicMs() - ruleMs) / 1000 });

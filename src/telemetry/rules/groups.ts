@@ -3,7 +3,7 @@
  * invalid rule excludes its whole object. The error message names the rule.
  * Source: Prometheus 3, model/rulefmt; prometheus-operator 0.93.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { durationMsOf } from '#src/telemetry/durations.ts';
 import type { GivenGroup, GivenRule } from '#src/telemetry/settings-object.ts';
 import type { Labels } from '../series/series.ts';
@@ -107,7 +107,7 @@ function ruleOf<E>(
       keepFiringForMs: duration(rule.keep_firing_for, at, 'keep_firing_for'),
     };
   } catch (error) {
-    const why = messageOf(error);
+    const why = errorMessageOf(error);
     throw new Error(why.startsWith(at) ? why : `${at}: ${why}`);
   }
 }

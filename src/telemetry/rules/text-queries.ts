@@ -1,7 +1,7 @@
 /** Converts query results into the elements that rules and alert templates work with. */
-import type { Found } from '#src/base/go-template/go.ts';
+import type { TemplateQuerySample } from '#src/base/go-template/go.ts';
 import { TemplateProblem } from '#src/base/go-template/values.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Answer } from '../promql/promql.ts';
 import { valueOf } from '../scrape/exposition.ts';
 import type { Element } from './alerts.ts';
@@ -18,7 +18,7 @@ const QUERIES_MAX = 200;
 
 interface TextQueries {
   /** Returns the cached result of a query. @throws TemplateProblem if the query is invalid or has not run yet. */
-  query: (text: string) => readonly Found[];
+  query: (text: string) => readonly TemplateQuerySample[];
   /** Runs the recorded queries. Returns false if there were none. */
   answer: () => Promise<boolean>;
 }
@@ -28,7 +28,7 @@ interface TextQueries {
  * recorded and run afterwards, and the templates are rendered again.
  */
 export function createTextQueries(ask: (text: string) => Promise<readonly Element[]>): TextQueries {
-  const known = new Map<string, readonly Found[] | TemplateProblem>();
+  const known = new Map<string, readonly TemplateQuerySample[] | TemplateProblem>();
   const noted = new Set<string>();
   return {
     query(text) {
@@ -47,7 +47,7 @@ export function createTextQueries(ask: (text: string) => Promise<readonly Elemen
         try {
           known.set(text, await ask(text));
         } catch (error) {
-          known.set(text, new TemplateProblem(messageOf(error)));
+          known.set(text, new TemplateProblem(errorMessageOf(error)));
         }
       return texts.length > 0;
     },

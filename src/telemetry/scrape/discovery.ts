@@ -3,8 +3,8 @@
  * source does not respond, its last targets are kept.
  * Source: Prometheus 3, documentation of http_sd_config and dns_sd_config.
  */
-import { messageOf } from '#src/base/fault.ts';
-import { createLoop, type Loop } from '#src/base/loop.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ClusterNames } from './cluster-names.ts';
@@ -30,7 +30,7 @@ export interface Discoverer {
 
 interface Source {
   discovery: Discovery;
-  loop: Loop;
+  loop: PeriodicLoop;
   targets: ScrapeTarget[];
   dropped: string[];
   problem: string;
@@ -60,7 +60,7 @@ export function createDiscoverer(options: {
         throw new Error(`it names ${found.length} targets, more than targetLimit ${targetsMax}`);
       Object.assign(source, { ...targetsFrom(job, found), problem: '' });
     } catch (error) {
-      const problem = `${nameOf(discovery)}: ${messageOf(error)}`;
+      const problem = `${nameOf(discovery)}: ${errorMessageOf(error)}`;
       if (problem !== source.problem)
         log.warn('failed to refresh the scrape targets', { pool: job.pool, why: problem });
       source.problem = problem;

@@ -3,9 +3,9 @@
  * so that the work is spread out. The offset stays the same when the process restarts.
  * Read next: exposition.ts, fetch-page.ts.
  */
-import { createLoop, type Loop } from '#src/base/loop.ts';
+import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { relabeler } from '#src/telemetry/relabel.ts';
 import { STALE, type Sample, type SeriesStore } from '../series/series.ts';
 import { type Metadata, readPage } from './exposition.ts';
@@ -78,7 +78,7 @@ class Followed {
   readonly #options: Parameters<typeof createScraper>[0];
   readonly #series: PageSeries;
   readonly #reports: Sample[];
-  readonly #loop: Loop;
+  readonly #loop: PeriodicLoop;
   #isOver = false;
 
   constructor(options: Parameters<typeof createScraper>[0], target: ScrapeTarget) {
@@ -128,7 +128,7 @@ class Followed {
       if (this.#isOver) return;
       samples = this.#read(page, atMs);
     } catch (problem) {
-      error = messageOf(problem) || 'it cannot be reached';
+      error = errorMessageOf(problem) || 'it cannot be reached';
       if (this.#isOver) return;
       // The scrape failed, so all series of the target are marked stale.
       this.#series.refuse();

@@ -1,5 +1,5 @@
 /** Lists of targets, as provided by files and HTTP servers (Prometheus' `file_sd_config` and `http_sd_config`). */
-import { type Check, isListOf, isMapOf, isShaped, isText, optional } from '#src/base/shape.ts';
+import { isListOf, isMapOf, isText, matchesShape, optionalCheck, type ValueCheck } from '#src/base/shape.ts';
 
 export interface TargetGroup {
   targets?: string[];
@@ -9,8 +9,8 @@ export interface TargetGroup {
 /** The maximum number of groups in a list, and of targets in a group. */
 export const GROUPS_MAX = 2000;
 
-export const isTargetGroups: Check = isListOf(
-  isShaped({ targets: isListOf(isText(1000), GROUPS_MAX), labels: optional(isMapOf(isText(4096), 100)) }),
+export const isTargetGroups: ValueCheck = isListOf(
+  matchesShape({ targets: isListOf(isText(1000), GROUPS_MAX), labels: optionalCheck(isMapOf(isText(4096), 100)) }),
   GROUPS_MAX,
 );
 

@@ -7,7 +7,7 @@
 import { existsSync, renameSync, rmSync, statfsSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { DatabaseSync, type StatementSync } from 'node:sqlite';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { encodeBlock, type Part } from './block.ts';
 import { encodeOutline } from './outline.ts';
 
@@ -213,7 +213,7 @@ export function freeMb(path: string): number | 'an unknown number of' {
 /** Classifies a SQLite error as a damaged file, a lack of space or a bug. */
 export function failureOf(error: unknown): { kind: 'damaged' | 'no room' | 'mistake'; message: string } {
   const code = Number((error as { errcode?: number }).errcode ?? 0) & 255;
-  const message = messageOf(error);
+  const message = errorMessageOf(error);
   // SQLITE_CORRUPT, SQLITE_NOTADB
   if (code === 11 || code === 26) return { kind: 'damaged', message };
   // SQLITE_BUSY, SQLITE_READONLY, SQLITE_IOERR, SQLITE_FULL, SQLITE_CANTOPEN

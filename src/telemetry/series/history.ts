@@ -2,10 +2,10 @@
  * Persists samples to disk: the journal, the closing of windows, and the handling of a full disk or a damaged file.
  * Read next: retention.ts (downsampling and deletion).
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
-import { CLOCK_TRUSTED_MS, type ClockReading } from '#src/base/stored-time.ts';
+import { CLOCK_TRUSTED_AFTER_MS, type ClockReading } from '#src/base/stored-time.ts';
 import type { BlockReader } from './block-reader.ts';
 import { encodeBlock, type Part, type Places, readBlock } from './block.ts';
 import { DamagedBlock } from './bytes.ts';
@@ -139,7 +139,7 @@ export class History {
         DAMAGED,
       );
     } catch (error) {
-      this.#complain(`${reason}; it cannot be moved aside: ${messageOf(error)}`);
+      this.#complain(`${reason}; it cannot be moved aside: ${errorMessageOf(error)}`);
     }
   }
 
@@ -248,7 +248,7 @@ export class History {
   check(now: ClockReading): void {
     const { nowMs, steadyMs } = now;
     if (nowMs - this.#checkedMs > AHEAD_MS) this.#jumpedFromMs ??= this.#checkedMs;
-    if (steadyMs >= CLOCK_TRUSTED_MS) this.#jumpedFromMs = undefined;
+    if (steadyMs >= CLOCK_TRUSTED_AFTER_MS) this.#jumpedFromMs = undefined;
     this.#checkedMs = nowMs;
     this.#checkClock(nowMs);
     // A journal time in the future means that the clock was set back.

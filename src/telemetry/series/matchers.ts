@@ -1,5 +1,5 @@
 /** Compiles the matchers of selectors. Regular expressions are RE2's, match whole values, and their dot matches line breaks. */
-import { compileRegexp, RegexpProblem } from '#src/base/re2.ts';
+import { compileRegexp, RegexpError } from '#src/base/re2.ts';
 import type { Labels, Matcher } from './series.ts';
 
 /** The number of values whose match result is cached for each regular expression. */
@@ -60,7 +60,7 @@ function guarded<T>(name: string, pattern: string, work: () => T): T {
   try {
     return work();
   } catch (error) {
-    if (!(error instanceof RegexpProblem)) throw error;
+    if (!(error instanceof RegexpError)) throw error;
     throw new SelectorProblem(`the regular expression "${pattern}" for label ${name}: ${error.message}`);
   }
 }

@@ -1,5 +1,5 @@
 /** Splits long work into time slices, because an agent keeps its metrics history in the process that runs its Pods. */
-import { inSlices, SLICE_MS, Slices } from '#src/base/slices.ts';
+import { runInTimeSlices, TIME_SLICE_MS, TimeSlicer } from '#src/base/slices.ts';
 
 const CLOCK = {
   monotonicMs: () => performance.now(),
@@ -7,7 +7,7 @@ const CLOCK = {
 };
 
 /** Slices in real time. */
-export const realTimeSlices = (lengthMs = SLICE_MS): Slices => new Slices(CLOCK, Infinity, { lengthMs });
+export const realTimeSlices = (lengthMs = TIME_SLICE_MS): TimeSlicer => new TimeSlicer(CLOCK, Infinity, { lengthMs });
 
 /** Runs all steps of an iterator, yielding to the event loop in between. */
-export const inTurns = <T>(work: Iterator<unknown, T>): Promise<T> => inSlices(work, realTimeSlices());
+export const inTurns = <T>(work: Iterator<unknown, T>): Promise<T> => runInTimeSlices(work, realTimeSlices());

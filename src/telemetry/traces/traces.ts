@@ -5,7 +5,7 @@
  * Read next: ../otlp/server.ts (the port), spans.ts (the protocol), store.ts.
  */
 import { join } from 'node:path';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import { createListener } from '#src/telemetry/logs/listener.ts';
 import { createPodAt } from '#src/telemetry/logs/pod-at.ts';
@@ -16,7 +16,7 @@ import { recordsOfJson, recordsOfProtobuf } from '#src/telemetry/otlp/records.ts
 import { seriesOf } from '#src/telemetry/otlp/series.ts';
 import { createOtlpServer, type Signal } from '#src/telemetry/otlp/server.ts';
 import type { Part, PartOptions } from '#src/telemetry/telemetry.ts';
-import { watchClock } from '#src/base/stored-time.ts';
+import { watchClockJumps } from '#src/base/stored-time.ts';
 import type { TraceQuestion } from './span.ts';
 import { spansOfJson, spansOfProtobuf } from './spans.ts';
 import { openSpans } from './store.ts';
@@ -31,7 +31,7 @@ export function createTraces(options: PartOptions): Part {
   const { directory, settings, clock, log, askNode, askPart } = options;
   const spans = openSpans(join(directory, 'spans.db'), {
     bytesMax: settings.maxSizeMb * 1024 * 1024 * PART_OF_SPACE,
-    now: watchClock(clock),
+    now: watchClockJumps(clock),
   });
   const podAt = createPodAt(options, 'traces.sender');
   const signals: Record<string, Signal> = {
@@ -72,7 +72,7 @@ export function createTraces(options: PartOptions): Part {
     clock,
     look: () => spans.tidy(),
     pauseMs: TIDY_MS,
-    failed: (error) => log.warn('old spans are not removed', { why: messageOf(error) }),
+    failed: (error) => log.warn('old spans are not removed', { why: errorMessageOf(error) }),
     log,
     problem: {
       part: 'traces',

@@ -3,7 +3,7 @@
  * that is attached to it. The local records decide the first two cases. For the last, the cluster is queried, and the
  * agent's messages are queued meanwhile.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { hostsVolume, type VolumeRecord } from '#src/volumes/record.ts';
@@ -94,7 +94,11 @@ export class AgentAccess {
     let isAllowed: boolean | undefined;
     for (const untilMs = this.#clock.monotonicMs() + DECIDE_MS; ; await pause(this.#clock, RETRY_MS)) {
       const answer = await this.#ask(node, id).catch((error: unknown) =>
-        this.#problems.failed('agents', key, `the cluster does not say whether this is allowed: ${messageOf(error)}`),
+        this.#problems.failed(
+          'agents',
+          key,
+          `the cluster does not say whether this is allowed: ${errorMessageOf(error)}`,
+        ),
       );
       const record = this.#recordOf(id);
       isAllowed = record !== undefined && hostsVolume(record, node) ? true : (answer ?? undefined);

@@ -12,7 +12,7 @@
 import { hash } from 'node:crypto';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import type { OpenFile, VolumeDisk } from '#src/base/ports/volume-disk.ts';
+import type { VolumeDisk, VolumeFileHandle } from '#src/base/ports/volume-disk.ts';
 import { COMPARED_BLOCK_BYTES, REGION_BYTES } from '#src/volumes/replication/messages.ts';
 
 const BLOCK_BYTES = 4096;
@@ -22,12 +22,12 @@ const ENTRY_BYTES = OWN_SUM_AT + 4;
 const HASH_BYTES = 16;
 
 export class BlockSums {
-  readonly #file: OpenFile;
+  readonly #file: VolumeFileHandle;
   readonly #entry = Buffer.alloc(ENTRY_BYTES);
   /** The region whose checksums are in `#entry`. Caching 64 regions made random reads no faster. */
   #known = -1;
 
-  private constructor(file: OpenFile) {
+  private constructor(file: VolumeFileHandle) {
     this.#file = file;
   }
 

@@ -3,9 +3,9 @@
  * that has it, and restored into a new volume, which this process writes meanwhile. Requests come from the node, and from the
  * processes of other nodes.
  */
-import type { Piece } from '#src/base/ports/volume-process.ts';
-import type { Answerer } from '#src/base/ports/volume-network.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
+import type { ContentRequestHandler } from '#src/base/ports/volume-network.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { cloneName, hostsVolume, type VolumeRecord, type VolumeSnapshot } from '#src/volumes/record.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import type { SnapshotAbout } from './snapshot-files.ts';
@@ -36,7 +36,7 @@ const PAGE_BYTES = 4096;
 const SNAPSHOTS_MAX = 256;
 
 /** Returns the handler for content requests. `agent` is the name of the requesting node, if it is an agent. */
-export const answerFor = (process: VolumesProcess, agent: string | undefined): Answerer =>
+export const answerFor = (process: VolumesProcess, agent: string | undefined): ContentRequestHandler =>
   async function* (asked: ContentQuestion, given) {
     if (agent !== undefined) await refuseAgent(process, agent, asked);
     if (asked.look !== undefined) return await process.newest(asked.look.volume);
@@ -65,7 +65,7 @@ async function* forward(
   process: VolumesProcess,
   node: string,
   asked: ContentQuestion,
-): AsyncGenerator<Piece, unknown, void> {
+): AsyncGenerator<VolumeExtent, unknown, void> {
   if (asked.isPassedOn === true)
     throw new Fault('VOLUME_CUT', `${process.node} was asked in place of ${node}`, 'later');
   return yield* process.askContent(node, { ...asked, isPassedOn: true });
@@ -83,7 +83,7 @@ export async function snapshot(
   }
 }
 
-async function* make(process: VolumesProcess, asked: ContentQuestion): AsyncGenerator<Piece, unknown, void> {
+async function* make(process: VolumesProcess, asked: ContentQuestion): AsyncGenerator<VolumeExtent, unknown, void> {
   const { volume, name } = asked.make!;
   const { writer } = await process.newest(volume);
   if (writer !== undefined && writer !== process.node) return yield* forward(process, writer, asked);
@@ -144,7 +144,7 @@ async function takeLocally(process: VolumesProcess, served: ServedVolume, name: 
   }
 }
 
-async function* read(process: VolumesProcess, asked: ContentQuestion): AsyncGenerator<Piece, unknown, void> {
+async function* read(process: VolumesProcess, asked: ContentQuestion): AsyncGenerator<VolumeExtent, unknown, void> {
   const { volume, name, since } = asked.read!;
   const record = await process.newest(volume);
   const wanted = findIn(record, name);
@@ -171,7 +171,7 @@ async function* read(process: VolumesProcess, asked: ContentQuestion): AsyncGene
     } catch (error) {
       // Pieces that were already delivered cannot be retracted.
       if (hasBegun) throw error;
-      failures.push(`${node}: ${messageOf(error)}`);
+      failures.push(`${node}: ${errorMessageOf(error)}`);
     }
   }
   const why = failures.join('; ') || `the copy on ${wanted.nodes.join(' and ')} has lost it`;
@@ -188,7 +188,7 @@ async function* read(process: VolumesProcess, asked: ContentQuestion): AsyncGene
  * attempt could clear a volume that a Pod is already using, or declare a volume filled that another attempt is just
  * clearing.
  */
-async function fill(process: VolumesProcess, volume: string, content: AsyncIterable<Piece>): Promise<object> {
+async function fill(process: VolumesProcess, volume: string, content: AsyncIterable<VolumeExtent>): Promise<object> {
   const unfilled = async (): Promise<VolumeRecord> => {
     const record = await process.newest(volume);
     if (record.source !== undefined) return record;
@@ -214,7 +214,7 @@ async function fill(process: VolumesProcess, volume: string, content: AsyncItera
 }
 
 /** Writes all content to the volume, and returns the number of bytes once they are flushed. */
-async function writeAll(served: ServedVolume, content: AsyncIterable<Piece>): Promise<number> {
+async function writeAll(served: ServedVolume, content: AsyncIterable<VolumeExtent>): Promise<number> {
   let bytes = 0;
   let flushed = 0;
   const writing = new Set<Promise<void>>();
@@ -250,7 +250,7 @@ async function clear(served: ServedVolume, bytes: number): Promise<void> {
   }
 }
 
-function check({ offset, bytes }: Piece, volume: string): void {
+function check({ offset, bytes }: VolumeExtent, volume: string): void {
   if (offset % PAGE_BYTES === 0 && bytes.length % PAGE_BYTES === 0) return;
   const where = `${bytes.length} bytes at ${offset}`;
   throw new Fault('VOLUME_PIECE', `${volume} is filled in parts of ${PAGE_BYTES} bytes, and gets ${where}`, 'never');

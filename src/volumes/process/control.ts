@@ -7,8 +7,8 @@
  * state, which lacks a recently created volume, would put that volume's data at risk.
  */
 import { PendingCalls } from '#src/base/pending-calls.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import type { Certificates, Connection } from '#src/base/ports/volume-network.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import type { VolumeConnection, VolumeTlsCredentials } from '#src/base/ports/volume-network.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { AgentRight, CopyState } from '#src/volumes/records/messages.ts';
 import type { ProblemReport } from '#src/volumes/records/process-problems.ts';
@@ -20,7 +20,7 @@ const ANSWER_MS = 30_000;
 
 /** A message from the node to the volume process. */
 export interface FromNode {
-  hello?: { node: string; incarnation?: string; tls: Certificates; listen: number };
+  hello?: { node: string; incarnation?: string; tls: VolumeTlsCredentials; listen: number };
   records?: VolumeRecord[];
   /** The id of the cluster, sent with `records`. Servers of earlier releases omit it. */
   cluster?: string;
@@ -70,7 +70,7 @@ export class Control {
   readonly #take: (message: FromNode) => void;
   readonly #machine: Pick<Machine, 'clock' | 'network'>;
   #stopListening: (() => void) | undefined;
-  #socket: Connection | undefined;
+  #socket: VolumeConnection | undefined;
   readonly #pending: PendingCalls;
 
   constructor(machine: Pick<Machine, 'clock' | 'network'>, take: (message: FromNode) => void) {
@@ -116,7 +116,7 @@ export class Control {
     this.#socket?.close();
   }
 
-  #accept(socket: Connection): void {
+  #accept(socket: VolumeConnection): void {
     this.#socket?.close();
     this.#failPending();
     this.#socket = socket;
@@ -141,7 +141,7 @@ export class Control {
     this.#pending.rejectAll(new Fault('VOLUME_NODE_AWAY', 'the node went away before it answered', 'later'));
   }
 
-  #line(line: string, socket: Connection): void {
+  #line(line: string, socket: VolumeConnection): void {
     if (line === '') return;
     try {
       const message = JSON.parse(line) as FromNode;
@@ -150,7 +150,7 @@ export class Control {
       else if (error === undefined) this.#pending.resolve(answer, value);
       else this.#pending.reject(answer, new Fault('VOLUME_REFUSED', error, 'later'));
     } catch (error) {
-      socket.write(lineOf({ log: `a message of the node is not understood: ${messageOf(error)}` }));
+      socket.write(lineOf({ log: `a message of the node is not understood: ${errorMessageOf(error)}` }));
     }
   }
 }

@@ -9,7 +9,7 @@ import { dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { assert, Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { OpenFile, SystemError, VolumeDisk } from '#src/base/ports/volume-disk.ts';
+import type { SystemError, VolumeDisk, VolumeFileHandle } from '#src/base/ports/volume-disk.ts';
 import { type DiskError, REGION_BYTES, regionsOf } from '#src/volumes/replication/messages.ts';
 import { unlessMissing } from './folders.ts';
 import type { Storage } from './machine.ts';
@@ -78,12 +78,12 @@ export class CopyFiles<Head extends object = object> {
   readonly stored: { head: Head; marks: Float64Array } | undefined;
   readonly disk: VolumeDisk;
   readonly #clock: Clock;
-  readonly #data: OpenFile;
-  readonly #marks: OpenFile;
+  readonly #data: VolumeFileHandle;
+  readonly #marks: VolumeFileHandle;
   #sequence: number;
   #isNoting = false;
   /** A second descriptor for the data, whose writes are durable when the call returns. */
-  readonly #durable: OpenFile;
+  readonly #durable: VolumeFileHandle;
   /** Regions that are being zero-filled, with the writes that wait for them. */
   readonly #preparing = new Map<number, (() => void)[]>();
   /** The number of upcoming calls that still run in other threads. */
@@ -95,7 +95,7 @@ export class CopyFiles<Head extends object = object> {
 
   private constructor(
     { disk, clock, folder }: Storage & { folder: string },
-    files: Record<'data' | 'durable' | 'marks', OpenFile>,
+    files: Record<'data' | 'durable' | 'marks', VolumeFileHandle>,
     stored: Stored<Head> | undefined,
   ) {
     this.disk = disk;
@@ -198,7 +198,7 @@ export class CopyFiles<Head extends object = object> {
     });
   }
 
-  #writeShort(file: OpenFile, data: Uint8Array, at: number, finished: Finished): void {
+  #writeShort(file: VolumeFileHandle, data: Uint8Array, at: number, finished: Finished): void {
     const isShort = this.#isShort(data.length, SHORT_WRITE_BYTES);
     if (isShort && this.#timed(() => file.writeSync(data, at)) === data.length) finished({});
     else writeAll(file, data, at, finished);
@@ -248,7 +248,7 @@ export class CopyFiles<Head extends object = object> {
     this.#syncFile(this.#data, bytes, finished);
   }
 
-  #syncFile(file: OpenFile, bytes: number, finished: Finished): void {
+  #syncFile(file: VolumeFileHandle, bytes: number, finished: Finished): void {
     const start = this.#clock.monotonicMs();
     const ended = (error: SystemError | null): void => {
       if (bytes <= SHORT_SYNC_BYTES && this.#syncsMs.push(this.#clock.monotonicMs() - start) > SYNCS)
@@ -343,7 +343,7 @@ function runsOf(marks: readonly (readonly [region: number, mark: number])[]): [a
   return runs;
 }
 
-function writeAll(file: OpenFile, data: Uint8Array, at: number, finished: Finished): void {
+function writeAll(file: VolumeFileHandle, data: Uint8Array, at: number, finished: Finished): void {
   file.write(data, at, (error, count) => {
     if (error !== null) finished({ error: errorOf(error) });
     // The next attempt reports why the write was short.

@@ -4,8 +4,8 @@ import { createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { status } from '@grpc/grpc-js';
 import { createAnswers } from '#src/drivers/plugins/answers.ts';
-import type { PluginAnswers } from '#src/base/ports/plugins.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import type { PluginMethodHandlers } from '#src/base/ports/plugins.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { shortPath } from '#src/drivers/plugins/socket-path.ts';
 import { csiCalls, DRIVER, VERSION, type CsiRequest } from './csi-calls.ts';
 import type { VolumesProcess } from './process.ts';
@@ -30,7 +30,7 @@ const CODES: Record<string, status> = {
 export async function serveCsi(volumes: VolumesProcess, directory: string): Promise<() => Promise<void>> {
   const endpoint = join(directory, 'plugins', DRIVER, 'csi.sock');
   const registration = join(directory, 'plugins_registry', `${DRIVER}-reg.sock`);
-  const answers: PluginAnswers = {};
+  const answers: PluginMethodHandlers = {};
   for (const [service, calls] of Object.entries(csiCalls(volumes)))
     answers[service] = Object.fromEntries(
       Object.entries(calls).map(([name, call]) => [
@@ -40,7 +40,7 @@ export async function serveCsi(volumes: VolumesProcess, directory: string): Prom
             return await call(request as CsiRequest);
           } catch (error) {
             const code = CODES[error instanceof Fault ? error.code : ''] ?? status.INTERNAL;
-            throw Object.assign(new Error(messageOf(error)), { code });
+            throw Object.assign(new Error(errorMessageOf(error)), { code });
           }
         },
       ]),
@@ -59,7 +59,7 @@ export async function serveCsi(volumes: VolumesProcess, directory: string): Prom
   };
 }
 
-async function listen(path: string, answers: PluginAnswers): Promise<() => Promise<void>> {
+async function listen(path: string, answers: PluginMethodHandlers): Promise<() => Promise<void>> {
   await mkdir(dirname(path), { recursive: true, mode: 0o755 });
   await rm(path, { force: true });
   const sockets = new Set<{ destroy(): void }>();

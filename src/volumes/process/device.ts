@@ -6,7 +6,7 @@ import { execFile, spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdir, readFile, rmdir, stat, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { NODE_CONTAINER } from '#src/drivers/system/node-container.ts';
 import { FORMATS } from './formats.ts';
 import { FILE_NAME } from './fuse.ts';
@@ -195,7 +195,7 @@ export async function grow(
   if (has < bytes) throw new Fault('VOLUME_SMALL', `${device} still has ${has} bytes, not ${bytes}`, 'later');
   if (mounted?.type === 'ext4')
     await command('resize2fs', [device], [0], FILE_SYSTEM_MS).catch((error: unknown) => {
-      const said = messageOf(error);
+      const said = errorMessageOf(error);
       const hint = 'a mounted ext4 grows only for a process with the capability SYS_RESOURCE';
       if (!said.includes('Permission denied')) throw error;
       throw new Fault('VOLUME_COMMAND', `${said} (${hint}; it grows when the volume is next mounted)`, 'later', error);
@@ -232,11 +232,11 @@ export async function detach(folder: string): Promise<void> {
  */
 async function detachLoop(device: string): Promise<void> {
   await command('losetup', ['-d', device]).catch((error: unknown) => {
-    if (!messageOf(error).includes('No such device or address')) throw error;
+    if (!errorMessageOf(error).includes('No such device or address')) throw error;
   });
 }
 
-const isBusy = (error: unknown): boolean => messageOf(error).includes('busy');
+const isBusy = (error: unknown): boolean => errorMessageOf(error).includes('busy');
 
 /**
  * Unmounts a path, retrying while it is busy. The kernel releases a device and its file only shortly after the last

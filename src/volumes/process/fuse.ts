@@ -5,7 +5,7 @@
 import { closeSync, constants, openSync, writeSync, writevSync } from 'node:fs';
 import { createServer, Socket } from 'node:net';
 import { once } from 'node:events';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 
 export const ERRNO = { EIO: 5, ENOENT: 2, EINVAL: 22, ENOSPC: 28, ENOSYS: 38, EOPNOTSUPP: 95 } as const;
 
@@ -252,7 +252,7 @@ export class FuseFile {
     } catch (error) {
       // ENOENT means that the caller was interrupted. ENODEV and EPERM mean that the file was unmounted.
       if (!['ENOENT', 'ENODEV', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? ''))
-        process.emitWarning(`a FUSE request was not answered: ${messageOf(error)}`);
+        process.emitWarning(`a FUSE request was not answered: ${errorMessageOf(error)}`);
     }
   }
 

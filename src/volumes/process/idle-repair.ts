@@ -2,7 +2,7 @@
  * Resyncs and compares the copies of volumes that no Pod uses. Only a writer can do that, so a node with a copy
  * temporarily becomes the writer. It yields to any other caller that needs the volume meanwhile.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import { awaitsVerification, type VolumeRecord } from '#src/volumes/record.ts';
@@ -122,7 +122,7 @@ export class IdleRepair {
         if (await this.#untilDone(volume)) this.#polls.delete(id);
       });
     } catch (error) {
-      log(`the copies of ${id}, which is not in use, could not be resynced or compared: ${messageOf(error)}`);
+      log(`the copies of ${id}, which is not in use, could not be resynced or compared: ${errorMessageOf(error)}`);
     } finally {
       this.#isRepairing = false;
     }

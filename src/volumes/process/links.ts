@@ -3,17 +3,17 @@
  * volume connects to the nodes of its copies, and receives their responses over the same connection. One connection
  * serves all volumes.
  */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type {
-  Answerer,
-  Caller,
-  Certificates,
-  Connection,
-  Listening,
+  ContentRequestHandler,
+  VolumeConnection,
   VolumeNetwork,
+  VolumePeerIdentity,
+  VolumeServerHandle,
+  VolumeTlsCredentials,
 } from '#src/base/ports/volume-network.ts';
-import type { Piece } from '#src/base/ports/volume-process.ts';
+import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { FromCopy, ToCopy } from '#src/volumes/replication/messages.ts';
 import {
   createFrameSplitter,
@@ -37,7 +37,7 @@ export interface LinkEvents {
    * Returns the handler for content requests from another process (content.ts). `agent` is the requesting node, if it
    * is an agent.
    */
-  answererFor(agent: string | undefined): Answerer;
+  answererFor(agent: string | undefined): ContentRequestHandler;
   /** Called when an incoming link has closed. */
   lost(node: string): void;
   /** Called when an outgoing link has closed. */
@@ -58,7 +58,7 @@ export interface LinkEvents {
 export const MESSAGES = 'kontiki-volumes-2';
 
 interface Outgoing {
-  socket: Connection;
+  socket: VolumeConnection;
   isOpen: boolean;
   send: Sender;
 }
@@ -67,8 +67,8 @@ export class Links {
   readonly #clock: Clock;
   readonly #network: VolumeNetwork;
   readonly #events: LinkEvents;
-  #certificates: Certificates | undefined;
-  #server: Listening | undefined;
+  #certificates: VolumeTlsCredentials | undefined;
+  #server: VolumeServerHandle | undefined;
   readonly #outgoing = new Map<string, Outgoing>();
   #addresses: Readonly<Record<string, string>> = {};
   #wanted: ReadonlySet<string> = new Set();
@@ -84,7 +84,7 @@ export class Links {
   }
 
   /** Starts listening, and returns the port on which other nodes reach this one. */
-  async listen(certificates: Certificates, port: number): Promise<number> {
+  async listen(certificates: VolumeTlsCredentials, port: number): Promise<number> {
     this.#certificates = certificates;
     if (this.#server === undefined)
       this.#server = await this.#network.listen(certificates, port, {
@@ -128,7 +128,7 @@ export class Links {
   }
 
   /** Sends one content request to another node. Faults: VOLUME_LINK, and those of the other process. */
-  askContent(node: string, asked: object): AsyncGenerator<Piece, unknown, void> {
+  askContent(node: string, asked: object): AsyncGenerator<VolumeExtent, unknown, void> {
     const address = this.#addresses[node];
     if (address === undefined || this.#certificates === undefined)
       throw new Fault('VOLUME_LINK', `the address of the volume process of ${node} is not known`, 'later');
@@ -148,7 +148,7 @@ export class Links {
     for (const { socket } of this.#outgoing.values()) socket.close();
   }
 
-  #accept({ node: from, isAgent }: Caller, socket: Connection, isCompatible: boolean): void {
+  #accept({ node: from, isAgent }: VolumePeerIdentity, socket: VolumeConnection, isCompatible: boolean): void {
     if (!isCompatible) {
       this.#notifyOther(from);
       socket.close();
@@ -178,13 +178,13 @@ export class Links {
     });
   }
 
-  #read(socket: Connection, node: string, take: (frame: Buffer) => void): void {
+  #read(socket: VolumeConnection, node: string, take: (frame: Buffer) => void): void {
     const split = createFrameSplitter(take);
     socket.onData((chunk) => {
       try {
         split(chunk);
       } catch (error) {
-        this.#events.log(`the link with ${node} ends: ${messageOf(error)}`);
+        this.#events.log(`the link with ${node} ends: ${errorMessageOf(error)}`);
         socket.close();
       }
     });
@@ -206,7 +206,7 @@ export class Links {
     }
   }
 
-  #connect(node: string, address: string, certificates: Certificates): void {
+  #connect(node: string, address: string, certificates: VolumeTlsCredentials): void {
     const socket = this.#network.connect({ node, address, certificates }, (isCompatible) => {
       if (!isCompatible) {
         this.#notifyOther(node);
@@ -245,7 +245,7 @@ const WAITING_BYTES_MAX = 64 * 1024;
 
 type Sender = (parts: Uint8Array[], mayWait: boolean) => void;
 
-function createSender(socket: Connection, clock: Clock): Sender {
+function createSender(socket: VolumeConnection, clock: Clock): Sender {
   const waiting = Buffer.allocUnsafeSlow(WAITING_BYTES_MAX);
   let length = 0;
   let dueMs = 0;

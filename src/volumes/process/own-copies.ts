@@ -11,14 +11,14 @@
 import { join } from 'node:path';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
-import { assert, isFault, messageOf } from '#src/base/fault.ts';
-import { createSequences } from '#src/base/in-sequence.ts';
+import { assert, errorMessageOf, isFault } from '#src/base/fault.ts';
+import { createKeyedSerializer } from '#src/base/in-sequence.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { isKnown, type CopyFacts } from '#src/volumes/records/lineage.ts';
 import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
 import type { CopyState } from '#src/volumes/records/messages.ts';
 import type { FromCopy, ToCopy } from '#src/volumes/replication/messages.ts';
-import { watchClock, type ClockReading } from '#src/base/stored-time.ts';
+import { watchClockJumps, type ClockReading } from '#src/base/stored-time.ts';
 import { factsFrom, factsIn, labelOf, readLabel, writeLabel, type CopyLabel } from './copy-label.ts';
 import { namesIn, unlessDamaged } from './folders.ts';
 import { LocalCopy } from './local-copy.ts';
@@ -78,7 +78,7 @@ export class OwnCopies {
   readonly #removed: RemovedCopies;
   readonly #setAside: SetAsideCopies;
   /** Serializes opening, closing and moving the files of each volume. */
-  readonly #serialized = createSequences();
+  readonly #serialized = createKeyedSerializer();
   /** Messages from the writer of a volume whose record has not arrived yet. */
   readonly #early = new Map<string, () => void>();
   /** For each copy that no record names, the time since which that has been so. */
@@ -92,7 +92,7 @@ export class OwnCopies {
   constructor(storage: Storage, folder: string, on: OwnCopiesEvents) {
     this.#disk = storage.disk;
     this.#clock = storage.clock;
-    this.#readClock = watchClock(storage.clock);
+    this.#readClock = watchClockJumps(storage.clock);
     this.#folder = join(folder, 'copies');
     this.#on = on;
     this.#removed = new RemovedCopies(storage.disk, folder);
@@ -113,7 +113,7 @@ export class OwnCopies {
   async #compareAll(): Promise<void> {
     const failures = new Map<string, string>();
     const attempt = (key: string, work: Promise<unknown>): Promise<unknown> =>
-      work.catch((error: unknown) => failures.set(key, messageOf(error)));
+      work.catch((error: unknown) => failures.set(key, errorMessageOf(error)));
     await attempt('volumes/removed', this.#removed.clean(this.#readClock()));
     await attempt('volumes/copies', this.#compareEach(attempt));
     this.#on.problems.replace('copies', failures);
@@ -167,7 +167,7 @@ export class OwnCopies {
     for (const { name } of discarded.filter((one) => one.node === node))
       void this.#serialized(id, () => this.#setAside.discard(id, name)).then(
         () => this.#on.changed(),
-        (error: unknown) => this.#on.log(`a copy of ${id} is not discarded: ${messageOf(error)}`),
+        (error: unknown) => this.#on.log(`a copy of ${id} is not discarded: ${errorMessageOf(error)}`),
       );
     this.#takeEarly(id);
   }
@@ -212,7 +212,7 @@ export class OwnCopies {
         await this.#admit(record);
         this.#compared.set(id, { revision });
       } catch (error) {
-        const trouble = messageOf(error);
+        const trouble = errorMessageOf(error);
         if (this.#compared.get(id)?.trouble !== trouble) this.#on.log(`the copy of ${id} cannot be opened: ${trouble}`);
         this.#compared.set(id, { revision, trouble });
       }
@@ -276,7 +276,7 @@ export class OwnCopies {
     const isBehind = copies.some(({ node, state }) => node === this.#node && state === 'behind');
     await factsIn(this.#disk, folder).catch(async (error: unknown) => {
       if (!isBehind || !(isFault(error, 'VOLUME_DAMAGED') || error instanceof SyntaxError)) throw error;
-      await this.#moveAside(id, messageOf(error));
+      await this.#moveAside(id, errorMessageOf(error));
     });
     const label = await readLabel(this.#disk, folder);
     const storage = { disk: this.#disk, clock: this.#clock };

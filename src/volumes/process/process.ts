@@ -13,9 +13,9 @@
 import { dirname, join } from 'node:path';
 import { pause } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
-import type { Answerer } from '#src/base/ports/volume-network.ts';
-import type { Piece } from '#src/base/ports/volume-process.ts';
-import { assert, Fault, isFault, messageOf } from '#src/base/fault.ts';
+import type { ContentRequestHandler } from '#src/base/ports/volume-network.ts';
+import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
+import { assert, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { AgentRight } from '#src/volumes/records/messages.ts';
 import { isOfEarlierCluster } from '#src/volumes/records/lineage.ts';
@@ -50,7 +50,7 @@ export interface ProcessOptions {
    */
   serveCsi: () => Promise<() => Promise<void>>;
   /** Returns the handler for requests about the content of volumes (content.ts). */
-  answerFor: (agent: string | undefined) => Answerer;
+  answerFor: (agent: string | undefined) => ContentRequestHandler;
   /** Called when the process can exit, because a successor has taken over all volumes or there are none. */
   gone: () => void;
 }
@@ -147,7 +147,7 @@ export class VolumesProcess {
     });
     this.#control = new Control(
       machine,
-      (message) => void this.#heard(message).catch((error) => log(messageOf(error))),
+      (message) => void this.#heard(message).catch((error) => log(errorMessageOf(error))),
     );
     this.#copies = new OwnCopies(machine, this.#folder, {
       recordOf: (id) => this.#records.get(id),
@@ -265,7 +265,7 @@ export class VolumesProcess {
     this.#snapshotRepair.stop();
     this.#growth.stop();
     await this.#endCsi();
-    const ended = this.#endVolumes().catch((error: unknown) => this.#log(messageOf(error)));
+    const ended = this.#endVolumes().catch((error: unknown) => this.#log(errorMessageOf(error)));
     await Promise.race([ended, pause(this.clock, STOP_MS)]);
     // Writes that are still pending fail now, so that nothing waits forever for unreachable copies.
     await this.#machine.kernel.cleanUp(join(this.#folder, 'files'));
@@ -468,7 +468,7 @@ export class VolumesProcess {
     return await this.#copies.of(id);
   }
 
-  askContent(node: string, asked: object): AsyncGenerator<Piece, unknown, void> {
+  askContent(node: string, asked: object): AsyncGenerator<VolumeExtent, unknown, void> {
     return this.#links.askContent(node, asked);
   }
 
@@ -514,7 +514,7 @@ export class VolumesProcess {
     if (ping === true) {
       // Probe the disk, because the threads that read and write the copies may hang while this thread still runs.
       // The ping is answered even after an error, because the node stops sending pings while several are unanswered.
-      await this.#machine.disk.space(this.#folder).catch((error: unknown) => this.#log(messageOf(error)));
+      await this.#machine.disk.space(this.#folder).catch((error: unknown) => this.#log(errorMessageOf(error)));
       this.#control.sendToNode({ problems: this.#problems.report });
     }
     if (succeed !== undefined) await this.#handOver(succeed.program);
@@ -589,7 +589,7 @@ export class VolumesProcess {
           this.#control.sendToNode({ state });
           // A copy may have been closed meanwhile. That must not crash the process, which also runs the writers.
         },
-        (error: unknown) => this.#log(`the state of the copies is not known: ${messageOf(error)}`),
+        (error: unknown) => this.#log(`the state of the copies is not known: ${errorMessageOf(error)}`),
       );
     });
   }

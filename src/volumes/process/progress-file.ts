@@ -6,7 +6,7 @@
  */
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import type { OpenFile, VolumeDisk } from '#src/base/ports/volume-disk.ts';
+import type { VolumeDisk, VolumeFileHandle } from '#src/base/ports/volume-disk.ts';
 import type { Progress } from '#src/volumes/replication/copy.ts';
 
 const ACKNOWLEDGED_AT = 4;
@@ -18,12 +18,12 @@ const FILE_BYTES = 96;
 export class ProgressFile {
   /** The progress read from the file, or undefined if the file is new or torn. */
   readonly stored: Progress | undefined;
-  readonly #file: OpenFile;
+  readonly #file: VolumeFileHandle;
   readonly #bytes = Buffer.alloc(FILE_BYTES);
   readonly #checked = this.#bytes.subarray(ACKNOWLEDGED_AT);
   #life: string | undefined;
 
-  private constructor(file: OpenFile) {
+  private constructor(file: VolumeFileHandle) {
     this.#file = file;
     const bytes = this.#bytes;
     if (file.readSync(bytes, 0) < FILE_BYTES || bytes.readUInt32LE(0) !== crc32(this.#checked)) return;

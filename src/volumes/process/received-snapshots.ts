@@ -11,8 +11,8 @@
 import { dirname, join } from 'node:path';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { crc32 } from 'node:zlib';
-import { Fault, messageOf } from '#src/base/fault.ts';
-import type { Piece } from '#src/base/ports/volume-process.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import { deleteFolder, namesIn, unlessDamaged, unlessMissing } from './folders.ts';
@@ -103,7 +103,7 @@ export class ReceivedSnapshots {
    */
   async receive(
     snapshot: SnapshotToReceive,
-    contentSince: (older: string | undefined) => AsyncIterable<Piece>,
+    contentSince: (older: string | undefined) => AsyncIterable<VolumeExtent>,
   ): Promise<void> {
     const folder = this.#folderOf(snapshot);
     const older = [...this.#heads.values()].filter(({ mark }) => mark < snapshot.mark);
@@ -147,7 +147,7 @@ export class ReceivedSnapshots {
    * Reads a snapshot like `SnapshotFiles.read`. If the older snapshot is not among the received ones, the whole device
    * is returned, including zeros.
    */
-  async *read(name: string, since?: string): AsyncGenerator<Piece, void, void> {
+  async *read(name: string, since?: string): AsyncGenerator<VolumeExtent, void, void> {
     const head = this.#heads.get(name);
     if (head === undefined) throw gone(name);
     const older = since === undefined ? undefined : this.#heads.get(since);
@@ -194,7 +194,7 @@ export class ReceivedSnapshots {
     if (this.#isClosed) return;
     const folder = this.#folderOf(snapshot);
     this.#change(() => deleteFolder(this.#disk, folder, 'head')).catch((error: unknown) =>
-      this.#log(`failed to delete ${folder}: ${messageOf(error)}`),
+      this.#log(`failed to delete ${folder}: ${errorMessageOf(error)}`),
     );
   }
 
@@ -234,8 +234,10 @@ async function headIn(disk: VolumeDisk, folder: string): Promise<Head | undefine
 }
 
 /** Groups pieces by region. No piece of a snapshot crosses a region boundary. */
-async function* byRegion(content: AsyncIterable<Piece>): AsyncGenerator<{ region: number; pieces: Piece[] }> {
-  let next: { region: number; pieces: Piece[] } | undefined;
+async function* byRegion(
+  content: AsyncIterable<VolumeExtent>,
+): AsyncGenerator<{ region: number; pieces: VolumeExtent[] }> {
+  let next: { region: number; pieces: VolumeExtent[] } | undefined;
   for await (const piece of content) {
     const region = Math.floor(piece.offset / REGION_BYTES);
     if (next !== undefined && region !== next.region) yield next;

@@ -2,8 +2,8 @@
  * Helpers for 1 MiB regions in sparse files: reading a region, finding the blocks in which two regions differ, and
  * writing such blocks.
  */
-import type { OpenFile } from '#src/base/ports/volume-disk.ts';
-import type { Piece } from '#src/base/ports/volume-process.ts';
+import type { VolumeFileHandle } from '#src/base/ports/volume-disk.ts';
+import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 
 /**
@@ -13,7 +13,7 @@ import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 const BLOCK_BYTES = 64 * 1024;
 const ZEROS = Buffer.alloc(BLOCK_BYTES);
 
-export async function readRegion(file: OpenFile, region: number): Promise<Buffer> {
+export async function readRegion(file: VolumeFileHandle, region: number): Promise<Buffer> {
   const buffer = Buffer.alloc(REGION_BYTES);
   // Anything past the end of the file reads as zeros.
   for (let at = 0; at < REGION_BYTES;) {
@@ -24,13 +24,13 @@ export async function readRegion(file: OpenFile, region: number): Promise<Buffer
   return buffer;
 }
 
-export async function writeParts(file: OpenFile, parts: Iterable<Piece>): Promise<void> {
+export async function writeParts(file: VolumeFileHandle, parts: Iterable<VolumeExtent>): Promise<void> {
   for (const { offset, bytes } of parts)
     for (let at = 0; at < bytes.length;)
       at += await counted((done) => file.write(bytes.subarray(at), offset + at, done));
 }
 
-export async function syncFile(file: OpenFile): Promise<void> {
+export async function syncFile(file: VolumeFileHandle): Promise<void> {
   await counted((done) => file.sync((error) => done(error, 0)));
 }
 
@@ -38,7 +38,7 @@ const counted = (begin: (done: (error: Error | null, count: number) => void) => 
   new Promise((resolve, reject) => begin((error, count) => (error === null ? resolve(count) : reject(error))));
 
 /** Yields the blocks that differ from `before`, or from zeros if it is undefined. Adjacent blocks are merged. */
-export function* differences(content: Buffer, before: Buffer | undefined, offset: number): Generator<Piece> {
+export function* differences(content: Buffer, before: Buffer | undefined, offset: number): Generator<VolumeExtent> {
   let from: number | undefined;
   for (let at = 0; at <= content.length; at += BLOCK_BYTES) {
     const block = content.subarray(at, at + BLOCK_BYTES);

@@ -4,7 +4,7 @@
  */
 import { join } from 'node:path';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
-import { SCRATCH_VOLUME } from '#src/base/ports/volumes.ts';
+import { SCRATCH_VOLUME_PREFIX } from '#src/base/ports/volumes.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { CopyHead } from '#src/volumes/replication/copy.ts';
 import { expiredBeforeMs, type ClockReading } from '#src/base/stored-time.ts';
@@ -34,7 +34,7 @@ export class RemovedCopies {
     const from = join(this.#copies, id);
     const to = join(this.#removed, id);
     // A copy that was never complete is useless, and must not replace another removed copy.
-    if (id.startsWith(SCRATCH_VOLUME) || (await isIncomplete(this.#disk, from))) {
+    if (id.startsWith(SCRATCH_VOLUME_PREFIX) || (await isIncomplete(this.#disk, from))) {
       await deleteCopy(this.#disk, from);
       return;
     }

@@ -7,9 +7,9 @@
  * snapshots that need it.
  */
 import { join } from 'node:path';
-import type { OpenFile, VolumeDisk } from '#src/base/ports/volume-disk.ts';
-import { assert, Fault, messageOf } from '#src/base/fault.ts';
-import type { Piece } from '#src/base/ports/volume-process.ts';
+import type { VolumeDisk, VolumeFileHandle } from '#src/base/ports/volume-disk.ts';
+import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
+import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { NewSnapshot } from '#src/volumes/replication/copy.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
@@ -35,7 +35,7 @@ export interface SnapshotAbout {
 
 interface StoredSnapshot extends Snapshot, SnapshotAbout {
   folder: string;
-  data: OpenFile;
+  data: VolumeFileHandle;
 }
 
 type Marks = readonly (readonly [region: number, mark: number])[];
@@ -131,7 +131,7 @@ export class SnapshotFiles {
         await this.#make(snapshot);
         isMade = true;
       } catch (error) {
-        this.#log(`failed to create a snapshot in ${this.#folder}: ${messageOf(error)}`);
+        this.#log(`failed to create a snapshot in ${this.#folder}: ${errorMessageOf(error)}`);
       }
     const regions = this.#chain.toKeep(marks);
     const newest = this.#chain.all.at(-1);
@@ -144,7 +144,7 @@ export class SnapshotFiles {
       };
       await Promise.all(Array.from({ length: SAVED_AT_ONCE }, keepSome));
       await syncFile(newest.data).catch((error: unknown) => regions.forEach((region) => failures.set(region, error)));
-      for (const [region, error] of failures) await this.#lose(region, messageOf(error));
+      for (const [region, error] of failures) await this.#lose(region, errorMessageOf(error));
     }
     return isMade && snapshot !== undefined ? snapshot.about : undefined;
   }
@@ -178,7 +178,7 @@ export class SnapshotFiles {
     for (const snapshot of this.#chain.lose(region)) {
       this.#log(`the snapshot ${snapshot.name} is dropped on this node: ${why}`);
       await markDropped(this.#disk, snapshot).catch((error: unknown) =>
-        this.#log(`${snapshot.folder}: ${messageOf(error)}`),
+        this.#log(`${snapshot.folder}: ${errorMessageOf(error)}`),
       );
     }
     this.#removeDropped();
@@ -210,7 +210,7 @@ export class SnapshotFiles {
    * snapshot, including zeros. `since` has the older snapshot's mark, and its name in case it is still stored here.
    * Faults: VOLUME_CUT if the snapshot is not here, or is dropped meanwhile.
    */
-  async *read(name: string, since?: { name: string; mark: number }): AsyncGenerator<Piece, void, void> {
+  async *read(name: string, since?: { name: string; mark: number }): AsyncGenerator<VolumeExtent, void, void> {
     const snapshot = this.#chain.find(name);
     if (snapshot === undefined) return yield* this.received.read(name, since?.name);
     const older = since && this.#chain.find(since.name);
@@ -281,7 +281,9 @@ export class SnapshotFiles {
           await snapshot.data.close();
         }
       })
-      .catch((error: unknown) => this.#log(`failed to remove a snapshot from ${this.#folder}: ${messageOf(error)}`));
+      .catch((error: unknown) =>
+        this.#log(`failed to remove a snapshot from ${this.#folder}: ${errorMessageOf(error)}`),
+      );
   }
 
   async close(): Promise<void> {

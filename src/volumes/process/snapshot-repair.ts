@@ -4,9 +4,9 @@
  * records it (../records/lineage.ts).
  * Read next: received-snapshots.ts (the files).
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
-import type { Piece } from '#src/base/ports/volume-process.ts';
+import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { snapshotsToKeep, type VolumeRecord } from '#src/volumes/record.ts';
 import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
 import type { SnapshotFiles } from './snapshot-files.ts';
@@ -20,7 +20,7 @@ export interface SnapshotRepairOptions {
   records: ReadonlyMap<string, VolumeRecord>;
   /** Returns the snapshots of this node's copy, or undefined if it has no open copy. */
   snapshotsOf: (id: string) => SnapshotFiles | undefined;
-  read: (of: { volume: string; name: string; since?: string }) => AsyncIterable<Piece>;
+  read: (of: { volume: string; name: string; since?: string }) => AsyncIterable<VolumeExtent>;
   problems: ProcessProblems;
   changed: () => void;
 }
@@ -53,7 +53,7 @@ export class SnapshotRepair {
     this.#state = 'working';
     const failures = new Map<string, string>();
     for (const id of [...this.#options.records.keys()])
-      await this.#repair(id).catch((error: unknown) => failures.set(id, messageOf(error)));
+      await this.#repair(id).catch((error: unknown) => failures.set(id, errorMessageOf(error)));
     this.#options.problems.replace('snapshots', failures);
     const state = this.#state as string;
     if (state === 'stopped') return;
@@ -89,7 +89,7 @@ export class SnapshotRepair {
     if (this.receivedMiB.delete(volume)) changed();
   }
 
-  async *#counted(volume: string, content: AsyncIterable<Piece>): AsyncGenerator<Piece> {
+  async *#counted(volume: string, content: AsyncIterable<VolumeExtent>): AsyncGenerator<VolumeExtent> {
     for await (const piece of content) {
       this.receivedMiB.set(volume, (this.receivedMiB.get(volume) ?? 0) + piece.bytes.length / 1024 ** 2);
       this.#options.changed();

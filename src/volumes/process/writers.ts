@@ -4,9 +4,9 @@
  * Read next: served-volume.ts (a single volume), device.ts, mount-points.ts.
  */
 import { join } from 'node:path';
-import { createLoop, pause, type Loop } from '#src/base/loop.ts';
+import { createLoop, pause, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
-import { assert, Fault, messageOf } from '#src/base/fault.ts';
+import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
 import type { Question } from './control.ts';
@@ -95,8 +95,8 @@ export class Writers {
   readonly #clock: Clock;
   readonly #disk: Machine['disk'];
   readonly #kernel: Kernel;
-  readonly #ticking: Loop;
-  readonly #trimming: Loop;
+  readonly #ticking: PeriodicLoop;
+  readonly #trimming: PeriodicLoop;
   #probing: Timer | undefined;
   #doing = '';
   /** For each unused volume whose record names this node as the writer, the time since which it has been unused. */
@@ -177,8 +177,8 @@ export class Writers {
       this.#reportLeftOver(id, await this.#kernel.seal(path, join(this.#folder, 'left-over', id)));
       this.#host.problems.ended('mountPoints', path);
     } catch (error) {
-      this.#host.log(`failed to block ${path}: ${messageOf(error)}`);
-      this.#host.problems.failed('mountPoints', path, messageOf(error));
+      this.#host.log(`failed to block ${path}: ${errorMessageOf(error)}`);
+      this.#host.problems.failed('mountPoints', path, errorMessageOf(error));
       if (this.#kernel.isMounted(path)) throw error;
     }
   }
@@ -198,7 +198,7 @@ export class Writers {
       // If this fails, the volume is released when it is detached from this node, or by `#releaseUnused`.
       await this.#host
         .release(id, this.#host.node())
-        .catch((error: unknown) => this.#host.log(`${id} is still recorded as written here: ${messageOf(error)}`));
+        .catch((error: unknown) => this.#host.log(`${id} is still recorded as written here: ${errorMessageOf(error)}`));
     });
   }
 
@@ -223,7 +223,7 @@ export class Writers {
     const hasSnapshot = (id: string): boolean => (this.#host.records.get(id)?.snapshots.length ?? 0) > 0;
     for (const { id, path, type } of this.mounts.all)
       if (type !== '' && this.served.get(id)?.device !== undefined && !hasSnapshot(id))
-        await this.#kernel.trim(path).catch((error: unknown) => this.#host.log(messageOf(error)));
+        await this.#kernel.trim(path).catch((error: unknown) => this.#host.log(errorMessageOf(error)));
   }
 
   #probeLater(): void {
@@ -260,7 +260,9 @@ export class Writers {
       else
         this.#host
           .inTurn(id, async () => (isUnused(id) ? await this.#host.release(id, node) : undefined))
-          .catch((error: unknown) => this.#host.log(`${id} is still recorded as written here: ${messageOf(error)}`));
+          .catch((error: unknown) =>
+            this.#host.log(`${id} is still recorded as written here: ${errorMessageOf(error)}`),
+          );
     }
   }
 
@@ -277,7 +279,7 @@ export class Writers {
       .inTurn(id, async () => {
         if (this.served.get(id)?.volume === volume) await this.#withdraw(id, true);
       })
-      .catch((error: unknown) => this.#host.log(`${id} is still mounted here: ${messageOf(error)}`));
+      .catch((error: unknown) => this.#host.log(`${id} is still mounted here: ${errorMessageOf(error)}`));
   }
 
   /** Flushes the unsynced writes of this node's Pods to the copies. */
@@ -409,7 +411,7 @@ export class Writers {
       change: (revision, to) => {
         this.#host
           .ask({ change: { id, revision, to } })
-          .catch((error: unknown) => this.#host.log(`${id}: ${messageOf(error)}`));
+          .catch((error: unknown) => this.#host.log(`${id}: ${errorMessageOf(error)}`));
       },
       ended: (reason) => {
         if (reason !== 'closed') this.#unmountFailed(volume, reason);
@@ -489,7 +491,7 @@ export class Writers {
               await volume.file.serve();
             })
             .catch((error: unknown) => {
-              this.#host.log(`${id} is not taken over: ${messageOf(error)}`);
+              this.#host.log(`${id} is not taken over: ${errorMessageOf(error)}`);
               // The volume is mounted again below.
               this.served.get(id)?.volume.abandon();
             }),
@@ -513,16 +515,18 @@ export class Writers {
             await this.#bind(staged, loop, path, isReadOnly);
           }
         })
-        .catch((error: unknown) => this.#host.log(`${id} is not mounted again: ${messageOf(error)}`));
+        .catch((error: unknown) => this.#host.log(`${id} is not mounted again: ${errorMessageOf(error)}`));
   }
 
   /** Flushes the Pods' remaining data, and unmounts everything. */
   async endAll(): Promise<void> {
     const end = async (id: string): Promise<void> => {
-      await this.syncFiles(id).catch((error: unknown) => this.#host.log(`${id} was not synced: ${messageOf(error)}`));
+      await this.syncFiles(id).catch((error: unknown) =>
+        this.#host.log(`${id} was not synced: ${errorMessageOf(error)}`),
+      );
       await this.#host
         .inTurn(id, () => this.#withdraw(id, true))
-        .catch((error: unknown) => this.#host.warn(`failed to unmount ${id}: ${messageOf(error)}`));
+        .catch((error: unknown) => this.#host.warn(`failed to unmount ${id}: ${errorMessageOf(error)}`));
     };
     await Promise.all([...this.served.keys()].map(end));
   }

@@ -3,7 +3,7 @@
  * volume of a restored cluster gets a writer. It also carries out an administrator's choice between two histories.
  * Read next: lineage.ts (the rules), reports.ts (the nodes' reports).
  */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { cloneName, type VolumeRecord } from '#src/volumes/record.ts';
 import { SAFEGUARDS, type Safeguards } from '#src/volumes/replication/safeguards.ts';
@@ -66,7 +66,7 @@ export function createAudit(options: {
         const isAwaited = record.copies.some(({ node }) => !rooms.has(node) && awayMs(node) < REPLACE_MS);
         if (isAwaited && isOfEarlierCluster(record, cluster)) continue;
         await store(record, corrected(withoutUnusedClones(record, all), rooms, cluster)).catch((error: unknown) =>
-          log.debug('the record of a volume is not corrected yet', { volume: record.id, error: messageOf(error) }),
+          log.debug('the record of a volume is not corrected yet', { volume: record.id, error: errorMessageOf(error) }),
         );
       }
       for (const [id, facts] of unknownCopies(all, rooms, cluster)) {

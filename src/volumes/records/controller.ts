@@ -1,7 +1,7 @@
 /** The server side of replicated volumes. It handles the nodes' requests, and places copies. */
-import { askEach } from '#src/base/ask-each.ts';
+import { fanOut } from '#src/base/ask-each.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { awaitsVerification, hostsVolume, type VolumeRecord } from '#src/volumes/record.ts';
 import type { VolumeRecords, VolumesState } from './records.ts';
@@ -56,7 +56,7 @@ export function createVolumesController(options: {
     [...records.local().places].flatMap(([node, { address }]) => (address === undefined ? [] : [node]));
 
   async function rooms(nodes: readonly string[] = carriers()): Promise<Map<string, Room>> {
-    const { answers } = await askEach(nodes, (node) => peers.request(node, ROOM_METHOD, {}, { timeoutMs: ROOM_MS }));
+    const { answers } = await fanOut(nodes, (node) => peers.request(node, ROOM_METHOD, {}, { timeoutMs: ROOM_MS }));
     return new Map(answers.map(({ node, answer }) => [node, answer as Room]));
   }
 
@@ -222,7 +222,7 @@ export function createVolumesController(options: {
           await records.change({ id, revision, to: { ...record, copies } }, true);
           log.info('changed the copies of a volume', { volume: id, nodes: copies.map((copy) => copy.node).join(' ') });
         } catch (error) {
-          log.debug('failed to change the copies of a volume', { volume: id, error: messageOf(error) });
+          log.debug('failed to change the copies of a volume', { volume: id, error: errorMessageOf(error) });
         }
       }
     },

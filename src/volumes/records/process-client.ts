@@ -6,7 +6,7 @@ import { Backoff } from '#src/base/backoff.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { VolumeProcess, VolumeProcessLink } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import {
@@ -163,7 +163,7 @@ export function createProcessClient(options: {
       const value = await cluster.ask(asked as Question);
       link?.send({ answer: ask, value: value ?? null });
     } catch (error) {
-      link?.send({ answer: ask, error: messageOf(error) });
+      link?.send({ answer: ask, error: errorMessageOf(error) });
     }
   }
 
@@ -176,7 +176,7 @@ export function createProcessClient(options: {
     portTimer?.cancel();
     requestHandover(message.program);
     setPlace({ address: `${options.host}:${message.port}` }).catch((error: unknown) => {
-      log.debug('the others do not know the process yet', { error: messageOf(error) });
+      log.debug('the others do not know the process yet', { error: errorMessageOf(error) });
       link?.close();
       link = undefined; // Reconnecting sends everything again.
     });
@@ -221,7 +221,7 @@ export function createProcessClient(options: {
       if (options.port !== 0) portTimer = clock.after(PORT_MS, () => hello(0));
     } catch (error) {
       retryMs = clock.monotonicMs() + backoff.fail();
-      const missing = messageOf(error);
+      const missing = errorMessageOf(error);
       log.problems.failed(NO_PROCESS, missing);
       if (!place.includes(JSON.stringify(missing)))
         log.warn('this node cannot host replicated volumes', { error: missing });
@@ -275,7 +275,7 @@ export function createProcessClient(options: {
     clock,
     look,
     pauseMs: POLL_MS,
-    failed: (error) => log.debug('failed to list the volumes', { error: messageOf(error) }),
+    failed: (error) => log.debug('failed to list the volumes', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'replicated-volumes',

@@ -10,7 +10,7 @@
  * one disk would count twice.
  * Read next: src/node/volumes.ts (the caller).
  */
-import { type Reader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { type StoreReader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { getRecord, putRecord, unchanged } from '#src/cluster/record-data.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import { assert, Fault } from '#src/base/fault.ts';
@@ -47,7 +47,7 @@ export interface VolumeRecords {
   setPlace(node: string, place: VolumePlace): Promise<void>;
 }
 
-export function createVolumeRecords({ proposer, reader }: { proposer: Proposer; reader: Reader }): VolumeRecords {
+export function createVolumeRecords({ proposer, reader }: { proposer: Proposer; reader: StoreReader }): VolumeRecords {
   const confirm = (): Promise<StoreView> => reader.confirm({ type: 'linearizable' }, { deadlineMs: DEADLINE_MS });
 
   /** The cached state, which is decoded again only after a write. */

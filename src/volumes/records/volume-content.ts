@@ -7,7 +7,7 @@
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
-import type { Piece, VolumeProcess } from '#src/base/ports/volume-process.ts';
+import type { VolumeExtent, VolumeProcess } from '#src/base/ports/volume-process.ts';
 import type { VolumeRecord, VolumeSnapshot } from '#src/volumes/record.ts';
 import type { VolumeRecords } from './records.ts';
 import type { Question, VolumesCluster } from './messages.ts';
@@ -27,14 +27,14 @@ export interface VolumeContent {
    * Yields the non-zero pieces by offset, at most 1 MiB each. With `since`, an older snapshot, yields what may differ from
    * it, including zeros. A slow reader blocks nothing.
    */
-  read(of: { volume: string; name: string; since?: string }): AsyncIterable<Piece>;
+  read(of: { volume: string; name: string; since?: string }): AsyncIterable<VolumeExtent>;
   /**
    * Creates a volume with this content. Offsets and lengths are multiples of 4096. No Pod gets the volume until the content
    * is durable on all copies. After a failure, call it again with the same id and the entire content.
    */
   fill(
     volume: { id: string; bytes: number; copies: number; node?: string; shared?: boolean },
-    content: AsyncIterable<Piece>,
+    content: AsyncIterable<VolumeExtent>,
   ): Promise<void>;
   drop(volume: string, name: string): Promise<void>;
   /** Lists a volume's snapshots, including unfinished and lost ones, which have no `nodes`. */
@@ -49,7 +49,7 @@ export function createVolumeContent(options: {
 }): VolumeContent {
   const { process, cluster, records, clock } = options;
 
-  async function resultOf(asked: object, given?: AsyncIterable<Piece>): Promise<unknown> {
+  async function resultOf(asked: object, given?: AsyncIterable<VolumeExtent>): Promise<unknown> {
     const pieces = process.exchange(asked, given);
     for (;;) {
       const next = await pieces.next();

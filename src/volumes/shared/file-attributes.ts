@@ -1,5 +1,5 @@
 /** Reads and changes the attributes of a home's files (size, owner, mode and times), and writes them in the layout of FUSE. */
-import type { HomeFileSystem } from '#src/base/ports/home-file-system.ts';
+import type { SharedVolumeFileSystem } from '#src/base/ports/home-file-system.ts';
 import {
   AT_EMPTY_PATH,
   AT_SYMLINK_NOFOLLOW,
@@ -36,12 +36,12 @@ const AHEAD_NS_MAX = 1_000_000n;
 const SECOND_NS = 1_000_000_000n;
 
 export class FileAttributes {
-  readonly #libc: HomeFileSystem;
+  readonly #libc: SharedVolumeFileSystem;
   readonly #status = Buffer.alloc(256);
   /** Whether other machines have just read the file that the current request writes. */
   isDisputed = false;
 
-  constructor(fileSystem: HomeFileSystem) {
+  constructor(fileSystem: SharedVolumeFileSystem) {
     this.#libc = fileSystem;
   }
 

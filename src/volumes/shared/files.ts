@@ -4,7 +4,7 @@
  * root, and new files are chowned to their owners.
  * Read next: inodes.ts (opens files by number), file-attributes.ts.
  */
-import { FileError, type HomeFileSystem } from '#src/base/ports/home-file-system.ts';
+import { ErrnoError, type SharedVolumeFileSystem } from '#src/base/ports/home-file-system.ts';
 import { FileAttributes } from './file-attributes.ts';
 import { Inodes } from './inodes.ts';
 import { AT_EMPTY_PATH, AT_REMOVEDIR, EMPTY, pathOf, S_IFMT, S_IFREG } from './libc-values.ts';
@@ -21,22 +21,22 @@ const OPEN_KILL_SUIDGID = 1;
 
 const textTo = (bytes: Buffer, from: number): [text: Buffer, next: number] => {
   const end = bytes.indexOf(0, from) + 1;
-  if (end === 0) throw new FileError(ERRNO.EINVAL);
+  if (end === 0) throw new ErrnoError(ERRNO.EINVAL);
   return [bytes.subarray(from, end), end];
 };
 /** Rejects ACLs, because the client kernels that check permissions would not see them. */
 function refuseAcls(name: Buffer): void {
-  if (name.toString('latin1').startsWith('system.posix_acl')) throw new FileError(ERRNO.EOPNOTSUPP);
+  if (name.toString('latin1').startsWith('system.posix_acl')) throw new ErrnoError(ERRNO.EOPNOTSUPP);
 }
 
 export class Files {
-  readonly #libc: HomeFileSystem;
+  readonly #libc: SharedVolumeFileSystem;
   readonly #limits: Limits;
   readonly #inodes: Inodes;
   readonly #attributes: FileAttributes;
   readonly #names = Buffer.allocUnsafeSlow(NAMES_BYTES);
 
-  constructor(fileSystem: HomeFileSystem, limits: Limits = LIMITS) {
+  constructor(fileSystem: SharedVolumeFileSystem, limits: Limits = LIMITS) {
     this.#limits = limits;
     this.#libc = fileSystem;
     this.#inodes = new Inodes(fileSystem, limits);
@@ -198,7 +198,7 @@ export class Files {
           }),
         );
       default:
-        throw new FileError(ERRNO.ENOSYS);
+        throw new ErrnoError(ERRNO.ENOSYS);
     }
   }
 
@@ -232,7 +232,7 @@ export class Files {
         libc.mknodat(folder, name, S_IFREG | (mode & 0o7777), 0n);
       } catch (error) {
         // Another machine created the file first.
-        if (!(error instanceof FileError) || error.errno !== ERRNO.EEXIST || (flags & O.EXCL) !== 0) throw error;
+        if (!(error instanceof ErrnoError) || error.errno !== ERRNO.EEXIST || (flags & O.EXCL) !== 0) throw error;
         isNew = false;
       }
     if (isNew) this.#attributes.setOwner(uid, gid, folder, name);
@@ -363,7 +363,7 @@ export class Files {
       await this.#libc.syncAll();
     } catch {
       // The caller falls back to syncing each file, and so learns which one fails.
-      throw new FileError(ERRNO.ENOSYS);
+      throw new ErrnoError(ERRNO.ENOSYS);
     }
     return EMPTY.subarray(1);
   }

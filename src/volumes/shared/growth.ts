@@ -5,7 +5,7 @@
  * Read next: src/volumes/process/process.ts (the caller), src/volumes/process/device.ts.
  */
 import { backoffMs } from '#src/base/backoff.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { ProcessProblems } from '#src/volumes/records/process-problems.ts';
 
@@ -58,7 +58,7 @@ export class Growth {
       this.#attempts.delete(id);
     } catch (error) {
       if (this.#isStopped) return;
-      const cause = `${id} has not grown: ${messageOf(error)}`;
+      const cause = `${id} has not grown: ${errorMessageOf(error)}`;
       host.log(cause);
       host.problems.failed('growth', id, cause);
       const retry = (): void => void this.#attempt(id, failures + 1);
@@ -72,7 +72,7 @@ export class Growth {
       await this.#host.growMounted(id, bytes);
     } catch (error) {
       // Not every machine can grow a mounted ext4 file system.
-      reason = messageOf(error);
+      reason = errorMessageOf(error);
       if (!this.#isStopped) await this.#host.mountAnew(id);
     }
     if (this.#host.missingSize(id) === bytes) throw new Error(reason);

@@ -5,7 +5,7 @@
  * The home runs in a separate process (`kontiki volumes --home`), since reading the file system blocks on the volume's bytes,
  * which this process serves.
  */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import { CLOSED, IDLE, READY, FINISH, FINISHED, writeTo, readFrom } from './home-channel.ts';
@@ -126,7 +126,7 @@ export class HomeProcesses {
         void this.#host
           .newest(id)
           .then((record) => (record.writer === this.#host.node ? this.start(id, record) : undefined))
-          .catch((error: unknown) => this.#host.log(`${id} is not served again: ${messageOf(error)}`));
+          .catch((error: unknown) => this.#host.log(`${id} is not served again: ${errorMessageOf(error)}`));
       return;
     }
     void home.then(
@@ -284,7 +284,7 @@ export class HomeProcesses {
   async #end(id: string, end: () => Promise<void>): Promise<void> {
     if (this.#ending.has(id)) return;
     const ending = end().catch((error: unknown) => {
-      this.#host.log(`${id} is still mounted here: ${messageOf(error)}`);
+      this.#host.log(`${id} is still mounted here: ${errorMessageOf(error)}`);
       this.#clock.after(UNSTAGE_RETRY_MS, () => this.#unstageAgain(id));
     });
     this.#ending.set(id, ending);

@@ -5,7 +5,7 @@
  * A file's number is its inode number with the generation in the upper bits, as in an ext4 file handle (linux/exportfs.h,
  * FILEID_INO32_GEN).
  */
-import type { HomeFileSystem } from '#src/base/ports/home-file-system.ts';
+import type { SharedVolumeFileSystem } from '#src/base/ports/home-file-system.ts';
 import type { Limits } from './limits.ts';
 import { ROOT } from './protocol.ts';
 
@@ -23,7 +23,7 @@ interface OpenNode {
 }
 
 export class Inodes {
-  readonly #libc: HomeFileSystem;
+  readonly #libc: SharedVolumeFileSystem;
   readonly #limits: Limits;
   readonly #root: number;
   readonly #rootNode: bigint;
@@ -33,7 +33,7 @@ export class Inodes {
   readonly #handle = Buffer.alloc(8 + 128);
   readonly #mount = Buffer.alloc(8);
 
-  constructor(fileSystem: HomeFileSystem, limits: Limits) {
+  constructor(fileSystem: SharedVolumeFileSystem, limits: Limits) {
     this.#limits = limits;
     this.#libc = fileSystem;
     this.#root = fileSystem.root;

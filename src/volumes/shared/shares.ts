@@ -8,7 +8,7 @@
  * Read next: home-processes.ts (the homes on this node), protocol.ts (the messages), home.ts with leases.ts and files.ts,
  * mount.ts with cache.ts; src/volumes/process/process.ts (the caller).
  */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { StagedVolume } from '#src/volumes/process/mounts.ts';
@@ -196,7 +196,7 @@ export class Shares {
         await this.stage({ id, path, flags });
         for (const { path: target, isReadOnly } of published) await this.#machine.bind(path, target, isReadOnly);
       } catch (error) {
-        this.#host.log(`${id} is not mounted again: ${messageOf(error)}`);
+        this.#host.log(`${id} is not mounted again: ${errorMessageOf(error)}`);
       }
     };
     await Promise.all(this.#mounts.all.map((staged) => this.#host.inTurn(staged.id, () => mount(staged))));
@@ -244,7 +244,7 @@ export class Shares {
     this.#ticking?.cancel();
     for (const { id, path, published } of this.#mounts.all) {
       // One stuck mount must not block the others, or the remaining writes.
-      const failed = (error: unknown): void => this.#host.warn(`failed to unmount ${id}: ${messageOf(error)}`);
+      const failed = (error: unknown): void => this.#host.warn(`failed to unmount ${id}: ${errorMessageOf(error)}`);
       for (const { path: target } of published) await this.#host.seal(id, target).catch(failed);
       await this.#machine.unmount(path, { isLazy: true }).catch(failed);
     }
@@ -334,7 +334,7 @@ export class Shares {
         // The caller is told that the volume has no home. Either another node was faster, or the cluster does not
         // respond.
         if (this.#clock.monotonicMs() - sinceMs > STAGE_MS)
-          this.#host.log(`${used.id} has no home: ${messageOf(error)}`);
+          this.#host.log(`${used.id} has no home: ${errorMessageOf(error)}`);
       }
       await pause(this.#clock, RECONNECT_MS);
     }

@@ -8,10 +8,10 @@ import type { CertificateSigningRequest } from '#src/api/objects/access.ts';
 import { SIGNING_REQUESTS } from '#src/api/resources.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import type { Identity } from '#src/client/client.ts';
-import { expiryOf, readSigningRequest } from '#src/base/signing-request.ts';
+import { certificateExpiryMs, readSigningRequest } from '#src/base/signing-request.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
-import { CLOCK_TRUSTED_MS } from '#src/base/stored-time.ts';
+import { CLOCK_TRUSTED_AFTER_MS } from '#src/base/stored-time.ts';
 
 const HOUR_MS = 3_600_000;
 const CLIENT = 'kubernetes.io/kube-apiserver-client';
@@ -87,7 +87,7 @@ test('an approved CertificateSigningRequest is signed with the requested expirat
   t.deepEqual(facts.organizations, ['dev', 'ops']);
   t.true(await l.crypto.verifyCertificate(pem, l.authority.certificatePem, Date.now()));
   t.true(Math.abs(facts.notAfterMs - Date.now() - 2 * HOUR_MS) < 60_000);
-  t.is(expiryOf(pem), facts.notAfterMs);
+  t.is(certificateExpiryMs(pem), facts.notAfterMs);
   const keyUsage = '551d0f';
   t.true(derOf(pem).toHex().includes(keyUsage));
   await l.ask('rsa', CLIENT, { usages: ['client auth'] });
@@ -181,7 +181,7 @@ test('a CertificateSigningRequest is deleted after a day if pending, and after a
   next.start(1);
   await l.pass(1_000);
   t.deepEqual(await names(), ['jane'], 'a process that has just started does not trust its clock yet');
-  await l.pass(CLOCK_TRUSTED_MS);
+  await l.pass(CLOCK_TRUSTED_AFTER_MS);
   t.deepEqual(await names(), []);
 });
 

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test from 'ava';
-import { type AcmeAccount, type AcmeProgress, type AcmeSettings, askedToWaitMs } from '#src/base/ports/acme.ts';
+import { type AcmeAccount, type AcmeProgress, acmeRetryAfterMs, type AcmeSettings } from '#src/base/ports/acme.ts';
 import { createAcme } from '#src/drivers/acme/acme.ts';
 import { createRenewals } from '#src/drivers/acme/renewal.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
@@ -101,7 +101,7 @@ withPebble(
     for (const [other, message] of cases) {
       const error = await t.throwsAsync(createAcme(createHttp()).open({ ...settings, ...other }), { message });
       t.true(isFault(error, 'ACME_UNREACHABLE'), error.message);
-      t.is(askedToWaitMs(error), /noon/.test(error.message) ? 90_000 : 0);
+      t.is(acmeRetryAfterMs(error), /noon/.test(error.message) ? 90_000 : 0);
     }
   },
 );

@@ -16,7 +16,7 @@ import { findProgram, run } from '#src/drivers/system/commands.ts';
 import { devicePrefix } from '#src/drivers/dataplane/devices.ts';
 import { findTools } from '#src/drivers/dataplane/routed.ts';
 import { rulesetText } from '#src/drivers/dataplane/service-nftables.ts';
-import type { Dataplane, NodeNetwork, ServicePort } from '#src/base/ports/dataplane.ts';
+import type { Dataplane, DataplaneServicePort, NodeNetwork } from '#src/base/ports/dataplane.ts';
 import { runInShell, WAITING_MAX } from '#src/drivers/system/shells.ts';
 import { createSimDataplane, createSimDataplaneHost } from '#src/lab/sim/dataplane.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -31,7 +31,7 @@ const network: NodeNetwork = {
   serviceCidr: '10.2.0.0/16',
 };
 
-const web: ServicePort = {
+const web: DataplaneServicePort = {
   id: 'default/web:http',
   protocol: 'TCP',
   clusterIps: ['10.2.0.9'],
@@ -207,7 +207,7 @@ test('staleFlows selects only the UDP flows whose destination is no longer an en
     flow('192.168.0.1', 30_080, '10.1.0.99'),
     flow('203.0.113.1', 30_080, '203.0.113.1'),
   ].join('\n');
-  const service: ServicePort = { ...web, protocol: 'UDP', nodePort: 30_080 };
+  const service: DataplaneServicePort = { ...web, protocol: 'UDP', nodePort: 30_080 };
   t.deepEqual(
     staleFlows(listing, [service], ['192.168.0.1']).map((which) => [which[1], which[5]]),
     [
@@ -218,7 +218,7 @@ test('staleFlows selects only the UDP flows whose destination is no longer an en
   t.deepEqual(staleFlows(listing, [web], ['192.168.0.1']), []);
   t.deepEqual(staleFlows(listing, [{ ...service, kept: [{ ip: '10.1.0.99', port: 8080 }] }], ['192.168.0.1']), []);
   t.deepEqual(staleFlows(listing, [{ ...service, endpoints: [] }], ['192.168.0.1']), [], 'with nobody to go to');
-  const second: ServicePort = { ...service, family: 6, clusterIps: [], endpoints: [] };
+  const second: DataplaneServicePort = { ...service, family: 6, clusterIps: [], endpoints: [] };
   const alive = flow('192.168.0.1', 30_080, '10.1.0.2');
   t.deepEqual(staleFlows(alive, [service, second], ['192.168.0.1', 'fe80::1']), []);
 });
@@ -419,7 +419,7 @@ test('userspace data plane: balances over endpoints, skips one that refuses conn
   const a = await serveAddress(t, '127.77.0.2');
   const b = await serveAddress(t, '127.77.0.3');
   const dataplane = await userspaceDataplane(t);
-  const service: ServicePort = {
+  const service: DataplaneServicePort = {
     ...web,
     clusterIps: ['127.77.1.1'],
     port: 18_080,
@@ -455,7 +455,7 @@ test('userspace data plane: a node that stops while it opens Service addresses r
 
 test('userspace data plane: applying many Services does not block the event loop', async (t) => {
   const dataplane = await userspaceDataplane(t, { connectTimeoutMs: 2002 });
-  const slow: ServicePort = {
+  const slow: DataplaneServicePort = {
     ...web,
     get clusterIps() {
       Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1);
@@ -475,7 +475,7 @@ test('userspace data plane: with session affinity a client keeps its endpoint wh
   const c = await serveAddress(t, '127.77.0.7');
   const dataplane = await userspaceDataplane(t, { connectTimeoutMs: 3000 });
   const service = { ...web, clusterIps: ['127.77.1.3'], port: 18_080, sessionAffinity: true };
-  const meet = async (endpoints: ServicePort['endpoints']): Promise<string> => {
+  const meet = async (endpoints: DataplaneServicePort['endpoints']): Promise<string> => {
     await dataplane.applyServices([{ ...service, endpoints }]);
     return await fetchText(18_080, '127.77.1.3');
   };

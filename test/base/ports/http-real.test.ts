@@ -11,7 +11,7 @@ import { Worker } from 'node:worker_threads';
 import test from 'ava';
 
 import { createHttp } from '#src/drivers/http/http.ts';
-import { REPEATED } from '#src/base/ports/http.ts';
+import { REPEATED_HEADER_SEPARATOR } from '#src/base/ports/http.ts';
 import { servedAs } from '#test/support/served-as.ts';
 import type { LargeWrites } from '#test/support/large-writes.ts';
 
@@ -84,7 +84,7 @@ for (const version of ['h2', 'http/1.1'] as const) {
       privateKeyPem,
       clientAuthorityPem: authorityPem,
       handle({ headers, url }, response) {
-        const groups = (headers['impersonate-group'] ?? '').split(REPEATED);
+        const groups = (headers['impersonate-group'] ?? '').split(REPEATED_HEADER_SEPARATOR);
         response.head(200, {});
         response.end(new TextEncoder().encode(`${groups.length} groups, ${url.length} characters`));
       },

@@ -6,7 +6,7 @@ import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import { createProber } from '#src/drivers/probes/probes.ts';
-import type { ProbeAnswer, ProbeTarget } from '#src/base/ports/prober.ts';
+import type { ProbeResponse, ProbeTarget } from '#src/base/ports/prober.ts';
 import { standStill } from '#test/support/stand-still.ts';
 
 const LIMIT_MS = 200;
@@ -54,7 +54,7 @@ async function probeOf(
   t: ExecutionContext,
   answer: RequestListener,
   more: Partial<ProbeTarget> = {},
-): Promise<ProbeAnswer> {
+): Promise<ProbeResponse> {
   const server = createServer(answer);
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   t.teardown(() => {

@@ -6,7 +6,7 @@ import test, { type ExecutionContext } from 'ava';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import type { Guests, Link, LinkIdentity, Transport } from '#src/base/ports/transport.ts';
+import type { GuestServers, LinkIdentity, Transport, TransportLink } from '#src/base/ports/transport.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createSimNetwork } from '#src/lab/sim/transport.ts';
@@ -55,11 +55,11 @@ const guestsOf = async (
   const came: string[] = [];
   const accept =
     (whom: string) =>
-    (link: Link, kind: string, serverName = ''): void => {
+    (link: TransportLink, kind: string, serverName = ''): void => {
       came.push(`${whom} ${link.peer.commonName} ${kind} ${serverName}`);
       link.onFrame((frame) => link.send(frame));
     };
-  const guests: Guests = {
+  const guests: GuestServers = {
     suffix: '.guests',
     identityFor: (name) =>
       Promise.resolve(name === 'known.guests' ? { ...host, authorityPem: guest.authorityPem } : undefined),
@@ -74,7 +74,7 @@ const guestsOf = async (
     guests,
   });
   t.teardown(() => listener.close());
-  const connect = (as: LinkIdentity, authorityPem: string, serverName?: string): Promise<Link> =>
+  const connect = (as: LinkIdentity, authorityPem: string, serverName?: string): Promise<TransportLink> =>
     transport.connect({
       address: `127.0.0.1:${listener.port}`,
       kind: 'peer',
@@ -83,7 +83,7 @@ const guestsOf = async (
       identity: { ...as, authorityPem },
       ...(serverName === undefined ? {} : { serverName }),
     });
-  const echoed = async (link: Link): Promise<number> => {
+  const echoed = async (link: TransportLink): Promise<number> => {
     const answer = Promise.withResolvers<number>();
     link.onFrame((frame) => answer.resolve(frame.length));
     link.send(new Uint8Array(7));
@@ -92,7 +92,7 @@ const guestsOf = async (
   t.is(await run(connect(own, own.authorityPem).then(echoed)), 7);
   t.is(await run(connect(guest, host.authorityPem, 'known.guests').then(echoed)), 7);
   t.deepEqual(came, ['node node peer ', 'guest guest peer known.guests']);
-  const refused: [string, () => Promise<Link>][] = [
+  const refused: [string, () => Promise<TransportLink>][] = [
     ['a guest is no node', () => connect(guest, own.authorityPem)],
     ['a guest under another name', () => connect(guest, own.authorityPem, 'node.example')],
     ['a node is no guest', () => connect(own, host.authorityPem, 'known.guests')],

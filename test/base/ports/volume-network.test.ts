@@ -1,10 +1,10 @@
 /** The contract of the port VolumeNetwork, on the real driver and on the simulated one. Its failures are in failures.test.ts. */
 import test from 'ava';
 import { Fault } from '#src/base/fault.ts';
-import type { Answerer, Caller, Connection } from '#src/base/ports/volume-network.ts';
+import type { ContentRequestHandler, VolumeConnection, VolumePeerIdentity } from '#src/base/ports/volume-network.ts';
 import { collect, realPair, simulatedPair } from './volume-networks.ts';
 
-const closeOf = (connection: Connection): Promise<void> => new Promise((resolve) => connection.onClose(resolve));
+const closeOf = (connection: VolumeConnection): Promise<void> => new Promise((resolve) => connection.onClose(resolve));
 
 for (const [side, makePair] of [
   ['real', realPair],
@@ -12,7 +12,7 @@ for (const [side, makePair] of [
 ] as const) {
   test(`${side} volume network: a connection identifies its caller, and delivers bytes in order in both directions`, async (t) => {
     const pair = await makePair(t);
-    const callers: Caller[] = [];
+    const callers: VolumePeerIdentity[] = [];
     const { port } = await pair.listen({
       linked(caller, accepted) {
         callers.push(caller);
@@ -21,7 +21,7 @@ for (const [side, makePair] of [
     });
     const parts = Array.from({ length: 50 }, (_, at) => Buffer.alloc(4096, at));
     const sent = Buffer.concat(parts);
-    const connection: Connection = pair.caller.connect(pair.destination(port), () => connection.write(parts));
+    const connection: VolumeConnection = pair.caller.connect(pair.destination(port), () => connection.write(parts));
     let echoed = Buffer.alloc(0);
     connection.onData((chunk) => {
       echoed = Buffer.concat([echoed, chunk]);
@@ -50,7 +50,7 @@ for (const [side, makePair] of [
     const pair = await makePair(t);
     const { port } = await pair.listen({ linked: () => undefined });
     let wasOpened = false;
-    const connection: Connection = pair.caller.connect({ ...pair.destination(port), node: 'c' }, () => {
+    const connection: VolumeConnection = pair.caller.connect({ ...pair.destination(port), node: 'c' }, () => {
       wasOpened = true;
       connection.close();
     });
@@ -61,7 +61,7 @@ for (const [side, makePair] of [
   test(`${side} volume network: a content request yields the pieces, and then the result or the fault`, async (t) => {
     const pair = await makePair(t);
     const piece = { offset: 4096, bytes: Buffer.alloc(4096, 7) };
-    const answerer: Answerer = async function* (request) {
+    const answerer: ContentRequestHandler = async function* (request) {
       yield await Promise.resolve(piece);
       if ('shallFail' in request) throw new Fault('VOLUME_FULL', 'the disk is full', 'later');
       return { request };

@@ -1,7 +1,13 @@
 /** Two volume processes, `a` and `b`, on the real VolumeNetwork driver or on the simulated one. */
 import type { ExecutionContext } from 'ava';
-import type { Answerer, Destination, Listening, NodeListener, VolumeNetwork } from '#src/base/ports/volume-network.ts';
-import type { Piece } from '#src/base/ports/volume-process.ts';
+import type {
+  ContentRequestHandler,
+  VolumeNetwork,
+  VolumePeerAddress,
+  VolumePeerHandler,
+  VolumeServerHandle,
+} from '#src/base/ports/volume-network.ts';
+import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { createVolumeNetwork } from '#src/drivers/volume-network.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
@@ -13,9 +19,9 @@ export interface VolumeNetworkPair {
   /** The VolumeNetwork of process `a`. */
   caller: VolumeNetwork;
   /** Makes `b` listen until the test ends. */
-  listen(listener: Partial<NodeListener>, port?: number): Promise<Listening>;
+  listen(listener: Partial<VolumePeerHandler>, port?: number): Promise<VolumeServerHandle>;
   /** Returns the destination at which `a` reaches this TCP port of `b`. */
-  destination(port: number): Destination;
+  destination(port: number): VolumePeerAddress;
   /** Lets time pass until the promise settles. */
   run<T>(promise: Promise<T>): Promise<T>;
 }
@@ -59,8 +65,10 @@ export const simulatedPair: MakePair = (t) => {
 };
 
 /** Reads all pieces and the result of a response to a content request. */
-export async function collect(response: ReturnType<Answerer>): Promise<{ pieces: Piece[]; result: unknown }> {
-  const pieces: Piece[] = [];
+export async function collect(
+  response: ReturnType<ContentRequestHandler>,
+): Promise<{ pieces: VolumeExtent[]; result: unknown }> {
+  const pieces: VolumeExtent[] = [];
   for (;;) {
     const next = await response.next();
     if (next.done === true) return { pieces, result: next.value };

@@ -1,6 +1,6 @@
 /** Tests the atomic writing of small files that startup depends on, with a power cut at every moment of the write. */
 import test from 'ava';
-import { writeWhole } from '#src/base/ports/whole-file.ts';
+import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
 import { createLab } from '#test/support/wal-lab.ts';
 import { runEvents } from '#test/support/virtual.ts';
 
@@ -11,9 +11,9 @@ test('a power cut during an atomic file write leaves the old or the new file, an
       const lab = createLab(seed * 100 + events);
       await lab.run(lab.disk.makeDirectory('d'));
       await lab.run(lab.disk.syncDirectory(''));
-      await lab.run(writeWhole(lab.disk, 'd/file', 'old'.repeat(400)));
+      await lab.run(writeFileAtomic(lab.disk, 'd/file', 'old'.repeat(400)));
       let done = false;
-      void writeWhole(lab.disk, 'd/file', 'new'.repeat(500)).then(() => (done = true));
+      void writeFileAtomic(lab.disk, 'd/file', 'new'.repeat(500)).then(() => (done = true));
       await runEvents(lab.world, events);
       lab.crash('power');
       const file = await lab.run(lab.disk.open('d/file'));

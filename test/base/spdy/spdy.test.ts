@@ -2,18 +2,24 @@ import { once } from 'node:events';
 import { constants, createDeflate, createInflate } from 'node:zlib';
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
-import { CONTROL_BYTES_MAX, encodeFrame, type Frame, FrameReader, STATUS } from '#src/base/spdy/frames.ts';
 import {
-  DICTIONARY,
-  DICTIONARY_ID,
+  encodeSpdyFrame,
+  SPDY_CONTROL_BYTES_MAX,
+  SPDY_RESET_STATUS,
+  type SpdyFrame,
+  SpdyFrameReader,
+} from '#src/base/spdy/frames.ts';
+import {
   HEADER_BYTES_MAX,
   HeaderReader,
   HeaderWriter,
+  SPDY_DICTIONARY,
+  SPDY_DICTIONARY_ID,
 } from '#src/base/spdy/header-block.ts';
 import { INITIAL_WINDOW_BYTES } from '#src/base/spdy/send-window.ts';
 import {
   createSpdyConnection,
-  STREAMS_MAX,
+  SPDY_STREAMS_MAX,
   UNREAD_BYTES_MAX,
   type SpdyConnection,
   type SpdyStream,
@@ -24,8 +30,8 @@ const text = (bytes: Uint8Array | undefined): string => new TextDecoder().decode
 const bytes = (value: string): Uint8Array => new TextEncoder().encode(value);
 
 test('SPDY/3 §2.6.10.1: the compression dictionary has the specified length and id', (t) => {
-  t.is(DICTIONARY.length, 1423);
-  t.is(DICTIONARY_ID, 0xe3c6a7c2);
+  t.is(SPDY_DICTIONARY.length, 1423);
+  t.is(SPDY_DICTIONARY_ID, 0xe3c6a7c2);
 });
 
 /**
@@ -49,7 +55,7 @@ function blockOf(headers: Record<string, string>): Buffer {
 }
 
 async function zlibBlocks(blocks: Buffer[], options: { level: number; strategy?: number }): Promise<Buffer[]> {
-  const deflate = createDeflate({ dictionary: DICTIONARY, ...options });
+  const deflate = createDeflate({ dictionary: SPDY_DICTIONARY, ...options });
   const result: Buffer[] = [];
   let held: Buffer[] = [];
   deflate.on('data', (chunk: Buffer) => held.push(chunk));
@@ -89,7 +95,7 @@ for (const [level, strategy] of [
 
 test('SPDY: zlib decodes the headers that HeaderWriter writes', async (t) => {
   const writer = new HeaderWriter();
-  const inflate = createInflate({ dictionary: DICTIONARY });
+  const inflate = createInflate({ dictionary: SPDY_DICTIONARY });
   const got: Buffer[] = [];
   inflate.on('data', (chunk: Buffer) => got.push(chunk));
   const sent: Record<string, string>[] = [{ streamtype: 'error', port: '80' }, {}, { a: 'é'.repeat(20_000) }];
@@ -110,7 +116,7 @@ test('SPDY: a header block that inflates beyond the limit, uses another dictiona
 
 const anyId = fc.integer({ min: 1, max: 0x7fff_ffff });
 const anyNumber = fc.integer({ min: 0, max: 0xffff_ffff });
-const anyFrame: fc.Arbitrary<Frame> = fc.oneof(
+const anyFrame: fc.Arbitrary<SpdyFrame> = fc.oneof(
   fc.record({
     type: fc.constant('data' as const),
     streamId: anyId,
@@ -136,7 +142,7 @@ const anyFrame: fc.Arbitrary<Frame> = fc.oneof(
 );
 
 /** Reassembles data frames that were split into pieces. */
-function joinedFrames(frames: Iterable<Frame>): unknown[] {
+function joinedFrames(frames: Iterable<SpdyFrame>): unknown[] {
   const joined: unknown[] = [];
   let open: { streamId: number; payload: number[] } | undefined;
   for (const frame of frames) {
@@ -153,10 +159,10 @@ function joinedFrames(frames: Iterable<Frame>): unknown[] {
 test('SPDY: FrameReader returns the same frames however the bytes are split', (t) => {
   fc.assert(
     fc.property(fc.array(anyFrame, { maxLength: 10 }), fc.array(fc.integer({ min: 1, max: 40 })), (frames, cuts) => {
-      const wire = Buffer.concat(frames.map(encodeFrame));
-      const whole = joinedFrames(new FrameReader().push(wire));
-      const reader = new FrameReader();
-      const pieces: Frame[] = [];
+      const wire = Buffer.concat(frames.map(encodeSpdyFrame));
+      const whole = joinedFrames(new SpdyFrameReader().push(wire));
+      const reader = new SpdyFrameReader();
+      const pieces: SpdyFrame[] = [];
       for (let at = 0, i = 0; at < wire.length; i += 1) {
         const size = cuts[i % Math.max(1, cuts.length)] ?? 7;
         for (const frame of reader.push(wire.subarray(at, at + size))) pieces.push(frame);
@@ -168,7 +174,7 @@ test('SPDY: FrameReader returns the same frames however the bytes are split', (t
           return piece.type === 'piece' && piece.streamId === id ? piece.bytes : [];
         });
       const controls = (list: unknown[]): unknown[] =>
-        list.filter((frame) => (frame as Frame).type !== ('piece' as never));
+        list.filter((frame) => (frame as SpdyFrame).type !== ('piece' as never));
       const cut = joinedFrames(pieces);
       t.deepEqual(controls(cut), controls(whole));
       for (const frame of frames)
@@ -290,7 +296,7 @@ test('SPDY: a client that ignores flow control is slowed by pausing its transpor
   await settled();
   const [there] = server.streams;
   if (there === undefined) return t.fail('no stream');
-  const frame = encodeFrame({ type: 'data', streamId: here.id, payload: new Uint8Array(100_000), fin: false });
+  const frame = encodeSpdyFrame({ type: 'data', streamId: here.id, payload: new Uint8Array(100_000), fin: false });
   for (let sent = 0; sent <= UNREAD_BYTES_MAX; sent += 100_000) server.connection.receive(frame);
   t.true(server.paused);
   for (let read = 0; read < UNREAD_BYTES_MAX / 2 + 100_000;) read += (await there.read())?.length ?? 0;
@@ -305,24 +311,24 @@ test('SPDY: a peer that has announced a window size is not sent more than the wi
   const [there] = server.streams;
   if (there === undefined) return t.fail('no stream');
   const size = INITIAL_WINDOW_BYTES / 4;
-  server.connection.receive(encodeFrame({ type: 'settings', values: new Map([[7, size]]) }));
+  server.connection.receive(encodeSpdyFrame({ type: 'settings', values: new Map([[7, size]]) }));
   let done = false;
   const writing = there.write(new Uint8Array(size + 10)).then(() => (done = true));
   await settled();
   t.false(done, 'the window is full');
-  server.connection.receive(encodeFrame({ type: 'windowUpdate', streamId: here.id, delta: 10 }));
+  server.connection.receive(encodeSpdyFrame({ type: 'windowUpdate', streamId: here.id, delta: 10 }));
   await writing;
   t.true(done);
 });
 
 test('SPDY: a stream beyond STREAMS_MAX is refused, and the connection stays open', async (t) => {
   const { client, server } = pair();
-  const streams = Array.from({ length: STREAMS_MAX + 1 }, () => client.connection.open(new Map()));
+  const streams = Array.from({ length: SPDY_STREAMS_MAX + 1 }, () => client.connection.open(new Map()));
   await settled();
-  t.is(server.streams.length, STREAMS_MAX);
+  t.is(server.streams.length, SPDY_STREAMS_MAX);
   await t.throwsAsync(async () => await streams.at(-1)?.read(), {
     code: 'SPDY_CLOSED',
-    message: new RegExp(`status ${STATUS.refusedStream}`),
+    message: new RegExp(`status ${SPDY_RESET_STATUS.refusedStream}`),
   });
   t.is(server.closed, undefined);
 });
@@ -339,13 +345,13 @@ const broken: [string, Uint8Array | number[], RegExp][] = [
   [
     'a control frame that is too long',
     [0x80, 3, 0, 1, 0, 0xff, 0xff, 0xff],
-    new RegExp(`at most ${CONTROL_BYTES_MAX}`),
+    new RegExp(`at most ${SPDY_CONTROL_BYTES_MAX}`),
   ],
   ['data of stream 0', [0, 0, 0, 0, 0, 0, 0, 1, 1], /stream 0/],
   ['a short RST_STREAM', [0x80, 3, 0, 3, 0, 0, 0, 4, 0, 0, 0, 1], /RST_STREAM of 4 bytes/],
   [
     'a stream of even number from a client',
-    encodeFrame({ type: 'synStream', streamId: 2, fin: false, headers: laterBlock() }),
+    encodeSpdyFrame({ type: 'synStream', streamId: 2, fin: false, headers: laterBlock() }),
     /not theirs/,
   ],
   ['settings that promise more than they hold', [0x80, 3, 0, 4, 0, 0, 0, 4, 0, 0, 0, 9], /SETTINGS of 9/],
@@ -365,7 +371,7 @@ for (const [what, sent, message] of broken) {
 
 test('SPDY: random bytes either close the connection with a protocol error or are ignored', (t) => {
   const isKnown = (reason: string): boolean => /^malformed SPDY|^compressed headers are broken/.test(reason);
-  const valid = encodeFrame({
+  const valid = encodeSpdyFrame({
     type: 'synStream',
     streamId: 1,
     fin: false,

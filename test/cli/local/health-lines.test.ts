@@ -1,17 +1,17 @@
 /** What `up` and `join` print about self-tests. */
 import test from 'ava';
-import type { TestResult } from '#src/base/ports/dataplane.ts';
+import type { NetworkCheckResult } from '#src/base/ports/dataplane.ts';
 import { healthLines } from '#src/cli/local/health-lines.ts';
 import { onPathOfPods } from '#src/node/health/probes.ts';
 
-const PASSED: TestResult = { result: 'passed', detail: 'answered' };
-const FAILED: TestResult = { result: 'failed', detail: 'refused' };
+const PASSED: NetworkCheckResult = { result: 'passed', detail: 'answered' };
+const FAILED: NetworkCheckResult = { result: 'failed', detail: 'refused' };
 
 const linesOf = (...nodes: object[]): string[] =>
   healthLines(
     nodes.map((tests, at) => ({
       name: `n${at + 1}`,
-      selfTests: Object.entries(tests).map(([name, result]) => ({ name, ...(result as TestResult) })),
+      selfTests: Object.entries(tests).map(([name, result]) => ({ name, ...(result as NetworkCheckResult) })),
     })),
   ).map(([mark, , text]) => `${mark} ${text}`);
 
@@ -25,7 +25,7 @@ test('a self-test that only one node runs gets its own line, and a failure on on
 });
 
 test("a self-test passed from the host is shown as not measured for Pods on the engine's bridge, but a failure is shown", (t) => {
-  const seen = (services: TestResult): object =>
+  const seen = (services: NetworkCheckResult): object =>
     onPathOfPods({ services, dns: PASSED }, { podNetwork: 'bridge', hasResolver: true });
   t.regex(
     linesOf(seen(PASSED)).join('\n'),

@@ -5,7 +5,7 @@ import { NODES, PODS } from '#src/api/resources.ts';
 import { decodeHead, encodeHead } from '#src/client/remote/link-requests.ts';
 import { type AskedRequest, createRemoteClient } from '#src/client/remote/remote-client.ts';
 import { rememberingClient, type ListStore } from '#src/client/remote/remembered.ts';
-import type { HttpAnswer } from '#src/base/ports/http.ts';
+import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { Fault } from '#src/base/fault.ts';
 
@@ -17,7 +17,7 @@ const object = (name: string, resourceVersion = '7'): KubeObject => ({
 });
 
 /** Builds a response whose body arrives in chunks of `partBytes`. */
-function answer(status: number, text: string, partBytes = 50): HttpAnswer {
+function answer(status: number, text: string, partBytes = 50): HttpStreamingResponse {
   const bytes = new TextEncoder().encode(text);
   let at = 0;
   return {

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
-import type { Command, Operation, StoreEvent, Transaction } from '#src/base/store/command.ts';
+import type { StoreCommand, StoreEvent, StoreOperation, Transaction } from '#src/base/store/command.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 import { LeaseClock } from '#src/consensus/replica/state/state.ts';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
@@ -12,16 +12,16 @@ import { partsOf } from './parts.ts';
 import type { Member } from './cluster.ts';
 
 const WAIT = { deadlineMs: 5000 };
-const of = (...operations: Operation[]): Transaction => ({ conditions: [], operations });
-const put = (key: string, lease?: string): Operation => ({
+const of = (...operations: StoreOperation[]): Transaction => ({ conditions: [], operations });
+const put = (key: string, lease?: string): StoreOperation => ({
   type: 'put',
   key,
   head: new Uint8Array(1),
   tail: new Uint8Array(0),
   ...(lease === undefined ? {} : { lease }),
 });
-const grant = (lease: string, ttlMs: number): Operation => ({ type: 'grantLease', lease, ttlMs });
-const keepAlive = (lease: string): Operation => ({ type: 'keepAlive', lease });
+const grant = (lease: string, ttlMs: number): StoreOperation => ({ type: 'grantLease', lease, ttlMs });
+const keepAlive = (lease: string): StoreOperation => ({ type: 'keepAlive', lease });
 
 async function ready(mutations: ReplicaMutation[] = []): Promise<{ cluster: Cluster; leader: Member }> {
   const cluster = await new Cluster({ mutations }).up();
@@ -29,7 +29,7 @@ async function ready(mutations: ReplicaMutation[] = []): Promise<{ cluster: Clus
   return { cluster, leader: await cluster.leader() };
 }
 
-async function run(cluster: Cluster, member: Member, ...operations: Operation[]) {
+async function run(cluster: Cluster, member: Member, ...operations: StoreOperation[]) {
   return (await cluster.settle(member.replica.writes.propose([of(...operations)], WAIT)))[0]!;
 }
 
@@ -103,7 +103,7 @@ test('leases that expire together are revoked in batches of LEASE_REVOKES_MAX', 
   const world = createWorld();
   const store = createStore();
   const transactions = Array.from({ length: 2 * LEASE_REVOKES_MAX }, (_, at) => of(grant(`l${at}`, 1000)));
-  const commands: Command[] = [
+  const commands: StoreCommand[] = [
     { version: 1, type: 'openSession', session: 's' },
     { version: 2, type: 'setVersion', to: 2 },
     { version: 2, type: 'batch', items: [{ session: 's', sequence: 1, transactions }] },

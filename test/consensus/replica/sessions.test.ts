@@ -3,7 +3,7 @@ import test from 'ava';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ProposalMessage } from '#src/consensus/replica/received.ts';
 import { Writes } from '#src/consensus/replica/writes/writes.ts';
-import type { Outcome } from '#src/base/store/command.ts';
+import type { BatchItemOutcome } from '#src/base/store/command.ts';
 import type { Fault } from '#src/base/fault.ts';
 import { drained } from '#test/support/virtual.ts';
 import { Cluster, put } from './cluster.ts';
@@ -44,7 +44,7 @@ async function forgotten({ handedOver }: { handedOver: boolean }): Promise<{ sen
   const sent: ProposalMessage[] = [];
   let opened = 0;
   let leader: { id: string; term: number } | undefined = { id: 'n1', term: 1 };
-  let outcome: Outcome | undefined;
+  let outcome: BatchItemOutcome | undefined;
   const parts = partsOf({
     self: 'n9',
     clock,

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
-import { SEALED_KEY, type Transaction } from '#src/base/store/command.ts';
+import { ENCRYPTION_MARKER_KEY, type Transaction } from '#src/base/store/command.ts';
 import type { ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import { Cluster, put } from './cluster.ts';
 
@@ -112,10 +112,10 @@ test('a release without encrypted values keeps the cluster at command version 2,
   await restart(cluster, 'n3', undefined);
   await upTo(3, cluster);
   const { replica } = await cluster.leader();
-  await cluster.settle(replica.writes.propose([put(SEALED_KEY)], WAIT));
+  await cluster.settle(replica.writes.propose([put(ENCRYPTION_MARKER_KEY)], WAIT));
   const back = { code: 'REPLICA_VERSION', message: /Secrets are stored encrypted, .*'kontiki secrets off' first/ };
   await t.throwsAsync(cluster.settle(replica.members.changeCommandVersion(2)), back);
-  const gone: Transaction = { conditions: [], operations: [{ type: 'delete', key: SEALED_KEY }] };
+  const gone: Transaction = { conditions: [], operations: [{ type: 'delete', key: ENCRYPTION_MARKER_KEY }] };
   await cluster.settle(replica.writes.propose([gone], WAIT));
   await cluster.settle(replica.members.changeCommandVersion(2));
   await upTo(2, cluster);

@@ -5,7 +5,7 @@
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { checkItem, decodeItem, encodeCommand, encodeItem, versionNeeded } from '#src/consensus/store/codec.ts';
-import type { Condition, Operation, Transaction } from '#src/base/store/command.ts';
+import type { StoreOperation, Transaction, TransactionCondition } from '#src/base/store/command.ts';
 import { SEQUENCES_MAX } from '#src/consensus/store/sessions.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 
@@ -13,14 +13,14 @@ const key = fc.constantFrom('', 'a', 'pods/ü', 'k'.repeat(200));
 const count = fc.oneof(fc.nat(300), fc.maxSafeNat());
 const value = fc.uint8Array({ maxLength: 5 });
 
-const condition: fc.Arbitrary<Condition> = fc.oneof(
+const condition: fc.Arbitrary<TransactionCondition> = fc.oneof(
   fc.record({ type: fc.constant('modRevision'), key, revision: count }),
   fc.record({ type: fc.constantFrom('exists', 'absent'), key }),
   fc.record({ type: fc.constant('entryTerm'), term: count }),
   fc.record({ type: fc.constant('leaseRenewed'), lease: key, index: count }),
 );
 
-const operation: fc.Arbitrary<Operation> = fc.oneof(
+const operation: fc.Arbitrary<StoreOperation> = fc.oneof(
   fc.record({ type: fc.constant('put'), key, head: value, tail: value }),
   fc.record({ type: fc.constant('put'), key, head: value, tail: value, lease: key }),
   fc.record({ type: fc.constant('delete'), key }),

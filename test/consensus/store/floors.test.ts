@@ -5,14 +5,14 @@
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
-import type { Command, Operation, Transaction } from '#src/base/store/command.ts';
+import type { StoreCommand, StoreOperation, Transaction } from '#src/base/store/command.ts';
 import { FLOORS_MAX, kindPrefixOf } from '#src/consensus/store/floors.ts';
 import { createStore, REVISION_JUMP, type Store } from '#src/consensus/store/store.ts';
 import { drained } from '#test/support/virtual.ts';
 import { isLong } from '../../lab/sim/seeds.ts';
 
-const put = (key: string): Operation => ({ type: 'put', key, head: new Uint8Array(0), tail: new Uint8Array(0) });
-const remove = (key: string): Operation => ({ type: 'delete', key });
+const put = (key: string): StoreOperation => ({ type: 'put', key, head: new Uint8Array(0), tail: new Uint8Array(0) });
+const remove = (key: string): StoreOperation => ({ type: 'delete', key });
 const kindRange = (kind: string) => ({ from: `/registry/core/${kind}/`, to: `/registry/core/${kind}0` });
 
 class Subject {
@@ -23,11 +23,11 @@ class Subject {
     this.entry({ version: 1, type: 'openSession', session: 's' });
   }
 
-  entry(command: Command) {
+  entry(command: StoreCommand) {
     return this.store.apply({ index: this.store.appliedIndex + 1, term: 1, data: encodeCommand(command) });
   }
 
-  run(...operations: Operation[]): boolean {
+  run(...operations: StoreOperation[]): boolean {
     return this.transact({ conditions: [], operations });
   }
 

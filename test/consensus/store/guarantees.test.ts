@@ -3,7 +3,7 @@ import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { type StoreWatch, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { encodeCommand, versionNeeded } from '#src/consensus/store/codec.ts';
-import type { Command, Operation, StoreEvent, Transaction } from '#src/base/store/command.ts';
+import type { StoreCommand, StoreEvent, StoreOperation, Transaction } from '#src/base/store/command.ts';
 import { LEASE_KEYS_MAX, LEASE_TTL_MS_MIN, LEASES_MAX } from '#src/consensus/store/leases.ts';
 import { STORE_MARKS } from '#src/consensus/store/marks.ts';
 import { SESSION_RESULTS_MAX, SESSIONS_MAX } from '#src/consensus/store/sessions.ts';
@@ -11,14 +11,14 @@ import { createStore } from '#src/consensus/store/store.ts';
 import type { Store, StoreMutation } from '#src/consensus/store/store.ts';
 
 const ALL = { from: '', to: '\uffff', queueBytesMax: 1024 * 1024 };
-const put = (key: string, lease?: string): Operation => ({
+const put = (key: string, lease?: string): StoreOperation => ({
   type: 'put',
   key,
   head: new Uint8Array(4),
   tail: new Uint8Array(0),
   ...(lease === undefined ? {} : { lease }),
 });
-const remove = (key: string): Operation => ({ type: 'delete', key });
+const remove = (key: string): StoreOperation => ({ type: 'delete', key });
 
 class Subject {
   readonly store: Store;
@@ -30,11 +30,11 @@ class Subject {
     this.entry({ version: 1, type: 'openSession', session: 's' });
   }
 
-  entry(command: Command) {
+  entry(command: StoreCommand) {
     return this.store.apply({ index: ++this.index, term: 1, data: encodeCommand(command) });
   }
 
-  run(...operations: Operation[]) {
+  run(...operations: StoreOperation[]) {
     const transactions: Transaction[] = [{ conditions: [], operations }];
     const items = [{ session: 's', sequence: ++this.sequence, transactions }];
     const outcome = this.entry({ version: versionNeeded(transactions), type: 'batch', items })[0]!.outcome;
@@ -258,8 +258,8 @@ test('beyond SESSIONS_MAX the least recently used session is dropped, and its re
 test('store leases enforce their limits, a key belongs to the lease of its last put, and a revoke deletes only attached keys', (t) => {
   const subject = new Subject();
   subject.entry({ version: 2, type: 'setVersion', to: 2 });
-  const grant = (lease: string, ttlMs = 5000): Operation => ({ type: 'grantLease', lease, ttlMs });
-  const revoke = (lease: string): Operation => ({ type: 'revokeLease', lease });
+  const grant = (lease: string, ttlMs = 5000): StoreOperation => ({ type: 'grantLease', lease, ttlMs });
+  const revoke = (lease: string): StoreOperation => ({ type: 'revokeLease', lease });
   t.false(subject.run(grant('l', LEASE_TTL_MS_MIN - 1)).ok);
   t.false(subject.run(grant('x'.repeat(129))).ok);
   t.false(subject.run(put('a', 'l')).ok, 'no such lease');
@@ -306,7 +306,7 @@ test('a recently used session is not evicted, however long ago it was opened', (
 test('a session keeps at most SESSION_RESULTS_MAX results, covering its most recent requests', (t) => {
   const subject = new Subject();
   const count = 1000;
-  const nothing: Operation = { type: 'addBounded', key: 'c', delta: 0, max: 1 };
+  const nothing: StoreOperation = { type: 'addBounded', key: 'c', delta: 0, max: 1 };
   const ask = (sequence: number): string => {
     const transactions = Array.from({ length: count }, () => ({ conditions: [], operations: [nothing] }));
     const items = [{ session: 's', sequence, transactions }];

@@ -3,7 +3,7 @@ import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import type { StoreWatch } from '#src/base/store/view.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
-import type { Command, StoreEvent } from '#src/base/store/command.ts';
+import type { StoreCommand, StoreEvent } from '#src/base/store/command.ts';
 import { createStore, type Store } from '#src/consensus/store/store.ts';
 import { drained } from '#test/support/virtual.ts';
 import { isLong } from '../../lab/sim/seeds.ts';
@@ -44,7 +44,7 @@ class Pair {
     this.command({ version: 1, type: 'openSession', session: 's' });
   }
 
-  command(command: Command): void {
+  command(command: StoreCommand): void {
     const data = encodeCommand(command);
     this.entries.push(data);
     this.source.apply({ index: this.entries.length, term: 1, data });

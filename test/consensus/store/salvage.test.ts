@@ -4,7 +4,7 @@
 import test from 'ava';
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
-import type { Operation } from '#src/base/store/command.ts';
+import type { StoreOperation } from '#src/base/store/command.ts';
 import { SnapshotSalvage } from '#src/consensus/store/salvage.ts';
 import { createStore, type Store } from '#src/consensus/store/store.ts';
 import { isLong } from '../../lab/sim/seeds.ts';
@@ -14,12 +14,12 @@ const OBJECTS = 400;
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);
 const keyOf = (n: number): string => `/registry/configmaps/default/c${String(n).padStart(4, '0')}`;
 
-function apply(store: Store, sequence: number, operations: Operation[]): void {
+function apply(store: Store, sequence: number, operations: StoreOperation[]): void {
   const items = [{ session: 's', sequence, transactions: [{ conditions: [], operations }] }];
   store.apply({ index: store.appliedIndex + 1, term: 1, data: encodeCommand({ version: 1, type: 'batch', items }) });
 }
 
-const put = (n: number, value: string): Operation => ({
+const put = (n: number, value: string): StoreOperation => ({
   type: 'put',
   key: keyOf(n),
   head: text(`{"resourceVersion":"`),

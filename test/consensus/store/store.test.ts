@@ -2,7 +2,14 @@ import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { type StoreWatch, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { encodeCommand, versionNeeded } from '#src/consensus/store/codec.ts';
-import type { Command, Condition, Operation, StoreEvent, Transaction, Value } from '#src/base/store/command.ts';
+import type {
+  StoreCommand,
+  StoredValue,
+  StoreEvent,
+  StoreOperation,
+  Transaction,
+  TransactionCondition,
+} from '#src/base/store/command.ts';
 import { SESSION_WINDOW_SEQUENCES } from '#src/consensus/store/sessions.ts';
 import { SNAPSHOT_CHUNK_BYTES_MAX } from '#src/consensus/store/snapshot.ts';
 import { createStore, SnapshotReader } from '#src/consensus/store/store.ts';
@@ -12,16 +19,16 @@ import { Model } from '#src/lab/sim/search/store/model.ts';
 
 const QUEUE_BYTES = 1024 * 1024;
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
-const textOf = (value: Value | undefined): string | undefined =>
+const textOf = (value: StoredValue | undefined): string | undefined =>
   value === undefined ? undefined : new TextDecoder().decode(value.bytes);
-const put = (key: string, head = `${key}@`, tail = '.'): Operation => ({
+const put = (key: string, head = `${key}@`, tail = '.'): StoreOperation => ({
   type: 'put',
   key,
   head: bytes(head),
   tail: bytes(tail),
 });
-const remove = (key: string): Operation => ({ type: 'delete', key });
-const only = (...operations: Operation[]): Transaction => ({ conditions: [], operations });
+const remove = (key: string): StoreOperation => ({ type: 'delete', key });
+const only = (...operations: StoreOperation[]): Transaction => ({ conditions: [], operations });
 
 /** A store with an open session, and shorthand methods for applying entries. */
 class Subject {
@@ -34,7 +41,7 @@ class Subject {
     this.entry({ version: 1, type: 'openSession', session: 's' });
   }
 
-  entry(command: Command, term = 1) {
+  entry(command: StoreCommand, term = 1) {
     return this.store.apply({ index: ++this.index, term, data: encodeCommand(command) });
   }
 
@@ -43,7 +50,7 @@ class Subject {
     return this.entry({ version: versionNeeded(transactions), type: 'batch', items: [item] }, options.term)[0]!.outcome;
   }
 
-  run(...operations: Operation[]) {
+  run(...operations: StoreOperation[]) {
     const outcome = this.batch([only(...operations)]);
     return outcome.type === 'done' ? outcome.results[0]! : outcome;
   }
@@ -465,7 +472,7 @@ test('a store snapshot restores however it is split into chunks, and a truncated
 // There are only a few keys, so that random commands collide.
 const key = fc.constantFrom('a', 'a/1', 'a/2', 'b', 'b/1', 'c');
 const lease = fc.constantFrom('l1', 'l2');
-const operation: fc.Arbitrary<Operation> = fc.oneof(
+const operation: fc.Arbitrary<StoreOperation> = fc.oneof(
   { weight: 6, arbitrary: key.map((name) => put(name, '<', '>')) },
   { weight: 3, arbitrary: key.map(remove) },
   {
@@ -483,13 +490,13 @@ const operation: fc.Arbitrary<Operation> = fc.oneof(
   },
   {
     weight: 2,
-    arbitrary: fc.tuple(key, lease).map(([name, id]) => ({ ...put(name, '<', '>'), lease: id }) as Operation),
+    arbitrary: fc.tuple(key, lease).map(([name, id]) => ({ ...put(name, '<', '>'), lease: id }) as StoreOperation),
   },
   { weight: 2, arbitrary: lease.map((id) => ({ type: 'grantLease' as const, lease: id, ttlMs: 1000 })) },
   { weight: 1, arbitrary: lease.map((id) => ({ type: 'keepAlive' as const, lease: id })) },
   { weight: 1, arbitrary: lease.map((id) => ({ type: 'revokeLease' as const, lease: id })) },
 );
-const condition: fc.Arbitrary<Condition> = fc.oneof(
+const condition: fc.Arbitrary<TransactionCondition> = fc.oneof(
   key.map((name) => ({ type: 'exists' as const, key: name })),
   key.map((name) => ({ type: 'absent' as const, key: name })),
   fc.record({ type: fc.constant('modRevision' as const), key, revision: fc.nat(20) }),
@@ -498,7 +505,7 @@ const condition: fc.Arbitrary<Condition> = fc.oneof(
 );
 const transaction: fc.Arbitrary<Transaction> = fc.record({
   conditions: fc.oneof(
-    { weight: 4, arbitrary: fc.constant<Condition[]>([]) },
+    { weight: 4, arbitrary: fc.constant<TransactionCondition[]>([]) },
     { weight: 1, arbitrary: fc.array(condition, { maxLength: 2 }) },
   ),
   operations: fc.array(operation, { maxLength: 4 }),

@@ -7,7 +7,7 @@ import test, { type ExecutionContext } from 'ava';
 import { History } from '#test/support/wal-history.ts';
 import { createLab, readAll, walOptions, type Lab } from '#test/support/wal-lab.ts';
 import { runEvents } from '#test/support/virtual.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { openWal, type WalOptions } from '#src/consensus/wal/wal.ts';
 import { isLong } from '../../lab/sim/seeds.ts';
 
@@ -50,7 +50,7 @@ async function live(
     lab.crash(kind);
     return { history: next };
   } catch (error) {
-    return { history: history ?? new History(lab.prng, emptyState), complaint: messageOf(error) };
+    return { history: history ?? new History(lab.prng, emptyState), complaint: errorMessageOf(error) };
   }
 }
 

@@ -4,7 +4,7 @@
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { Packr } from 'msgpackr';
-import type { Link } from '#src/base/ports/transport.ts';
+import type { TransportLink } from '#src/base/ports/transport.ts';
 import { createBulkLink } from '#src/consensus/wire/bulk-link.ts';
 import { encodeFrame, PROTOCOL_VERSION, type Hello } from '#src/consensus/wire/frames.ts';
 import { createPeerLink } from '#src/consensus/wire/peer-link.ts';
@@ -52,7 +52,7 @@ function listening(kind: Kind): { receive: (frame: Uint8Array) => void; closed: 
   let handle: ((frame: Uint8Array) => void) | undefined;
   let onClose: ((reason: string) => void) | undefined;
   let closed = false;
-  const link: Link = {
+  const link: TransportLink = {
     peer: { commonName: 'b', organizations: [], address: 'x:1' },
     send: () => undefined,
     bufferedBytes: () => 0,

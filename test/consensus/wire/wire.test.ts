@@ -7,8 +7,8 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { Authority } from '#src/base/ports/crypto.ts';
-import type { Link, LinkIdentity } from '#src/base/ports/transport.ts';
+import type { CertificateAuthority } from '#src/base/ports/crypto.ts';
+import type { LinkIdentity, TransportLink } from '#src/base/ports/transport.ts';
 import { Fault } from '#src/base/fault.ts';
 import { decodeBulkFrame, decodePeerFrame, encodeFrame } from '#src/consensus/wire/frames.ts';
 import { createWire, LINKS_PER_PEER_MAX, type Wire } from '#src/consensus/wire/wire.ts';
@@ -17,7 +17,7 @@ import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
 const crypto = createCrypto();
-let authority: Authority;
+let authority: CertificateAuthority;
 test.before(async () => {
   authority = await crypto.createAuthority({ commonName: 'peers', validityDays: 1 });
 });
@@ -338,7 +338,7 @@ for (const kind of ['peer', 'bulk'] as const) {
     const clock = { ...createClock(), monotonicMs: () => 0 };
     const a = await node(t, 'a', { clock });
     const identity = await identityOf('b');
-    const dial = async (): Promise<Link> =>
+    const dial = async (): Promise<TransportLink> =>
       await createTransport().connect({
         address: `127.0.0.1:${a.port}`,
         kind,
@@ -347,16 +347,16 @@ for (const kind of ['peer', 'bulk'] as const) {
         frameBytesMax: 1024,
         timeoutMs: PATIENCE_MS,
       });
-    const refused = async (links: Link[]): Promise<string[]> => {
+    const refused = async (links: TransportLink[]): Promise<string[]> => {
       const reasons: string[] = [];
       for (const link of links) link.onClose((reason) => reasons.push(reason));
       // Every link that is not rejected receives a hello frame.
-      const greeted = new Set<Link>();
+      const greeted = new Set<TransportLink>();
       for (const link of links) link.onFrame(() => greeted.add(link));
       await until(() => greeted.size + reasons.length >= links.length);
       return reasons;
     };
-    const links: Link[] = [];
+    const links: TransportLink[] = [];
     for (let i = 0; i < LINKS_PER_PEER_MAX + 4; i += 1) links.push(await dial());
     const reasons = await refused(links);
     // On a busy machine some links time out before all have connected.

@@ -4,7 +4,7 @@
  */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import type { NodeNetwork, PodPolicy } from '#src/base/ports/dataplane.ts';
+import type { NodeNetwork, PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
 import { devicePrefix } from '#src/drivers/dataplane/devices.ts';
 import { policyRuleset } from '#src/drivers/dataplane/network-policy-nftables.ts';
 import { findProgram, run } from '#src/drivers/system/commands.ts';
@@ -33,7 +33,7 @@ const prefix = devicePrefix(network.clusterId);
 withOld('nft 0.9.8 loads the NetworkPolicy rules, and no name in them is a keyword of nft 1.0.2', async (t) => {
   const peers = { ips: ['10.1.0.3'], blocks: [{ cidr: '192.0.2.0/24', except: ['192.0.2.7/32'] }] };
   const rules = [{ policy: 'default/web', peers, ports: [{ protocol: 'TCP' as const, from: 80, to: 90 }] }];
-  const policies: PodPolicy[] = [{ ip: '10.1.0.2', ingress: rules, egress: [] }];
+  const policies: PodNetworkPolicy[] = [{ ip: '10.1.0.2', ingress: rules, egress: [] }];
   const script = `${oldNft} -f - && ${oldNft} list ruleset`;
   t.regex(await run(UNSHARE, ['--net', 'sh', '-c', script], policyRuleset(network, policies)), /10\.1\.0\.2 : jump/);
   // nft 0.9.8 rejects only `to` as a name, so `from` has to be checked here.

@@ -1,8 +1,8 @@
 import test from 'ava';
-import type { ServicePort } from '#src/base/ports/dataplane.ts';
+import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
 import { reduce, reduced, type Accepts } from '#src/drivers/dataplane/reduced-rules.ts';
 
-const serviceOf = (id: string, more: Partial<ServicePort> = {}): ServicePort => ({
+const serviceOf = (id: string, more: Partial<DataplaneServicePort> = {}): DataplaneServicePort => ({
   id,
   protocol: 'TCP',
   clusterIps: ['10.96.0.9'],
@@ -11,10 +11,10 @@ const serviceOf = (id: string, more: Partial<ServicePort> = {}): ServicePort => 
   endpoints: [{ ip: '10.42.0.2', port: 80 }],
   ...more,
 });
-const many = (count: number, more?: Partial<ServicePort>): ServicePort[] =>
+const many = (count: number, more?: Partial<DataplaneServicePort>): DataplaneServicePort[] =>
   Array.from({ length: count }, (_, i) => serviceOf(`s${i}`, more));
 const refusing =
-  (isRefused: (service: ServicePort) => boolean): Accepts =>
+  (isRefused: (service: DataplaneServicePort) => boolean): Accepts =>
   (services) =>
     Promise.resolve(!services.some(isRefused));
 

@@ -1,7 +1,7 @@
 /** Checks that incremental updates of the Service table give the same result as building it from scratch. */
 import test, { type ExecutionContext } from 'ava';
 import { ServiceTable, type TableChange } from '#src/drivers/dataplane/service-table.ts';
-import type { ServicePort } from '#src/base/ports/dataplane.ts';
+import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 
 const SEEDS = 30;
@@ -10,7 +10,7 @@ const isPod = (ip: string): boolean => ip !== '10.1.0.3';
 const STEPS = 25;
 
 /** Generates a Service from a small set of addresses, so that Services conflict. */
-function randomService(random: Prng, id: string): ServicePort {
+function randomService(random: Prng, id: string): DataplaneServicePort {
   /** Returns distinct endpoints in random order. */
   const some = (count: number): { ip: string; port: number }[] => {
     const first = random.below(5);
@@ -68,7 +68,7 @@ const unnumbered = (elements: Iterable<string>): string[] =>
   [...elements].map((element) => element.replace(/^(n?(?:ep|pick) .*)\. \d+: /, '$1: ')).toSorted();
 
 /** Builds the table with `ServiceTable.steps`, which yields so that other work can run in between. */
-function sliced(t: ExecutionContext, services: ServicePort[]): ServiceTable {
+function sliced(t: ExecutionContext, services: DataplaneServicePort[]): ServiceTable {
   const work = ServiceTable.steps(services, isPod);
   for (let steps = 0; ; steps += 1) {
     const { done, value } = work.next();
@@ -83,7 +83,7 @@ for (let seed = 1; seed <= SEEDS; seed += 1) {
     const random = createPrng(seed);
     const table = new ServiceTable([], isPod);
     const kernel = new Kernel();
-    const services = new Map<string, ServicePort>();
+    const services = new Map<string, DataplaneServicePort>();
     for (let step = 0; step < STEPS; step += 1) {
       const id = `s${random.below(8)}`;
       if (random.chance(0.25)) services.delete(id);
@@ -104,7 +104,7 @@ for (let seed = 1; seed <= SEEDS; seed += 1) {
 
 for (const sessionAffinity of [false, true])
   test(`adding or removing one of many endpoints changes few table elements, ${sessionAffinity ? 'with' : 'without'} affinity`, (t) => {
-    const service = (...without: number[]): ServicePort => ({
+    const service = (...without: number[]): DataplaneServicePort => ({
       id: 's',
       protocol: 'TCP',
       clusterIps: ['10.2.0.1'],
@@ -123,7 +123,7 @@ for (const sessionAffinity of [false, true])
   });
 
 test("another Service's external IP never overrides a ClusterIP", (t) => {
-  const service = (id: string, clusterIp: string, externalIps: string[]): ServicePort => ({
+  const service = (id: string, clusterIp: string, externalIps: string[]): DataplaneServicePort => ({
     id,
     protocol: 'TCP',
     clusterIps: [clusterIp],

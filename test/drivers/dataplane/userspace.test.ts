@@ -9,7 +9,13 @@ import { listenUdp } from '#src/drivers/dataplane/userspace-udp.ts';
 import { createUserspaceDataplane } from '#src/drivers/dataplane/userspace.ts';
 import { createHostPorts } from '#src/drivers/host-ports/host-ports.ts';
 import { forwardUdp } from '#src/drivers/host-ports/udp.ts';
-import type { CarriedStream, Carrier, Dataplane, PodPlace, ServicePort } from '#src/base/ports/dataplane.ts';
+import type {
+  Dataplane,
+  DataplaneServicePort,
+  RemotePodDialer,
+  RemotePodRef,
+  RemotePodStream,
+} from '#src/base/ports/dataplane.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
 const PORT = 18_085;
@@ -28,7 +34,7 @@ async function dataplaneOf(t: ExecutionContext, name: string): Promise<Dataplane
   return dataplane;
 }
 
-const service = (change: Partial<ServicePort>): ServicePort => ({
+const service = (change: Partial<DataplaneServicePort>): DataplaneServicePort => ({
   id: 'default/s:x',
   protocol: 'TCP',
   clusterIps: ['127.79.0.9'],
@@ -142,7 +148,7 @@ test('a UDP hostPort replies from the address that the client used, even an addr
 });
 
 /** Wraps a socket in the stream interface that a link between nodes provides. */
-function streamOver(socket: Socket): CarriedStream {
+function streamOver(socket: Socket): RemotePodStream {
   const chunks = socket.iterator();
   return {
     write: (chunk) => new Promise((resolve) => socket.write(chunk, () => resolve())),
@@ -156,8 +162,8 @@ function streamOver(socket: Socket): CarriedStream {
 test('the userspace proxy reaches a Pod on another machine through the carrier, and skips a Pod that is unreachable', async (t) => {
   await serve(t, '127.78.1.2');
   const dataplane = await dataplaneOf(t, 'away');
-  const asked: PodPlace[] = [];
-  const carrier: Carrier = async (place, port) => {
+  const asked: RemotePodRef[] = [];
+  const carrier: RemotePodDialer = async (place, port) => {
     asked.push(place);
     if (place.node === 'gone') throw new Error('no link');
     const socket = connect({ host: '127.78.1.2', port, allowHalfOpen: true });
@@ -165,7 +171,7 @@ test('the userspace proxy reaches a Pod on another machine through the carrier, 
     return streamOver(socket);
   };
   t.true(dataplane.useCarrier(carrier));
-  const away = (node: string): PodPlace => ({ node, namespace: 'default', pod: 'p', uid: 'u' });
+  const away = (node: string): RemotePodRef => ({ node, namespace: 'default', pod: 'p', uid: 'u' });
   const endpoints = ['b', 'gone'].map((node) => ({ ip: '127.78.9.9', port: 8085, away: away(node) }));
   await dataplane.applyServices([service({ clusterIps: ['127.79.0.10'], endpoints })]);
   t.is(await tell('127.79.0.10', 'one'), '127.78.1.2 one');
@@ -221,7 +227,7 @@ test("the userspace proxy sends a UDP client's datagrams to one endpoint, and sw
     const [answer] = (await once(client, 'message')) as [Buffer];
     return answer.toString();
   };
-  const to = (ip: string): ServicePort =>
+  const to = (ip: string): DataplaneServicePort =>
     service({ protocol: 'UDP', clusterIps: ['127.79.0.11'], endpoints: [{ ip, port: 8085 }] });
   await dataplane.applyServices([to('127.78.2.2')]);
   t.deepEqual([await ask(), await ask()], ['127.78.2.2', '127.78.2.2']);

@@ -9,7 +9,7 @@ import { createCompanions } from '#src/drivers/companions.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createLinkAuthority, issueLinkCredentials } from '#src/federation/links/credentials.ts';
 import { HOLDER_FILE, RELAY_FOLDER } from '#src/federation/services/relay-keeper.ts';
-import type { Companion } from '#src/base/ports/companions.ts';
+import type { HelperProcess } from '#src/base/ports/companions.ts';
 import type { FromRelay, RelayTable, ToRelay } from '#src/federation/services/relay-table.ts';
 import { eventually } from '#test/support/lab.ts';
 
@@ -57,7 +57,7 @@ test('a relay keeps serving after its node exits, hands its port to the next rel
     exported: { 'shop/echo': { ip: host, ports: [service] } },
   };
   const credentials = await issueLinkCredentials(crypto, KEY, authority);
-  const start = async (): Promise<{ relay: Companion; port: number }> => {
+  const start = async (): Promise<{ relay: HelperProcess; port: number }> => {
     const bound = Promise.withResolvers<number>();
     const on = {
       message: (message: unknown) =>

@@ -3,7 +3,7 @@ import type { ExecutionContext } from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
 import { DEPLOYMENTS, PODS } from '#src/api/resources.ts';
-import type { Authority } from '#src/base/ports/crypto.ts';
+import type { CertificateAuthority } from '#src/base/ports/crypto.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { getRecord, putRecord } from '#src/cluster/record-data.ts';
@@ -131,7 +131,7 @@ export async function clusters(
   const removed = new Set<string>();
   const stops: (() => void)[] = [];
   const answers = new Map<string, (from: string, body: unknown) => Promise<unknown>>();
-  const authorities = new Map<string, Authority>();
+  const authorities = new Map<string, CertificateAuthority>();
   const issuer = createSimCrypto({ clock: { wallMs: () => 0 }, prng: createPrng(9) });
   const renew = async (name: string): Promise<void> =>
     void authorities.set(name, await issuer.createAuthority({ commonName: name, validityDays: 1 }));

@@ -5,7 +5,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { connect } from '../connection.ts';
 import { compareStories } from './differences.ts';
 import { type NodeKind, type Places, startNode, startProgram } from './nodes.ts';
@@ -36,7 +36,7 @@ const seen: Recording = {};
 async function play(scene: Scene): Promise<void> {
   seen[scene.name] = await new Player(api, node)
     .play(scene)
-    .catch((error: unknown) => ({ [scene.name]: { player: [`(the player failed: ${messageOf(error)})`] } }));
+    .catch((error: unknown) => ({ [scene.name]: { player: [`(the player failed: ${errorMessageOf(error)})`] } }));
   writeFileSync(join(places.directory, 'seen.json'), JSON.stringify(seen));
 }
 

@@ -6,7 +6,7 @@
 import { readFileSync } from 'node:fs';
 import type { KubeObject } from '#src/api/object.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { Authority } from '#src/base/ports/crypto.ts';
+import type { CertificateAuthority } from '#src/base/ports/crypto.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import { withTurns } from '#src/cli/sim/event-loop.ts';
 import type { Federation } from '#src/federation/federation.ts';
@@ -55,10 +55,10 @@ class World {
   readonly other: Site;
   /** Whether the scenario has deleted the workload. */
   isDeleted = false;
-  readonly #authorities: ReadonlyMap<string, Authority>;
+  readonly #authorities: ReadonlyMap<string, CertificateAuthority>;
   readonly #answers = new Map<string, Parameters<Federation['onAsk']>[1]>();
 
-  constructor({ cluster, portsOf }: Ground, tested: Site, authorities: ReadonlyMap<string, Authority>) {
+  constructor({ cluster, portsOf }: Ground, tested: Site, authorities: ReadonlyMap<string, CertificateAuthority>) {
     this.other = SITES.find((name) => name !== tested)!;
     this.#authorities = authorities;
     const other = new BareCluster({ ...portsOf('other server'), isFederated: () => true });
@@ -139,7 +139,7 @@ class World {
 
 export async function tryFederation(tested: Site, choose: Choice): Promise<Verdict> {
   const crypto = createSimCrypto({ clock: { wallMs: () => 0 }, prng: createPrng(1, 'authorities') });
-  const authorities = new Map<string, Authority>();
+  const authorities = new Map<string, CertificateAuthority>();
   for (const name of SITES) authorities.set(name, await crypto.createAuthority({ commonName: name, validityDays: 1 }));
   let world: World;
   const surround = async (ground: Ground): Promise<void> => {

@@ -1,6 +1,6 @@
 /** Tests of the simulated network beyond the transport contract: partitions, crashes, and which side notices them. */
 import test from 'ava';
-import type { Link } from '#src/base/ports/transport.ts';
+import type { TransportLink } from '#src/base/ports/transport.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createSimNetwork } from '#src/lab/sim/transport.ts';
@@ -28,7 +28,7 @@ async function twoNodes() {
   };
   const got: number[] = [];
   const closed: string[] = [];
-  let far: Link | undefined;
+  let far: TransportLink | undefined;
   const listen = async (): Promise<void> => {
     await ports.a.listen({
       host: '10.0.0.1',
@@ -44,7 +44,7 @@ async function twoNodes() {
   };
   await listen();
   const own = await identity('b');
-  const dial = async (): Promise<Link> => {
+  const dial = async (): Promise<TransportLink> => {
     const options = { address, kind: 'peer' as const, identity: own, frameBytesMax: 100, timeoutMs: 500 };
     const link = await settle(world, ports.b.connect(options));
     link.onClose((reason) => closed.push(`b: ${reason}`));

@@ -8,7 +8,7 @@ import type { Event } from '#src/api/objects/event.ts';
 import type { Ingress } from '#src/api/objects/networking.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { createIngress } from '#src/network/ingress/ingress.ts';
-import type { Companions } from '#src/base/ports/companions.ts';
+import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import { createCache } from '#src/client/cache.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
@@ -39,7 +39,7 @@ async function lab() {
   const random = createSimRandom(createPrng(3));
   const crypto = createSimCrypto({ clock, prng: createPrng(4) });
   const played: Played[] = [];
-  const companions: Companions = {
+  const companions: HelperProcesses = {
     logFile: (name) => name,
     folder: (name) => name,
     start(_, on, { endMsMax = 0 } = {}) {

@@ -4,10 +4,10 @@
  */
 import test from 'ava';
 import fc from '#test/support/fast-check.ts';
-import type { Reader, StoreView } from '#src/base/store/view.ts';
+import type { StoreReader, StoreView } from '#src/base/store/view.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { drained } from '#test/support/virtual.ts';
-import type { Operation } from '#src/base/store/command.ts';
+import type { StoreOperation } from '#src/base/store/command.ts';
 import { Fault } from '#src/base/fault.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { createStore, type Store } from '#src/consensus/store/store.ts';
@@ -16,7 +16,7 @@ import { createApiWorkers, usualApiWorkers } from '#src/node/api-workers/workers
 import type { ToWorker } from '#src/node/api-workers/worker.ts';
 import type { Ground } from '#src/node/shared-parts.ts';
 import { createMetrics } from '#src/base/metrics.ts';
-import type { Companions } from '#src/base/ports/companions.ts';
+import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
 
 const ALL = { from: '', to: '\uffff', limit: 0, bytesMax: Infinity };
@@ -38,7 +38,7 @@ class Server {
     this.store.apply({ index: this.store.appliedIndex + 1, term: 1, data });
   }
 
-  run(...operations: Operation[]): void {
+  run(...operations: StoreOperation[]): void {
     const items = [{ session: 's', sequence: ++this.#sequence, transactions: [{ conditions: [], operations }] }];
     this.#apply(encodeCommand({ version: 2, type: 'batch', items }));
   }
@@ -61,7 +61,7 @@ class Server {
     const reader = new FedReader(this.clock.clock, (message) => later(() => feed.take(message)));
     const feed = createFeed({
       store: this.store,
-      reader: { confirm: () => this.confirmed(), local: () => this.store, ageMs: () => 5 } satisfies Reader,
+      reader: { confirm: () => this.confirmed(), local: () => this.store, ageMs: () => 5 } satisfies StoreReader,
       clock: this.clock.clock,
       outage: () => undefined,
       send(message) {
@@ -207,8 +207,8 @@ test("an API worker's read sees all earlier acknowledged writes, and reads in on
 test('connections are handed only to live API workers, a hung worker is replaced, and the server serves in the meantime', async (t) => {
   const server = new Server();
   const { clock, move } = server.clock;
-  const processes: { on: Parameters<Companions['start']>[1]; told: [string, unknown][]; isEnded: boolean }[] = [];
-  const companions: Companions = {
+  const processes: { on: Parameters<HelperProcesses['start']>[1]; told: [string, unknown][]; isEnded: boolean }[] = [];
+  const companions: HelperProcesses = {
     logFile: (name) => name,
     folder: (name) => name,
     start(_command, on) {

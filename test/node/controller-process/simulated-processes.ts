@@ -2,7 +2,7 @@
  * Runs the real controller process in virtual time. It has its own clock, and messages reach it copied, in order and
  * with a delay.
  */
-import type { Companions } from '#src/base/ports/companions.ts';
+import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import type { NodeClock, World } from '#src/lab/sim/clock.ts';
 import type { SimClusterOptions } from '#src/lab/sim/cluster.ts';
 import type { ToProcess } from '#src/node/controller-process/messages.ts';
@@ -23,7 +23,7 @@ export function simulatedProcesses(world: () => World): {
   companionsOf: NonNullable<SimClusterOptions['companionsOf']>;
 } {
   const started: SimulatedProcess[] = [];
-  const companionsOf: NonNullable<SimClusterOptions['companionsOf']> = (node, ports): Companions => ({
+  const companionsOf: NonNullable<SimClusterOptions['companionsOf']> = (node, ports): HelperProcesses => ({
     logFile: (name) => name,
     folder: (name) => name,
     start(command, on) {

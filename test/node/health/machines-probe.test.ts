@@ -5,7 +5,7 @@
 import test, { type ExecutionContext } from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
-import type { Crossing, Echo, PodRoute } from '#src/base/ports/dataplane.ts';
+import type { PodRoute, RouteEchoResult, RouteTestResult } from '#src/base/ports/dataplane.ts';
 import { createCache } from '#src/client/cache.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { describeTunnels } from '#src/network/pod-paths.ts';
@@ -33,7 +33,11 @@ const nodeOf = (name: string, at: number, isCurrent: boolean): Node => ({
   },
 });
 
-async function twoNodes(t: ExecutionContext, carries: { direct: Echo; tunnel: Echo }, { isMixed = false } = {}) {
+async function twoNodes(
+  t: ExecutionContext,
+  carries: { direct: RouteEchoResult; tunnel: RouteEchoResult },
+  { isMixed = false } = {},
+) {
   const { world, admin, run } = await apiFixture();
   await run(admin.create(NODES, nodeOf('a', 1, true)));
   await run(admin.create(NODES, nodeOf('b', 2, !isMixed)));
@@ -52,9 +56,10 @@ async function twoNodes(t: ExecutionContext, carries: { direct: Echo; tunnel: Ec
     if (way !== ways.at(-1)) ways.push(way);
   });
 
-  async function cross(routes: readonly PodRoute[]): Promise<Crossing[]> {
+  async function cross(routes: readonly PodRoute[]): Promise<RouteTestResult[]> {
     await new Promise<void>((resolve) => void clock.after(1000, resolve));
-    const echoOf = (isTunnel: boolean): Echo => (running.size < 2 ? 'none' : carries[isTunnel ? 'tunnel' : 'direct']);
+    const echoOf = (isTunnel: boolean): RouteEchoResult =>
+      running.size < 2 ? 'none' : carries[isTunnel ? 'tunnel' : 'direct'];
     return routes.map(({ isTunnelled = false, triesOtherWay }) => ({
       echo: echoOf(isTunnelled),
       bytes: isTunnelled ? 1450 : 1500,
@@ -124,7 +129,7 @@ for (const [direct, ways] of [
   });
 
 test('when neither route works, a problem is reported within 20 s and Pod traffic keeps its route until the network recovers', async (t) => {
-  const carries = { direct: 'none' as Echo, tunnel: 'none' as Echo };
+  const carries = { direct: 'none' as RouteEchoResult, tunnel: 'none' as RouteEchoResult };
   const pair = await twoNodes(t, carries);
   await pair.pass(20_000);
   t.deepEqual(pair.problems(), ['no packet gets to the Pod network of b and back']);
@@ -140,7 +145,7 @@ test('when only small packets get through, the network problem names the failing
 });
 
 test('when the tunnel stops working and direct routes work, the nodes switch back to direct routes', async (t) => {
-  const carries = { direct: 'none' as Echo, tunnel: 'full' as Echo };
+  const carries = { direct: 'none' as RouteEchoResult, tunnel: 'full' as RouteEchoResult };
   const pair = await twoNodes(t, carries);
   await pair.pass(MINUTE_MS);
   Object.assign(carries, { direct: 'full', tunnel: 'none' });

@@ -1,7 +1,7 @@
 /** Tests of when self-tests run, and when a requested run finishes. */
 import test from 'ava';
 import { createProblems } from '#src/base/problems.ts';
-import type { TestResult } from '#src/base/ports/dataplane.ts';
+import type { NetworkCheckResult } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { createSelfTests, unlessPassed } from '#src/node/health/self-tests.ts';
@@ -34,8 +34,8 @@ test('a costly self-test waits for earlier tests to pass, is retried while it fa
   const world = createWorld();
   const clock = world.clock();
   const kind = { part: 'test', effect: '' };
-  const results: Record<string, TestResult['result']> = { first: 'failed', costly: 'failed' };
-  const resultOf = (name: string): TestResult => ({ result: results[name]!, detail: name });
+  const results: Record<string, NetworkCheckResult['result']> = { first: 'failed', costly: 'failed' };
+  const resultOf = (name: string): NetworkCheckResult => ({ result: results[name]!, detail: name });
   let runs = 0;
   const tests = createSelfTests({
     clock,

@@ -8,7 +8,7 @@ import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createLog } from '#src/drivers/log/log.ts';
-import type { HttpAnswer, HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
+import type { HttpRequest, HttpResponse, HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
 import { objectKey } from '#src/server/registry/keys.ts';
@@ -305,7 +305,7 @@ test("an aggregated server's OpenAPI is listed in the index and proxied, and is 
   await g.close();
 });
 
-async function restOf(answer: HttpAnswer): Promise<Uint8Array[]> {
+async function restOf(answer: HttpStreamingResponse): Promise<Uint8Array[]> {
   const parts: Uint8Array[] = [];
   for (let part = await answer.read(); part !== undefined; part = await answer.read()) parts.push(part);
   return parts;

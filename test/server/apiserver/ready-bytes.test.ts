@@ -15,7 +15,7 @@ import { isComponentStatus } from '#src/server/registry/component-statuses.ts';
 import { skimLabels, skimMetadata } from '#src/server/registry/skim-metadata.ts';
 import { isMetrics } from '#src/server/registry/usage.ts';
 import { objectKey, objectRange } from '#src/server/registry/keys.ts';
-import type { Value } from '#src/base/store/command.ts';
+import type { StoredValue } from '#src/base/store/command.ts';
 import { KIND_EXAMPLES } from '#test/support/kind-examples.ts';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';
 import { arbitraryObject } from '../../api/arbitrary-object.ts';
@@ -41,7 +41,7 @@ function collectionOf(kind: ApiKind): string {
 const namespaceOf = (kind: ApiKind): string | undefined => (kind.namespaced ? 'default' : undefined);
 
 /** Computes the expected object the slow way, by decoding and converting it. */
-function shown(kind: ApiKind, value: Value): KubeObject {
+function shown(kind: ApiKind, value: StoredValue): KubeObject {
   return plain(convertToVersion(kind, JSON.parse(decoder.decode(value.bytes)) as KubeObject)) as KubeObject;
 }
 
@@ -187,7 +187,13 @@ test('skimLabels finds the labels whatever other fields the metadata has', (t) =
         const { resourceVersion: _rv, ...kept } = metadata;
         const { head, tail } = splitAroundRevision({ apiVersion: 'v1', kind: 'X', metadata: kept });
         const bytes = new Uint8Array([...head, 0x37, ...tail]);
-        const value: Value = { bytes, revisionAt: head.length, revisionLength: 1, modRevision: 7, createRevision: 7 };
+        const value: StoredValue = {
+          bytes,
+          revisionAt: head.length,
+          revisionLength: 1,
+          modRevision: 7,
+          createRevision: 7,
+        };
         t.deepEqual(skimLabels(value), { known: true, labels: JSON.parse(JSON.stringify(kept)).labels as never });
         t.deepEqual(JSON.parse(decoder.decode(skimMetadata(value))), plain({ resourceVersion: '7', ...kept }) as never);
       },

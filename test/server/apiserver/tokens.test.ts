@@ -7,7 +7,7 @@ import { decodeJwt } from '#src/server/registry/tokens/jwt.ts';
 import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
 import { decodeProtobuf } from '#src/api/protobuf.ts';
 import { encodeProtobufObject } from '#src/api/protobuf-encode.ts';
-import { REPEATED } from '#src/base/ports/http.ts';
+import { REPEATED_HEADER_SEPARATOR } from '#src/base/ports/http.ts';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';
 import { manifests } from '#test/support/kubectl-server.ts';
 import { tokenKeys } from '#test/support/token-keys.ts';
@@ -174,7 +174,7 @@ const AS: [string, object[], Record<string, string>, number, RegExp][] = [
     {
       'impersonate-user': 'eve',
       'impersonate-uid': '7',
-      'impersonate-extra-acme.com%2fteam': ['a', 'b'].join(REPEATED),
+      'impersonate-extra-acme.com%2fteam': ['a', 'b'].join(REPEATED_HEADER_SEPARATOR),
     },
     200,
     /"uid":"7".*"extra":\{"acme.com\/team":\["a","b"\]\}/,

@@ -4,7 +4,7 @@ import { estimateCompiledCelBytes } from '#src/api/cel/cel.ts';
 import { CONVERSION_CACHE_ENTRIES_MAX, ConversionNeeded, WebhookConversionCache } from '#src/api/custom/conversion.ts';
 import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import { DECODED_BYTES_MAX, DecodedCache } from '#src/server/registry/raw.ts';
-import type { Value } from '#src/base/store/command.ts';
+import type { StoredValue } from '#src/base/store/command.ts';
 import { Programs, PROGRAMS_BYTES_MAX } from '#src/server/registry/programs.ts';
 
 test('the cache of compiled CEL expressions is bounded in bytes, however long each expression is', (t) => {
@@ -21,9 +21,13 @@ test('the cache of compiled CEL expressions is bounded in bytes, however long ea
 
 test('the cache of decoded objects is bounded in bytes', (t) => {
   const kind = findKindByResource({ group: '', version: 'v1', resource: 'configmaps' }) as ApiKind;
-  const value = (name: string, bytes: number): Value => {
+  const value = (name: string, bytes: number): StoredValue => {
     const object = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name }, data: { a: 'x'.repeat(bytes) } };
-    return { bytes: new TextEncoder().encode(JSON.stringify(object)), modRevision: 1, createRevision: 1 } as Value;
+    return {
+      bytes: new TextEncoder().encode(JSON.stringify(object)),
+      modRevision: 1,
+      createRevision: 1,
+    } as StoredValue;
   };
   const cache = new DecodedCache();
   const small = value('small', 1);

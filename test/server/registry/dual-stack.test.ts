@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { Service, ServiceSpec } from '#src/api/objects/service.ts';
 import { ipv6AddressFor, ipv6PodRangeFor, ipv6RangeFault } from '#src/api/second-family.ts';
-import { formatIpv6, ipv6Number } from '#src/base/ip-numbers.ts';
+import { formatIpv6, ipv6ToBigInt } from '#src/base/ip-numbers.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
 
 const SERVICES = { group: '', version: 'v1', resource: 'services' };
@@ -90,7 +90,7 @@ test('each IPv4 Pod address maps to one IPv6 address, formatted in canonical for
   t.is(ipv6AddressFor('fd00:10:64::/64', '10.64.0.7'), 'fd00:10:64::a40:7');
   t.is(ipv6PodRangeFor('fd00:10:64::/64', '10.64.3.0/24'), 'fd00:10:64::a40:300/120');
   for (const text of ['::', '::1', 'fd00:0:0:1::1', '2001:db8:1:2:3:4:5:6', 'fd00:0:1::1:0:0', '1:0:2:3:4:5:6:7'])
-    t.is(formatIpv6(ipv6Number(text)), text);
+    t.is(formatIpv6(ipv6ToBigInt(text)), text);
   t.is(ipv6RangeFault('pods', 'fd00::/64'), undefined);
   for (const wrong of ['10.0.0.0/8', 'fd00::/112', 'fe80::/64', 'fd00::', 7])
     t.regex(ipv6RangeFault('pods', wrong) ?? '', /IPv6 range/);

@@ -12,7 +12,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { ValidationCauses } from '#src/api/validation/causes.ts';
 import { validatorsOfKind } from '#src/api/validation/rules.ts';
 import { withRestoreValidation } from '#src/backups/restore-executor.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { share, wrongValues } from '#test/kubernetes/requests/fields.ts';
 import { definition, KINDS, version } from '#test/kubernetes/requests/objects.ts';
 import { apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
@@ -74,7 +74,8 @@ test.serial(
         await f.run(restoreChangeAndDelete(f, kind, old));
         if (kind.kind === 'Namespace') f = await fresh();
       } catch (why) {
-        if (!OF_THE_CLUSTER.test(messageOf(why))) lockedOut.push(`${kind.kind} ${step.name}: ${messageOf(why)}`);
+        if (!OF_THE_CLUSTER.test(errorMessageOf(why)))
+          lockedOut.push(`${kind.kind} ${step.name}: ${errorMessageOf(why)}`);
         f = await fresh();
       }
     }

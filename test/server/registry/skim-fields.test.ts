@@ -17,12 +17,12 @@ import { decodeValue, splitAroundRevision } from '#src/server/registry/bytes.ts'
 import { isStoredForm, rawOf } from '#src/server/registry/raw.ts';
 import { selectionOf } from '#src/server/registry/read.ts';
 import { fieldSkimmer } from '#src/server/registry/skim-fields.ts';
-import type { Value } from '#src/base/store/command.ts';
+import type { StoredValue } from '#src/base/store/command.ts';
 import { arbitraryObject } from '../../api/arbitrary-object.ts';
 
 type Json = Record<string, unknown>;
 
-function stored(object: KubeObject): Value {
+function stored(object: KubeObject): StoredValue {
   const { head, tail } = splitAroundRevision(object);
   const bytes = new Uint8Array([...head, 0x37, ...tail]);
   return { bytes, revisionAt: head.length, revisionLength: 1, modRevision: 7, createRevision: 7 };
@@ -163,6 +163,6 @@ test("fieldSkimmer does not match a field's text inside a string or at a deeper 
 
 test('fieldSkimmer gives up on bytes that are not in the stored layout, so that they are decoded instead', (t) => {
   const bytes = new TextEncoder().encode('{"spec": {"nodeName": "n1"} , "status":{"nodeName":"n1"}}');
-  const value: Value = { bytes, revisionAt: 0, revisionLength: 1, modRevision: 7, createRevision: 7 };
+  const value: StoredValue = { bytes, revisionAt: 0, revisionLength: 1, modRevision: 7, createRevision: 7 };
   t.is(fieldSkimmer(parseFieldSelector(PODS, 'spec.nodeName=n1'))(value), undefined);
 });

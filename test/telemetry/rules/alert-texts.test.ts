@@ -1,6 +1,6 @@
 import test from 'ava';
 import { compileTemplate } from '#src/telemetry/rules/alert-texts.ts';
-import type { Found } from '#src/base/go-template/go.ts';
+import type { TemplateQuerySample } from '#src/base/go-template/go.ts';
 import { TemplateProblem } from '#src/base/go-template/values.ts';
 import { TEXTS } from './template-texts.ts';
 
@@ -32,7 +32,7 @@ for (const [text, want] of [
     t.is(show(text), want);
   });
 
-const FREE: Found[] = [
+const FREE: TemplateQuerySample[] = [
   { labels: { __name__: 'free', disk: 'b' }, value: 2048 },
   { labels: { __name__: 'free', disk: 'a' }, value: 1.5 },
 ];

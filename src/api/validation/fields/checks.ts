@@ -1,5 +1,5 @@
 /** The words in which the tables of this folder are written. Most are the basic checks of ../causes.ts, with their limits filled in. */
-import { ipv6Number } from '#src/base/ip-numbers.ts';
+import { ipv6ToBigInt } from '#src/base/ip-numbers.ts';
 import type { FieldSchema } from '../../facts/facts.ts';
 import {
   dns1123LabelErrors,
@@ -54,7 +54,7 @@ export const checkLabelValue = stringCheck(labelValueErrors);
  * their family (KEP-4858).
  */
 export const checkIpAddress = stringCheck((value) =>
-  isIpv6(value) && ipv6Number(value) >> 32n === 0xffffn
+  isIpv6(value) && ipv6ToBigInt(value) >> 32n === 0xffffn
     ? ['must not be an IPv4-mapped IPv6 address']
     : ipAddressErrors(value),
 );

@@ -1,5 +1,5 @@
 /** Validation rules for the fields of Services, endpoints, Ingresses and the address ranges of nodes. */
-import { formatIpv6, ipv6Number } from '#src/base/ip-numbers.ts';
+import { formatIpv6, ipv6ToBigInt } from '#src/base/ip-numbers.ts';
 import { isCidr, parseCidr } from '../../cidr.ts';
 import { isIpv6 } from '../../names.ts';
 import type { EndpointSlice, ServiceSpec } from '../../objects/service.ts';
@@ -107,7 +107,7 @@ function canonicalAddresses(
   if (addressType !== 'IPv6') return;
   for (const [index, { addresses = [] }] of endpoints.entries())
     for (const [at, address] of addresses.entries()) {
-      const canonical = isIpv6(address) ? formatIpv6(ipv6Number(address)) : address;
+      const canonical = isIpv6(address) ? formatIpv6(ipv6ToBigInt(address)) : address;
       if (canonical !== address)
         causes.invalid(`endpoints[${index}].addresses[${at}]`, address, `must be in canonical form ("${canonical}")`);
     }

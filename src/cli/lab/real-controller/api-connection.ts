@@ -7,7 +7,7 @@ import { Agent, request } from 'node:https';
 import { json } from 'node:stream/consumers';
 import { createSecureContext } from 'node:tls';
 import type { KubeObject } from '#src/api/object.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Api } from '#src/lab/controllers/stage.ts';
 
 export interface Asked {
@@ -58,7 +58,7 @@ export class ApiConnection implements Api {
       this.begin(asked)
         .on('response', resolve)
         .on('error', (error) => {
-          const message = `the experiment's cluster does not answer ${asked.method} ${asked.path}: ${messageOf(error)}`;
+          const message = `the experiment's cluster does not answer ${asked.method} ${asked.path}: ${errorMessageOf(error)}`;
           reject(new Fault('LAB_CLUSTER', message, 'later', error));
         });
     });

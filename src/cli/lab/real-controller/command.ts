@@ -1,7 +1,7 @@
 /** Runs a controller instance as a command on this machine. The command finds its API proxy through $KUBECONFIG. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { appendFileSync, closeSync, openSync, readFileSync } from 'node:fs';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
 import type { ControllerSpec } from '#src/lab/controllers/experiment.ts';
 import type { Program } from './program.ts';
@@ -81,7 +81,7 @@ export class Command implements Program {
     appendFileSync(log, `--- process ${pid} starts\n`);
     this.#ended = new Promise<string>((resolve) => {
       child.once('exit', (code, signal) => resolve(signal === null ? `exited with code ${code}` : `got ${signal}`));
-      child.once('error', (error) => resolve(`cannot be started: ${messageOf(error)}`));
+      child.once('error', (error) => resolve(`cannot be started: ${errorMessageOf(error)}`));
     }).then((how) => {
       killGroup(child);
       this.#child = undefined;

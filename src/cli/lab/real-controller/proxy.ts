@@ -12,7 +12,7 @@ import { buffer } from 'node:stream/consumers';
 import { pipeline } from 'node:stream/promises';
 import type { KubeObject } from '#src/api/object.ts';
 import { decodeProtobuf, isProtobufEnvelope } from '#src/api/protobuf.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Gate } from '#src/lab/controllers/stage.ts';
 import { BODY_BYTES_MAX, parseYaml } from '#src/server/apiserver/body.ts';
 import { type RequestInfo, requestInfoOf } from '#src/server/apiserver/request-info.ts';
@@ -71,7 +71,7 @@ export class ApiProxy {
     this.#server.on('request', (request: IncomingMessage, response: ServerResponse) => {
       this.#serve(request, response).catch((error: unknown) => {
         if (response.headersSent) response.destroy();
-        else refuse(response, statusOf(502, 'InternalError', messageOf(error)));
+        else refuse(response, statusOf(502, 'InternalError', errorMessageOf(error)));
       });
     });
     this.#server.on('upgrade', (request: IncomingMessage, socket: Duplex, head: Buffer) => {

@@ -10,7 +10,7 @@
  */
 import { pause } from '#src/base/loop.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { ReplicaStatus } from './status.ts';
 import type { Shared } from '../parts.ts';
 import type { Consensus } from '../consensus/consensus.ts';
@@ -63,7 +63,7 @@ export class Handover {
     } catch (error) {
       // The other members elect a leader after their timeout, if they can. Each step of a clean shutdown retries the
       // transfer.
-      const why = messageOf(error);
+      const why = errorMessageOf(error);
       if (why !== this.#keptFor) log.info('leadership was not handed over', { why });
       this.#keptFor = why;
       return;

@@ -10,9 +10,9 @@
  */
 import { pause } from '#src/base/loop.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
-import { SEALED_KEY } from '#src/base/store/command.ts';
+import { ENCRYPTION_MARKER_KEY } from '#src/base/store/command.ts';
 import type { Consensus, EntryPlace } from '../consensus/consensus.ts';
 import type { Shared } from '../parts.ts';
 import type { State } from '../state/state.ts';
@@ -117,7 +117,7 @@ export class Versions {
     if (to < 2 && leases.size > 0) {
       throw refused(`${leases.size} leases exist, which command version ${to} does not know; revoke them first`);
     }
-    if (to < 3 && this.#parts.store.get(SEALED_KEY) !== undefined) {
+    if (to < 3 && this.#parts.store.get(ENCRYPTION_MARKER_KEY) !== undefined) {
       throw refused(
         `Secrets are stored encrypted, which command version ${to} does not know; 'kontiki secrets off' first decrypts them`,
       );
@@ -170,7 +170,7 @@ export class Versions {
         try {
           return { ...(await this.#ask(id)), id };
         } catch (error) {
-          this.#parts.log.debug('no answer about the release', { id, why: messageOf(error) });
+          this.#parts.log.debug('no answer about the release', { id, why: errorMessageOf(error) });
           return { id, commands: { min: 1, max: 1 } };
         }
       }),

@@ -8,12 +8,12 @@
  * break linearizability. Answering a hundred readers in bursts, so that some clients proceed while the others still
  * wait, makes none of them faster.
  */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Shared } from '../parts.ts';
 import type { Consensus } from '../consensus/consensus.ts';
 import type { State } from '../state/state.ts';
 import * as limits from '../settings.ts';
-import type { Freshness, Reader, StoreView } from '#src/base/store/view.ts';
+import type { ReadFreshness, StoreReader, StoreView } from '#src/base/store/view.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
 
 /** A pending read. */
@@ -30,7 +30,7 @@ interface Parts extends Shared {
   readonly state: State;
 }
 
-export class Reads implements Reader {
+export class Reads implements StoreReader {
   readonly #parts: Parts;
   readonly #confirmation: Confirmation;
   /** The reads that have not been assigned to a round yet. */
@@ -63,7 +63,7 @@ export class Reads implements Reader {
     return this.#confirmation.ageMs();
   }
 
-  confirm(freshness: Freshness, options: { deadlineMs: number }): Promise<StoreView> {
+  confirm(freshness: ReadFreshness, options: { deadlineMs: number }): Promise<StoreView> {
     const refusal = this.#refuse();
     if (refusal !== undefined) return Promise.reject(refusal);
     const { clock, state, store: view } = this.#parts;
@@ -181,7 +181,7 @@ export class Reads implements Reader {
       index = await this.#parts.consensus.readIndex();
     } catch (error) {
       // After any failure the readers retry until their deadline, and then get the last error.
-      this.#lastTrouble = messageOf(error);
+      this.#lastTrouble = errorMessageOf(error);
     }
     this.#rounds--;
     const inRound = new Set(readers);

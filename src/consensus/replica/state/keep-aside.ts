@@ -1,5 +1,5 @@
 /** Copies the log and the snapshot of a diverged replica, for later diagnosis. */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import { isOfLog } from '../../wal/names.ts';
@@ -35,7 +35,7 @@ export async function keepAside(wanted: Wanted): Promise<void> {
     log.info('log and snapshot were kept aside', { directory: aside, index });
   } catch (error) {
     // Only warn: the copy is just for diagnosis, and the cluster needs this replica to continue.
-    log.warn('log and snapshot could not be kept aside', { directory: aside, why: messageOf(error) });
+    log.warn('log and snapshot could not be kept aside', { directory: aside, why: errorMessageOf(error) });
     await removeAll(wanted, aside);
   }
 }
@@ -45,7 +45,7 @@ async function removeAll({ disk, log }: Wanted, directory: string): Promise<void
   try {
     for (const name of await disk.list(directory)) await disk.remove(`${directory}/${name}`);
   } catch (error) {
-    log.warn('a part of the copy is left', { directory, why: messageOf(error) });
+    log.warn('a part of the copy is left', { directory, why: errorMessageOf(error) });
   }
 }
 

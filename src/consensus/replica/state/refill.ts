@@ -10,7 +10,7 @@
  * and a restart from it would silently bring the divergence back. So a marker file stays next to the log until there is
  * a new snapshot, and a start that finds the marker repeats these steps.
  */
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
@@ -112,7 +112,7 @@ export class Refill {
           break;
         }
       } catch (error) {
-        this.#parts.log.warn('the diverged state is not replaced yet', { why: messageOf(error) });
+        this.#parts.log.warn('the diverged state is not replaced yet', { why: errorMessageOf(error) });
       }
       await pause(this.#parts.clock, REFILL_RETRY_MS);
     }
@@ -137,7 +137,7 @@ export class Refill {
       // not commands.
       index = Math.max(stood, reader.finish().appliedIndex);
     } catch (error) {
-      stream.cancel(messageOf(error));
+      stream.cancel(errorMessageOf(error));
       throw error;
     }
     const deadlineAt = this.#parts.clock.monotonicMs() + REFILL_TIMEOUT_MS;
@@ -179,7 +179,7 @@ export class Refill {
     try {
       await sendSnapshot(stream, capture.chunks());
     } catch (error) {
-      stream.cancel(messageOf(error));
+      stream.cancel(errorMessageOf(error));
       if (isFault(error, 'STATE_ROTTEN')) this.#parts.state.rotten(error);
       throw error;
     } finally {
@@ -195,7 +195,7 @@ export class Refill {
       .catch((error: unknown) => {
         // This is only a warning. Without the marker, a restart trusts the state until the next comparison; with a
         // stale marker, it needlessly replaces a correct state.
-        this.#parts.log.warn('the note of the diverged state could not be changed', { why: messageOf(error) });
+        this.#parts.log.warn('the note of the diverged state could not be changed', { why: errorMessageOf(error) });
       });
     return this.#noted;
   }

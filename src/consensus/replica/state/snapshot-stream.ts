@@ -9,7 +9,7 @@ import { crc32c } from '#src/base/crc32c.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import {
   SNAPSHOT_ANSWER_MS,
   SNAPSHOT_BYTES_MAX,
@@ -248,7 +248,7 @@ export class SnapshotGiver {
         const { from } = await sendSnapshotFile(stream, newest, pace);
         log.info('snapshot sent', { to, index: meta.index, bytes, from });
       } catch (error) {
-        stream.cancel(messageOf(error));
+        stream.cancel(errorMessageOf(error));
         throw error;
       }
       return true;
@@ -256,7 +256,7 @@ export class SnapshotGiver {
       // The snapshot on this disk is damaged, so the next one is taken from the state in memory.
       if (isFault(error, 'WAL_CORRUPT')) state.snapshots.distrustSaved();
       // The core will retry; the member may just be unreachable.
-      log.warn('snapshot not sent', { to, why: messageOf(error) });
+      log.warn('snapshot not sent', { to, why: errorMessageOf(error) });
       return false;
     }
   }
@@ -377,8 +377,8 @@ export class SnapshotReceiver {
       }
       await acknowledgeSnapshot(stream);
     } catch (error) {
-      stream.cancel(messageOf(error));
-      log.warn('snapshot not installed', { from, index: meta.index, why: messageOf(error) }, NOT_INSTALLED);
+      stream.cancel(errorMessageOf(error));
+      log.warn('snapshot not installed', { from, index: meta.index, why: errorMessageOf(error) }, NOT_INSTALLED);
       // A member that is being sent snapshots receives no entries, so no other write would notice that the log has
       // failed.
       if (isFault(error, 'WAL_FAILED')) this.#parts.fail(error);

@@ -2,7 +2,7 @@
  * Saves the state in snapshots, so that the log can be compacted. A snapshot is taken when the log exceeds its limits,
  * when the disk has little space for more log, or when the replica is idle.
  */
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import { membersOf } from '#src/consensus/raft/configuration.ts';
 import type { Entry, NodeId, SnapshotMeta } from '#src/consensus/raft/types.ts';
@@ -195,7 +195,7 @@ export class Snapshots {
     } catch (error) {
       // A full disk is not fatal: the log continues in its reserved space, and the snapshot is retried.
       this.#foundNoRoom = isFault(error, 'DISK_FULL');
-      if (this.#foundNoRoom) log.error('snapshot not saved', { why: messageOf(error) });
+      if (this.#foundNoRoom) log.error('snapshot not saved', { why: errorMessageOf(error) });
       else if (isFault(error, 'STATE_ROTTEN')) state.rotten(error);
       else if (!this.#isStopped) this.#parts.fail(error);
     } finally {

@@ -15,7 +15,13 @@ import type { NodeId } from '#src/consensus/raft/types.ts';
 import { assert, Fault, isFault } from '#src/base/fault.ts';
 import { Arena } from '#src/consensus/store/bytes.ts';
 import { encodeTransactions, versionNeeded } from '#src/consensus/store/codec.ts';
-import type { CommandVersion, Outcome, Transaction, TransactionResult, Proposer } from '#src/base/store/command.ts';
+import type {
+  CommandVersion,
+  BatchItemOutcome,
+  Transaction,
+  TransactionResult,
+  Proposer,
+} from '#src/base/store/command.ts';
 import type { AppliedItem } from '#src/consensus/store/store.ts';
 import type { Shared } from '../parts.ts';
 import type { Consensus } from '../consensus/consensus.ts';
@@ -282,7 +288,7 @@ export class Writes implements Proposer {
 
   // ── the way back ────────────────────────────────────────────────────────────────────────────
 
-  #settle(item: Item, outcome: Outcome): void {
+  #settle(item: Item, outcome: BatchItemOutcome): void {
     this.#items.remove(item);
     if (item.sequence === 0) {
       if (this.#session?.id === item.session) this.#session.isOpen = true;

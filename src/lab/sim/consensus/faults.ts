@@ -13,7 +13,7 @@ import { MachineFaults, takesNothing } from './machine-faults.ts';
 import { NetworkFaults } from './network-faults.ts';
 import { calmQuality } from './network.ts';
 import { Rot } from './rot.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { Faults, type FaultRecord } from '../engine.ts';
 import { sectorBytes } from '../inode.ts';
 
@@ -212,7 +212,7 @@ class Stops {
     };
     clock.run(() => {
       replica.stop({ transfer: true }).then(end, (error: unknown) => {
-        group.report({ kind: 'liveness', message: `${id} was told to end, and failed: ${messageOf(error)}` });
+        group.report({ kind: 'liveness', message: `${id} was told to end, and failed: ${errorMessageOf(error)}` });
         end();
       });
     });

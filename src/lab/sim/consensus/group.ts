@@ -17,7 +17,7 @@ import {
 } from '#src/consensus/replica/replica.ts';
 import type { Raft, RaftRules } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { isFault, messageOf, type Fault } from '#src/base/fault.ts';
+import { isFault, errorMessageOf, type Fault } from '#src/base/fault.ts';
 import { createWorld, type World } from '../clock.ts';
 import type { CoreMaker } from '../cores/core.ts';
 import { createCoreHost } from '../cores/host.ts';
@@ -303,7 +303,7 @@ export class SimGroup extends HostedStage implements GroupState {
   /** Handles a process that exits by itself, and restarts it as a supervisor would. */
   #ended(node: GroupNode, process: GroupProcess, error: unknown): void {
     if (process.dead) return;
-    const why = messageOf(error);
+    const why = errorMessageOf(error);
     node.fatals.push(why);
     const cause = (error as Fault).cause ?? error;
     if (isFault(error, 'LAB_CORE')) this.report({ kind: 'rule', message: why });
@@ -482,6 +482,6 @@ function tryPowerCut(group: GroupState, node: RunningNode, cut: number, options:
       if (raft.impaired && !rots) report(`${id} finds damage on a disk that does not rot`);
       checks.recovered(node, raft);
       if (store.appliedIndex > 0) checks.checkState(id, store);
-    } else if (!rots) report(`the log of ${id} cannot be read: ${messageOf(what.error)}`);
+    } else if (!rots) report(`the log of ${id} cannot be read: ${errorMessageOf(what.error)}`);
   }
 }

@@ -8,7 +8,7 @@
  */
 import type { ByteStream, Peers, PeerState } from '#src/base/ports/peers.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { PING_INTERVAL_MS } from '#src/consensus/wire/heartbeat.ts';
 import type { NodeClock, World } from '../clock.ts';
 import type { Prng } from '../random.ts';
@@ -434,7 +434,7 @@ class PlainPeers implements Peers {
           (error: unknown) => {
             const fault = isFault(error)
               ? error
-              : new Fault('WIRE_HANDLER', `${method} failed: ${messageOf(error)}`, 'never');
+              : new Fault('WIRE_HANDLER', `${method} failed: ${errorMessageOf(error)}`, 'never');
             answered(() => reject(fault));
           },
         );

@@ -5,7 +5,7 @@
 import type { StoreEvent, Transaction } from '#src/base/store/command.ts';
 import type { StoreWatch } from '#src/base/store/view.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import { readText, type Client } from './clients.ts';
 import type { GroupProcess } from './group-state.ts';
@@ -142,7 +142,7 @@ export class WatchClient {
     const attempt = (this.#attempt += 1);
     this.#client.leave();
     if (isFault(error, 'STORE_COMPACTED')) this.#relist();
-    else if (!isFault(error)) group.report({ kind: 'watch', message: `${this.name}: ${messageOf(error)}` });
+    else if (!isFault(error)) group.report({ kind: 'watch', message: `${this.name}: ${errorMessageOf(error)}` });
     group.world.after(resumeMs, () => attempt === this.#attempt && this.#resume());
   }
 

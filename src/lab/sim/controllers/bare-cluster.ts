@@ -6,7 +6,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Http, HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
-import type { Value } from '#src/base/store/command.ts';
+import type { StoredValue } from '#src/base/store/command.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Api, Change } from '#src/lab/controllers/stage.ts';
 import { CommittedLog, type Entry } from '#src/lab/sim/search/federation/log.ts';
@@ -96,7 +96,7 @@ export class BareCluster implements Api {
   /** Reports all object changes from a single store watch, in log order. Event objects are omitted. */
   follow(listener: (change: Change) => void): void {
     const { store } = this.log;
-    const report = (type: Change['type'], key: string, value: Value): void => {
+    const report = (type: Change['type'], key: string, value: StoredValue): void => {
       if (!key.startsWith('/registry/core/events/')) listener({ type, object: decodeValue(value, true) as KubeObject });
     };
     for (const { key, value } of store.range({ ...OBJECTS, ...WHOLE_RANGE }).items) report('ADDED', key, value);

@@ -5,7 +5,7 @@
  * Read next: src/lab/controllers/stage.ts (the interface), gated-client.ts, programs.ts, bare-cluster.ts.
  */
 import { IMPOSSIBLE_TRANSITION } from '#actors/controllers/actor-host.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import { type Client, type ObjectWatch, writingVerbs } from '#src/client/client.ts';
 import type { Gate, Instance, Stage, Target } from '#src/lab/controllers/stage.ts';
@@ -116,7 +116,7 @@ class SimulatedStage implements Stage {
         this.#world.runNext();
         await settle();
       } catch (error) {
-        this.#thrown.reject(new Fault('LAB_THREW', `unhandled: ${messageOf(error)}`, 'never', error));
+        this.#thrown.reject(new Fault('LAB_THREW', `unhandled: ${errorMessageOf(error)}`, 'never', error));
       }
     }
     return await played;

@@ -4,8 +4,8 @@
  * what a command means nor how a message is transported.
  * Read next: host.ts (runs a core), kontiki.ts (Kontiki's own Raft behind this interface).
  */
-import { Fault, messageOf } from '#src/base/fault.ts';
-import { shown } from '#src/base/shape.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
+import { formatUserValue } from '#src/base/shape.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 
 /**
@@ -132,13 +132,15 @@ export class CheckedCore {
 
   get leader(): NodeId | undefined {
     const leader = this.#call('leader', () => this.#core.leader) ?? undefined;
-    if (leader !== undefined && !this.#members.has(leader)) this.#refuse(`names ${shown(leader)} as leader: no member`);
+    if (leader !== undefined && !this.#members.has(leader))
+      this.#refuse(`names ${formatUserValue(leader)} as leader: no member`);
     return leader;
   }
 
   get wakeMs(): number {
     const wakeMs = this.#call('wakeMs', () => this.#core.wakeMs);
-    if (typeof wakeMs !== 'number' || Number.isNaN(wakeMs)) this.#refuse(`has ${shown(wakeMs)} as wakeMs: no time`);
+    if (typeof wakeMs !== 'number' || Number.isNaN(wakeMs))
+      this.#refuse(`has ${formatUserValue(wakeMs)} as wakeMs: no time`);
     return wakeMs;
   }
 
@@ -150,17 +152,18 @@ export class CheckedCore {
     const isLetter = (one: Letter): boolean => this.#members.has(one?.to) && one.to !== this.#self;
     for (const [name, letters] of Object.entries({ send, sendNow }))
       if (!Array.isArray(letters) || !letters.every(isLetter))
-        return `'${name}' must be a list of { to, message } to other members, and is ${shown(letters)}`;
+        return `'${name}' must be a list of { to, message } to other members, and is ${formatUserValue(letters)}`;
     if (!Array.isArray(decided) || !decided.every((one) => one instanceof Uint8Array))
-      return `'decided' must be a list of commands as they were proposed, and is ${shown(decided)}`;
+      return `'decided' must be a list of commands as they were proposed, and is ${formatUserValue(decided)}`;
     if (!Array.isArray(readable) || !readable.every(Number.isInteger))
-      return `'readable' must be a list of ids, and is ${shown(readable)}`;
+      return `'readable' must be a list of ids, and is ${formatUserValue(readable)}`;
     return undefined;
   }
 
   #flag(name: string, act: () => boolean): boolean {
     const given: unknown = this.#call(name, act);
-    if (typeof given !== 'boolean') this.#refuse(`gave ${shown(given)} for '${name}'; it must give true or false`);
+    if (typeof given !== 'boolean')
+      this.#refuse(`gave ${formatUserValue(given)} for '${name}'; it must give true or false`);
     return given as boolean;
   }
 
@@ -168,7 +171,7 @@ export class CheckedCore {
     try {
       return this.#within(act);
     } catch (error) {
-      return this.#refuse(`failed in '${name}': ${messageOf(error)}`, error);
+      return this.#refuse(`failed in '${name}': ${errorMessageOf(error)}`, error);
     }
   }
 

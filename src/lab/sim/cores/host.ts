@@ -7,7 +7,7 @@ import { Fault, isFault } from '#src/base/fault.ts';
 import type { DiskFile } from '#src/base/ports/disk.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Transaction, TransactionResult } from '#src/base/store/command.ts';
-import type { Freshness, StoreView } from '#src/base/store/view.ts';
+import type { ReadFreshness, StoreView } from '#src/base/store/view.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
@@ -81,7 +81,7 @@ class CoreHost {
       this.#propose(transactions, deadlineMs),
   };
   readonly reads = {
-    confirm: (freshness: Freshness, { deadlineMs }: { deadlineMs: number }) => this.#confirm(freshness, deadlineMs),
+    confirm: (freshness: ReadFreshness, { deadlineMs }: { deadlineMs: number }) => this.#confirm(freshness, deadlineMs),
     local: () => this.store,
   };
   readonly members = {
@@ -258,7 +258,7 @@ class CoreHost {
     });
   }
 
-  #confirm({ type }: Freshness, deadlineMs: number): Promise<StoreView> {
+  #confirm({ type }: ReadFreshness, deadlineMs: number): Promise<StoreView> {
     if (type === 'any') return Promise.resolve(this.store);
     return new Promise((done, failed) => {
       const untilMs = this.#options.clock.monotonicMs() + deadlineMs;

@@ -4,7 +4,7 @@
  * Read next: cluster.ts (the nodes), run.ts (the same for consensus alone).
  */
 import { machinesFromModule } from '#actors/lifecycles.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { faultsOf, type PlannedFault } from '#src/lab/chance.ts';
 import type { Ending, Outcome, Run } from '#src/lab/experiment.ts';
@@ -87,9 +87,11 @@ export async function playWithNodes(
     refusedCreates = 0;
     rollouts
       ?.play(world.pods.rollouts ?? 0)
-      .catch((error: unknown) => cluster.report({ kind: 'mistake', message: messageOf(error) }));
+      .catch((error: unknown) => cluster.report({ kind: 'mistake', message: errorMessageOf(error) }));
     if (isAsked)
-      load.play(world, seed).catch((error: unknown) => cluster.report({ kind: 'mistake', message: messageOf(error) }));
+      load
+        .play(world, seed)
+        .catch((error: unknown) => cluster.report({ kind: 'mistake', message: errorMessageOf(error) }));
     faults.start(planned);
     await cluster.until(() => cluster.violations.length + moduleFaults.size > 0, world.durationMs);
     pods.end();

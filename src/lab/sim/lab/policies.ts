@@ -2,9 +2,9 @@
  * Runs the scheduling policies of loaded modules without files or threads, so that a seed always gives the same
  * decisions.
  */
-import type { Policies } from '#src/base/ports/policies.ts';
+import type { PolicyRunner } from '#src/base/ports/policies.ts';
 
-interface SimPolicies extends Policies {
+interface SimPolicies extends PolicyRunner {
   /** Adds or replaces a policy. With `hangs` it never answers. */
   put(file: string, policy: unknown, options?: { hangs?: boolean }): void;
 }

@@ -1,5 +1,5 @@
 /** Records the steps that `lab trace` shows: every message with its arrival or loss, and each change of a member's state. */
-import { shown } from '#src/base/shape.ts';
+import { formatUserValue } from '#src/base/shape.ts';
 import type { Message } from '#src/consensus/raft/types.ts';
 import type { MemberState, RunTrace, Step } from '#src/lab/trace.ts';
 import type { SimGroup } from '../consensus/group.ts';
@@ -109,7 +109,7 @@ function tellAny(message: unknown): string {
       ? `${name} [${value.length}]`
       : typeof value === 'object'
         ? name
-        : `${name} ${shown(value)}`;
+        : `${name} ${formatUserValue(value)}`;
   });
   return told.join(' ').slice(0, TEXT_MAX);
 }

@@ -3,7 +3,7 @@
  * appear to pass.
  */
 import { isRecord } from '#src/base/is-record.ts';
-import { isCount, isFlag, requireFields, wrongField, type Check } from '#src/base/shape.ts';
+import { isNonNegativeInteger, isFlag, requireFields, invalidFieldError, type ValueCheck } from '#src/base/shape.ts';
 
 /**
  * Validates a value at a path such as `steps[2].on`. @throws Error that names the path, the value and what was
@@ -26,9 +26,9 @@ export function checkCase(rules: CaseRules, { setup, steps }: { setup?: unknown;
 }
 
 export const rule =
-  (check: Check, want: string): Rule =>
+  (check: ValueCheck, want: string): Rule =>
   (value, place) => {
-    if (!check(value)) throw wrongField(place, value, want);
+    if (!check(value)) throw invalidFieldError(place, value, want);
   };
 
 export const flag = rule(isFlag, 'true or false');
@@ -36,11 +36,11 @@ export const text = rule((value) => typeof value === 'string', 'a text');
 export const number = rule(Number.isFinite, 'a number');
 export const amount = rule((value) => Number.isFinite(value) && (value as number) >= 0, 'a number, 0 or more');
 export const positive = rule((value) => Number.isFinite(value) && (value as number) > 0, 'a number above 0');
-export const count = rule(isCount, 'a whole number, 0 or more');
+export const count = rule(isNonNegativeInteger, 'a whole number, 0 or more');
 
 export const between = (min: number, max: number): Rule =>
   rule(
-    (value) => isCount(value) && (value as number) >= min && (value as number) <= max,
+    (value) => isNonNegativeInteger(value) && (value as number) >= min && (value as number) <= max,
     `a whole number from ${min} to ${max}`,
   );
 
@@ -56,7 +56,7 @@ export const listOf =
   (item: Rule, lengthMin = 0): Rule =>
   (value, place) => {
     if (!Array.isArray(value) || value.length < lengthMin)
-      throw wrongField(place, value, lengthMin > 0 ? `a list of at least ${lengthMin}` : 'a list');
+      throw invalidFieldError(place, value, lengthMin > 0 ? `a list of at least ${lengthMin}` : 'a list');
     for (const [at, one] of value.entries()) item(one, `${place}[${at}]`);
   };
 

@@ -4,7 +4,7 @@
  * its own mix of steps (swarm testing).
  * Read next: store/world.ts, log/world.ts, wire/world.ts.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { drawKind } from '../engine.ts';
 import { createPrng, type Prng } from '../random.ts';
 import { amount, count, each, fields, mapOf, tagged, type CaseRules, type Rules } from './case-fields.ts';
@@ -121,7 +121,7 @@ class ModelledRun<Kind extends string> implements Run<ModelledStep<Kind>> {
       this.broken =
         error instanceof BrokenGuarantee
           ? { rule: error.rule, message: error.message }
-          : { rule: 'No crash', message: (error instanceof Error && error.stack) || messageOf(error) };
+          : { rule: 'No crash', message: (error instanceof Error && error.stack) || errorMessageOf(error) };
     }
     return true;
   }

@@ -1,5 +1,5 @@
 /** Reads and writes individual records of the state that the clusters of a federation share. */
-import type { Condition, Operation } from '#src/base/store/command.ts';
+import type { StoreOperation, TransactionCondition } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 
 export function sharedRecord<T extends object>(view: StoreView, key: string): T | undefined {
@@ -14,11 +14,15 @@ export function sharedRecord<T extends object>(view: StoreView, key: string): T 
  * Builds the operation that writes a record, or deletes it if `record` is undefined. The store inserts the revision
  * between head and tail.
  */
-export function writeOf(key: string, record: object | undefined): Operation {
+export function writeOf(key: string, record: object | undefined): StoreOperation {
   if (record === undefined) return { type: 'delete', key };
   const head = `${JSON.stringify(record).slice(0, -1)},"revision":`;
   return { type: 'put', key, head: new TextEncoder().encode(head), tail: new TextEncoder().encode('}') };
 }
 
 /** Builds the condition that the key has not been written since `revision`. */
-export const ifStill = (key: string, revision: number): Condition => ({ type: 'modRevision', key, revision });
+export const ifStill = (key: string, revision: number): TransactionCondition => ({
+  type: 'modRevision',
+  key,
+  revision,
+});

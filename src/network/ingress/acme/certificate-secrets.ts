@@ -4,7 +4,7 @@
  */
 import { formatTime } from '#src/api/object.ts';
 import type { Secret } from '#src/api/objects/namespace.ts';
-import type { CertificateFacts } from '#src/base/ports/crypto.ts';
+import type { CertificateInfo } from '#src/base/ports/crypto.ts';
 import { decode, encode } from './orders.ts';
 import type { Settings } from './settings.ts';
 import type { Wanted } from './wanted.ts';
@@ -40,7 +40,7 @@ export function needOf(
 export const lastsMs = ({ metadata }: Secret, nowMs: number): number =>
   Math.max(Date.parse(metadata.annotations?.[RENEW] ?? '') - nowMs, 0);
 
-export function isForeign(secret: Secret, describe: (pem: string) => CertificateFacts): boolean {
+export function isForeign(secret: Secret, describe: (pem: string) => CertificateInfo): boolean {
   const mark = secret.metadata.annotations?.[FINGERPRINT];
   const pem = decode(secret.data?.['tls.crt']);
   if (mark === undefined) return true;
@@ -56,7 +56,7 @@ export function isForeign(secret: Secret, describe: (pem: string) => Certificate
 export function keptSecret(
   { namespace, secretName, names }: Wanted,
   { directory }: Settings,
-  made: { certificatePem: string; keyPem: string; facts: CertificateFacts; before: Secret | undefined },
+  made: { certificatePem: string; keyPem: string; facts: CertificateInfo; before: Secret | undefined },
 ): Secret {
   const { certificatePem, keyPem, facts, before } = made;
   const lifeMs = facts.notAfterMs - facts.notBeforeMs;

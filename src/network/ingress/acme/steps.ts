@@ -3,8 +3,8 @@
  * All progress is stored in the order itself, so that another node can take the next step.
  */
 import type { Node } from '#src/api/objects/node.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
-import { type AcmeAccount, type AcmeProgress, askedToWaitMs } from '#src/base/ports/acme.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
+import { type AcmeAccount, type AcmeProgress, acmeRetryAfterMs } from '#src/base/ports/acme.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
@@ -43,7 +43,7 @@ export async function begin(
     const state: OrderState = { is: 'spreading', url, sinceMs: clock.wallMs(), challenges };
     return { is: 'open', order: { ...draft, state }, againMs: LOOK_MS };
   } catch (error) {
-    return failed(draft, clock, messageOf(error), askedToWaitMs(error));
+    return failed(draft, clock, errorMessageOf(error), acmeRetryAfterMs(error));
   }
 }
 
@@ -77,8 +77,8 @@ export async function step(order: Order, keyPem: string, ground: Ground): Promis
     return failed(order, clock, `the authority has not decided within ${CHECK_MS_MAX / 60_000} minutes`);
   } catch (error) {
     const mayAnswerLater = isFault(error) && error.retry === 'later' && ageMs < CHECK_MS_MAX;
-    const waitMs = askedToWaitMs(error);
-    return mayAnswerLater ? afterWait(later, waitMs) : failed(order, clock, messageOf(error), waitMs);
+    const waitMs = acmeRetryAfterMs(error);
+    return mayAnswerLater ? afterWait(later, waitMs) : failed(order, clock, errorMessageOf(error), waitMs);
   }
 }
 

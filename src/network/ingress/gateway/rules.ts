@@ -1,5 +1,5 @@
 /** Turns Gateway routes, and the listeners that accept them, into routes of the table, sorted by precedence. Pure. */
-import { tryRegexp } from '#src/base/re2.ts';
+import { tryCompileRegexp } from '#src/base/re2.ts';
 import { sorted } from '../parts.ts';
 import type { Backend, Handling, Route } from '../route.ts';
 import type { Attachment } from './attach.ts';
@@ -97,7 +97,7 @@ function patternProblem(matches: readonly Match[]): string | undefined {
   const patterns = matches.flatMap(({ path, conditions }) =>
     [path, ...conditions].flatMap(({ type, value }) => (type === 'regex' ? [value] : [])),
   );
-  const bad = patterns.find((pattern) => tryRegexp(pattern) === undefined);
+  const bad = patterns.find((pattern) => tryCompileRegexp(pattern) === undefined);
   return bad && `${bad.slice('(?-i:'.length, -')$'.length)} is no regular expression`;
 }
 
@@ -108,7 +108,7 @@ function draftsOf(
 ): Draft[] {
   const { namespace = '', name = '' } = route.metadata;
   return matches
-    .filter(({ path }) => path.type !== 'regex' || tryRegexp(path.value) !== undefined)
+    .filter(({ path }) => path.type !== 'regex' || tryCompileRegexp(path.value) !== undefined)
     .flatMap((match) => {
       const handling = isBroken ? {} : handlingFor(match);
       return hosts.map((host): Draft => ({

@@ -4,7 +4,7 @@
  */
 import { createHash, X509Certificate } from 'node:crypto';
 import { createSecureContext, type SecureContext } from 'node:tls';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { createShelves } from '#src/network/ingress/match.ts';
 import { Ranked } from '#src/network/ingress/parts.ts';
 import type { Certificate, ClientTrust, Listener } from '#src/network/ingress/route.ts';
@@ -84,7 +84,7 @@ export function createCertificates(): Certificates {
       );
       return { ...one, loaded, others };
     } catch (error) {
-      return { secret: one.secret, why: `its certificate and key cannot be used: ${messageOf(error)}` };
+      return { secret: one.secret, why: `its certificate and key cannot be used: ${errorMessageOf(error)}` };
     }
   }
 

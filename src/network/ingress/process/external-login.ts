@@ -3,7 +3,7 @@
  * Read next: gate.ts.
  */
 import type { ClientRequest, IncomingMessage } from 'node:http';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { createAgents, OutgoingOptions, Route } from '#src/drivers/egress/egress.ts';
 import { trustIn } from '#src/drivers/trust.ts';
 import type { Field } from '#src/network/ingress/head.ts';
@@ -155,7 +155,7 @@ function createAsk(): Ask {
     try {
       sent = egress.sendRequest(url, { ...options, agent, timeout: ASK_MS_MAX }, route);
     } catch (error) {
-      return { why: messageOf(error), isUnseen: true };
+      return { why: errorMessageOf(error), isUnseen: true };
     }
     return await new Promise((resolve) => {
       let isUnseen = true;
@@ -172,7 +172,7 @@ function createAsk(): Ask {
         resolve({ status: statusCode, headers, 'set-cookie': headers['set-cookie'] ?? [] });
       });
       sent.on('timeout', () => sent.destroy(new Error('it was silent for too long')));
-      sent.on('error', (error) => resolve({ why: messageOf(error), isUnseen }));
+      sent.on('error', (error) => resolve({ why: errorMessageOf(error), isUnseen }));
       sent.on('close', () => resolve({ why: 'it closed the connection', isUnseen }));
       sent.end();
     });

@@ -4,7 +4,7 @@
  * who can reach them.
  */
 import { lookup } from 'node:dns/promises';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { isLocalAddress } from '#src/drivers/trust.ts';
 import type { Pool } from '#src/network/ingress/route.ts';
 
@@ -48,7 +48,7 @@ export function createNames(options: { changed: () => void; warn: (text: string)
       name.addresses = open.toSorted();
       name.dueMs = performance.now() + AGAIN_MS;
     } catch (error) {
-      trouble = `${host}, to which a Service of type ExternalName leads, is not found: ${messageOf(error)}`;
+      trouble = `${host}, to which a Service of type ExternalName leads, is not found: ${errorMessageOf(error)}`;
       name.dueMs = performance.now() + RETRY_MS;
     }
     name.isAsked = false;

@@ -5,7 +5,7 @@
 import { type Field, HeadFields } from '#src/network/ingress/head.ts';
 import { changedFields } from '#src/network/ingress/header-changes.ts';
 import type { Retry, Route } from '#src/network/ingress/route.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { answerWith } from './answers.ts';
 import type { Answer, Asker, Exchange, Request } from './downstream.ts';
 import { cookieOf, type Balancer, type Choice } from './balance.ts';
@@ -379,7 +379,7 @@ export class Forward implements Exchange, Caller, Member {
     try {
       link = this.#ground.pods.take(endpoint, pool, route.handling.upstreamHost ?? request.host, isFresh);
     } catch (error) {
-      this.#refuse(502, `its certificates cannot be checked: ${messageOf(error)}`);
+      this.#refuse(502, `its certificates cannot be checked: ${errorMessageOf(error)}`);
       return;
     }
     this.#link = link;

@@ -21,7 +21,7 @@ export function createPatterns(): Patterns {
       if (parsePattern !== undefined) return;
       for (const route of routes)
         if (route !== null && hasPattern(route)) {
-          parsePattern = (await import('#src/base/re2.ts')).tryRegexp;
+          parsePattern = (await import('#src/base/re2.ts')).tryCompileRegexp;
           return;
         }
     },

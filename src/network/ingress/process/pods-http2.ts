@@ -2,7 +2,7 @@
 import { connect as connectHttp2, constants, type ClientHttp2Session, type ClientHttp2Stream } from 'node:http2';
 import { connect, type Socket } from 'node:net';
 import { connect as connectSecurely } from 'node:tls';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { HeadFields, type Field } from '#src/network/ingress/head.ts';
 import type { Endpoint } from './balance.ts';
 import { fieldsOf, headersOf } from './answers.ts';
@@ -44,7 +44,7 @@ class Session {
       this.isConnected = true;
       this.heardMs = performance.now();
     });
-    this.http2.on('error', (error) => (this.#fault = messageOf(error)));
+    this.http2.on('error', (error) => (this.#fault = errorMessageOf(error)));
   }
 
   get fault(): string {
@@ -103,7 +103,7 @@ class StreamLink implements Link {
       this.#isRefused = true;
       // The failure is reported on the next tick, because the caller cannot handle `failed` before this call has
       // returned.
-      process.nextTick(() => this.fail(messageOf(error)));
+      process.nextTick(() => this.fail(errorMessageOf(error)));
     }
   }
 

@@ -8,7 +8,7 @@
  * Read next: ../announce.ts (the node's messages), serving.ts (what a worker does), workers.ts (several workers).
  */
 import type { Server } from 'node:net';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { type SocketHandover, socketName, type SocketOffer } from '#src/base/ports/socket-handover.ts';
 import type { FromProxy, ProxySettings, ToProxy } from '#src/network/ingress/messages.ts';
 import { changeTo, type Change } from '#src/network/ingress/parts.ts';
@@ -94,7 +94,7 @@ export function createIngressProxy(
 
   /** Logs a failed handover. It only makes the proxy refuse clients briefly, so it is not treated as fatal. */
   const warn = (error: unknown): undefined => {
-    send({ type: 'log', level: 'warn', message: `the ports are closed during a restart: ${messageOf(error)}` });
+    send({ type: 'log', level: 'warn', message: `the ports are closed during a restart: ${errorMessageOf(error)}` });
   };
 
   async function listen({

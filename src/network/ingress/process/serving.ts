@@ -4,7 +4,7 @@
  * Read next: listeners.ts (where clients come in), client.ts, handler.ts, client-certificates.ts.
  */
 import { BlockList } from 'node:net';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { END_MS_MAX, type FromProxy, type ProxySettings } from '#src/network/ingress/messages.ts';
 import { type Change, exchange, type Held, inOrder, nothingHeld } from '#src/network/ingress/parts.ts';
 import { createCertificates } from './certificates.ts';
@@ -159,7 +159,7 @@ export function createServing<D extends Doors>(options: {
       try {
         if (logFile !== undefined) notes.openLog(logFile, mayMoveLog);
       } catch (error) {
-        send({ type: 'log', level: 'warn', message: `requests from outside are not logged: ${messageOf(error)}` });
+        send({ type: 'log', level: 'warn', message: `requests from outside are not logged: ${errorMessageOf(error)}` });
       }
     },
     stopDraining() {

@@ -3,7 +3,7 @@
  * An unknown error gets no advice, because a guess would mislead the user. Pure.
  */
 import type { ContainerStatus } from '#src/api/objects/pod.ts';
-import { PRESENT_IMAGE_NOTE, readImageReference, registryFailureOf } from '#src/base/image-reference.ts';
+import { parseImageReference, PRESENT_IMAGE_NOTE, registryFailureOf } from '#src/base/image-reference.ts';
 
 const LOAD = 'or load the image with `kontiki image load`';
 const USE_PRESENT =
@@ -25,7 +25,7 @@ export function imageRemedy(message: string, about: { image: string; node: strin
 }
 
 function registryRemedy(message: string, { image, node }: { image: string; node: string }): string | undefined {
-  const { registry } = readImageReference(image);
+  const { registry } = parseImageReference(image);
   const [, resolver] = /lookup \S+ on (\S+?):\d+:? /.exec(message) ?? [];
   switch (registryFailureOf(message, image)) {
     case 'name':

@@ -1,5 +1,5 @@
 /** Formats an explanation for users: the chain from the object to the cause, then the suggested fix. */
-import { linkStateText, transitionText } from '#src/base/state-texts.ts';
+import { transitionText, whyLinkStateText } from '#src/base/state-texts.ts';
 import type { Explanation, Link, Placement, Step } from './read-objects.ts';
 import { problemLines } from './node-problems.ts';
 
@@ -17,7 +17,7 @@ function linkLines(link: Link): string[] {
   const { cluster, kind, namespace, name, waitsFor, warning, placement, transitions } = link;
   const place = namespace === undefined ? name : `${namespace}/${name}`;
   return [
-    `${cluster === undefined ? '' : `in cluster ${cluster}: `}${kind} ${place}: ${linkStateText(link)}`,
+    `${cluster === undefined ? '' : `in cluster ${cluster}: `}${kind} ${place}: ${whyLinkStateText(link)}`,
     ...(waitsFor === undefined ? [] : [`  waits for ${waitsFor}`]),
     ...(warning === undefined ? [] : [`  last warning: ${warning}`]),
     ...(placement === undefined ? [] : placementLines(placement).map((line) => `  ${line}`)),

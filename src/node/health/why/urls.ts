@@ -8,7 +8,7 @@
 import { isConditionTrue } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Service } from '#src/api/objects/service.ts';
-import { tryRegexp } from '#src/base/re2.ts';
+import { tryCompileRegexp } from '#src/base/re2.ts';
 import { type Asked, createMatcher, type Pattern } from '#src/network/ingress/match.ts';
 import { createPlaces, type Place } from '#src/network/ingress/port-routing.ts';
 import type { Route, Table } from '#src/network/ingress/route.ts';
@@ -130,7 +130,7 @@ function whoTakes(door: Door, all: readonly Door[]): string {
 }
 
 const compile = (pattern: string): Pattern => {
-  const regexp = tryRegexp(`(?i)${pattern}`);
+  const regexp = tryCompileRegexp(`(?i)${pattern}`);
   return (text) => regexp?.groups(text);
 };
 

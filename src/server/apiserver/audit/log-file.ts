@@ -2,13 +2,13 @@
  * Writes the audit log: lines are collected in bounded memory and appended to a file, which is rotated by size. When the disk
  * is slow or full, lines are dropped and counted, and requests are still served.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { rotateLog } from '#src/base/rotate-log.js';
-import { expiredBeforeMs, watchClock } from '#src/base/stored-time.ts';
+import { expiredBeforeMs, watchClockJumps } from '#src/base/stored-time.ts';
 import type { AuditSink } from './audit.ts';
 
 const RECORDS_LOST: ExpiringProblemKind = {
@@ -58,7 +58,7 @@ export function createAuditLog(setup: {
   settings?: Partial<AuditLogSettings>;
 }): AuditLog {
   const { disk, clock } = setup;
-  const readClock = watchClock(clock);
+  const readClock = watchClockJumps(clock);
   const settings = { ...AUDIT_LOG_DEFAULTS, ...setup.settings };
   const log = setup.log.scope('audit');
   let waiting: Uint8Array[] = [];
@@ -86,7 +86,7 @@ export function createAuditLog(setup: {
       async reopen() {
         // Old files are removed first, which frees space for the new one.
         await removeOld().catch((error: unknown) =>
-          log.warn('failed to remove old audit logs', { error: messageOf(error) }),
+          log.warn('failed to remove old audit logs', { error: errorMessageOf(error) }),
         );
         return await open();
       },
@@ -117,10 +117,12 @@ export function createAuditLog(setup: {
       while (waiting.length > 0) await append();
     } catch (error) {
       // A failed write makes the handle useless; the next write opens the file again.
-      log.warn('audit records were lost', { error: messageOf(error) }, RECORDS_LOST);
+      log.warn('audit records were lost', { error: errorMessageOf(error) }, RECORDS_LOST);
       const broken = current;
       current = undefined;
-      await broken?.file.close().catch((why: unknown) => log.debug('closing failed too', { error: messageOf(why) }));
+      await broken?.file
+        .close()
+        .catch((why: unknown) => log.debug('closing failed too', { error: errorMessageOf(why) }));
     }
   };
 

@@ -10,7 +10,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import {
   SUGGESTED,
   type FlowConfiguration,
@@ -22,7 +22,7 @@ import {
   type Subject,
 } from './configuration.ts';
 import type { Fairness } from './fairness.ts';
-import { observe } from '#src/base/problems.ts';
+import { reportOrClearProblem } from '#src/base/problems.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 
 const TOO_MANY: ProblemKind = {
@@ -59,7 +59,7 @@ export function followFlowObjects(from: {
     const options = { resourceVersion: '0', limit: OBJECTS_MAX };
     const [schemas, levels] = await Promise.all([client.list(SCHEMAS, options), client.list(LEVELS, options)]);
     const isCut = [schemas, levels].some(({ metadata }) => Boolean(metadata.continue));
-    observe(
+    reportOrClearProblem(
       log.problems,
       TOO_MANY,
       isCut ? `there are more than ${OBJECTS_MAX} FlowSchemas or PriorityLevelConfigurations` : undefined,
@@ -73,7 +73,7 @@ export function followFlowObjects(from: {
     clock,
     look,
     pauseMs: LOOK_MS,
-    failed: (error) => log.debug('the flow objects could not be read', { error: messageOf(error) }),
+    failed: (error) => log.debug('the flow objects could not be read', { error: errorMessageOf(error) }),
     log,
     problem: {
       part: 'api-fairness',

@@ -5,7 +5,7 @@
  */
 import { ApiError } from '#src/api/api-error.ts';
 import { NODES } from '#src/api/resources.ts';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Http, HttpServeOptions, HttpServer } from '#src/base/ports/http.ts';
@@ -66,7 +66,7 @@ export function createKubeletServer(options: {
           'the kubelet has no HTTP server of its own; nodes/NAME/proxy answers',
           {
             host,
-            error: messageOf(error),
+            error: errorMessageOf(error),
           },
           NO_SERVER,
         );

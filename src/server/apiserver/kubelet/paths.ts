@@ -6,7 +6,7 @@
 import { ApiError } from '#src/api/api-error.ts';
 import { findKindByResource } from '#src/api/kinds.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpUpgrade } from '#src/base/ports/http.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
@@ -106,7 +106,7 @@ async function sendPage(
   try {
     answer = (await streams.request(node, 'kubelet.path', { path }, { timeoutMs: PAGE_TIMEOUT_MS })) as typeof answer;
   } catch (error) {
-    throw unavailable(`error trying to reach service: ${messageOf(error)}`);
+    throw unavailable(`error trying to reach service: ${errorMessageOf(error)}`);
   }
   exchange.sendBytes(answer.status, answer.contentType, utf8(answer.body));
 }

@@ -3,7 +3,7 @@ import { type ApiKind, findKindByResource } from '#src/api/kinds.ts';
 import type { ManagedFieldsEntry } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { assert } from '#src/base/fault.ts';
-import type { Condition, Operation, Key, Value } from '#src/base/store/command.ts';
+import type { TransactionCondition, StoreOperation, StoreKey, StoredValue } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Likeness } from '../alike.ts';
@@ -56,7 +56,7 @@ export interface Attributes<Core = AdmissionContext> {
 
 /** A write in progress. Admission sees it as `Attributes`; the write stages add what the transaction needs. */
 export interface Draft<Core = WriteContext> extends Attributes<Core> {
-  readonly key: Key;
+  readonly key: StoreKey;
   /** The object that will be stored: `object`, except for a deletion, which shows admission no new object. */
   readonly result: NamedObject;
   /** The modRevision of the stored object that the write starts from; 0 for a new object. */
@@ -65,7 +65,7 @@ export interface Draft<Core = WriteContext> extends Attributes<Core> {
    * For a new object: the value stored under its name when planning began, if any. If the name is taken later, the
    * write is replanned.
    */
-  readonly taken?: Value | undefined;
+  readonly taken?: StoredValue | undefined;
   /** Fields that the server has filled in, and that mutating admission does not see. */
   readonly unsent?: readonly SystemField[];
   /** The size of the write; a large one lets other work run between its stages. */
@@ -84,8 +84,8 @@ export interface Draft<Core = WriteContext> extends Attributes<Core> {
   /** The warnings of decoding and patching, which come before those of admission. */
   readonly sentWarnings: readonly string[];
   /** Conditions and operations of the transaction, in addition to those of the object itself. */
-  readonly conditions: Condition[];
-  readonly operations: Operation[];
+  readonly conditions: TransactionCondition[];
+  readonly operations: StoreOperation[];
   /** The addresses and ports that a changed Service allocates and releases. */
   allocation?: Allocation;
   /** For a new Pod: its content as it will be stored, without the fields that differ between Pods of one template. */
@@ -98,8 +98,8 @@ export interface Draft<Core = WriteContext> extends Attributes<Core> {
 
 /** The conditions and operations that a plugin adds to the transaction of the write. */
 export interface AdmissionEffect {
-  conditions: Condition[];
-  operations: Operation[];
+  conditions: TransactionCondition[];
+  operations: StoreOperation[];
 }
 
 export interface AdmissionPlugin {

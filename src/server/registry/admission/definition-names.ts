@@ -2,7 +2,7 @@
 import { isCrdKind, type CustomResourceDefinition } from '#src/api/custom/definition.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import { deepEqual } from '#src/api/object.ts';
-import type { Condition, Operation } from '#src/base/store/command.ts';
+import type { StoreOperation, TransactionCondition } from '#src/base/store/command.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { markerBytes } from '../bytes.ts';
 import { definitionNamesKey, objectRange } from '../keys.ts';
@@ -34,8 +34,8 @@ export function releaseGroupKey(view: StoreView, kind: ApiKind, removed: NamedOb
 }
 
 interface GroupKeyWrite {
-  conditions: Condition[];
-  operations: Operation[];
+  conditions: TransactionCondition[];
+  operations: StoreOperation[];
 }
 
 function writeGroupKey(view: StoreView, group: string, type: 'put' | 'delete'): GroupKeyWrite {

@@ -3,7 +3,7 @@ import { isIpv4, isIpv6 } from '#src/api/names.ts';
 import type { Endpoints, EndpointSlice } from '#src/api/objects/service.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
-import { localRangeOf } from '#src/base/local-addresses.ts';
+import { localAddressRangeOf } from '#src/base/local-addresses.ts';
 import { UNLIMITED_USERS } from '../authorize.ts';
 import type { AdmissionPlugin } from './attributes.ts';
 
@@ -36,7 +36,7 @@ export const endpointAddresses: AdmissionPlugin = {
     const before = new Set(old === undefined ? [] : addressesOf(old).map(([, ip]) => ip));
     const causes = new ValidationCauses();
     for (const [field, ip] of addressesOf(object)) {
-      const special = before.has(ip) || !(isIpv4(ip) || isIpv6(ip)) ? undefined : localRangeOf(ip);
+      const special = before.has(ip) || !(isIpv4(ip) || isIpv6(ip)) ? undefined : localAddressRangeOf(ip);
       if (special !== undefined) causes.invalid(field, ip, `may not be ${special}`);
     }
     if (causes.list.length > 0) throw invalidObjectError(kind, name, causes.list);

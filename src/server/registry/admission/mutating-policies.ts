@@ -14,7 +14,7 @@ import type {
 } from '#src/api/objects/admission.ts';
 import { JsonPatchTestFailed } from '#src/api/patch/json-patch.ts';
 import { CelMap, celFromJson, celToJson, type CelValue } from '#src/api/cel/cel.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { applyPatch, bodyType } from '../apply-patch.ts';
 import type { NamedObject } from '../raw.ts';
 import { forbidden } from '../refusals.ts';
@@ -171,7 +171,7 @@ function jsonOf(value: CelValue): unknown {
   try {
     return celToJson(value);
   } catch (error) {
-    throw new MutationFailed(messageOf(error));
+    throw new MutationFailed(errorMessageOf(error));
   }
 }
 
@@ -198,7 +198,7 @@ function merged(attributes: Attributes, current: NamedObject, configuration: Rec
   try {
     return mergeConfiguration(typeOf(attributes), current, configuration) as NamedObject;
   } catch (error) {
-    throw new MutationFailed(`error applying patch: ${messageOf(error)}`);
+    throw new MutationFailed(`error applying patch: ${errorMessageOf(error)}`);
   }
 }
 
@@ -208,7 +208,7 @@ function patched(attributes: Attributes, current: NamedObject, body: unknown[]):
     return applyPatch(typeOf(attributes), current, { type: 'json', body, fieldValidation: 'Strict' }).object;
   } catch (error) {
     if (error instanceof JsonPatchTestFailed) return undefined;
-    throw new MutationFailed(`JSONPath: ${messageOf(error)}`);
+    throw new MutationFailed(`JSONPath: ${errorMessageOf(error)}`);
   }
 }
 

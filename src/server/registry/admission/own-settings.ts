@@ -6,7 +6,7 @@ import { deepEqual } from '#src/api/object.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import { invalidObjectError } from '#src/api/validation.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import {
   dataOf,
   SECTIONS,
@@ -88,6 +88,6 @@ function whyNot(check: () => unknown): { why: string }[] {
     check();
     return [];
   } catch (error) {
-    return [{ why: messageOf(error) }];
+    return [{ why: errorMessageOf(error) }];
   }
 }

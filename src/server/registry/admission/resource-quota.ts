@@ -8,7 +8,7 @@ import type { Container } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ResourceQuota } from '#src/api/objects/policy.ts';
 import { parseQuantity } from '#src/api/quantity.ts';
-import type { Operation } from '#src/base/store/command.ts';
+import type { StoreOperation } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { RegistryCore } from '../core.ts';
 import { QUOTA_RECOUNT, quotaCounterKey } from '../keys.ts';
@@ -41,7 +41,7 @@ interface State {
 }
 
 /** Returns the operations that release the quota usage of a removed object. */
-export function releaseQuota(at: State, kind: ApiKind, object: NamedObject, nowMs: number): Operation[] {
+export function releaseQuota(at: State, kind: ApiKind, object: NamedObject, nowMs: number): StoreOperation[] {
   const { view } = at;
   const { namespace } = object.metadata;
   if (namespace === undefined) return [];
@@ -68,17 +68,17 @@ function counterOf(quota: ResourceQuota, resource: string): string {
 }
 
 /** Lowers a counter, but never below zero; a recount corrects a counter that lags. */
-function lower(view: StoreView, quota: ResourceQuota, resource: string, by: number): Operation[] {
+function lower(view: StoreView, quota: ResourceQuota, resource: string, by: number): StoreOperation[] {
   const key = counterOf(quota, resource);
   const delta = Math.min(by, view.counter(key));
   return delta === 0 ? [] : [{ type: 'addBounded', key, delta: -delta, max: Number.MAX_SAFE_INTEGER }];
 }
 
-function askForRecount(quota: ResourceQuota): Operation {
+function askForRecount(quota: ResourceQuota): StoreOperation {
   return { type: 'addBounded', key: counterOf(quota, QUOTA_RECOUNT), delta: 1, max: Number.MAX_SAFE_INTEGER };
 }
 
-function forget(view: StoreView, object: NamedObject): Operation[] {
+function forget(view: StoreView, object: NamedObject): StoreOperation[] {
   const quota = object as ResourceQuota;
   return [...Object.keys(quota.spec?.hard ?? {}), QUOTA_RECOUNT].flatMap((resource) =>
     lower(view, quota, resource, Number.MAX_SAFE_INTEGER),
@@ -101,7 +101,7 @@ function chargesOf(
   quota: ResourceQuota,
   object: NamedObject,
   old: NamedObject | undefined,
-): Operation[] {
+): StoreOperation[] {
   const { kind, view, name } = attributes;
   const nowMs = attributes.core.clock.wallMs();
   const after = concerns(quota, kind, object) ? usageOf(kind, object, nowMs) : undefined;
@@ -125,7 +125,7 @@ function chargesOf(
     throw forbidden(kind, name, `status unknown for quota: ${quotaName}, resources: ${resources.join(',')}`);
   }
   requireWithinQuota(attributes, quotaName, raised);
-  return charges.flatMap(({ resource, delta, hard: limit }): Operation[] =>
+  return charges.flatMap(({ resource, delta, hard: limit }): StoreOperation[] =>
     delta < 0
       ? lower(view, quota, resource, -delta)
       : [{ type: 'addBounded', key: counterOf(quota, resource), delta, max: unitsOf(resource, parseQuantity(limit)) }],

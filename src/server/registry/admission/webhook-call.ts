@@ -3,7 +3,7 @@ import type { StatusDetails } from '#src/api/api-error.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { WebhookClientConfig } from '#src/api/objects/admission.ts';
 import type { ReviewVersion } from '#src/api/review-versions.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { userInfoOf } from '#src/client/client.ts';
 import type { NamedObject } from '../raw.ts';
 import { postToWebhook } from '../webhook-client.ts';
@@ -67,7 +67,7 @@ async function callWebhook(call: Call, request: Record<string, unknown>): Promis
   const review = { kind: 'AdmissionReview', apiVersion, request: { uid, ...request } };
   const options = { timeoutMs: seconds * 1000, query: `timeout=${seconds}s` };
   const answer = await postToWebhook(attributes.core, clientConfig, review, options).catch((error: unknown) => {
-    throw new Error(`failed to call webhook: ${messageOf(error)}`, { cause: error });
+    throw new Error(`failed to call webhook: ${errorMessageOf(error)}`, { cause: error });
   });
   return responseOf(answer, uid, call.version);
 }
@@ -107,7 +107,7 @@ function responseOf(body: Uint8Array, uid: string, version: ReviewVersion): Revi
   try {
     review = JSON.parse(new TextDecoder().decode(body)) as typeof review;
   } catch (error) {
-    throw new Error(`received invalid webhook response: ${messageOf(error)}`, { cause: error });
+    throw new Error(`received invalid webhook response: ${errorMessageOf(error)}`, { cause: error });
   }
   const { apiVersion, kind, response } = typeof review === 'object' && review !== null ? review : {};
   const isStrict = version !== 'v1beta1';

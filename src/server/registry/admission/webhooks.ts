@@ -13,7 +13,7 @@ import type {
 } from '#src/api/objects/admission.ts';
 import { reviewVersionOf } from '#src/api/review-versions.ts';
 import { parseExactJson } from '#src/base/exact-integers.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { applyPatch, bodyType, type PatchedType } from '../apply-patch.ts';
 import { withConversions } from '../conversion.ts';
 import { RefusalOfObject } from '../core.ts';
@@ -128,7 +128,7 @@ function patchedObject(
     const body = parseExactJson(Uint8Array.fromBase64(patch));
     return applyPatch(type, object, { type: 'json', body }).object;
   } catch (error) {
-    const message = `admission webhook ${JSON.stringify(webhook.name)} sent a patch that cannot be applied: ${messageOf(error)}`;
+    const message = `admission webhook ${JSON.stringify(webhook.name)} sent a patch that cannot be applied: ${errorMessageOf(error)}`;
     throw new FinalRefusal(500, 'InternalError', `Internal error occurred: ${message}`);
   }
 }
@@ -181,7 +181,7 @@ async function ask(
     response = await askWebhook({ attributes, shown, clientConfig, timeoutSeconds, version });
     if (version !== 'v1beta1') checkPatchFields(response, isMutating);
   } catch (error) {
-    failed(attributes, webhook, messageOf(error));
+    failed(attributes, webhook, errorMessageOf(error));
     return undefined;
   }
   attributes.core.webhookFailures.answered(webhook.name);

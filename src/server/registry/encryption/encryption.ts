@@ -12,8 +12,15 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import type { Condition, Key, Operation, Proposer, Transaction, TransactionResult } from '#src/base/store/command.ts';
-import type { Reader, StoreView } from '#src/base/store/view.ts';
+import type {
+  Proposer,
+  StoreKey,
+  StoreOperation,
+  Transaction,
+  TransactionCondition,
+  TransactionResult,
+} from '#src/base/store/command.ts';
+import type { StoreReader, StoreView } from '#src/base/store/view.ts';
 import { createKeeper, type KeeperOptions, type SealingKeeper } from './keeper.ts';
 import { type ClusterKeys, FIRST_RESOURCES, Keyring, prefixesIn, prefixOf, SEALING_KEY, SETTINGS } from './keyring.ts';
 import { OpenedView, Opener } from './opened-view.ts';
@@ -35,13 +42,13 @@ export interface SealingOptions extends Pick<
   log: Log;
   /** The proposer and reader of the raw store, with values as they are stored. */
   proposer: Proposer;
-  reader: Reader;
+  reader: StoreReader;
 }
 
 export interface Sealing {
   /** The proposer and reader for the registry, which deal only in plaintext values. */
   proposer: Proposer;
-  reader: Reader;
+  reader: StoreReader;
   keeper: SealingKeeper;
   orders: SealingOrders;
   /** Whether the objects of this resource are to be encrypted. */
@@ -126,7 +133,7 @@ function sealingProposer(options: SealingProposerOptions): Proposer {
   };
 }
 
-const isIn = (prefixes: readonly Key[], operation: Operation): boolean =>
+const isIn = (prefixes: readonly StoreKey[], operation: StoreOperation): boolean =>
   operation.type === 'put' && prefixes.some((prefix) => operation.key.startsWith(prefix));
 
 function sealedOf(
@@ -138,7 +145,7 @@ function sealedOf(
   const resources = settings?.resources ?? FIRST_RESOURCES;
   const prefixes = Object.entries(resources).flatMap(([name, isWanted]) => (isWanted ? [prefixOf(name)] : []));
   const by = settings === undefined || settings.isOff === true ? undefined : keyring.sealing(view);
-  const still: Condition = by === undefined ? unchanged(view) : { type: 'exists', key: SEALING_KEY + by.id };
+  const still: TransactionCondition = by === undefined ? unchanged(view) : { type: 'exists', key: SEALING_KEY + by.id };
   return transactions.map((transaction) => {
     if (!transaction.operations.some((one) => isIn(prefixes, one))) return transaction;
     const operations = transaction.operations.map((one) =>
@@ -151,7 +158,7 @@ function sealedOf(
   });
 }
 
-function unchanged(view: StoreView): Condition {
+function unchanged(view: StoreView): TransactionCondition {
   const value = view.get(SETTINGS);
   return value === undefined
     ? { type: 'absent', key: SETTINGS }

@@ -12,15 +12,15 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import {
-  type Condition,
-  type Key,
-  type Operation,
+  ENCRYPTION_MARKER_KEY,
   type Proposer,
-  SEALED_KEY,
+  type StoredValue,
+  type StoreKey,
+  type StoreOperation,
   type Transaction,
-  type Value,
+  type TransactionCondition,
 } from '#src/base/store/command.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import {
   FIRST_RESOURCES,
@@ -94,7 +94,7 @@ export function createKeeper(options: KeeperOptions): SealingKeeper {
     clock,
     look: () => office?.round(),
     pauseMs: CHECK_MS,
-    failed: (error) => log.warn('the encryption of stored objects has to wait', { why: messageOf(error) }),
+    failed: (error) => log.warn('the encryption of stored objects has to wait', { why: errorMessageOf(error) }),
     log,
     problem: {
       part: 'encryption',
@@ -172,8 +172,12 @@ class Leadership {
     const view = viewOf();
     const { id, record } = keyring.make(view, random, clock.wallMs());
     const settings: SealingSettings = { resources: FIRST_RESOURCES, ...(isNew ? {} : { isStale: true }) };
-    const conditions: Condition[] = [{ type: 'absent', key: SETTINGS }, sameClusterKey(view)];
-    const operations = [putRecord(SEALED_KEY, {}), putRecord(SEALING_KEY + id, record), putRecord(SETTINGS, settings)];
+    const conditions: TransactionCondition[] = [{ type: 'absent', key: SETTINGS }, sameClusterKey(view)];
+    const operations = [
+      putRecord(ENCRYPTION_MARKER_KEY, {}),
+      putRecord(SEALING_KEY + id, record),
+      putRecord(SETTINGS, settings),
+    ];
     await proposer.propose([{ conditions, operations }], { deadlineMs: DEADLINE_MS });
     log.info('Secrets are stored encrypted from now on', { key: id });
   }
@@ -187,7 +191,7 @@ class Leadership {
     for (const [resource, isWanted] of Object.entries(settings.resources)) {
       const prefix = prefixOf(resource);
       const wanted = isWanted ? active : undefined;
-      for (let from: Key | undefined = prefix; from !== undefined && this.#leads();) {
+      for (let from: StoreKey | undefined = prefix; from !== undefined && this.#leads();) {
         const { lot, next, ...found } = this.#lotFrom(from, `${prefix}~`, wanted);
         if (lot.length > 0) await this.#of.proposer.propose(lot, { deadlineMs: DEADLINE_MS });
         written += lot.length;
@@ -212,10 +216,10 @@ class Leadership {
   }
 
   #lotFrom(
-    from: Key,
-    to: Key,
+    from: StoreKey,
+    to: StoreKey,
     wanted: string | undefined,
-  ): { lot: Transaction[]; next: Key | undefined; unreadable: number } {
+  ): { lot: Transaction[]; next: StoreKey | undefined; unreadable: number } {
     const { view: viewOf, keyring } = this.#of;
     const view = viewOf();
     const by = wanted === undefined ? undefined : keyring.find(view, wanted);
@@ -240,7 +244,7 @@ class Leadership {
   }
 
   /** Returns the operation that rewrites a value; undefined if the value cannot be decrypted, which is reported. */
-  #rewritten(view: StoreView, key: Key, value: Value, by: SealKey | undefined): Operation | undefined {
+  #rewritten(view: StoreView, key: StoreKey, value: StoredValue, by: SealKey | undefined): StoreOperation | undefined {
     const { crypto, opener } = this.#of;
     const opened = opener.open(view, key, value);
     if (typeof opened === 'string') return undefined;
@@ -255,7 +259,7 @@ class Leadership {
     const old = keysIn(view, OLD_KEYS);
     // The marker stays while any value is still encrypted, even an unreadable one, because an older release must never
     // encounter such a value.
-    const isOpen = settings.isOff === true && unreadable === 0 && view.get(SEALED_KEY) !== undefined;
+    const isOpen = settings.isOff === true && unreadable === 0 && view.get(ENCRYPTION_MARKER_KEY) !== undefined;
     if (old.length === 0 && settings.isStale !== true && !isOpen) return CHECK_MS;
     if (view.compactedRevision <= settledRevision) {
       if (settings.isHurried !== true) return CHECK_MS;
@@ -266,10 +270,10 @@ class Leadership {
       return FIRST_CHECK_MS * 5;
     }
     const { isStale: _done, isHurried: _over, ...rest } = settings;
-    const conditions: Condition[] = [unchanged(view)];
-    const operations: Operation[] = [
-      ...old.map(({ id }): Operation => ({ type: 'delete', key: OLD_KEYS + id })),
-      ...(isOpen ? [{ type: 'delete' as const, key: SEALED_KEY }] : []),
+    const conditions: TransactionCondition[] = [unchanged(view)];
+    const operations: StoreOperation[] = [
+      ...old.map(({ id }): StoreOperation => ({ type: 'delete', key: OLD_KEYS + id })),
+      ...(isOpen ? [{ type: 'delete' as const, key: ENCRYPTION_MARKER_KEY }] : []),
       putRecord(SETTINGS, { ...rest, ...(settings.isOff === true ? {} : { cleanIndex: appliedIndex() }) }),
     ];
     await proposer.propose([{ conditions, operations }], { deadlineMs: DEADLINE_MS });
@@ -285,7 +289,7 @@ class Leadership {
   }
 }
 
-export function unchanged(view: StoreView): Condition {
+export function unchanged(view: StoreView): TransactionCondition {
   return { type: 'modRevision', key: SETTINGS, revision: view.get(SETTINGS)?.modRevision ?? 0 };
 }
 
@@ -302,10 +306,10 @@ export function rotation(
     conditions: [
       unchanged(view),
       sameClusterKey(view),
-      ...before.map((one): Condition => ({ type: 'exists', key: SEALING_KEY + one.id })),
+      ...before.map((one): TransactionCondition => ({ type: 'exists', key: SEALING_KEY + one.id })),
     ],
     operations: [
-      putRecord(SEALED_KEY, {}),
+      putRecord(ENCRYPTION_MARKER_KEY, {}),
       putRecord(SEALING_KEY + id, record),
       ...retired(view),
       putRecord(SETTINGS, { ...settings, isStale: true, ...changes }),
@@ -314,8 +318,8 @@ export function rotation(
 }
 
 /** Returns the operations that turn the active keys into decrypt-only keys. */
-export function retired(view: StoreView): Operation[] {
-  return keysIn(view, SEALING_KEY).flatMap(({ id, record }): Operation[] => [
+export function retired(view: StoreView): StoreOperation[] {
+  return keysIn(view, SEALING_KEY).flatMap(({ id, record }): StoreOperation[] => [
     { type: 'delete', key: SEALING_KEY + id },
     putRecord(OLD_KEYS + id, record),
   ]);

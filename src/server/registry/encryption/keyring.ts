@@ -11,11 +11,17 @@
  * store.
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { toHex } from '#src/base/sha256.ts';
-import { type Condition, type Key, type Operation, OWN_KEY, type Value } from '#src/base/store/command.ts';
+import {
+  CLUSTER_KEY_RECORD,
+  type StoredValue,
+  type StoreKey,
+  type StoreOperation,
+  type TransactionCondition,
+} from '#src/base/store/command.ts';
 import { FIRST_KEY, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { KEY_ID_LENGTH, type SealKey } from './sealed-value.ts';
 
@@ -52,33 +58,33 @@ export interface KeyRecord {
 }
 
 /** Returns the store key prefix of all objects of a resource. */
-export const prefixOf = (resource: ResourceName): Key =>
+export const prefixOf = (resource: ResourceName): StoreKey =>
   `/registry/${resource.includes('/') ? '' : 'core/'}${resource}/`;
 
-const prefixes = new WeakMap<SealingSettings, Key[]>();
+const prefixes = new WeakMap<SealingSettings, StoreKey[]>();
 
 /**
  * Returns the key prefixes under which values may be encrypted. The result is computed once per version of the
  * settings.
  */
-export function prefixesIn(settings: SealingSettings): readonly Key[] {
+export function prefixesIn(settings: SealingSettings): readonly StoreKey[] {
   let known = prefixes.get(settings);
   if (known === undefined) prefixes.set(settings, (known = Object.keys(settings.resources).map(prefixOf)));
   return known;
 }
 
-export function putRecord(key: Key, record: object): Operation {
+export function putRecord(key: StoreKey, record: object): StoreOperation {
   const text = JSON.stringify(record).slice(0, -1);
   const encoder = new TextEncoder();
   const head = encoder.encode(`${text}${text === '{' ? '' : ','}"revision":`);
   return { type: 'put', key, head, tail: encoder.encode('}') };
 }
 
-export function recordOf<T>(value: Value): T {
+export function recordOf<T>(value: StoredValue): T {
   return JSON.parse(new TextDecoder().decode(value.bytes)) as T;
 }
 
-export function keysIn(view: StoreView, prefix: Key): { id: string; record: KeyRecord }[] {
+export function keysIn(view: StoreView, prefix: StoreKey): { id: string; record: KeyRecord }[] {
   const { items } = view.range({ from: prefix, to: `${prefix}~`, ...WHOLE_RANGE, uncounted: true });
   return items.map(({ key, value }) => ({ id: key.slice(prefix.length), record: recordOf<KeyRecord>(value) }));
 }
@@ -92,11 +98,11 @@ export type ClusterKeys = (view: StoreView) => readonly Uint8Array[];
  * Returns a condition that holds until the cluster key is rotated. A data key that was encrypted with the old cluster
  * key must not be written after that.
  */
-export function sameClusterKey(view: StoreView): Condition {
-  const value = view.get(OWN_KEY);
+export function sameClusterKey(view: StoreView): TransactionCondition {
+  const value = view.get(CLUSTER_KEY_RECORD);
   return value === undefined
-    ? { type: 'absent', key: OWN_KEY }
-    : { type: 'modRevision', key: OWN_KEY, revision: value.modRevision };
+    ? { type: 'absent', key: CLUSTER_KEY_RECORD }
+    : { type: 'modRevision', key: CLUSTER_KEY_RECORD, revision: value.modRevision };
 }
 
 export class Keyring {
@@ -107,7 +113,7 @@ export class Keyring {
    * store does.
    */
   readonly #known = new BoundedCache<string, SealKey>({ bytesMax: MIB });
-  #settings: { value: Value; settings: SealingSettings } | undefined;
+  #settings: { value: StoredValue; settings: SealingSettings } | undefined;
 
   constructor(crypto: Crypto, clusterKeys: ClusterKeys) {
     this.#crypto = crypto;
@@ -165,7 +171,7 @@ export class Keyring {
       this.sealing(view);
       return undefined;
     } catch (error) {
-      return messageOf(error);
+      return errorMessageOf(error);
     }
   }
 }

@@ -11,8 +11,8 @@ import { ApiError } from '#src/api/api-error.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { messageOf } from '#src/base/fault.ts';
-import type { Key, Outline, StoreEvent, Value } from '#src/base/store/command.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import type { EncryptedValueOutline, StoredValue, StoreEvent, StoreKey } from '#src/base/store/command.ts';
 import { skimOutline } from '../skim-fields.ts';
 import { type Keyring, prefixesIn } from './keyring.ts';
 import { isSealed, keyIdOf, openValue, type SealKey } from './sealed-value.ts';
@@ -34,21 +34,21 @@ const OPENED_BYTES_MAX = 16 * MIB;
  * Returns the display name for a store key: `/registry/core/secrets/default/db` becomes `secrets/default/db`, and other
  * groups look like `widgets.example.com/default/w`.
  */
-export function nameOfKey(key: Key): string {
+export function nameOfKey(key: StoreKey): string {
   const [, , group = '', resource = '', ...place] = key.split('/');
   return [group === 'core' ? resource : `${resource}.${group}`, ...place].join('/');
 }
 
 /** An encrypted value that is known to be decryptable, and is decrypted when its bytes are read. */
-class OutlinedValue implements Value {
+class OutlinedValue implements StoredValue {
   readonly revisionAt: number;
   readonly revisionLength: number;
   readonly modRevision: number;
   readonly createRevision: number;
-  readonly outline: Outline;
-  readonly #decrypt: () => Value;
+  readonly outline: EncryptedValueOutline;
+  readonly #decrypt: () => StoredValue;
 
-  constructor(decrypt: () => Value) {
+  constructor(decrypt: () => StoredValue) {
     const { bytes, revisionAt, revisionLength, modRevision, createRevision } = decrypt();
     this.revisionAt = revisionAt;
     this.revisionLength = revisionLength;
@@ -67,11 +67,11 @@ export class Opener {
   readonly #crypto: Crypto;
   readonly #keyring: Keyring;
   readonly #log: Log;
-  readonly #opened = new BoundedCache<Value, Value>({ bytesMax: OPENED_BYTES_MAX });
+  readonly #opened = new BoundedCache<StoredValue, StoredValue>({ bytesMax: OPENED_BYTES_MAX });
   /** Values that were reported as unreadable. */
   readonly #reported = new BoundedCache<string, true>({ bytesMax: MIB });
   /** The outline of each stored value. The map is weak, so an entry is freed with its value. */
-  readonly #outlined = new WeakMap<Value, OutlinedValue>();
+  readonly #outlined = new WeakMap<StoredValue, OutlinedValue>();
 
   constructor(of: { crypto: Crypto; keyring: Keyring; log: Log }) {
     this.#crypto = of.crypto;
@@ -80,14 +80,14 @@ export class Opener {
   }
 
   /** Whether a key range may contain encrypted values. If not, readers need not check for them. */
-  mayConcern(view: StoreView, { from, to }: { from: Key; to: Key }): boolean {
+  mayConcern(view: StoreView, { from, to }: { from: StoreKey; to: StoreKey }): boolean {
     const settings = this.#keyring.settings(view);
     if (settings === undefined) return false;
     return prefixesIn(settings).some((prefix) => from < `${prefix}~` && to > prefix);
   }
 
   /** Returns the plaintext value, or the reason why it cannot be decrypted. */
-  open(view: StoreView, key: Key, value: Value): Value | string {
+  open(view: StoreView, key: StoreKey, value: StoredValue): StoredValue | string {
     if (!isSealed(value)) return value;
     const known = this.#outlined.get(value);
     if (known !== undefined) return known;
@@ -99,12 +99,12 @@ export class Opener {
       this.#outlined.set(value, outlined);
       return outlined;
     } catch (error) {
-      return this.#report(key, value, messageOf(error));
+      return this.#report(key, value, errorMessageOf(error));
     }
   }
 
   /** Decrypts a value, using the cache. Faults: SEAL_BROKEN. */
-  #decrypted(by: SealKey, key: Key, value: Value): Value {
+  #decrypted(by: SealKey, key: StoreKey, value: StoredValue): StoredValue {
     const known = this.#opened.get(value);
     if (known !== undefined) return known;
     const opened = openValue(this.#crypto, by, key, value);
@@ -112,7 +112,7 @@ export class Opener {
     return opened;
   }
 
-  #report(key: Key, { modRevision }: Value, why: string): string {
+  #report(key: StoreKey, { modRevision }: StoredValue, why: string): string {
     const which = `${key}@${modRevision}`;
     if (!this.#reported.get(which)) {
       this.#reported.set(which, true);
@@ -140,12 +140,12 @@ export class OpenedView implements StoreView {
   }
 
   /** Returns the decrypted value. @throws ApiError 500 if it cannot be decrypted. */
-  get(key: Key): Value | undefined {
+  get(key: StoreKey): StoredValue | undefined {
     return this.#readable(key, this.#view.get(key));
   }
 
   /** Returns the decrypted value at a revision. @throws ApiError 500 if it cannot be decrypted. */
-  getAt(key: Key, revision: number): Value | undefined {
+  getAt(key: StoreKey, revision: number): StoredValue | undefined {
     return this.#readable(key, this.#view.getAt(key, revision));
   }
 
@@ -174,7 +174,7 @@ export class OpenedView implements StoreView {
     return { ...found, items, count: Math.max(0, found.count - (found.items.length - items.length)) };
   }
 
-  counter(key: Key): number {
+  counter(key: StoreKey): number {
     return this.#view.counter(key);
   }
 
@@ -188,7 +188,7 @@ export class OpenedView implements StoreView {
     };
   }
 
-  #readable(key: Key, value: Value | undefined): Value | undefined {
+  #readable(key: StoreKey, value: StoredValue | undefined): StoredValue | undefined {
     if (value === undefined || !isSealed(value)) return value;
     const opened = this.#opener.open(this.#view, key, value);
     if (typeof opened !== 'string') return opened;

@@ -2,10 +2,10 @@
  * The operator's status report and commands for encryption at rest (`kontiki secrets`). A command is written to the
  * store as a record, and the leader carries it out.
  */
-import type { Operation, Transaction } from '#src/base/store/command.ts';
+import type { StoreOperation, Transaction } from '#src/base/store/command.ts';
 import { Fault } from '#src/base/fault.ts';
-import { Slices } from '#src/base/slices.ts';
-import { type Reader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
+import { TimeSlicer } from '#src/base/slices.ts';
+import { type StoreReader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { rotation, retired, unchanged, VERSION, type KeeperOptions } from './keeper.ts';
 import {
   keysIn,
@@ -62,7 +62,7 @@ export interface SealingOrders {
   give(order: SealingOrder): Promise<string>;
 }
 
-export function createOrders(of: KeeperOptions & { reader: Reader }): SealingOrders {
+export function createOrders(of: KeeperOptions & { reader: StoreReader }): SealingOrders {
   const { reader, proposer, keyring, commandVersion } = of;
   const viewNow = (): Promise<StoreView> => reader.confirm({ type: 'linearizable' }, { deadlineMs: DEADLINE_MS });
 
@@ -116,10 +116,10 @@ function changeFor(
   order: Exclude<SealingOrder, { action: 'remove' }>,
   settings: SealingSettings,
   of: KeeperOptions,
-): { operations: Operation[]; said: string } {
+): { operations: StoreOperation[]; said: string } {
   const view = of.view();
   const isOff = settings.isOff === true;
-  const put = (changes: Partial<SealingSettings>): Operation => putRecord(SETTINGS, { ...settings, ...changes });
+  const put = (changes: Partial<SealingSettings>): StoreOperation => putRecord(SETTINGS, { ...settings, ...changes });
   const status = "'kontiki secrets status' shows how far it is";
   switch (order.action) {
     case 'rotate':
@@ -168,7 +168,7 @@ interface Seen {
 async function scan({ keyring, opener, clock }: KeeperOptions, view: StoreView): Promise<Seen> {
   const settings = keyring.settings(view);
   const active = settings?.isOff === true ? undefined : keysIn(view, SEALING_KEY)[0]?.id;
-  const slices = new Slices(clock, SCAN_OBJECTS);
+  const slices = new TimeSlicer(clock, SCAN_OBJECTS);
   const seen: Seen = { resources: [], unreadable: [] };
   for (const [resource, isWanted] of Object.entries(settings?.resources ?? {})) {
     const prefix = prefixOf(resource);

@@ -8,7 +8,7 @@
  */
 import { assert } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import type { Key, Value } from '#src/base/store/command.ts';
+import type { StoredValue, StoreKey } from '#src/base/store/command.ts';
 
 /** The first byte of an encrypted value. Plaintext values are JSON and start with a brace. */
 const SEALED = 1;
@@ -27,15 +27,20 @@ export interface Halves {
   tail: Uint8Array;
 }
 
-export const isSealed = ({ bytes }: Pick<Value, 'bytes'>): boolean => bytes[0] === SEALED;
+export const isSealed = ({ bytes }: Pick<StoredValue, 'bytes'>): boolean => bytes[0] === SEALED;
 
-export function keyIdOf({ bytes }: Pick<Value, 'bytes'>): string {
+export function keyIdOf({ bytes }: Pick<StoredValue, 'bytes'>): string {
   return String.fromCharCode(...bytes.subarray(1, HEAD_BYTES));
 }
 
-const valueContextOf = (id: string, key: Key): string => `kontiki value v1 ${id} ${key}`;
+const valueContextOf = (id: string, key: StoreKey): string => `kontiki value v1 ${id} ${key}`;
 
-export function sealHalves(crypto: Pick<Crypto, 'sealNow'>, by: SealKey, key: Key, { head, tail }: Halves): Halves {
+export function sealHalves(
+  crypto: Pick<Crypto, 'sealNow'>,
+  by: SealKey,
+  key: StoreKey,
+  { head, tail }: Halves,
+): Halves {
   assert(by.id.length === KEY_ID_LENGTH, `the id of a key has ${by.id.length} characters instead of ${KEY_ID_LENGTH}`);
   const plain = new Uint8Array(LENGTH_BYTES + head.length + tail.length);
   new DataView(plain.buffer).setUint32(0, head.length);
@@ -48,7 +53,7 @@ export function sealHalves(crypto: Pick<Crypto, 'sealNow'>, by: SealKey, key: Ke
 }
 
 /** Decrypts a value into its two halves. Faults: SEAL_BROKEN. */
-export function openHalves(crypto: Pick<Crypto, 'openNow'>, by: SealKey, key: Key, value: Value): Halves {
+export function openHalves(crypto: Pick<Crypto, 'openNow'>, by: SealKey, key: StoreKey, value: StoredValue): Halves {
   const sealed = value.bytes.subarray(value.revisionAt + value.revisionLength);
   const plain = crypto.openNow(by.secret, sealed, valueContextOf(by.id, key));
   const headEnd = LENGTH_BYTES + new DataView(plain.buffer, plain.byteOffset).getUint32(0);
@@ -56,7 +61,12 @@ export function openHalves(crypto: Pick<Crypto, 'openNow'>, by: SealKey, key: Ke
 }
 
 /** Returns the value as it would be stored in plaintext. Faults: SEAL_BROKEN. */
-export function openValue(crypto: Pick<Crypto, 'openNow'>, by: SealKey, key: Key, value: Value): Value {
+export function openValue(
+  crypto: Pick<Crypto, 'openNow'>,
+  by: SealKey,
+  key: StoreKey,
+  value: StoredValue,
+): StoredValue {
   const { head, tail } = openHalves(crypto, by, key, value);
   const { revisionAt, revisionLength, modRevision, createRevision } = value;
   const bytes = new Uint8Array(head.length + revisionLength + tail.length);
@@ -67,6 +77,6 @@ export function openValue(crypto: Pick<Crypto, 'openNow'>, by: SealKey, key: Key
 }
 
 /** Splits a plaintext value around its revision. */
-export function halvesOf({ bytes, revisionAt, revisionLength }: Value): Halves {
+export function halvesOf({ bytes, revisionAt, revisionLength }: StoredValue): Halves {
   return { head: bytes.slice(0, revisionAt), tail: bytes.slice(revisionAt + revisionLength) };
 }

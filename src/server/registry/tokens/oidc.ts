@@ -4,7 +4,7 @@
  * apiserver/plugin/pkg/authenticator/token/oidc.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { WebAlgorithm, WebKey, WebKeys } from '#src/base/ports/web-keys.ts';
+import type { JwtSigningAlgorithm, WebKey, WebKeys } from '#src/base/ports/web-keys.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { OidcSettings } from '../config.ts';
 import type { IssuerKeys } from './issuer-keys.ts';
@@ -28,7 +28,8 @@ export function createOidcJudge(
     const jwt = decodeJwt(token, settings.signingAlgorithms);
     if (jwt === undefined || jwt.claims['iss'] !== settings.issuerUrl) return { ok: false, why: INVALID_TOKEN };
     const isSignedByAny = async (candidates: readonly WebKey[]): Promise<boolean> => {
-      for (const key of candidates) if (await webKeys.verify(key, jwt.algorithm as WebAlgorithm, token)) return true;
+      for (const key of candidates)
+        if (await webKeys.verify(key, jwt.algorithm as JwtSigningAlgorithm, token)) return true;
       return false;
     };
     const isSigned =

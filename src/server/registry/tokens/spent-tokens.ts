@@ -3,7 +3,7 @@
  * only a record in the store can revoke a token before it expires. A record holds the id and the expiry time of a
  * token, and neither helps anybody to sign in.
  */
-import type { Operation, Proposer } from '#src/base/store/command.ts';
+import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
 import { FIRST_KEY, type StoreView } from '#src/base/store/view.ts';
 import { utf8 } from '../bytes.ts';
 import type { Person } from './person.ts';
@@ -47,7 +47,7 @@ export function isSpent(view: StoreView, person: Person): boolean {
 /** Revokes all tokens that have been issued to a user so far. Throws the faults of `Proposer.propose`. */
 export async function spendAll({ proposer, nowMs }: Place, user: string): Promise<void> {
   const head = utf8(`{"atMs":${nowMs},"revision":`);
-  const put: Operation = { type: 'put', key: SIGNED_OUT + user, head, tail: utf8('}') };
+  const put: StoreOperation = { type: 'put', key: SIGNED_OUT + user, head, tail: utf8('}') };
   await proposer.propose([{ conditions: [], operations: [put] }], { deadlineMs: DEADLINE_MS });
 }
 
@@ -55,11 +55,11 @@ export async function spendAll({ proposer, nowMs }: Place, user: string): Promis
 export async function spend({ proposer, view, nowMs }: Place, person: Person): Promise<boolean> {
   if (isSpent(view, person)) return false;
   const key = keyOf(person);
-  const over: Operation = { type: 'deleteRange', from: SPENT, to: timeKey(nowMs), limit: REMOVED_MAX };
+  const over: StoreOperation = { type: 'deleteRange', from: SPENT, to: timeKey(nowMs), limit: REMOVED_MAX };
   const excess = view.range({ from: SPENT, to: `${SPENT}~`, ...FIRST_KEY }).count + 1 - SPENT_MAX;
-  const forgotten: Operation[] =
+  const forgotten: StoreOperation[] =
     excess > 0 ? [{ type: 'deleteRange', from: SPENT, to: `${SPENT}~`, limit: excess }] : [];
-  const put: Operation = { type: 'put', key, head: utf8('{"revision":'), tail: utf8('}') };
+  const put: StoreOperation = { type: 'put', key, head: utf8('{"revision":'), tail: utf8('}') };
   const [result] = await proposer.propose(
     [{ conditions: [{ type: 'absent', key }], operations: [over, ...forgotten, put] }],
     { deadlineMs: DEADLINE_MS },

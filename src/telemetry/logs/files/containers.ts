@@ -4,7 +4,7 @@
  * Read next: folder.ts (which logs exist), follower.ts (reading one file).
  */
 import { statSync } from 'node:fs';
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { AskedOutput, PodFacts, PodName } from '#src/telemetry/pod-facts.ts';
@@ -227,10 +227,10 @@ class Reader {
       this.#options.log.warn('the output of a container cannot be read', {
         pod: run.pod,
         container: run.container,
-        why: messageOf(error),
+        why: errorMessageOf(error),
       });
     followed.hasFailed = true;
-    this.#options.log.problems.failed(UNREADABLE, messageOf(error), `${run.pod}/${run.container}`);
+    this.#options.log.problems.failed(UNREADABLE, errorMessageOf(error), `${run.pod}/${run.container}`);
     return undefined;
   }
 }

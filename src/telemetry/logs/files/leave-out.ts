@@ -1,5 +1,5 @@
 /** Filters out lines that must not be kept, such as lines with passwords, before anything is stored or sent. */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Line } from '../line.ts';
 import { expressionOf } from '../store/line-match.ts';
 
@@ -27,7 +27,7 @@ export function sieveOf(text: string | undefined): Sieve {
   try {
     tests = patterns.map(expressionOf);
   } catch (error) {
-    return nothing(messageOf(error));
+    return nothing(errorMessageOf(error));
   }
   return {
     keep(lines) {
@@ -36,7 +36,7 @@ export function sieveOf(text: string | undefined): Sieve {
         const out = new Set(tests.flatMap((test) => test(texts)));
         return out.size === 0 ? lines : lines.filter((_, at) => !out.has(at));
       } catch (error) {
-        return nothing(messageOf(error)).keep(lines);
+        return nothing(errorMessageOf(error)).keep(lines);
       }
     },
   };

@@ -6,7 +6,7 @@ import { randomBytes } from 'node:crypto';
 import { createServer, type Socket } from 'node:net';
 import { gunzipSync, zstdDecompressSync } from 'node:zlib';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { ReceivedEvent } from '../line.ts';
@@ -58,7 +58,8 @@ export function createForwardServer(options: ForwardOptions): Promise<ForwardSer
     socket.on('error', () => socket.destroy());
     socket.setTimeout(IDLE_MS_MAX, () => socket.destroy());
     serve(socket, address, options, chunks).catch((error: unknown) => {
-      if (server.listening) log.warn('a log sender was rejected', { address, why: messageOf(error) }, SENDER_REFUSED);
+      if (server.listening)
+        log.warn('a log sender was rejected', { address, why: errorMessageOf(error) }, SENDER_REFUSED);
       socket.destroy();
     });
   });

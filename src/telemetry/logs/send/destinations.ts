@@ -1,7 +1,7 @@
 /** Creates a sender for each destination of the settings. */
 import { lookup as lookupByHost, type LookupAddress } from 'node:dns';
 import type { LookupFunction } from 'node:net';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
@@ -58,8 +58,8 @@ export function createSenders(
       });
       senders.set(name, sender);
     } catch (error) {
-      log.problems.failed(WRONG_DESTINATION, messageOf(error), name);
-      log.error('lines are not sent there', { to: name, why: messageOf(error) });
+      log.problems.failed(WRONG_DESTINATION, errorMessageOf(error), name);
+      log.error('lines are not sent there', { to: name, why: errorMessageOf(error) });
     }
   }
   forgetOthers(history, wanted.map(nameOf));

@@ -1,5 +1,5 @@
 /** Sends lines to Elasticsearch and OpenSearch by `_bulk`. Each line has an id of its own, so a line that arrives twice is stored once. */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { comesAgain, type Destination, type Outcome, outcomeOf, post, type Posted, type Target } from './outcome.ts';
 import { idOf, recordOf, type SentLine } from './sent-line.ts';
 
@@ -41,7 +41,7 @@ function judge(lines: readonly SentLine[], { body }: Posted): Outcome {
     const answer = JSON.parse(body) as { items?: Record<string, Item>[] };
     items = (answer.items ?? []).flatMap((item) => Object.values(item));
   } catch (error) {
-    return { state: 'again', lines, why: `the answer is none of Elasticsearch: ${messageOf(error)}` };
+    return { state: 'again', lines, why: `the answer is none of Elasticsearch: ${errorMessageOf(error)}` };
   }
   if (items.length !== lines.length)
     return { state: 'again', lines, why: `${items.length} answers came for ${lines.length} lines` };

@@ -4,7 +4,7 @@
 import { randomUUID } from 'node:crypto';
 import type { LookupFunction, Socket } from 'node:net';
 import { hostname } from 'node:os';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { openConnection } from '#src/drivers/egress/egress.ts';
 import { pingOf, wrongPong } from '../forward/handshake.ts';
 import { EventTime, pack, unpack, type Packable, type Unpacked } from '../forward/msgpack.ts';
@@ -56,7 +56,7 @@ export function toFluentd(target: FluentdTarget): Destination {
       } catch (error) {
         link?.socket.destroy();
         link = undefined;
-        return { state: 'again', lines, why: messageOf(error) };
+        return { state: 'again', lines, why: errorMessageOf(error) };
       }
     },
     close: () => link?.socket.destroy(),

@@ -1,7 +1,7 @@
 /** The result of sending log lines, shared by all protocols, and the HTTP request helper. */
 import type { LookupFunction } from 'node:net';
 import { gzipSync } from 'node:zlib';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { createAgents, sendRequest } from '#src/drivers/egress/egress.ts';
 import { trustIn } from '#src/drivers/trust.ts';
 import type { SentLine } from './sent-line.ts';
@@ -119,7 +119,7 @@ export async function outcomeOf(
   try {
     answer = await act();
   } catch (error) {
-    return { state: 'again', lines, why: messageOf(error) };
+    return { state: 'again', lines, why: errorMessageOf(error) };
   }
   const { status, body, retryAfterMs } = answer;
   const why = `status ${status}: ${body.slice(0, 300).trim()}`;

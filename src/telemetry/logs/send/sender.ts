@@ -7,7 +7,7 @@ import { backoffMs } from '#src/base/backoff.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { receiverName, type ReceiverState } from '#src/telemetry/receiver-state.ts';
 import type { History, Source } from '../store/history.ts';
 import { linesFrom } from '../store/ranges.ts';
@@ -150,7 +150,7 @@ export function createSender(options: SenderOptions): Sender {
     pauseMs: LOOK_MS,
     retryMs: RETRY_MS_MAX,
     // The history reports by itself when its disk is full or damaged.
-    failed: (error) => log.debug('sending waits', { to: name, why: messageOf(error) }),
+    failed: (error) => log.debug('sending waits', { to: name, why: errorMessageOf(error) }),
     log,
     problem: {
       part: 'log-forwarding',

@@ -4,7 +4,7 @@
  */
 import { readdirSync, renameSync, rmSync, statSync, utimesSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { openSegment, type Segment } from './segment.ts';
 import { copySources } from './sources.ts';
@@ -42,7 +42,7 @@ export function complete(segment: Segment, { nowMs, log }: { nowMs: () => number
   try {
     segment.complete();
   } catch (error) {
-    log.warn('a part of the log history stays in several files', { path: segment.path, why: messageOf(error) });
+    log.warn('a part of the log history stays in several files', { path: segment.path, why: errorMessageOf(error) });
   }
   segment.close();
   // Set the file's modification time, which stands for the time of its last line.

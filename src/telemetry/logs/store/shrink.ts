@@ -3,7 +3,7 @@
  * cannot erase the history of others. A completed file is never modified. A copy without those lines replaces it.
  */
 import { copyFileSync } from 'node:fs';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { LEAVE_OUT_ANNOTATION } from '#src/telemetry/pod-facts.ts';
@@ -110,7 +110,10 @@ function* keepOnly(
     replaceFiles(copy, file, joined);
   } catch (error) {
     if (troubleOf(error) === 'full') throw error;
-    log.warn('a part of the log history cannot be copied, and is deleted', { path: file.path, why: messageOf(error) });
+    log.warn('a part of the log history cannot be copied, and is deleted', {
+      path: file.path,
+      why: errorMessageOf(error),
+    });
     removeFile(file.path);
   } finally {
     for (const segment of open) segment.close();

@@ -2,24 +2,32 @@
  * The functions that alert templates may use.
  * Sources: Prometheus 3, template/template.go; text/template of Go 1.25.
  */
-import { timeOf } from '#src/base/go-template/times.ts';
+import { goTimeFromSeconds } from '#src/base/go-template/times.ts';
 import { compileRegexp } from '#src/base/re2.ts';
 import { durationMsOf } from '#src/telemetry/durations.ts';
-import { GO, listOf, queryEscaped, replaced, type Call, type Found, type Functions } from '#src/base/go-template/go.ts';
 import {
-  floatText,
-  isMap,
-  numberOf,
-  printed,
-  Struct,
+  GO_STANDARD_FUNCTIONS,
+  requireTemplateList,
+  goQueryEscape,
+  goRegexpReplaceAll,
+  type TemplateFunction,
+  type TemplateQuerySample,
+  type TemplateFunctions,
+} from '#src/base/go-template/go.ts';
+import {
+  formatGoFloat,
+  formatTemplateValue,
+  GoStruct,
+  isTemplateMap,
   TemplateProblem,
-  type Value,
+  type TemplateValue,
+  templateValueToNumber,
 } from '#src/base/go-template/values.ts';
 
 const LARGE = ['k', 'M', 'G', 'T', 'P', 'E', 'Z', 'Y'];
 const SMALL = ['m', 'u', 'n', 'p', 'f', 'a', 'z', 'y'];
 
-const digits = (value: number): string => floatText(value, 4);
+const digits = (value: number): string => formatGoFloat(value, 4);
 
 function enlarged(value: number): string {
   let rest = value;
@@ -74,29 +82,32 @@ function humanizeDuration(value: number): string {
 
 const humanizePercentage = (value: number): string => `${digits(value * 100)}%`;
 
-export const sampleOf = ({ labels, value }: Found): Struct =>
-  new Struct({ Labels: labels, Value: value }, `{${printed(labels)} ${printed(value)}}`);
+export const sampleOf = ({ labels, value }: TemplateQuerySample): GoStruct =>
+  new GoStruct({ Labels: labels, Value: value }, `{${formatTemplateValue(labels)} ${formatTemplateValue(value)}}`);
 
-function fieldOf(sample: Value, name: 'Labels' | 'Value'): Value {
-  const found = sample instanceof Struct ? sample.fields[name] : undefined;
-  if (found === undefined) throw new TemplateProblem(`${printed(sample)} is no element of a query's result; use first`);
-  return found as Value;
+function fieldOf(sample: TemplateValue, name: 'Labels' | 'Value'): TemplateValue {
+  const found = sample instanceof GoStruct ? sample.fields[name] : undefined;
+  if (found === undefined)
+    throw new TemplateProblem(`${formatTemplateValue(sample)} is no element of a query's result; use first`);
+  return found as TemplateValue;
 }
 
-const labelOf = (name: Value, sample: Value): string => {
+const labelOf = (name: TemplateValue, sample: TemplateValue): string => {
   const labels = fieldOf(sample, 'Labels');
-  return isMap(labels) && Object.hasOwn(labels, printed(name)) ? printed(labels[printed(name)]) : '';
+  return isTemplateMap(labels) && Object.hasOwn(labels, formatTemplateValue(name))
+    ? formatTemplateValue(labels[formatTemplateValue(name)])
+    : '';
 };
 
 const human =
-  (write: (value: number) => string): Call =>
+  (write: (value: number) => string): TemplateFunction =>
   (_, value) =>
-    write(numberOf(value));
+    write(templateValueToNumber(value));
 
-const PROMETHEUS: Functions = {
-  query: ({ query }, text) => query(printed(text)).map((one) => sampleOf(one)),
+const PROMETHEUS: TemplateFunctions = {
+  query: ({ query }, text) => query(formatTemplateValue(text)).map((one) => sampleOf(one)),
   first: (_, found) => {
-    const [one] = listOf(found);
+    const [one] = requireTemplateList(found);
     if (one === undefined) throw new TemplateProblem('first() called on vector with no elements');
     return one;
   },
@@ -104,46 +115,48 @@ const PROMETHEUS: Functions = {
   label: (_, name, sample) => labelOf(name, sample),
   strvalue: (_, sample) => labelOf('__value__', sample),
   sortByLabel: (_, name, found) =>
-    listOf(found).toSorted((a, b) => {
+    requireTemplateList(found).toSorted((a, b) => {
       const x = labelOf(name, a);
       const y = labelOf(name, b);
       return x < y ? -1 : x > y ? 1 : 0;
     }),
   args: (_, ...values) => Object.fromEntries(values.map((value, i) => [`arg${i}`, value])),
-  tmpl: ({ run }, name, data) => run(printed(name), data),
+  tmpl: ({ run }, name, data) => run(formatTemplateValue(name), data),
   humanize: human(humanize),
   humanize1024: human(humanize1024),
   humanizeDuration: human(humanizeDuration),
   humanizePercentage: human(humanizePercentage),
   humanizeTimestamp: (_, value) => {
-    const seconds = numberOf(value);
-    return Number.isFinite(seconds) ? printed(timeOf(seconds)) : printed(seconds);
+    const seconds = templateValueToNumber(value);
+    return Number.isFinite(seconds) ? formatTemplateValue(goTimeFromSeconds(seconds)) : formatTemplateValue(seconds);
   },
-  toTime: (_, value) => timeOf(numberOf(value)),
+  toTime: (_, value) => goTimeFromSeconds(templateValueToNumber(value)),
   now: ({ nowMs }) => nowMs / 1000,
   parseDuration: (_, text) => {
-    const ms = durationMsOf(printed(text));
-    if (ms === undefined) throw new TemplateProblem(`'${printed(text)}' is no duration, such as 1h30m`);
+    const ms = durationMsOf(formatTemplateValue(text));
+    if (ms === undefined) throw new TemplateProblem(`'${formatTemplateValue(text)}' is no duration, such as 1h30m`);
     return ms / 1000;
   },
-  title: (_, text) => printed(text).replaceAll(/(^|[^\p{L}\p{N}_'])(\p{L})/gu, (found) => found.toUpperCase()),
-  toUpper: (_, text) => printed(text).toUpperCase(),
-  toLower: (_, text) => printed(text).toLowerCase(),
-  stripPort: (_, text) => printed(text).replace(/^(?:\[([^[\]]*)\]|([^:[\]]*)):[^:[\]]*$/, '$1$2'),
-  stripDomain: (_, text) => withoutDomain(printed(text)),
-  match: (_, pattern, text) => compileRegexp(printed(pattern)).test(printed(text)),
-  reReplaceAll: (_, pattern, replacement, text) => replaced(printed(pattern), printed(replacement), printed(text)),
-  safeHtml: (_, text) => printed(text),
+  title: (_, text) =>
+    formatTemplateValue(text).replaceAll(/(^|[^\p{L}\p{N}_'])(\p{L})/gu, (found) => found.toUpperCase()),
+  toUpper: (_, text) => formatTemplateValue(text).toUpperCase(),
+  toLower: (_, text) => formatTemplateValue(text).toLowerCase(),
+  stripPort: (_, text) => formatTemplateValue(text).replace(/^(?:\[([^[\]]*)\]|([^:[\]]*)):[^:[\]]*$/, '$1$2'),
+  stripDomain: (_, text) => withoutDomain(formatTemplateValue(text)),
+  match: (_, pattern, text) => compileRegexp(formatTemplateValue(pattern)).test(formatTemplateValue(text)),
+  reReplaceAll: (_, pattern, replacement, text) =>
+    goRegexpReplaceAll(formatTemplateValue(pattern), formatTemplateValue(replacement), formatTemplateValue(text)),
+  safeHtml: (_, text) => formatTemplateValue(text),
   externalURL: ({ externalUrl }) => externalUrl,
   pathPrefix: ({ externalUrl }) => (URL.parse(externalUrl)?.pathname ?? '').replace(/\/$/, ''),
-  graphLink: (_, text) => linkTo(printed(text), 0),
-  tableLink: (_, text) => linkTo(printed(text), 1),
+  graphLink: (_, text) => linkTo(formatTemplateValue(text), 0),
+  tableLink: (_, text) => linkTo(formatTemplateValue(text), 1),
 };
 
-export const FUNCTIONS: Functions = { ...PROMETHEUS, ...GO };
+export const FUNCTIONS: TemplateFunctions = { ...PROMETHEUS, ...GO_STANDARD_FUNCTIONS };
 
 export const linkTo = (expression: string, tab: 0 | 1): string =>
-  `/graph?g0.expr=${queryEscaped(expression)}&g0.tab=${tab}`;
+  `/graph?g0.expr=${goQueryEscape(expression)}&g0.tab=${tab}`;
 
 /** Strips the domain from a host name, and keeps the port. An IP address is left unchanged. */
 function withoutDomain(text: string): string {

@@ -1,7 +1,7 @@
 /** The Linux implementation of FuseConnection. Owns: the descriptor. */
 import { closeSync, writeSync } from 'node:fs';
 import { Socket } from 'node:net';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { pipeClass } from '#src/volumes/process/fuse.ts';
 import { REQUEST_BYTES_MAX } from '#src/volumes/shared/kernel.ts';
 import type { FuseConnection } from '#src/volumes/shared/ports.ts';
@@ -53,7 +53,7 @@ export class LinuxFuseConnection implements FuseConnection {
       // ENOENT means that the caller was interrupted, or that the kernel does not know this file. ENODEV and EPERM mean
       // that the folder was unmounted.
       if (!['ENOENT', 'ENODEV', 'EPERM'].includes((error as NodeJS.ErrnoException).code ?? ''))
-        process.emitWarning(`a FUSE request was not answered: ${messageOf(error)}`);
+        process.emitWarning(`a FUSE request was not answered: ${errorMessageOf(error)}`);
     }
   }
 

@@ -1,7 +1,7 @@
 /** The Linux implementation of HomeFileSystem, using the libc file functions that Node does not offer. */
 import { closeSync, fdatasync, fsync, openSync, statfsSync } from 'node:fs';
 import { promisify } from 'node:util';
-import { FileError, type HomeFileSystem } from '#src/base/ports/home-file-system.ts';
+import { ErrnoError, type SharedVolumeFileSystem } from '#src/base/ports/home-file-system.ts';
 import { loadFfi, type ForeignFunction } from '#src/drivers/system/ffi.ts';
 import { command } from '#src/volumes/process/device.ts';
 import { ERRNO } from '#src/volumes/shared/protocol.ts';
@@ -45,10 +45,10 @@ const LONG: ReadonlySet<string> = new Set([
   'copy_file_range',
 ]);
 
-type Libc = Pick<HomeFileSystem, keyof typeof FUNCTIONS>;
+type Libc = Pick<SharedVolumeFileSystem, keyof typeof FUNCTIONS>;
 
 /** Opens the file system that is mounted at `folder`. */
-export function openHomeFileSystem(folder: string): HomeFileSystem {
+export function openHomeFileSystem(folder: string): SharedVolumeFileSystem {
   const root = openSync(folder, 'r');
   return {
     ...loadLibc(),
@@ -59,7 +59,7 @@ export function openHomeFileSystem(folder: string): HomeFileSystem {
       try {
         await promisify(isDataOnly ? fdatasync : fsync)(descriptor);
       } catch (error) {
-        throw new FileError(-((error as NodeJS.ErrnoException).errno ?? -ERRNO.EIO));
+        throw new ErrnoError(-((error as NodeJS.ErrnoException).errno ?? -ERRNO.EIO));
       }
     },
     // Syncs through an external program. Neither Node nor a call from this thread can do it while other requests are
@@ -69,7 +69,7 @@ export function openHomeFileSystem(folder: string): HomeFileSystem {
         await command('sync', ['-f', folder]);
       } catch {
         // The program does not report an errno.
-        throw new FileError(ERRNO.EIO);
+        throw new ErrnoError(ERRNO.EIO);
       }
     },
   };
@@ -94,7 +94,7 @@ function loadLibc(): Libc {
     (call: ForeignFunction) =>
     (...args: unknown[]) => {
       const result = Number(call(...args));
-      if (result < 0) throw new FileError(ffi.getInt32(errno, 0));
+      if (result < 0) throw new ErrnoError(ffi.getInt32(errno, 0));
       return result;
     };
   return Object.fromEntries(Object.keys(FUNCTIONS).map((name) => [name, checked(functions[name]!)])) as unknown as Libc;

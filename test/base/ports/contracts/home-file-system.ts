@@ -17,7 +17,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import type { FileError, HomeFileSystem } from '#src/base/ports/home-file-system.ts';
+import type { ErrnoError, SharedVolumeFileSystem } from '#src/base/ports/home-file-system.ts';
 import { loadFfi } from '#src/drivers/system/ffi.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
@@ -29,7 +29,7 @@ import { needs } from '#test/support/needs.ts';
 import { settle } from '#test/support/virtual.ts';
 
 export interface HomeRig {
-  readonly fs: HomeFileSystem;
+  readonly fs: SharedVolumeFileSystem;
   /** Lets time pass until the sync has finished. */
   done(sync: Promise<void>): Promise<void>;
   fill(): void;
@@ -37,7 +37,7 @@ export interface HomeRig {
   turnReadOnly(): void;
   fail(): void;
   /** Simulates a power loss, and returns the file system after it is mounted again. */
-  crash(): HomeFileSystem;
+  crash(): SharedVolumeFileSystem;
 }
 
 export const EXT4 = { needs: missingHere() ?? 'root and loop devices', isPresent: missingHere() === undefined };
@@ -55,7 +55,7 @@ export function realHomeRig(t: ExecutionContext): HomeRig {
     descriptors.clear();
     execFileSync('umount', ['-l', path]);
   };
-  const mount = (file: string): HomeFileSystem => {
+  const mount = (file: string): SharedVolumeFileSystem => {
     execFileSync('mount', ['-o', 'loop', file, path]);
     const fs = openHomeFileSystem(path);
     descriptors.add(fs.root);
@@ -128,33 +128,33 @@ export function simulatedHomeRig(): HomeRig {
 export const named = (name: string): Buffer => Buffer.from(`${name}\0`);
 export const pathOf = (descriptor: number): Buffer => named(`/proc/self/fd/${descriptor}`);
 export const codeOf = (error: unknown): string | undefined =>
-  Object.entries(ERRNO).find(([, errno]) => errno === (error as FileError).errno)?.[0];
+  Object.entries(ERRNO).find(([, errno]) => errno === (error as ErrnoError).errno)?.[0];
 export const OPEN = { READ: 0, WRITE: 2, PATH: 0o10000000 } as const;
 export const EMPTY_PATH = 0x1000;
 const NO_FOLLOW = 0x100;
 export const REMOVE_FOLDER = 0x200;
 
-export function handleOf(fs: HomeFileSystem, name: string, folder = fs.root): Buffer {
+export function handleOf(fs: SharedVolumeFileSystem, name: string, folder = fs.root): Buffer {
   const handle = Buffer.alloc(136);
   handle.writeUInt32LE(128, 0);
   fs.name_to_handle_at(folder, named(name), handle, Buffer.alloc(8), 0);
   return handle;
 }
 
-export const open = (fs: HomeFileSystem, name: string, flags: number = OPEN.WRITE): number =>
+export const open = (fs: SharedVolumeFileSystem, name: string, flags: number = OPEN.WRITE): number =>
   fs.open_by_handle_at(fs.root, handleOf(fs, name), flags);
-export const write = (fs: HomeFileSystem, file: number, text: string, at = 0): number =>
+export const write = (fs: SharedVolumeFileSystem, file: number, text: string, at = 0): number =>
   fs.pwrite(file, Buffer.from(text), BigInt(text.length), BigInt(at));
-export const make = (fs: HomeFileSystem, name: string, mode = 0o644): number =>
+export const make = (fs: SharedVolumeFileSystem, name: string, mode = 0o644): number =>
   fs.mknodat(fs.root, named(name), 0o100000 | mode, 0n);
 
-export function read(fs: HomeFileSystem, file: number): string {
+export function read(fs: SharedVolumeFileSystem, file: number): string {
   const data = Buffer.alloc(64);
   return data.toString('latin1', 0, fs.pread(file, data, 64n, 0n));
 }
 
 function stat(
-  fs: HomeFileSystem,
+  fs: SharedVolumeFileSystem,
   name: string,
 ): { mode: number; links: number; uid: number; gid: number; size: number; modified: string } {
   const status = Buffer.alloc(256);

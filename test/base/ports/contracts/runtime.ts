@@ -7,7 +7,13 @@ import { createClock } from '#src/drivers/clock.ts';
 import { runCommand } from '#src/kubelet/pod/run-command.ts';
 import { createProber } from '#src/drivers/probes/probes.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
-import type { ContainerSpec, ContainerState, LogOptions, OutputStream, SandboxSpec } from '#src/base/ports/runtime.ts';
+import type {
+  ContainerSpec,
+  LogOptions,
+  OutputStream,
+  RuntimeContainerState,
+  SandboxSpec,
+} from '#src/base/ports/runtime.ts';
 
 export const NODE = 'n1';
 const WAIT_MS = 60_000;
@@ -97,7 +103,7 @@ export async function run(
   return { id, sandboxId, spec };
 }
 
-export function ended(runtime: ContainerEngine, id: string): Promise<ContainerState> {
+export function ended(runtime: ContainerEngine, id: string): Promise<RuntimeContainerState> {
   return until(`the end of ${id}`, async () => {
     const state = await runtime.inspectContainer(id);
     return state.state === 'exited' && state;

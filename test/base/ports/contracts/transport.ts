@@ -2,7 +2,7 @@
 import type { ExecutionContext, TestFn } from 'ava';
 
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import type { Link, LinkIdentity, LinkKind, Transport } from '#src/base/ports/transport.ts';
+import type { LinkIdentity, LinkKind, Transport, TransportLink } from '#src/base/ports/transport.ts';
 
 export interface TransportSetup {
   crypto: Crypto;
@@ -39,7 +39,7 @@ export function transportContract(test: TestFn, name: string, make: () => Transp
     const authority = await crypto.createAuthority({ commonName: 'peers', validityDays: 1 });
     const a = await identityOf(crypto, authority, 'a');
     const b = await identityOf(crypto, authority, 'b');
-    const accepted = Promise.withResolvers<{ link: Link; kind: LinkKind }>();
+    const accepted = Promise.withResolvers<{ link: TransportLink; kind: LinkKind }>();
     const listener = await run(
       server.listen({
         host: '127.0.0.1',
@@ -61,7 +61,7 @@ export function transportContract(test: TestFn, name: string, make: () => Transp
   /**
    * Collects the next `count` frames of a link. They are copied because the bytes are valid only during the callback.
    */
-  function frames(link: Link, count: number): Promise<Uint8Array[]> {
+  function frames(link: TransportLink, count: number): Promise<Uint8Array[]> {
     const got: Uint8Array[] = [];
     return new Promise((resolve) =>
       link.onFrame((frame) => {
@@ -71,7 +71,7 @@ export function transportContract(test: TestFn, name: string, make: () => Transp
     );
   }
 
-  const closed = (link: Link): Promise<string> => new Promise((resolve) => link.onClose(resolve));
+  const closed = (link: TransportLink): Promise<string> => new Promise((resolve) => link.onClose(resolve));
 
   test(`${name}: both ends of a link identify each other by certificate, and the listener learns the link's kind`, async (t) => {
     const setup = make();

@@ -1,6 +1,6 @@
 /** Provokes the failures of the port HomeFileSystem, in the same way on ext4 and in the simulator. */
 import type { ExecutionContext } from 'ava';
-import { FileError, HOME_FILE_SYSTEM_FAILURES } from '#src/base/ports/home-file-system.ts';
+import { ErrnoError, SHARED_FILE_SYSTEM_FAILURES } from '#src/base/ports/home-file-system.ts';
 import type { PortFailures, Proof, Provoke } from '../contracts/failures.ts';
 import {
   codeOf,
@@ -20,7 +20,7 @@ import {
   type HomeRig,
 } from '../contracts/home-file-system.ts';
 
-type Failure = (typeof HOME_FILE_SYSTEM_FAILURES)[number];
+type Failure = (typeof SHARED_FILE_SYSTEM_FAILURES)[number];
 /** The steps that provoke a failure. The root directory has a file `a` with some data, which is open as `file`. */
 type Act = (rig: HomeRig, file: number) => unknown;
 
@@ -97,7 +97,7 @@ const on =
     try {
       await act(rig, file);
     } catch (error) {
-      throw error instanceof FileError ? Object.assign(new Error(error.message), { code: codeOf(error) }) : error;
+      throw error instanceof ErrnoError ? Object.assign(new Error(error.message), { code: codeOf(error) }) : error;
     }
   };
 
@@ -106,7 +106,7 @@ const proofs = (proofOf: (act: Act) => Proof): Record<Failure, Proof> =>
 
 export const homeFileSystemFailures: PortFailures<Failure> = {
   port: 'home file system',
-  failures: HOME_FILE_SYSTEM_FAILURES,
+  failures: SHARED_FILE_SYSTEM_FAILURES,
   sources: 'the system',
   codes: /^E/,
   real: proofs((act) => ({ ...EXT4, provoke: on(realHomeRig, act) })),

@@ -1,15 +1,15 @@
 /** Provokes the failures of the port VolumeDisk. */
-import { VOLUME_DISK_FAILURES, type OpenFile, type VolumeDisk } from '#src/base/ports/volume-disk.ts';
+import { VOLUME_DISK_FAILURES, type VolumeFileHandle, type VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import type { SimVolumeDisk } from '#src/lab/sim/volumes/process/disk.ts';
 import { readRegion, syncFile, writeParts } from '#src/volumes/process/regions.ts';
 import type { PortFailures, Proof, Provoke } from '../contracts/failures.ts';
 import { onRealDisk, onSimulatedDisk, type DiskWork } from '../volume-disks.ts';
 
-const read = (file: OpenFile): Promise<unknown> => readRegion(file, 0);
-const write = (file: OpenFile): Promise<unknown> => writeParts(file, [{ offset: 0, bytes: new Uint8Array(8) }]);
+const read = (file: VolumeFileHandle): Promise<unknown> => readRegion(file, 0);
+const write = (file: VolumeFileHandle): Promise<unknown> => writeParts(file, [{ offset: 0, bytes: new Uint8Array(8) }]);
 
 const opened =
-  (act: (file: OpenFile) => Promise<unknown>) =>
+  (act: (file: VolumeFileHandle) => Promise<unknown>) =>
   async (disk: VolumeDisk, path: string): Promise<unknown> => {
     const file = await disk.open(path, 'existing');
     try {

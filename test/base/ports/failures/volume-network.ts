@@ -1,14 +1,14 @@
 /** Provokes the failures of the port VolumeNetwork. */
 import type { ExecutionContext } from 'ava';
-import { PIECE_BYTES_MAX, VOLUME_NETWORK_FAILURES } from '#src/base/ports/volume-network.ts';
-import type { Piece } from '#src/base/ports/volume-process.ts';
+import { EXTENT_BYTES_MAX, VOLUME_NETWORK_FAILURES } from '#src/base/ports/volume-network.ts';
+import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { PortFailures } from '../contracts/failures.ts';
 import { collect, realPair, simulatedPair, type MakePair } from '../volume-networks.ts';
 
 function onAny(makePair: MakePair) {
-  const askFor = (makePiece: () => Promise<Piece>) => async (t: ExecutionContext) => {
+  const askFor = (makePiece: () => Promise<VolumeExtent>) => async (t: ExecutionContext) => {
     const pair = await makePair(t);
-    async function* answerer(): AsyncGenerator<Piece> {
+    async function* answerer(): AsyncGenerator<VolumeExtent> {
       yield await makePiece();
     }
     const { port } = await pair.listen({ answererFor: () => answerer });
@@ -27,7 +27,7 @@ function onAny(makePair: MakePair) {
     },
     'askContent VOLUME_FAILED': askFor(() => Promise.reject(new Error('a bug in the other process'))),
     'askContent VOLUME_FRAME': askFor(() =>
-      Promise.resolve({ offset: 0, bytes: Buffer.alloc(PIECE_BYTES_MAX + 4096) }),
+      Promise.resolve({ offset: 0, bytes: Buffer.alloc(EXTENT_BYTES_MAX + 4096) }),
     ),
   };
 }

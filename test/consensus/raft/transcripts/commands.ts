@@ -3,7 +3,7 @@
  */
 import type { RaftConfig, RaftMutation } from '#src/consensus/raft/raft.ts';
 import type { ConfigurationChange, NodeId } from '#src/consensus/raft/types.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import type { Surroundings } from '../member.ts';
 import { formatNode } from './format.ts';
 import { Lab } from './lab.ts';
@@ -110,7 +110,7 @@ const commands: Record<string, (lab: Lab, args: string[]) => void> = {
       const proposal = lab.drive(id, (raft) => raft.proposeConfiguration(change));
       if (!proposal.accepted) lab.say(`${id}: refused: ${proposal.reason}`);
     } catch (error) {
-      lab.say(`${id}: refused: ${messageOf(error)}`);
+      lab.say(`${id}: refused: ${errorMessageOf(error)}`);
     }
   },
   /** `deliver n1->n2 [count]` delivers the oldest messages of a link, or all of them without a count. */

@@ -8,7 +8,7 @@ import {
   quorumIndex,
 } from '#src/consensus/raft/configuration.ts';
 import type { Configuration, ConfigurationChange } from '#src/consensus/raft/types.ts';
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 import { configurationOf } from '../core.ts';
 import { formatConfiguration } from './format.ts';
 import type { Interpreter } from './transcript.ts';
@@ -26,7 +26,7 @@ export class ConfigurationScript implements Interpreter {
         this.#current =
           command === 'leave' ? leaveJoint(this.#current) : nextConfiguration(this.#current, change(command, args));
       } catch (error) {
-        return [`refused: ${messageOf(error)}`];
+        return [`refused: ${errorMessageOf(error)}`];
       }
     }
     return [`${formatConfiguration(this.#current)}${isJoint(this.#current) ? ' (joint)' : ''}`];

@@ -3,7 +3,7 @@
  * produce the same output. With KONTIKI_REWRITE=1 the actual output replaces the recorded one, and a person has to
  * review it.
  */
-import { messageOf } from '#src/base/fault.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
 
 export interface Interpreter {
   run(line: string): string[];
@@ -20,7 +20,7 @@ export function replay(text: string, interpreter: Interpreter): string {
       result.push(...interpreter.run(line).map((seen) => `  ${seen}`));
     } catch (error) {
       const before = result.slice(-20).join('\n');
-      throw new Error(`line ${at + 1}, '${line}': ${messageOf(error)}\nafter\n${before}`, { cause: error });
+      throw new Error(`line ${at + 1}, '${line}': ${errorMessageOf(error)}\nafter\n${before}`, { cause: error });
     }
   }
   return result.join('\n');

@@ -11,7 +11,7 @@ import type { Gateway, GatewayClass, HttpRoute } from '#src/network/ingress/gate
 import { createIngress } from '#src/network/ingress/ingress.ts';
 import type { ToProxy } from '#src/network/ingress/messages.ts';
 import type { Table } from '#src/network/ingress/route.ts';
-import type { Companions } from '#src/base/ports/companions.ts';
+import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
@@ -41,7 +41,7 @@ async function lab(pool: string[] = []) {
     say: () => undefined,
     isRunning: false,
   };
-  const companions: Companions = {
+  const companions: HelperProcesses = {
     logFile: (name) => name,
     folder: (name) => name,
     start(_, on) {

@@ -9,7 +9,7 @@ import { Agent, get, type ServerResponse } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { HANDOVER_SOCKET, PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
+import { HANDOVER_SOCKET, INGRESS_PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
 import { createCompanions } from '#src/drivers/companions.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { startTimeOf } from '#src/drivers/system/process-identity.ts';
@@ -28,8 +28,8 @@ function machine(t: ExecutionContext) {
   // Use an address that no other test uses, so that its ports are free.
   const host = `127.${1 + (process.pid % 250)}.${1 + ((process.pid >> 8) % 250)}.${20 + hosts}`;
   const directory = mkdtempSync(join(tmpdir(), 'kt-handover-'));
-  const handoverPath = join(directory, PROXY_FOLDER, HANDOVER_SOCKET);
-  mkdirSync(join(directory, PROXY_FOLDER));
+  const handoverPath = join(directory, INGRESS_PROXY_FOLDER, HANDOVER_SOCKET);
+  mkdirSync(join(directory, INGRESS_PROXY_FOLDER));
   t.teardown(() => rmSync(directory, { recursive: true }));
 
   /**
@@ -152,7 +152,7 @@ async function lockAsOther(directory: string, t: ExecutionContext): Promise<void
 
 for (const [how, end] of [
   ['it is dismissed', dismissProxy],
-  ['its folder is removed', (directory: string) => rmSync(join(directory, PROXY_FOLDER), { recursive: true })],
+  ['its folder is removed', (directory: string) => rmSync(join(directory, INGRESS_PROXY_FOLDER), { recursive: true })],
   ['a process that is no successor locks the data directory', lockAsOther],
 ] as const)
   test(`a proxy whose node has exited closes its ports when ${how}`, async (t) => {

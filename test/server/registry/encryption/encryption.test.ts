@@ -5,7 +5,7 @@ import test from 'ava';
 import { CONFIG_MAPS, SECRETS } from '#src/api/resources.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { putRecord, SETTINGS } from '#src/server/registry/encryption/keyring.ts';
-import { SEALED_KEY } from '#src/base/store/command.ts';
+import { ENCRYPTION_MARKER_KEY } from '#src/base/store/command.ts';
 import { MARKER, PLACE, sealedFixture, secretKey, secretOf } from './fixture.ts';
 
 type Secret = KubeObject & { data: Record<string, string>; metadata: { resourceVersion: string } };
@@ -217,14 +217,14 @@ test('turning encryption off decrypts everything before older releases are allow
   const { begin, create, sealing, raw, replica, run, report, admin } = fixture;
   await begin();
   await create();
-  t.not(replica.store.get(SEALED_KEY), undefined);
+  t.not(replica.store.get(ENCRYPTION_MARKER_KEY), undefined);
   await run(sealing.orders.give({ action: 'off' }));
   await create('during');
   t.true(raw('during').includes(ENCODED));
   await fixture.runFor(12_000);
   t.true(raw().includes(ENCODED));
   t.is((await report()).state, 'off');
-  t.is(replica.store.get(SEALED_KEY), undefined);
+  t.is(replica.store.get(ENCRYPTION_MARKER_KEY), undefined);
 
   await run(sealing.orders.give({ action: 'on' }));
   await run(sealing.orders.give({ action: 'include', resource: 'configmaps' }));
@@ -252,10 +252,10 @@ test('with encryption off, older releases stay blocked while an undecryptable va
   await run(sealing.orders.give({ action: 'off' }));
   await fixture.runFor(12_000);
   t.deepEqual((await report()).unreadable, ['secrets/default/db']);
-  t.not(replica.store.get(SEALED_KEY), undefined);
+  t.not(replica.store.get(ENCRYPTION_MARKER_KEY), undefined);
   await run(sealing.orders.give({ action: 'remove', object: 'secrets/default/db' }));
   await fixture.runFor(12_000);
-  t.is(replica.store.get(SEALED_KEY), undefined);
+  t.is(replica.store.get(ENCRYPTION_MARKER_KEY), undefined);
 });
 
 test("encryption cannot be turned on while the cluster's command version allows older releases", async (t) => {
@@ -268,7 +268,7 @@ test("encryption cannot be turned on while the cluster's command version allows 
   await t.throwsAsync(run(sealing.orders.give({ action: 'on' })), { code: 'SEALING_REFUSED', message });
   await create();
   t.true(raw().includes(ENCODED));
-  t.is(replica.store.get(SEALED_KEY), undefined);
+  t.is(replica.store.get(ENCRYPTION_MARKER_KEY), undefined);
 });
 
 test("an encryption command that races with another operator's change fails with SEALING_BUSY", async (t) => {

@@ -1,5 +1,5 @@
 /** One member of the `core` world: the real Raft core, its disk, and the work that a replica does between the two. */
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Doubt } from '#src/consensus/raft/doubt.ts';
 import type { Raft, RaftOptions } from '#src/consensus/raft/raft.ts';
 import type { Configuration, Entry, Message, NodeId, Ready, Role, SnapshotMeta } from '#src/consensus/raft/types.ts';
@@ -142,8 +142,8 @@ export class Member {
       if (message !== undefined) broken = { rule: 'Rules of Raft', message };
       broken ??= this.#strangeAnswer(input);
     } catch (error) {
-      if (isFault(error, 'RAFT_RULE')) broken = { rule: 'Broken rule', message: messageOf(error) };
-      else broken = { rule: 'Assertion', message: `${before.id} ends: ${messageOf(error)}` };
+      if (isFault(error, 'RAFT_RULE')) broken = { rule: 'Broken rule', message: errorMessageOf(error) };
+      else broken = { rule: 'Assertion', message: `${before.id} ends: ${errorMessageOf(error)}` };
     }
     return { view: this.view, sent: this.#sent, confirmed: this.#confirmed, broken };
   }

@@ -3,7 +3,7 @@
  * other worlds.
  */
 import { assert } from '#src/base/fault.ts';
-import type { Command, Transaction, TransactionResult } from '#src/base/store/command.ts';
+import type { StoreCommand, Transaction, TransactionResult } from '#src/base/store/command.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { createStore, type Store } from '#src/consensus/store/store.ts';
 
@@ -58,7 +58,7 @@ export class CommittedLog {
     return item.outcome.results;
   }
 
-  #append(command: Command): ReturnType<Store['apply']> {
+  #append(command: StoreCommand): ReturnType<Store['apply']> {
     this.entries.push({ index: this.entries.length + 1, term: this.term, data: encodeCommand(command) });
     return this.#newest.follow();
   }

@@ -7,9 +7,9 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { FEDERATION_MANAGER } from '#src/api/well-known.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { Authority } from '#src/base/ports/crypto.ts';
+import type { CertificateAuthority } from '#src/base/ports/crypto.ts';
 import type { Transaction, TransactionResult } from '#src/base/store/command.ts';
-import type { Reader } from '#src/base/store/view.ts';
+import type { StoreReader } from '#src/base/store/view.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import type { ClusterView } from '#src/federation/own-records.ts';
@@ -40,7 +40,7 @@ export interface Ground {
   host: SimHost;
   shared: CommittedLog;
   sites: Map<string, Site>;
-  authorities: ReadonlyMap<string, Authority>;
+  authorities: ReadonlyMap<string, CertificateAuthority>;
   /** The resource of the propagated object. */
   resource: string;
   mistake: Mistake;
@@ -230,7 +230,7 @@ export class Site {
     const { name: self, view } = this;
     const [leader] = authorities.keys();
     const term = self === leader ? 1 : undefined;
-    const reader: Reader = {
+    const reader: StoreReader = {
       ageMs: () => 0,
       local: () => view.store,
       confirm: async () => {

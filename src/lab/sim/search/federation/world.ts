@@ -8,8 +8,8 @@
 import { recordedCopyEdits } from '#src/api/copy-changes.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { NAMESPACES } from '#src/api/resources.ts';
-import { messageOf } from '#src/base/fault.ts';
-import type { Authority } from '#src/base/ports/crypto.ts';
+import { errorMessageOf } from '#src/base/fault.ts';
+import type { CertificateAuthority } from '#src/base/ports/crypto.ts';
 import { OBJECTS } from '#src/federation/shared-records.ts';
 import { installKinds } from '#src/federation/workloads/cluster-objects.ts';
 import { keyOfObject, type StoredRecord } from '#src/federation/workloads/records.ts';
@@ -79,7 +79,7 @@ export interface FederationCode {
 interface Formed {
   shared: Entry[];
   own: Map<string, Entry[]>;
-  authorities: Map<string, Authority>;
+  authorities: Map<string, CertificateAuthority>;
 }
 
 export function federationWorld(code: FederationCode): World<FederationSetup, FederationStep> {
@@ -116,7 +116,7 @@ const once = (host: SimHost, act: () => void): Promise<void> =>
 
 async function form({ kind, home }: FederationSetup, { createHost }: FederationCode): Promise<Formed> {
   const crypto = createSimCrypto({ clock: { wallMs: () => 0 }, prng: createPrng(1, 'authorities') });
-  const authorities = new Map<string, Authority>();
+  const authorities = new Map<string, CertificateAuthority>();
   for (const name of NAMES) authorities.set(name, await crypto.createAuthority({ commonName: name, validityDays: 1 }));
   const { resource, object } = SUBJECTS[kind];
   const host = createHost();
@@ -224,7 +224,10 @@ class FederationRun implements Run<FederationStep> {
         this.#observe();
       });
     } catch (error) {
-      this.broken ??= { rule: 'no exception', message: (error instanceof Error && error.stack) || messageOf(error) };
+      this.broken ??= {
+        rule: 'no exception',
+        message: (error instanceof Error && error.stack) || errorMessageOf(error),
+      };
       return true;
     }
     if (isPossible) this.#steps += 1;

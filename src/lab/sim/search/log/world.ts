@@ -3,7 +3,7 @@
  * declares, is corrupted at rest, and can lose power during any call, including recovery and repair.
  * Read next: model.ts, calls.ts (the workload), machine.ts, damage.ts.
  */
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { createSha256, toHex } from '#src/base/sha256.ts';
 import type { SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { WAL_MARKS } from '#src/consensus/wal/marks.ts';
@@ -254,7 +254,11 @@ class LogUser implements Subject<Kind> {
       };
       const error = errorOf(await machine.finish(wal.saveSnapshot(meta, first(), offer)));
       const wanted = isWrong ? 'WAL_SNAPSHOT_MISMATCH' : 'WIRE_LOST';
-      demand(isFault(error, wanted), 'Snapshots', `a failed transfer ends with ${messageOf(error)}, not ${wanted}`);
+      demand(
+        isFault(error, wanted),
+        'Snapshots',
+        `a failed transfer ends with ${errorMessageOf(error)}, not ${wanted}`,
+      );
       const partial = await machine.value(wal.partialSnapshot(offer));
       const kept = joined(await machine.value(Array.fromAsync(partial.read())));
       const isRight = partial.bytes === kept.length && isSameBytes(kept, joined(isWrong ? [] : sent));
@@ -389,7 +393,7 @@ class LogUser implements Subject<Kind> {
     let opened = await this.#open(prng);
     if (!isFault(opened)) this.#checkFound(opened.recovered);
     if (isFault(opened) || !(await this.#adopt(opened))) {
-      demand(!isFault(opened) || opened.code === 'WAL_CORRUPT', 'Repair', `${what}: ${messageOf(opened)}`);
+      demand(!isFault(opened) || opened.code === 'WAL_CORRUPT', 'Repair', `${what}: ${errorMessageOf(opened)}`);
       machine.crash('process');
       opened = await this.#open(prng, { repair: { distrustSnapshots: !isFault(opened) } });
     }
@@ -457,7 +461,7 @@ class LogUser implements Subject<Kind> {
     demand(
       error === undefined,
       'Space',
-      `a full disk takes no snapshot, although there is a reserve: ${messageOf(error)}`,
+      `a full disk takes no snapshot, although there is a reserve: ${errorMessageOf(error)}`,
     );
     this.#possible = [afterSnapshot(this.#state, meta)];
     await machine.value(disk.remove(FILLER).then(() => disk.syncDirectory('')));

@@ -1,6 +1,6 @@
 /** Fills a separate store up to one of its limits, which the model is too slow to reach. */
 import { FIRST_KEY } from '#src/base/store/view.ts';
-import type { Operation, TransactionResult } from '#src/base/store/command.ts';
+import type { StoreOperation, TransactionResult } from '#src/base/store/command.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { LEASE_KEYS_MAX, LEASE_TTL_MS_MIN, LEASES_MAX } from '#src/consensus/store/leases.ts';
 import { SESSION_RESULTS_MAX } from '#src/consensus/store/sessions.ts';
@@ -13,8 +13,8 @@ import { ALL_KEYS } from './transactions.ts';
 const RULE = 'Limits';
 const NOTHING = new Uint8Array();
 
-const grant = (lease: string): Operation => ({ type: 'grantLease', lease, ttlMs: LEASE_TTL_MS_MIN });
-const put = (key: string): Operation & { type: 'put' } => ({ type: 'put', key, head: NOTHING, tail: NOTHING });
+const grant = (lease: string): StoreOperation => ({ type: 'grantLease', lease, ttlMs: LEASE_TTL_MS_MIN });
+const put = (key: string): StoreOperation & { type: 'put' } => ({ type: 'put', key, head: NOTHING, tail: NOTHING });
 const times = <T>(count: number, make: (name: string) => T): T[] =>
   Array.from({ length: count }, (_, at) => make(`${at}`));
 
@@ -25,7 +25,7 @@ export function checkLimit(prng: Prng): void {
   apply({ version: 2, type: 'setVersion', to: 2 });
   apply({ version: 1, type: 'openSession', session: 's' });
   let sequence = 0;
-  const execute = (...lists: Operation[][]): TransactionResult[] => {
+  const execute = (...lists: StoreOperation[][]): TransactionResult[] => {
     const transactions = lists.map((operations) => ({ conditions: [], operations }));
     const { outcome } = apply({
       version: 2,
@@ -34,10 +34,10 @@ export function checkLimit(prng: Prng): void {
     })[0]!;
     return outcome.type === 'done' ? outcome.results : [];
   };
-  const successes = (...lists: Operation[][]): boolean[] => execute(...lists).map(({ ok }) => ok);
+  const successes = (...lists: StoreOperation[][]): boolean[] => execute(...lists).map(({ ok }) => ok);
   const checks = {
     'the keys of a lease'() {
-      const leased = (key: string): Operation => ({ ...put(key), lease: 'l' });
+      const leased = (key: string): StoreOperation => ({ ...put(key), lease: 'l' });
       const found = successes(
         [grant('l')],
         times(LEASE_KEYS_MAX, leased),

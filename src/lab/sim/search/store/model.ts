@@ -1,5 +1,11 @@
 /** A minimal reference model of the store: it retains every event and encodes nothing. */
-import type { Condition, Operation, StoreEvent, Transaction, TransactionResult } from '#src/base/store/command.ts';
+import type {
+  StoreEvent,
+  StoreOperation,
+  Transaction,
+  TransactionCondition,
+  TransactionResult,
+} from '#src/base/store/command.ts';
 import { LEASE_ID_LENGTH_MAX, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '#src/consensus/store/leases.ts';
 
 export type ModelValue = { text: string; modRevision: number; createRevision: number };
@@ -63,14 +69,14 @@ export class Model {
     return { ok: true, revisions: effects.revisions, deleted: effects.deleted };
   }
 
-  #holds(condition: Condition, { actual, term }: { actual: number; term: number }): boolean {
+  #holds(condition: TransactionCondition, { actual, term }: { actual: number; term: number }): boolean {
     if (condition.type === 'entryTerm') return condition.term === term;
     if (condition.type === 'leaseRenewed') return this.leases.get(condition.lease)?.renewedAt === condition.index;
     if (condition.type === 'modRevision') return actual === condition.revision;
     return condition.type === 'exists' ? actual > 0 : actual === 0;
   }
 
-  #perform(operation: Operation, effects: Effects): boolean {
+  #perform(operation: StoreOperation, effects: Effects): boolean {
     const { revisions, index } = effects;
     switch (operation.type) {
       case 'put': {

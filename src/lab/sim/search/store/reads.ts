@@ -1,8 +1,8 @@
 /** Compares the store's read results with the model. */
 import { FIRST_KEY, WHOLE_RANGE } from '#src/base/store/view.ts';
-import { storedBytesOf } from '#src/base/store/command.ts';
+import { keyValueStateBytes } from '#src/base/store/command.ts';
 import { isFault } from '#src/base/fault.ts';
-import type { Value } from '#src/base/store/command.ts';
+import type { StoredValue } from '#src/base/store/command.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import type { Prng } from '../../random.ts';
 import { demand, demandEqual, pick } from '../modelled.ts';
@@ -12,7 +12,7 @@ import { ALL_KEYS, type TransactionDraw } from './transactions.ts';
 const RULE = 'Reads';
 const decoder = new TextDecoder();
 
-export const textOf = ({ bytes }: Value): string => decoder.decode(bytes);
+export const textOf = ({ bytes }: StoredValue): string => decoder.decode(bytes);
 
 /** The code of the fault that `act` throws. */
 export function refusalOf(act: () => unknown): string | undefined {
@@ -25,7 +25,7 @@ export function refusalOf(act: () => unknown): string | undefined {
   }
 }
 
-function demandValue(key: string, found: Value | undefined, wanted: ModelValue | undefined): void {
+function demandValue(key: string, found: StoredValue | undefined, wanted: ModelValue | undefined): void {
   const isSame =
     found === undefined || wanted === undefined
       ? found === wanted
@@ -46,7 +46,7 @@ export function checkAllValues(store: Store, model: Model, revision = store.revi
     found: store.range({ ...ALL_KEYS, ...FIRST_KEY }).count,
     wanted: wanted.length,
   });
-  const bytes = items.reduce((sum, { key, value }) => sum + storedBytesOf(key, value.bytes.length), 0);
+  const bytes = items.reduce((sum, { key, value }) => sum + keyValueStateBytes(key, value.bytes.length), 0);
   demandEqual(RULE, 'the size of the state', {
     found: [store.storedBytes, store.storedBytesIn(ALL_KEYS)],
     wanted: [bytes, bytes],

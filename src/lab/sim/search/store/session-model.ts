@@ -1,9 +1,9 @@
 /** A minimal reference model of the proposers' sessions. */
-import type { Outcome } from '#src/base/store/command.ts';
+import type { BatchItemOutcome } from '#src/base/store/command.ts';
 import { SESSION_WINDOW_SEQUENCES, SESSIONS_MAX } from '#src/consensus/store/sessions.ts';
 
 export class SessionModel {
-  readonly #sessions = new Map<string, { usedAt: number; newest: number; outcomes: Map<number, Outcome> }>();
+  readonly #sessions = new Map<string, { usedAt: number; newest: number; outcomes: Map<number, BatchItemOutcome> }>();
 
   get size(): number {
     return this.#sessions.size;
@@ -24,13 +24,17 @@ export class SessionModel {
   }
 
   /** Returns the outcome of a sequence number; undefined if it has not been executed yet. */
-  outcomeOf(id: string, sequence: number): Outcome | undefined {
+  outcomeOf(id: string, sequence: number): BatchItemOutcome | undefined {
     const session = this.#sessions.get(id);
     if (session === undefined || sequence <= session.newest - SESSION_WINDOW_SEQUENCES) return { type: 'unknown' };
     return session.outcomes.get(sequence);
   }
 
-  record({ session: id, sequence }: { session: string; sequence: number }, outcome: Outcome, index: number): void {
+  record(
+    { session: id, sequence }: { session: string; sequence: number },
+    outcome: BatchItemOutcome,
+    index: number,
+  ): void {
     const session = this.#sessions.get(id)!;
     session.usedAt = index;
     session.newest = Math.max(session.newest, sequence);

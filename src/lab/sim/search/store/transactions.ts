@@ -1,5 +1,10 @@
 /** Draws the keys, ranges and transactions of the world `store`. */
-import { SEALED_KEY, type Condition, type Operation, type Transaction } from '#src/base/store/command.ts';
+import {
+  ENCRYPTION_MARKER_KEY,
+  type TransactionCondition,
+  type StoreOperation,
+  type Transaction,
+} from '#src/base/store/command.ts';
 import { LEASE_ID_LENGTH_MAX, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '#src/consensus/store/leases.ts';
 import type { Prng } from '../../random.ts';
 import { pick } from '../modelled.ts';
@@ -39,7 +44,7 @@ export class TransactionDraw {
   key(): string {
     const prng = this.#prng;
     const number = prng.below(this.#sizes.keys);
-    if (prng.chance(0.02)) return pick([`${KINDS[2]}a`, 'of no kind', '/größe/€', SEALED_KEY], prng);
+    if (prng.chance(0.02)) return pick([`${KINDS[2]}a`, 'of no kind', '/größe/€', ENCRYPTION_MARKER_KEY], prng);
     return `${KINDS[number % 2]}${number}`;
   }
 
@@ -58,19 +63,19 @@ export class TransactionDraw {
     };
   }
 
-  put(): Operation & { type: 'put' } {
+  put(): StoreOperation & { type: 'put' } {
     const prng = this.#prng;
     const head = encoder.encode(prng.chance(0.1) ? '' : `${prng.below(1000)}|`);
     const tail = new Uint8Array(prng.below(this.#sizes.valueBytesMax + 1)).fill(97 + prng.below(26));
     return { type: 'put', key: this.key(), head, tail };
   }
 
-  #condition(hasLeases: boolean, term: number): Condition {
+  #condition(hasLeases: boolean, term: number): TransactionCondition {
     const prng = this.#prng;
     const key = this.key();
     const lease = pick(LEASES, prng);
     const error = prng.chance(0.2) ? 1 : 0;
-    const conditions: Condition[] = [
+    const conditions: TransactionCondition[] = [
       { type: 'modRevision', key, revision: (this.#model.valueAt(key)?.modRevision ?? 0) + error },
       { type: 'exists', key },
       { type: 'absent', key },
@@ -80,7 +85,7 @@ export class TransactionDraw {
     return pick(hasLeases ? conditions : conditions.slice(0, -1), prng);
   }
 
-  #operation(hasLeases: boolean): Operation {
+  #operation(hasLeases: boolean): StoreOperation {
     const prng = this.#prng;
     const dice = prng.below(hasLeases ? 16 : 10);
     const lease = pick(LEASES, prng);

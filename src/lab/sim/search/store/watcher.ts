@@ -2,7 +2,7 @@
  * A reader of one watch in the `store` world, which uses the model to determine what it must receive. It may be
  * arbitrarily slow.
  */
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { StoreEvent } from '#src/base/store/command.ts';
 import type { StoreWatch } from '#src/base/store/view.ts';
 import type { Store } from '#src/consensus/store/store.ts';
@@ -114,7 +114,7 @@ export class Watcher {
     const isJustified = isFault(error, 'STORE_COMPACTED')
       ? this.#isDoubted || this.#watch.progress() < compactedRevision
       : isFault(error, 'STORE_WATCH_OVERFLOW') && bytesOf(unread) > this.#options.queueBytesMax;
-    demand(isJustified, RULE, `a watch fails without need: ${messageOf(error)}`);
+    demand(isJustified, RULE, `a watch fails without need: ${errorMessageOf(error)}`);
   }
 }
 

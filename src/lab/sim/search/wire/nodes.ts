@@ -1,5 +1,5 @@
 /** The processes of the `wire` world: real wires on the simulated connections of the `nodes` tier. */
-import type { Authority, Crypto } from '#src/base/ports/crypto.ts';
+import type { CertificateAuthority, Crypto } from '#src/base/ports/crypto.ts';
 import type { LinkIdentity, Transport } from '#src/base/ports/transport.ts';
 import { createWire, type Wire, type WireOptions } from '#src/consensus/wire/wire.ts';
 import { createWorld, type NodeClock } from '../../clock.ts';
@@ -26,7 +26,7 @@ export class WireNodes extends HostedStage {
   readonly network: SimNetwork;
   readonly #prng: Prng;
   readonly #crypto: Crypto;
-  #authority: Promise<Authority> | undefined;
+  #authority: Promise<CertificateAuthority> | undefined;
   #starts = 0;
 
   constructor(host: SimHost, seed: number) {

@@ -1,5 +1,5 @@
 /** The byte streams of the world `wire`: both sides write and read at their own pace, and may refuse or cancel. */
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import { WINDOW_BYTES } from '#src/consensus/wire/byte-stream.ts';
@@ -98,7 +98,7 @@ export class Streams {
     const exchange = this.#exchanges.begin(`a stream that ${behaviour}`, process);
     const ending = await side().then(
       () => 'done',
-      (error: unknown) => (isFault(error) ? error.code : messageOf(error)),
+      (error: unknown) => (isFault(error) ? error.code : errorMessageOf(error)),
     );
     this.#exchanges.delete(exchange);
     const isExcused = (exchange.isDisturbed || isDisturbed()) && ['WIRE_LOST', 'WIRE_UNREACHABLE'].includes(ending);

@@ -1,5 +1,5 @@
 /** The messages and requests of the `wire` world, and checks of the guarantees that the Peers port gives for them. */
-import { Fault, isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import { FRAME_MESSAGES_MAX } from '#src/consensus/wire/frames.ts';
 import type { Prng } from '../../random.ts';
@@ -143,7 +143,7 @@ export class Traffic {
     };
     wire.request(to, method, question, { timeoutMs }).then(end, (error: unknown) => {
       if (isFault(error, 'SIM_REFUSED')) end(`${error.code} ${error.retry} ${error.message}`);
-      else end(isFault(error) ? error.code : messageOf(error));
+      else end(isFault(error) ? error.code : errorMessageOf(error));
     });
   }
 }

@@ -3,7 +3,7 @@
  * faults have ended.
  */
 import { isFault } from '#src/base/fault.ts';
-import type { Piece } from '#src/base/ports/volume-process.ts';
+import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { isForBackup } from '#src/volumes/record.ts';
 import { TOPOLOGY_KEY, type CsiRequest } from '#src/volumes/process/csi-calls.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
@@ -143,7 +143,7 @@ async function fill(sim: Sim): Promise<void> {
     const contents: Contents = new Map();
     const isBroken = breaks;
     breaks = false;
-    async function* pieces(): AsyncGenerator<Piece> {
+    async function* pieces(): AsyncGenerator<VolumeExtent> {
       for (let page = 1 + sim.prng.below(100); page < regions * REGION_PAGES; page += 1 + sim.prng.below(150)) {
         contents.set(page, [sim.next()]);
         yield await Promise.resolve({ offset: page * PAGE_BYTES, bytes: pagesOf(page, 1, contents.get(page)![0]!) });

@@ -2,7 +2,7 @@
  * Requests that must be rejected and must change nothing: from confused callers, and from an agent that exceeds its
  * permissions.
  */
-import { isFault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { CsiRequest } from '#src/volumes/process/csi-calls.ts';
 import { Links } from '#src/volumes/process/links.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
@@ -15,7 +15,7 @@ import { Life } from './network.ts';
 export async function refused(sim: Sim, what: string, code: string, work: Promise<unknown>): Promise<void> {
   const outcome = await work.then(
     () => 'success',
-    (error: unknown) => (isFault(error) ? error.code : messageOf(error)),
+    (error: unknown) => (isFault(error) ? error.code : errorMessageOf(error)),
   );
   sim.expectEqual(`the outcome of ${what}`, outcome, code);
 }

@@ -4,7 +4,7 @@
  * Read next: claim.ts (a volume in use), actions.ts and stories.ts (what happens), checks.ts (what must hold).
  */
 import { Backoff } from '#src/base/backoff.ts';
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
 import type { LogFields } from '#src/base/ports/log.ts';
 import type { VolumeRecord, VolumeView } from '#src/volumes/record.ts';
@@ -192,7 +192,7 @@ export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedSta
   /** Handles a failed call. Only Faults and system errors may reach a caller; anything else is a bug. */
   failed(error: unknown): void {
     if (error instanceof Error && 'code' in error) this.logged('caller', error.message);
-    else this.fail('mistake', (error instanceof Error && error.stack) || messageOf(error));
+    else this.fail('mistake', (error instanceof Error && error.stack) || errorMessageOf(error));
   }
 
   /** The log of the store so far, for `restore`. */

@@ -1,5 +1,11 @@
 /** The disk of a simulated machine, behind the VolumeDisk port. It holds real bytes, and fails as real disks do. */
-import type { FileFacts, OpenFile, OpenMode, SystemError, VolumeDisk } from '#src/base/ports/volume-disk.ts';
+import type {
+  OpenMode,
+  SystemError,
+  VolumeDisk,
+  VolumeFileHandle,
+  VolumeFileStat,
+} from '#src/base/ports/volume-disk.ts';
 import type { NodeClock } from '../../clock.ts';
 import type { Prng } from '../../random.ts';
 import { cloneTree, File, Folder, inodesIn, Journal, PAGE_BYTES, type ImageKind, type Inode } from './files.ts';
@@ -91,7 +97,7 @@ export class SimVolumeDisk {
   /**
    * Returns the port for a process with this clock. Calls that are unfinished when the process exits have no effect.
    */
-  portFor(clock: NodeClock, opened = new Set<OpenFile>()): VolumeDisk {
+  portFor(clock: NodeClock, opened = new Set<VolumeFileHandle>()): VolumeDisk {
     let blockedMs = 0;
     clock.charge(() => {
       const ms = blockedMs;
@@ -115,7 +121,7 @@ export class SimVolumeDisk {
       this.beforeChange?.();
       return call(path, work);
     };
-    const open = (path: string, mode: OpenMode): OpenFile => {
+    const open = (path: string, mode: OpenMode): VolumeFileHandle => {
       const file = this.#open(path, mode);
       const port = this.#openFile(file, { clock, isDurable: mode === 'durable', block, later, opened });
       opened.add(port);
@@ -179,8 +185,14 @@ export class SimVolumeDisk {
 
   #openFile(
     file: File,
-    of: { clock: NodeClock; isDurable: boolean; block(): void; later(work: () => void): void; opened: Set<OpenFile> },
-  ): OpenFile {
+    of: {
+      clock: NodeClock;
+      isDurable: boolean;
+      block(): void;
+      later(work: () => void): void;
+      opened: Set<VolumeFileHandle>;
+    },
+  ): VolumeFileHandle {
     const check = (): void => {
       if (!of.opened.has(port)) throw errorOf('EBADF', 'the file is closed');
     };
@@ -210,7 +222,7 @@ export class SimVolumeDisk {
         done(null, count);
       });
     };
-    const port: OpenFile = {
+    const port: VolumeFileHandle = {
       read: (into, at, done) => inThread(() => read(into, at), done),
       readSync: (into, at) => blocking(() => read(into, at)),
       write: (data, at, done) => inThread(() => write(data, at), done),
@@ -313,7 +325,7 @@ export class SimVolumeDisk {
     this.#journal.change([...this.#parentOf(from), undefined], [...this.#parentOf(to), inode]);
   }
 
-  #factsOf(inode: Inode): FileFacts {
+  #factsOf(inode: Inode): VolumeFileStat {
     const { modifiedMs } = inode;
     const identity = (inode.identity ??= `${this.#name}/${(this.#identities += 1)}`);
     if (inode instanceof Folder) return { bytes: 0, usedBytes: 0, modifiedMs, identity, lastingIdentity: identity };

@@ -1,13 +1,13 @@
 /** The network between simulated volume processes and their nodes, behind the VolumeNetwork port. */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import {
-  PIECE_BYTES_MAX,
-  type Answerer,
-  type Connection,
-  type NodeListener,
+  EXTENT_BYTES_MAX,
+  type ContentRequestHandler,
+  type VolumeConnection,
+  type VolumePeerHandler,
   type VolumeNetwork,
 } from '#src/base/ports/volume-network.ts';
-import type { Piece } from '#src/base/ports/volume-process.ts';
+import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import type { NodeClock, World } from '../../clock.ts';
 import type { Prng } from '../../random.ts';
 
@@ -42,7 +42,7 @@ export class Life {
 
 interface Server {
   life: Life;
-  listener: NodeListener;
+  listener: VolumePeerHandler;
   accepted: Set<End>;
 }
 
@@ -55,7 +55,10 @@ export class SimVolumeNetwork {
   /** The listening servers, keyed by address. */
   readonly #servers = new Map<string, Server>();
   /** The local sockets, keyed by node and path. */
-  readonly #local = new Map<string, { life: Life; accept?: (end: End) => void; answerer?: () => Answerer }>();
+  readonly #local = new Map<
+    string,
+    { life: Life; accept?: (end: End) => void; answerer?: () => ContentRequestHandler }
+  >();
   readonly #links = new Set<End>();
   #nextPort = FIRST_PORT;
 
@@ -133,7 +136,7 @@ export class SimVolumeNetwork {
   }
 
   /** Connects to a local socket. Returns undefined if nothing listens at this path on the caller's machine. */
-  dial(life: Life, path: string): Connection | undefined {
+  dial(life: Life, path: string): VolumeConnection | undefined {
     const entry = this.#local.get(life.node + path);
     if (entry?.accept === undefined || entry.life.isOver) return undefined;
     const end = new End(this, life);
@@ -141,7 +144,12 @@ export class SimVolumeNetwork {
     return end;
   }
 
-  askLocally(life: Life, path: string, asked: object, given?: AsyncIterable<Piece>): ReturnType<Answerer> {
+  askLocally(
+    life: Life,
+    path: string,
+    asked: object,
+    given?: AsyncIterable<VolumeExtent>,
+  ): ReturnType<ContentRequestHandler> {
     const entry = this.#local.get(life.node + path);
     return this.#exchange(life, entry?.life, () => entry!.answerer!(), asked, given);
   }
@@ -173,20 +181,20 @@ export class SimVolumeNetwork {
   async *#exchange(
     from: Life,
     to: Life | undefined,
-    answerer: () => Answerer,
+    answerer: () => ContentRequestHandler,
     asked: object,
-    given?: AsyncIterable<Piece>,
-  ): ReturnType<Answerer> {
+    given?: AsyncIterable<VolumeExtent>,
+  ): ReturnType<ContentRequestHandler> {
     const source = given?.[Symbol.asyncIterator]();
-    const pull = (): Promise<IteratorResult<Piece>> => this.call(to!, from, () => source!.next());
-    async function* received(): AsyncGenerator<Piece, void, void> {
+    const pull = (): Promise<IteratorResult<VolumeExtent>> => this.call(to!, from, () => source!.next());
+    async function* received(): AsyncGenerator<VolumeExtent, void, void> {
       if (source !== undefined) for (let next = await pull(); next.done !== true; next = await pull()) yield next.value;
     }
-    let pieces: ReturnType<Answerer> | undefined;
-    const step = async (): Promise<IteratorResult<Piece, unknown>> => {
+    let pieces: ReturnType<ContentRequestHandler> | undefined;
+    const step = async (): Promise<IteratorResult<VolumeExtent, unknown>> => {
       pieces ??= answerer()(viaJson(asked), received());
       return await pieces.next().catch((error: unknown) => {
-        throw error instanceof Fault ? error : new Fault('VOLUME_FAILED', messageOf(error), 'later');
+        throw error instanceof Fault ? error : new Fault('VOLUME_FAILED', errorMessageOf(error), 'later');
       });
     };
     try {
@@ -194,7 +202,7 @@ export class SimVolumeNetwork {
         const next = await this.call(from, to, step);
         if (next.done === true) return viaJson(next.value);
         const { length } = next.value.bytes;
-        if (length > PIECE_BYTES_MAX) throw new Fault('VOLUME_FRAME', `a piece has ${length} bytes`, 'never');
+        if (length > EXTENT_BYTES_MAX) throw new Fault('VOLUME_FRAME', `a piece has ${length} bytes`, 'never');
         yield { offset: next.value.offset, bytes: Buffer.from(next.value.bytes) };
       }
     } finally {
@@ -206,7 +214,7 @@ export class SimVolumeNetwork {
 export const viaJson = <T>(value: T): T => (value === undefined ? value : (JSON.parse(JSON.stringify(value)) as T));
 
 /** One end of a connection. */
-class End implements Connection {
+class End implements VolumeConnection {
   readonly life: Life;
   isClosed = false;
   readonly #network: SimVolumeNetwork;

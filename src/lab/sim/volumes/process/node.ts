@@ -1,8 +1,8 @@
 /** A simulated machine with a real volume process, and the real client by which its node starts that process and speaks to it. */
-import { Fault, messageOf } from '#src/base/fault.ts';
+import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { LogFields } from '#src/base/ports/log.ts';
-import type { OpenFile } from '#src/base/ports/volume-disk.ts';
+import type { VolumeFileHandle } from '#src/base/ports/volume-disk.ts';
 import type { VolumeProcess } from '#src/base/ports/volume-process.ts';
 import { answerFor } from '#src/volumes/process/content.ts';
 import { csiCalls, type CsiCalls, type CsiRequest } from '#src/volumes/process/csi-calls.ts';
@@ -62,7 +62,7 @@ interface Surroundings {
 export interface RunningProcess {
   life: Life;
   volumes: VolumesProcess;
-  openFiles: Set<OpenFile>;
+  openFiles: Set<VolumeFileHandle>;
   /** The CSI handlers; set while the process serves CSI. */
   csi?: CsiCalls | undefined;
 }
@@ -224,7 +224,7 @@ export class SimNode {
 
   /** Runs a volume process in the same way as src/cli/commands/volumes.ts. */
   #run(life: Life, inherited?: Inherited[]): void {
-    const openFiles = new Set<OpenFile>();
+    const openFiles = new Set<VolumeFileHandle>();
     const log = (message: string): void => this.#sim.logged(this.name, message);
     const volumes: VolumesProcess = new VolumesProcess({
       directory: DIRECTORY,
@@ -249,7 +249,7 @@ export class SimNode {
     const running: RunningProcess = { life, volumes, openFiles };
     this.process = running;
     volumes.start(inherited).catch((error: unknown) => {
-      log(messageOf(error));
+      log(errorMessageOf(error));
       life.end();
     });
   }
