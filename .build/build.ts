@@ -20,8 +20,8 @@ import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
 import { commitOf } from '../src/host/commit.ts';
-import { JOINED, RELEASED, WHOLE } from '../src/cli/joined.ts';
-import { NODE_FLAGS } from '../src/cli/local/processes.ts';
+import { BUNDLE_CACHE_DIRECTORY, FULL_BUNDLE_FILE, RELEASE_BUNDLE_FOLDER } from '../src/cli/joined.ts';
+import { SERVER_V8_FLAGS } from '../src/cli/local/processes.ts';
 import { COMPILE_AHEAD_FLAGS } from './compile-ahead.ts';
 import { buildDebianPackage } from './debian.ts';
 import { buildContainerImage, canMakeImage } from './image.ts';
@@ -73,18 +73,18 @@ async function stageRelease(architecture: Architecture): Promise<string> {
   const own = join(app, '.cache/lib', architecture === 'x64' ? '' : architecture, 'libatomic.so.1');
   cpSync(own, join(folder, 'lib/libatomic.so.1'));
   rmSync(join(app, '.cache/lib'), { recursive: true, force: true });
-  const joined = join(app, JOINED.slice(ROOT.length), RELEASED);
+  const joined = join(app, BUNDLE_CACHE_DIRECTORY.slice(ROOT.length), RELEASE_BUNDLE_FOLDER);
   await bundleModules({ root: app, into: joined, isMoved: true });
   // The Node.js binary of another platform cannot run here, so that release compiles its code on first start.
   if (isOwn)
     execFileSync(
       join(folder, 'bin/node'),
       [
-        ...NODE_FLAGS,
+        ...SERVER_V8_FLAGS,
         ...COMPILE_AHEAD_FLAGS,
         '--no-warnings',
         join(ROOT, '.build/compile-ahead.ts'),
-        join(joined, WHOLE),
+        join(joined, FULL_BUNDLE_FILE),
       ],
       { stdio: 'ignore', env: { ...process.env, NODE_OPTIONS: '', LD_LIBRARY_PATH: join(folder, 'lib') } },
     );

@@ -6,8 +6,8 @@ import { appendFileSync, mkdirSync, renameSync, rmSync, statSync, writeFileSync 
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type * as Program from '../src/cli/cli.ts';
-import { completionFor } from '../src/cli/commands/completion.ts';
-import { JOINED, RELEASED, ROOT } from '../src/cli/joined.ts';
+import { completionScriptFor } from '../src/cli/commands/completion.ts';
+import { BUNDLE_CACHE_DIRECTORY, PROGRAM_ROOT, RELEASE_BUNDLE_FOLDER } from '../src/cli/joined.ts';
 import { PACKAGE_UNIT } from '../src/cli/machine/unit.ts';
 import { appendFiles, packFolder, tarFolder } from './packing.ts';
 
@@ -19,7 +19,7 @@ export KONTIKI_FILE="$0"
 . "$home/app/start.sh"
 `;
 /** The path of the bundled CLI within a release. Loading all commands from the sources takes ten times as long. */
-const JOINED_PROGRAM = join('app', JOINED.slice(ROOT.length), RELEASED, 'cli.js');
+const JOINED_PROGRAM = join('app', BUNDLE_CACHE_DIRECTORY.slice(PROGRAM_ROOT.length), RELEASE_BUNDLE_FOLDER, 'cli.js');
 /** The paths from which Debian's shells load completion scripts. */
 const COMPLETIONS = {
   bash: 'usr/share/bash-completion/completions/kontiki',
@@ -65,7 +65,7 @@ export async function buildDebianPackage(options: {
   const { describeCommands } = (await import(pathToFileURL(join(folder, JOINED_PROGRAM)).href)) as typeof Program;
   const commands = await describeCommands();
   for (const shell of ['bash', 'zsh', 'fish'] as const)
-    write(`data/${COMPLETIONS[shell]}`, completionFor(shell, commands));
+    write(`data/${COMPLETIONS[shell]}`, completionScriptFor(shell, commands));
   // Move the folder in temporarily instead of copying it: it has thousands of files, and the image is built from it
   // too.
   const place = join(tree, 'data/usr/lib/kontiki');

@@ -5,7 +5,15 @@
 import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import { JOINED, joinedFolder, madeOf, ROOT, seen, stateOfSources, WHOLE } from '../src/cli/joined.ts';
+import {
+  BUNDLE_CACHE_DIRECTORY,
+  bundleManifestFile,
+  currentBundleFolder,
+  fileFingerprint,
+  FULL_BUNDLE_FILE,
+  hashSourceState,
+  PROGRAM_ROOT,
+} from '../src/cli/joined.ts';
 
 /** The number of source versions whose bundles (15 MB each) are retained. */
 const KEPT = 6;
@@ -13,17 +21,18 @@ const KEPT = 6;
 async function keepJoined(): Promise<void> {
   const { bundleModules } = await import('./joining.ts');
   await keepManifests();
-  const state = stateOfSources();
-  const made = join(JOINED, `.${state}-${process.pid}`);
-  const joined = await bundleModules({ root: ROOT, into: made });
-  for (const [file, sources] of joined) writeFileSync(join(made, madeOf(file)), JSON.stringify(sources.map(seen)));
-  await compileAhead(join(made, WHOLE));
-  const target = join(JOINED, state);
+  const state = hashSourceState();
+  const made = join(BUNDLE_CACHE_DIRECTORY, `.${state}-${process.pid}`);
+  const joined = await bundleModules({ root: PROGRAM_ROOT, into: made });
+  for (const [file, sources] of joined)
+    writeFileSync(join(made, bundleManifestFile(file)), JSON.stringify(sources.map(fileFingerprint)));
+  await compileAhead(join(made, FULL_BUNDLE_FILE));
+  const target = join(BUNDLE_CACHE_DIRECTORY, state);
   // Discard the result if another process finished first, or if a source file changed during the build.
-  if (stateOfSources() !== state || existsSync(target)) rmSync(made, { recursive: true });
+  if (hashSourceState() !== state || existsSync(target)) rmSync(made, { recursive: true });
   else renameSync(made, target);
-  const byAge = readdirSync(JOINED)
-    .map((name) => join(JOINED, name))
+  const byAge = readdirSync(BUNDLE_CACHE_DIRECTORY)
+    .map((name) => join(BUNDLE_CACHE_DIRECTORY, name))
     .toSorted((a, b) => madeMs(b) - madeMs(a));
   for (const old of byAge.slice(KEPT)) rmSync(old, { recursive: true, force: true });
 }
@@ -31,7 +40,7 @@ async function keepJoined(): Promise<void> {
 /** Caches the default manifests of every cluster as JSON lines, which the first node parses much faster than YAML. */
 async function keepManifests(): Promise<void> {
   const { linesFileOf, linesOf } = await import('../src/host/manifests.ts');
-  const folder = join(ROOT, 'cluster-config/manifests');
+  const folder = join(PROGRAM_ROOT, 'cluster-config/manifests');
   for (const name of readdirSync(folder).filter((one) => one.endsWith('.yaml'))) {
     const yaml = readFileSync(join(folder, name), 'utf8');
     const path = linesFileOf(yaml);
@@ -48,8 +57,14 @@ async function keepManifests(): Promise<void> {
  */
 async function compileAhead(file: string): Promise<void> {
   const { COMPILE_AHEAD_FLAGS } = await import('./compile-ahead.ts');
-  const { NODE_FLAGS } = await import('../src/cli/local/processes.ts');
-  const command = [...NODE_FLAGS, ...COMPILE_AHEAD_FLAGS, '--no-warnings', join(ROOT, '.build/compile-ahead.ts'), file];
+  const { SERVER_V8_FLAGS } = await import('../src/cli/local/processes.ts');
+  const command = [
+    ...SERVER_V8_FLAGS,
+    ...COMPILE_AHEAD_FLAGS,
+    '--no-warnings',
+    join(PROGRAM_ROOT, '.build/compile-ahead.ts'),
+    file,
+  ];
   try {
     execFileSync(process.execPath, command, { stdio: 'ignore', env: { ...process.env, NODE_OPTIONS: '' } });
   } catch (error) {
@@ -60,4 +75,4 @@ async function compileAhead(file: string): Promise<void> {
 /** Returns the modification time of a path, or 0 if another process has removed it meanwhile. */
 const madeMs = (path: string): number => statSync(path, { throwIfNoEntry: false })?.mtimeMs ?? 0;
 
-if (joinedFolder() === undefined && existsSync(join(ROOT, 'node_modules/esbuild'))) await keepJoined();
+if (currentBundleFolder() === undefined && existsSync(join(PROGRAM_ROOT, 'node_modules/esbuild'))) await keepJoined();

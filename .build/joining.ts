@@ -3,7 +3,7 @@ import { globSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join, relative, resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { build, type BuildOptions, type Metafile, type Plugin } from 'esbuild';
-import { QUICK, TEST_CLUSTER, WHOLE } from '../src/cli/joined.ts';
+import { COMMANDS_BY_BUNDLE, FULL_BUNDLE_FILE, TEST_CLUSTER_COMMAND } from '../src/cli/joined.ts';
 
 /**
  * Matches the modules left out of the server bundle. A server needs no other command, and unused source text would stay
@@ -72,7 +72,7 @@ export async function bundleModules(joining: BundleOptions): Promise<Map<string,
       js: "import { createRequire as makeRequire } from 'node:module'; const require = makeRequire(import.meta.url);",
     },
   });
-  const ofWhole = await joinScript(setup, WHOLE, [setup.without(APART)]);
+  const ofWhole = await joinScript(setup, FULL_BUNDLE_FILE, [setup.without(APART)]);
   /** Lists the source files of the given bundles. package-lock.json stands for all npm packages. */
   const modulesOf = (...made: readonly Metafile[]): string[] => {
     const own = new Set(
@@ -80,12 +80,13 @@ export async function bundleModules(joining: BundleOptions): Promise<Map<string,
     );
     return [...own, 'package-lock.json'].map((path) => join(joining.root, path));
   };
-  const joined = new Map([[WHOLE, modulesOf(ofWhole, others.metafile)]]);
-  for (const name of Object.keys(QUICK)) joined.set(`${name}.cjs`, modulesOf(await joinQuick(setup, name)));
+  const joined = new Map([[FULL_BUNDLE_FILE, modulesOf(ofWhole, others.metafile)]]);
+  for (const name of Object.keys(COMMANDS_BY_BUNDLE))
+    joined.set(`${name}.cjs`, modulesOf(await joinQuick(setup, name)));
   return joined;
 }
 
-/** Builds only the named bundles of `QUICK`. All other commands then run from their source modules. */
+/** Builds only the named bundles of `COMMANDS_BY_BUNDLE`. All other commands then run from their source modules. */
 export async function bundleQuickCommands(joining: BundleOptions, names: readonly string[]): Promise<void> {
   const setup = setupOf(joining);
   for (const name of names) await joinQuick(setup, name);
@@ -138,8 +139,8 @@ async function joinScript({ into, common }: Setup, file: string, plugins: Plugin
 
 async function joinQuick(setup: Setup, name: string): Promise<Metafile> {
   const { into, common } = setup;
-  const plugins = [setup.without(apartFrom(QUICK[name] ?? [])), lazyYaml];
-  if (name === TEST_CLUSTER) return await joinScript(setup, `${name}.cjs`, plugins);
+  const plugins = [setup.without(apartFrom(COMMANDS_BY_BUNDLE[name] ?? [])), lazyYaml];
+  if (name === TEST_CLUSTER_COMMAND) return await joinScript(setup, `${name}.cjs`, plugins);
   const { metafile } = await build({
     ...common,
     outfile: join(into, `${name}.cjs`),

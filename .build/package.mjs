@@ -8,7 +8,12 @@ import { createHash } from 'node:crypto';
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { stripTypeScriptTypes } from 'node:module';
 import { dirname, join, resolve } from 'node:path';
-import { JOINED, RELEASED, ROOT, TEST_CLUSTER } from '../src/cli/joined.ts';
+import {
+  BUNDLE_CACHE_DIRECTORY,
+  PROGRAM_ROOT,
+  RELEASE_BUNDLE_FOLDER,
+  TEST_CLUSTER_COMMAND,
+} from '../src/cli/joined.ts';
 import { commitOf } from '../src/host/commit.ts';
 import { linesOf } from '../src/host/manifests.ts';
 import { bundleQuickCommands } from './joining.ts';
@@ -65,8 +70,12 @@ const { type, imports } = JSON.parse(readFileSync('package.json', 'utf8'));
 writeFileSync(join(TARGET, 'package.json'), `${JSON.stringify({ type, imports }, undefined, 2)}\n`);
 // Bundle `run`, because every test suite waits for its cluster to start and loading modules one by one is slow.
 await bundleQuickCommands(
-  { root: resolve(TARGET), into: resolve(TARGET, JOINED.slice(ROOT.length), RELEASED), isMoved: true },
-  ['run', TEST_CLUSTER],
+  {
+    root: resolve(TARGET),
+    into: resolve(TARGET, BUNDLE_CACHE_DIRECTORY.slice(PROGRAM_ROOT.length), RELEASE_BUNDLE_FOLDER),
+    isMoved: true,
+  },
+  ['run', TEST_CLUSTER_COMMAND],
 );
 mkdirSync(dirname(MADE_OF), { recursive: true });
 writeFileSync(MADE_OF, state);

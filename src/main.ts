@@ -16,8 +16,15 @@ if (process.execArgv.some((flag) => flag.startsWith(SPENT)))
 // Modules loaded after this call come from the compile cache with their types already stripped, so no other module is
 // imported statically above.
 enableCompileCache();
-const { commandFor, joinedFolder, OF_NODE, quickFile, TEST_CLUSTER, WHOLE } = await import('./cli/joined.ts');
-const args = commandFor(process.argv.slice(2));
+const {
+  preferAgentCommand,
+  currentBundleFolder,
+  BUNDLE_PATH_VARIABLE,
+  commandBundleFile,
+  TEST_CLUSTER_COMMAND,
+  FULL_BUNDLE_FILE,
+} = await import('./cli/joined.ts');
+const args = preferAgentCommand(process.argv.slice(2));
 const { main, keepCode } = await loadProgram(args[0]);
 process.exitCode = await main(args, keepCode);
 
@@ -28,24 +35,24 @@ export interface Program {
 }
 
 async function loadProgram(command = ''): Promise<Program> {
-  const quick = quickFile(command);
-  if (quick !== undefined && command === TEST_CLUSTER) return await loadCompiled(quick);
+  const quick = commandBundleFile(command);
+  if (quick !== undefined && command === TEST_CLUSTER_COMMAND) return await loadCompiled(quick);
   if (quick !== undefined) return createRequire(import.meta.url)(quick) as Program;
   // No node needs these commands, so .build/join.ts leaves them out of the bundle and they run from the sources.
   const isApart = ['sim', 'lab'].includes(command);
   // These helper processes run from the same bundle as the node that started them. Each copy of the program has its own
   // classes, so errors from another copy would not be recognized.
   const companions = ['ingress', 'telemetry', 'agent', 'api-worker', 'controller-process'];
-  const given = companions.includes(command) ? process.env[OF_NODE] : undefined;
-  const folder = isApart ? undefined : (given ?? joinedFolder());
+  const given = companions.includes(command) ? process.env[BUNDLE_PATH_VARIABLE] : undefined;
+  const folder = isApart ? undefined : (given ?? currentBundleFolder());
   if (folder === undefined) return await import('./cli/cli.ts');
   const { join } = await import('node:path');
   if (command !== 'server') {
     const { pathToFileURL } = await import('node:url');
     return (await import(pathToFileURL(join(folder, 'cli.js')).href)) as Program;
   }
-  process.env[OF_NODE] = folder;
-  return await loadCompiled(join(folder, WHOLE));
+  process.env[BUNDLE_PATH_VARIABLE] = folder;
+  return await loadCompiled(join(folder, FULL_BUNDLE_FILE));
 }
 
 async function loadCompiled(file: string): Promise<Program> {

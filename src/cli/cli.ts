@@ -8,9 +8,9 @@
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { KeepCode } from '#src/host/compiled.ts';
 import { containerClusterOf } from './container/routing.ts';
-import { type CommandGroup, commandHelp, commandList, type Form, usageLine } from './help.ts';
+import { type CommandGroup, commandHelp, commandList, type CommandUsageForm, usageLine } from './help.ts';
 import { UsageError } from './usage.ts';
-import { asTyped } from './self.ts';
+import { withUserInvocation } from './self.ts';
 
 /** The exit code that a shell reports for a program that SIGPIPE has ended. */
 const ENDED_BY_SIGPIPE = 141;
@@ -19,7 +19,7 @@ interface Command {
   group: CommandGroup;
   summary: string;
   /** The command's usage forms, each with the flags that it accepts. */
-  forms: readonly Form[] | (() => Promise<readonly Form[]>);
+  forms: readonly CommandUsageForm[] | (() => Promise<readonly CommandUsageForm[]>);
   run: (args: string[], keepCode?: KeepCode) => Promise<number>;
   /** The command is read-only, so it can exit as soon as its output is closed (`| head`). */
   looks?: true;
@@ -37,14 +37,14 @@ const COMMANDS: Record<string, Command> = {
   down: {
     group: 'cluster',
     summary: 'stop the nodes that up or server started, and remove their containers and networks; the data stays',
-    forms: async () => [{ names: '', flags: (await import('./commands/down.ts')).FLAGS }],
+    forms: async () => [{ names: '', flags: (await import('./commands/down.ts')).DOWN_FLAGS }],
     run: async (args) => (await import('./commands/down.ts')).downCommand(args),
   },
   run: {
     group: 'testing',
     summary: 'run a command, such as a test suite, with a throw-away cluster: kontiki run -- go test ./...',
-    forms: async () => [(await import('./commands/run.ts')).FORM],
-    run: async (args) => (await import('./commands/run.ts')).runCommand(args),
+    forms: async () => [(await import('./commands/run.ts')).RUN_COMMAND_FORM],
+    run: async (args) => (await import('./commands/run.ts')).runWithClusterCommand(args),
   },
   start: {
     group: 'cluster',
@@ -55,42 +55,42 @@ const COMMANDS: Record<string, Command> = {
   stop: {
     group: 'cluster',
     summary: 'stop one node; its containers keep running',
-    forms: async () => [{ names: 'NAME', flags: (await import('./commands/lifecycle.ts')).FLAGS }],
+    forms: async () => [{ names: 'NAME', flags: (await import('./commands/lifecycle.ts')).NODE_LIFECYCLE_FLAGS }],
     run: async (args) => (await import('./commands/lifecycle.ts')).stopCommand(args),
   },
   status: {
     group: 'inspect',
     summary: 'show the leader, nodes and problems; exit 0 only if there is a leader',
-    forms: async () => [{ names: '', flags: (await import('./commands/status.ts')).FLAGS }],
+    forms: async () => [{ names: '', flags: (await import('./commands/status.ts')).STATUS_FLAGS }],
     run: async (args) => (await import('./commands/status.ts')).statusCommand(args),
     looks: true,
   },
   doctor: {
     group: 'inspect',
     summary: "check the machines' disks, clocks, ports and limits; exit 1 on errors",
-    forms: async () => [{ names: '', flags: (await import('./commands/doctor.ts')).FLAGS }],
+    forms: async () => [{ names: '', flags: (await import('./commands/doctor.ts')).DOCTOR_FLAGS }],
     run: async (args) => (await import('./commands/doctor.ts')).doctorCommand(args),
     looks: true,
   },
   check: {
     group: 'inspect',
     summary: 'test network, Services, DNS, Ingress and volumes with real Pods on every node; exit 1 on a failure',
-    forms: async () => [{ names: '', flags: (await import('./commands/check.ts')).FLAGS }],
+    forms: async () => [{ names: '', flags: (await import('./commands/check.ts')).CHECK_FLAGS }],
     run: async (args) => (await import('./commands/check.ts')).checkCommand(args),
   },
   report: {
     group: 'inspect',
     summary: 'write one archive for a bug report: versions, problems, settings and recent logs, without keys',
-    forms: async () => [{ names: '[FILE]', flags: (await import('./commands/report.ts')).FLAGS }],
+    forms: async () => [{ names: '[FILE]', flags: (await import('./commands/report.ts')).REPORT_FLAGS }],
     run: async (args) => (await import('./commands/report.ts')).reportCommand(args),
   },
   member: {
     group: 'members',
     summary: 'list, promote, demote or remove members',
     forms: async () => [
-      { names: 'list', flags: (await import('./commands/member.ts')).FLAGS },
-      { names: 'promote|demote NAME', flags: (await import('./commands/member.ts')).FLAGS },
-      { names: 'remove NAME', flags: (await import('./commands/member.ts')).REMOVE_FLAGS },
+      { names: 'list', flags: (await import('./commands/member.ts')).MEMBER_FLAGS },
+      { names: 'promote|demote NAME', flags: (await import('./commands/member.ts')).MEMBER_FLAGS },
+      { names: 'remove NAME', flags: (await import('./commands/member.ts')).MEMBER_REMOVE_FLAGS },
     ],
     run: async (args) => (await import('./commands/member.ts')).memberCommand(args),
   },
@@ -98,10 +98,10 @@ const COMMANDS: Record<string, Command> = {
     group: 'members',
     summary: "make this machine's node a server or an agent; its Pods keep running",
     forms: async () => {
-      const { FLAGS } = await import('./commands/role.ts');
+      const { ROLE_FLAGS } = await import('./commands/role.ts');
       return [
-        { names: 'agent', flags: FLAGS },
-        { names: 'server TOKEN@HOST:PORT', flags: FLAGS },
+        { names: 'agent', flags: ROLE_FLAGS },
+        { names: 'server TOKEN@HOST:PORT', flags: ROLE_FLAGS },
       ];
     },
     run: async (args) => (await import('./commands/role.ts')).roleCommand(args),
@@ -109,47 +109,47 @@ const COMMANDS: Record<string, Command> = {
   'transfer-leader': {
     group: 'members',
     summary: 'hand leadership to another voter',
-    forms: async () => [{ names: '[NAME]', flags: (await import('./commands/member.ts')).FLAGS }],
+    forms: async () => [{ names: '[NAME]', flags: (await import('./commands/member.ts')).MEMBER_FLAGS }],
     run: async (args) => (await import('./commands/member.ts')).transferLeaderCommand(args),
   },
   'cluster-version': {
     group: 'members',
     summary: 'show the version of the log format, or lower it before a downgrade',
-    forms: async () => [{ names: '[NUMBER]', flags: (await import('./commands/member.ts')).FLAGS }],
+    forms: async () => [{ names: '[NUMBER]', flags: (await import('./commands/member.ts')).MEMBER_FLAGS }],
     run: async (args) => (await import('./commands/member.ts')).clusterVersionCommand(args),
   },
   join: {
     group: 'cluster',
     summary: 'add this machine to a cluster: kontiki join TOKEN@HOST:PORT',
-    forms: async () => [{ names: 'TOKEN@HOST:PORT', flags: (await import('./commands/join.ts')).FLAGS }],
+    forms: async () => [{ names: 'TOKEN@HOST:PORT', flags: (await import('./commands/join.ts')).JOIN_FLAGS }],
     run: async (args) => (await import('./commands/join.ts')).joinCommand(args),
   },
   token: {
     group: 'members',
     summary: 'create, list or withdraw join tokens',
     forms: async () => [
-      { names: 'create', flags: (await import('./commands/token.ts')).CREATE_FLAGS },
-      { names: 'list', flags: (await import('./commands/token.ts')).FLAGS },
-      { names: 'withdraw ID', flags: (await import('./commands/token.ts')).FLAGS },
+      { names: 'create', flags: (await import('./commands/token.ts')).TOKEN_CREATE_FLAGS },
+      { names: 'list', flags: (await import('./commands/token.ts')).TOKEN_FLAGS },
+      { names: 'withdraw ID', flags: (await import('./commands/token.ts')).TOKEN_FLAGS },
     ],
     run: async (args) => (await import('./commands/token.ts')).tokenCommand(args),
   },
   federation: {
     group: 'members',
     summary: 'create, join, inspect or leave a federation of clusters',
-    forms: async () => (await import('./commands/federation.ts')).FORMS,
+    forms: async () => (await import('./commands/federation.ts')).FEDERATION_FORMS,
     run: async (args) => (await import('./commands/federation.ts')).federationCommand(args),
   },
   'join-token': {
     group: 'members',
     summary: "print the cluster's permanent join token; 'token create' makes ones that expire",
-    forms: async () => [{ names: '', flags: (await import('./commands/lifecycle.ts')).FLAGS }],
+    forms: async () => [{ names: '', flags: (await import('./commands/lifecycle.ts')).NODE_LIFECYCLE_FLAGS }],
     run: async (args) => (await import('./commands/lifecycle.ts')).joinTokenCommand(args),
   },
   kubeconfig: {
     group: 'access',
     summary: 'print a kubeconfig whose default context is a live node',
-    forms: async () => [{ names: '', flags: (await import('./commands/kubeconfig.ts')).FLAGS }],
+    forms: async () => [{ names: '', flags: (await import('./commands/kubeconfig.ts')).KUBECONFIG_FLAGS }],
     run: async (args) => (await import('./commands/kubeconfig.ts')).kubeconfigCommand(args),
     looks: true,
   },
@@ -157,12 +157,12 @@ const COMMANDS: Record<string, Command> = {
     group: 'access',
     summary: 'manage the encryption of Secrets, or export the backup key',
     forms: async () => {
-      const { FLAGS, KEY_FLAGS } = await import('./commands/secrets.ts');
+      const { SECRETS_FLAGS, SECRETS_KEY_FLAGS } = await import('./commands/secrets.ts');
       return [
-        { names: 'status|rotate|purge|on|off', flags: FLAGS },
-        { names: 'include|exclude RESOURCE', flags: FLAGS },
-        { names: 'remove OBJECT', flags: FLAGS },
-        { names: 'key FILE', flags: KEY_FLAGS },
+        { names: 'status|rotate|purge|on|off', flags: SECRETS_FLAGS },
+        { names: 'include|exclude RESOURCE', flags: SECRETS_FLAGS },
+        { names: 'remove OBJECT', flags: SECRETS_FLAGS },
+        { names: 'key FILE', flags: SECRETS_KEY_FLAGS },
       ];
     },
     run: async (args) => (await import('./commands/secrets.ts')).secretsCommand(args),
@@ -171,9 +171,9 @@ const COMMANDS: Record<string, Command> = {
     group: 'access',
     summary: 'create, list or withdraw kubeconfigs for users',
     forms: async () => [
-      { names: 'create NAME', flags: (await import('./commands/access.ts')).CREATE_FLAGS },
-      { names: 'list', flags: (await import('./commands/access.ts')).FLAGS },
-      { names: 'withdraw ID|NAME', flags: (await import('./commands/access.ts')).FLAGS },
+      { names: 'create NAME', flags: (await import('./commands/access.ts')).ACCESS_CREATE_FLAGS },
+      { names: 'list', flags: (await import('./commands/access.ts')).ACCESS_FLAGS },
+      { names: 'withdraw ID|NAME', flags: (await import('./commands/access.ts')).ACCESS_FLAGS },
     ],
     run: async (args) => (await import('./commands/access.ts')).accessCommand(args),
   },
@@ -181,8 +181,8 @@ const COMMANDS: Record<string, Command> = {
     group: 'access',
     summary: 'show when certificates expire, or rotate the trust roots',
     forms: async () => [
-      { names: 'status', flags: (await import('./commands/certs.ts')).FLAGS },
-      { names: 'rotate [ROOT ...]', flags: (await import('./commands/certs.ts')).ROTATE_FLAGS },
+      { names: 'status', flags: (await import('./commands/certs.ts')).CERTS_FLAGS },
+      { names: 'rotate [ROOT ...]', flags: (await import('./commands/certs.ts')).CERTS_ROTATE_FLAGS },
     ],
     run: async (args) => (await import('./commands/certs.ts')).certsCommand(args),
   },
@@ -190,10 +190,10 @@ const COMMANDS: Record<string, Command> = {
     group: 'data',
     summary: 'save, verify, rehearse or restore the whole state',
     forms: async () => [
-      { names: 'save FILE', flags: (await import('./commands/snapshot.ts')).SAVE_FLAGS },
-      { names: 'verify FILE', flags: (await import('./commands/snapshot.ts')).VERIFY_FLAGS },
-      { names: 'rehearse FILE', flags: (await import('./commands/snapshot.ts')).REHEARSE_FLAGS },
-      { names: 'restore FILE', flags: (await import('./commands/snapshot.ts')).RESTORE_FLAGS },
+      { names: 'save FILE', flags: (await import('./commands/snapshot.ts')).SNAPSHOT_SAVE_FLAGS },
+      { names: 'verify FILE', flags: (await import('./commands/snapshot.ts')).SNAPSHOT_VERIFY_FLAGS },
+      { names: 'rehearse FILE', flags: (await import('./commands/snapshot.ts')).SNAPSHOT_REHEARSE_FLAGS },
+      { names: 'restore FILE', flags: (await import('./commands/snapshot.ts')).SNAPSHOT_RESTORE_FLAGS },
     ],
     run: async (args) => (await import('./commands/snapshot.ts')).snapshotCommand(args),
   },
@@ -201,8 +201,8 @@ const COMMANDS: Record<string, Command> = {
     group: 'data',
     summary: 'schedule backups to a folder or bucket, list them, or write one now',
     forms: async () => [
-      { names: 'schedule PLACE', flags: (await import('./commands/backup-schedule.ts')).SCHEDULE_FLAGS },
-      { names: 'list|now', flags: (await import('./commands/backup.ts')).FLAGS },
+      { names: 'schedule PLACE', flags: (await import('./commands/backup-schedule.ts')).BACKUP_SCHEDULE_FLAGS },
+      { names: 'list|now', flags: (await import('./commands/backup.ts')).BACKUP_FLAGS },
     ],
     run: async (args) => (await import('./commands/backup.ts')).backupCommand(args),
   },
@@ -210,23 +210,23 @@ const COMMANDS: Record<string, Command> = {
     group: 'data',
     summary: 'restore one namespace, or after the loss of all machines the whole cluster, with its volumes',
     forms: async () => [
-      { names: 'NAMESPACE', flags: (await import('./commands/restore.ts')).FLAGS },
-      { names: '--cluster', flags: (await import('./commands/restore-cluster.ts')).CLUSTER_FLAGS },
+      { names: 'NAMESPACE', flags: (await import('./commands/restore.ts')).RESTORE_NAMESPACE_FLAGS },
+      { names: '--cluster', flags: (await import('./commands/restore-cluster.ts')).RESTORE_CLUSTER_FLAGS },
     ],
     run: async (args) => (await import('./commands/restore.ts')).restoreCommand(args),
   },
   recover: {
     group: 'data',
     summary: 'rebuild the cluster from the surviving data after a permanent loss of quorum',
-    forms: async () => [{ names: '[DIR ...]', flags: (await import('./commands/recover.ts')).FLAGS }],
+    forms: async () => [{ names: '[DIR ...]', flags: (await import('./commands/recover.ts')).RECOVER_FLAGS }],
     run: async (args) => (await import('./commands/recover.ts')).recoverCommand(args),
   },
   wal: {
     group: 'data',
     summary: "read or check a stopped node's log",
     forms: async () => [
-      { names: 'dump [DIR]', flags: (await import('./commands/wal.ts')).DUMP_FLAGS },
-      { names: 'verify [DIR]', flags: (await import('./commands/wal.ts')).VERIFY_FLAGS },
+      { names: 'dump [DIR]', flags: (await import('./commands/wal.ts')).WAL_DUMP_FLAGS },
+      { names: 'verify [DIR]', flags: (await import('./commands/wal.ts')).WAL_VERIFY_FLAGS },
     ],
     run: async (args) => (await import('./commands/wal.ts')).walCommand(args),
     looks: true,
@@ -234,42 +234,42 @@ const COMMANDS: Record<string, Command> = {
   actors: {
     group: 'inspect',
     summary: 'show the running state machines, what they wait for, and their last decisions and transitions',
-    forms: async () => [{ names: '', flags: (await import('./commands/actors.ts')).FLAGS }],
+    forms: async () => [{ names: '', flags: (await import('./commands/actors.ts')).ACTORS_FLAGS }],
     run: async (args) => (await import('./commands/actors.ts')).actorsCommand(args),
     looks: true,
   },
   why: {
     group: 'inspect',
     summary: 'explain what an object waits for, and how to fix it: kontiki why pod/web',
-    forms: async () => [{ names: 'TYPE/NAME', flags: (await import('./commands/why.ts')).FLAGS }],
+    forms: async () => [{ names: 'TYPE/NAME', flags: (await import('./commands/why.ts')).WHY_COMMAND_FLAGS }],
     run: async (args) => (await import('./commands/why.ts')).whyCommand(args),
     looks: true,
   },
   changes: {
     group: 'inspect',
     summary: 'list changes to objects within the last day',
-    forms: async () => [{ names: '', flags: (await import('./commands/changes.ts')).FLAGS }],
+    forms: async () => [{ names: '', flags: (await import('./commands/changes.ts')).CHANGES_FLAGS }],
     run: async (args) => (await import('./commands/changes.ts')).changesCommand(args),
     looks: true,
   },
   'can-i': {
     group: 'inspect',
     summary: 'check a permission, and show the deciding rule or the missing binding',
-    forms: async () => [{ names: 'VERB RESOURCE [NAME]', flags: (await import('./commands/can-i.ts')).FLAGS }],
+    forms: async () => [{ names: 'VERB RESOURCE [NAME]', flags: (await import('./commands/can-i.ts')).CAN_I_FLAGS }],
     run: async (args) => (await import('./commands/can-i.ts')).canICommand(args),
     looks: true,
   },
   ui: {
     group: 'inspect',
     summary: 'open the dashboard in the browser, signed in',
-    forms: async () => [{ names: '', flags: (await import('./commands/ui.ts')).FLAGS }],
+    forms: async () => [{ names: '', flags: (await import('./commands/ui.ts')).UI_FLAGS }],
     run: async (args) => (await import('./commands/ui.ts')).uiCommand(args),
   },
   net: {
     group: 'inspect',
     summary: 'trace a connection or an Ingress request, and show what routes or blocks it',
     forms: async () => [
-      { names: 'why POD SERVICE:PORT|POD:PORT|URL', flags: (await import('./commands/net.ts')).FLAGS },
+      { names: 'why POD SERVICE:PORT|POD:PORT|URL', flags: (await import('./commands/net.ts')).NET_WHY_FLAGS },
     ],
     run: async (args) => (await import('./commands/net.ts')).netCommand(args),
     looks: true,
@@ -278,12 +278,12 @@ const COMMANDS: Record<string, Command> = {
     group: 'data',
     summary: 'list, load, push or remove images on all nodes, without a registry',
     forms: async () => {
-      const { FLAGS, LOAD_FLAGS, PUSH_FLAGS } = await import('./commands/image.ts');
+      const { IMAGE_FLAGS, IMAGE_LOAD_FLAGS, IMAGE_PUSH_FLAGS } = await import('./commands/image.ts');
       return [
-        { names: 'ls', flags: FLAGS },
-        { names: 'load FILE', flags: LOAD_FLAGS },
-        { names: 'push IMAGE', flags: PUSH_FLAGS },
-        { names: 'rm IMAGE', flags: FLAGS },
+        { names: 'ls', flags: IMAGE_FLAGS },
+        { names: 'load FILE', flags: IMAGE_LOAD_FLAGS },
+        { names: 'push IMAGE', flags: IMAGE_PUSH_FLAGS },
+        { names: 'rm IMAGE', flags: IMAGE_FLAGS },
       ];
     },
     run: async (args) => (await import('./commands/image.ts')).imageCommand(args),
@@ -292,28 +292,31 @@ const COMMANDS: Record<string, Command> = {
     group: 'data',
     summary: 'list replicated volumes and their copies; add, move, remove or compare copies',
     forms: async () => {
-      const { FLAGS, TASKS } = await import('./commands/volume.ts');
-      const tasks = Object.entries(TASKS).map(([task, { names, flags }]) => ({ names: `${task} ${names}`, flags }));
-      return [{ names: '', flags: FLAGS }, ...tasks];
+      const { VOLUME_FLAGS, VOLUME_SUBCOMMANDS } = await import('./commands/volume.ts');
+      const tasks = Object.entries(VOLUME_SUBCOMMANDS).map(([task, { names, flags }]) => ({
+        names: `${task} ${names}`,
+        flags,
+      }));
+      return [{ names: '', flags: VOLUME_FLAGS }, ...tasks];
     },
     run: async (args) => (await import('./commands/volume.ts')).volumeCommand(args),
   },
   'kill-leader': {
     group: 'testing',
     summary: 'kill -9 the leader, to watch the cluster survive',
-    forms: async () => [{ names: '', flags: (await import('./commands/lifecycle.ts')).FLAGS }],
+    forms: async () => [{ names: '', flags: (await import('./commands/lifecycle.ts')).NODE_LIFECYCLE_FLAGS }],
     run: async (args) => (await import('./commands/lifecycle.ts')).killLeaderCommand(args),
   },
   server: {
     group: 'cluster',
     summary: 'run one node in the foreground',
-    forms: async () => (await import('./commands/node-settings.ts')).FORMS,
+    forms: async () => (await import('./commands/node-settings.ts')).NODE_COMMAND_FORMS,
     run: async (args, keepCode) => (await import('./commands/server.ts')).serverCommand(args, keepCode),
   },
   agent: {
     group: 'cluster',
     summary: 'run one agent, a node that only runs Pods, in the foreground',
-    forms: async () => (await import('./commands/node-settings.ts')).FORMS,
+    forms: async () => (await import('./commands/node-settings.ts')).NODE_COMMAND_FORMS,
     run: async (args) => (await import('./commands/agent.ts')).agentCommand(args),
   },
   'api-worker': {
@@ -355,7 +358,7 @@ const COMMANDS: Record<string, Command> = {
   logs: {
     group: 'inspect',
     summary: 'search container logs on all nodes, including deleted Pods (docs/metrics.md)',
-    forms: async () => [{ names: '[POD]', flags: (await import('./commands/logs.ts')).FLAGS }],
+    forms: async () => [{ names: '[POD]', flags: (await import('./commands/logs.ts')).LOGS_FLAGS }],
     run: async (args) => (await import('./commands/logs.ts')).logsCommand(args),
     looks: true,
   },
@@ -374,20 +377,22 @@ const COMMANDS: Record<string, Command> = {
   config: {
     group: 'cluster',
     summary: "check a node's settings file (docs/settings.md)",
-    forms: async () => [{ names: 'check FILE', flags: (await import('./commands/check-settings.ts')).FLAGS }],
+    forms: async () => [
+      { names: 'check FILE', flags: (await import('./commands/check-settings.ts')).CONFIG_CHECK_FLAGS },
+    ],
     run: async (args) => (await import('./commands/check-settings.ts')).checkSettingsCommand(args),
   },
   sim: {
     group: 'testing',
     summary: 'run a whole cluster in virtual time from a seed',
-    forms: async () => [{ names: '', flags: (await import('./sim/sim.ts')).FLAGS }],
+    forms: async () => [{ names: '', flags: (await import('./sim/sim.ts')).SIM_FLAGS }],
     run: async (args) => (await import('./sim/sim.ts')).simCommand(args),
     looks: true,
   },
   lab: {
     group: 'testing',
     summary: 'run experiments that measure the effect of a setting or rule over many seeds',
-    forms: async () => (await import('./lab/lab.ts')).FORMS,
+    forms: async () => (await import('./lab/lab.ts')).LAB_COMMAND_FORMS,
     run: async (args) => (await import('./lab/lab.ts')).labCommand(args),
     looks: true,
   },
@@ -395,15 +400,15 @@ const COMMANDS: Record<string, Command> = {
     group: 'cluster',
     summary: "upgrade this machine's node, and roll back if it does not become ready",
     forms: async () => [
-      { names: 'FILE', flags: (await import('./commands/upgrade.ts')).FLAGS },
-      { names: '--plan [FILE]', flags: (await import('./commands/upgrade.ts')).PLAN_FLAGS },
+      { names: 'FILE', flags: (await import('./commands/upgrade.ts')).UPGRADE_FLAGS },
+      { names: '--plan [FILE]', flags: (await import('./commands/upgrade.ts')).UPGRADE_PLAN_FLAGS },
     ],
     run: async (args) => (await import('./commands/upgrade.ts')).upgradeCommand(args),
   },
   uninstall: {
     group: 'cluster',
     summary: 'take this machine out of its cluster, and remove its node, data and program',
-    forms: async () => [{ names: '', flags: (await import('./commands/uninstall.ts')).FLAGS }],
+    forms: async () => [{ names: '', flags: (await import('./commands/uninstall.ts')).UNINSTALL_FLAGS }],
     run: async (args) => (await import('./commands/uninstall.ts')).uninstallCommand(args),
   },
   completion: {
@@ -416,24 +421,26 @@ const COMMANDS: Record<string, Command> = {
   version: {
     group: 'program',
     summary: 'print the versions of Kontiki, its Kubernetes API and Node',
-    forms: async () => [{ names: '', flags: (await import('./commands/version.ts')).FLAGS }],
+    forms: async () => [{ names: '', flags: (await import('./commands/version.ts')).VERSION_FLAGS }],
     run: async (args) => (await import('./commands/version.ts')).versionCommand(args),
   },
 };
 
 const help = (): string => commandList(COMMANDS);
 
-const formsOf = async ({ forms }: Command): Promise<readonly Form[]> =>
+const formsOf = async ({ forms }: Command): Promise<readonly CommandUsageForm[]> =>
   typeof forms === 'function' ? await forms() : forms;
 
 /** Returns the usage forms of every command. examples.ts has an example of each form. */
-export async function commandForms(): Promise<Map<string, readonly Form[]>> {
+export async function commandForms(): Promise<Map<string, readonly CommandUsageForm[]>> {
   const forms = Object.entries(COMMANDS).map(async ([name, command]) => [name, await formsOf(command)] as const);
   return new Map(await Promise.all(forms));
 }
 
 /** Returns every command with its summary and usage forms, for shell completion. */
-export async function describeCommands(): Promise<{ name: string; summary: string; forms: readonly Form[] }[]> {
+export async function describeCommands(): Promise<
+  { name: string; summary: string; forms: readonly CommandUsageForm[] }[]
+> {
   const forms = await commandForms();
   return Object.entries(COMMANDS).map(([name, { summary }]) => ({ name, summary, forms: forms.get(name) ?? [] }));
 }
@@ -474,12 +481,12 @@ export async function main(args: string[], keepCode?: KeepCode): Promise<number>
     // `kontiki help up` is the same as `kontiki up --help`.
     const about = rest.find((word) => !Object.hasOwn(OTHER_NAMES, word) && word !== 'help');
     if (about !== undefined) return await main([about, '--help']);
-    console.log(asTyped(help()));
+    console.log(withUserInvocation(help()));
     return name === undefined ? 2 : 0;
   }
   const command = Object.hasOwn(COMMANDS, name) ? COMMANDS[name] : undefined;
   if (!command) {
-    console.error(asTyped(`kontiki: unknown command '${name}'${elsewhere(name)}\n\n${help()}`));
+    console.error(withUserInvocation(`kontiki: unknown command '${name}'${elsewhere(name)}\n\n${help()}`));
     return 2;
   }
   outliveReaders(command);
@@ -487,9 +494,9 @@ export async function main(args: string[], keepCode?: KeepCode): Promise<number>
     // Arguments after `--` belong to another program.
     const own = rest.includes('--') ? rest.slice(0, rest.indexOf('--')) : rest;
     if (own.includes('--help') || own.includes('-h')) {
-      const calls = (await import('./examples.ts')).callsOf(name).map((call) => `example: ${call}`);
+      const calls = (await import('./examples.ts')).exampleCallsOf(name).map((call) => `example: ${call}`);
       const help = commandHelp(name, command.summary, await formsOf(command));
-      console.log(asTyped([help, calls.join('\n')].join('\n\n')));
+      console.log(withUserInvocation([help, calls.join('\n')].join('\n\n')));
       return 0;
     }
     const directory = containerClusterOf(name, rest);
@@ -501,11 +508,11 @@ export async function main(args: string[], keepCode?: KeepCode): Promise<number>
     if (error instanceof UsageError) {
       const usage = (await formsOf(command)).map((form) => usageLine(name, form));
       const lines = [`kontiki ${name}: ${error.message}`, ...usage, `'kontiki ${name} --help' shows the flags`];
-      console.error(asTyped(lines.join('\n')));
+      console.error(withUserInvocation(lines.join('\n')));
       return 2;
     }
     if (isFault(error)) {
-      console.error(asTyped(`kontiki ${name}: ${error.message} (${error.code})`));
+      console.error(withUserInvocation(`kontiki ${name}: ${error.message} (${error.code})`));
       return error.code === 'CONFIG_INVALID' ? 2 : 1;
     }
     console.error(`kontiki ${name}: ${errorMessageOf(error)}`);

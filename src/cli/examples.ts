@@ -9,7 +9,7 @@ interface Example {
   text: string;
 }
 
-export const EXAMPLES: Record<string, Example> = {
+export const COMMAND_EXAMPLES: Record<string, Example> = {
   up: {
     about:
       'Without `--detach` it runs until Ctrl-C. `--host` makes this machine the first of [several](../operations.md#several-machines); from then on, `up` starts that node.',
@@ -636,7 +636,7 @@ kontiki 0.3.0+94ec2c3, serves Kubernetes v1.36.0+kontiki.0.3.0.94ec2c3, command 
 };
 
 /** The calls in the example of a command, as users type them. */
-export function callsOf(command: string): string[] {
-  const lines = EXAMPLES[command]?.text.split('\n') ?? [];
+export function exampleCallsOf(command: string): string[] {
+  const lines = COMMAND_EXAMPLES[command]?.text.split('\n') ?? [];
   return lines.flatMap((line) => (line.startsWith('$ ') ? [line.slice(2)] : []));
 }

@@ -1,8 +1,8 @@
 /** Generates the `--help` text from the tables that commands use to parse their flags. */
-import type { Flag, FlagTable } from './usage.ts';
+import type { FlagDefinition, FlagTable } from './usage.ts';
 
 /** One usage form of a command. */
-export interface Form {
+export interface CommandUsageForm {
   /** The words that follow the command's name, such as `save FILE`. */
   names: string;
   flags: FlagTable;
@@ -10,7 +10,7 @@ export interface Form {
   notes?: readonly string[];
 }
 
-const wordOf = ([name, { type, short, value = 'VALUE' }]: [string, Flag]): string =>
+const wordOf = ([name, { type, short, value = 'VALUE' }]: [string, FlagDefinition]): string =>
   `${short === undefined ? '' : `-${short}, `}--${name}${type === 'boolean' ? '' : ` ${value}`}`;
 
 export function flagLines(flags: FlagTable): string[] {
@@ -22,13 +22,13 @@ export function flagLines(flags: FlagTable): string[] {
   });
 }
 
-export function usageLine(command: string, { names, flags }: Form): string {
+export function usageLine(command: string, { names, flags }: CommandUsageForm): string {
   return ['usage: kontiki', command, names, ...(Object.keys(flags).length > 0 ? ['[flags]'] : [])]
     .filter((word) => word !== '')
     .join(' ');
 }
 
-export function commandHelp(command: string, summary: string, forms: readonly Form[]): string {
+export function commandHelp(command: string, summary: string, forms: readonly CommandUsageForm[]): string {
   const parts = forms.map((form) =>
     [usageLine(command, form), ...flagLines(form.flags), ...(form.notes ?? []).map((note) => `\n${note}`)].join('\n'),
   );
@@ -64,7 +64,7 @@ export function commandList(commands: Readonly<Record<string, { group: CommandGr
 }
 
 /** Formats rows as aligned columns, as kubectl prints them. */
-export function tableOf(rows: string[][]): string {
+export function formatTextTable(rows: string[][]): string {
   const widths = (rows[0] ?? []).map((_, column) => Math.max(...rows.map((row) => (row[column] ?? '').length)));
   return rows
     .map((row) =>

@@ -9,8 +9,8 @@ import { fileURLToPath } from 'node:url';
 // `node:fs` is not imported, because an import also loads all its lazy exports, which costs 5 ms per command.
 const { existsSync, readdirSync, readFileSync, statSync } = process.getBuiltinModule('node:fs');
 
-export const ROOT = fileURLToPath(new URL('../../', import.meta.url));
-export const JOINED = join(ROOT, '.cache/joined');
+export const PROGRAM_ROOT = fileURLToPath(new URL('../../', import.meta.url));
+export const BUNDLE_CACHE_DIRECTORY = join(PROGRAM_ROOT, '.cache/joined');
 const SOURCES = ['src', 'actors'];
 /** Matches source modules, but not the temporary files that editors constantly write next to them. */
 const MODULE = /\.(ts|c?js)$/;
@@ -20,17 +20,17 @@ const LOCK = 'package-lock.json';
  * The environment variable through which a node passes its bundle's location to its helper processes. They then run the
  * same sources and need not scan them all, which would use 11 MB.
  */
-export const OF_NODE = 'KONTIKI_JOINED';
+export const BUNDLE_PATH_VARIABLE = 'KONTIKI_JOINED';
 /** The bundle with the whole program, which nodes use. Other commands load only the files that they need. */
-export const WHOLE = 'whole.cjs';
+export const FULL_BUNDLE_FILE = 'whole.cjs';
 /** The `test-cluster` command. Like a node, it runs with the compiled code cached by an earlier start. */
-export const TEST_CLUSTER = 'test-cluster';
+export const TEST_CLUSTER_COMMAND = 'test-cluster';
 /**
  * The commands that have a single-file bundle, keyed by bundle name. Node.js takes longer to find and link forty small
  * modules than such a command takes to run. The most frequent commands share a smaller bundle, since each run reads the
  * entire file.
  */
-export const QUICK: Readonly<Record<string, readonly string[]>> = {
+export const COMMANDS_BY_BUNDLE: Readonly<Record<string, readonly string[]>> = {
   quick: ['status', 'why', 'logs', 'changes', 'version'],
   further: [
     ...['member', 'transfer-leader', 'cluster-version', 'start', 'stop', 'kill-leader', 'join-token', 'token'],
@@ -38,7 +38,7 @@ export const QUICK: Readonly<Record<string, readonly string[]>> = {
   ],
   local: ['up', 'down'],
   run: ['run'],
-  [TEST_CLUSTER]: [TEST_CLUSTER],
+  [TEST_CLUSTER_COMMAND]: [TEST_CLUSTER_COMMAND],
   // The volume helper process has its own bundle. The telemetry process would not start faster with one.
   volumes: ['volumes'],
 };
@@ -47,15 +47,15 @@ export const QUICK: Readonly<Record<string, readonly string[]>> = {
  * Returns a hash that changes whenever a module is changed, added or removed. Computing it takes 30 ms, so only
  * .build/join.ts calls this.
  */
-export function stateOfSources(): string {
+export function hashSourceState(): string {
   let text = '';
   const add = (path: string): void => {
-    text += `${seen(path).join(' ')}\n`;
+    text += `${fileFingerprint(path).join(' ')}\n`;
   };
   for (const folder of SOURCES)
-    for (const entry of readdirSync(join(ROOT, folder), { recursive: true, withFileTypes: true }))
+    for (const entry of readdirSync(join(PROGRAM_ROOT, folder), { recursive: true, withFileTypes: true }))
       if (entry.isFile() && MODULE.test(entry.name)) add(`${entry.parentPath}/${entry.name}`);
-  add(join(ROOT, LOCK));
+  add(join(PROGRAM_ROOT, LOCK));
   const { createHash } = process.getBuiltinModule('node:crypto');
   return createHash('sha1').update(text).digest('hex').slice(0, 16);
 }
@@ -64,53 +64,53 @@ export function stateOfSources(): string {
  * The name of the bundle folder in a release. `npm run build` ships the bundles with the program, whose sources never
  * change.
  */
-export const RELEASED = 'released';
+export const RELEASE_BUNDLE_FOLDER = 'released';
 
 /**
  * Returns the folder with the bundles of the current sources, or undefined if they were not built or this user cannot
  * read them.
  */
-export const joinedFolder = (): string | undefined => folderWith(WHOLE);
+export const currentBundleFolder = (): string | undefined => folderWith(FULL_BUNDLE_FILE);
 
 /**
  * Returns a module's path, size and modification time. Only the path is returned if the file is missing, as it briefly
  * may be while it is saved.
  */
-export function seen(path: string): [path: string, size?: number, changedMs?: number] {
+export function fileFingerprint(path: string): [path: string, size?: number, changedMs?: number] {
   const found = statSync(path, { throwIfNoEntry: false });
   return found === undefined ? [path] : [path, found.size, found.mtimeMs];
 }
 
 /** Returns the bundle of a command, or undefined if it has none that is current and readable. */
-export function quickFile(command: string): string | undefined {
-  const name = Object.keys(QUICK).find((one) => QUICK[one]?.includes(command));
+export function commandBundleFile(command: string): string | undefined {
+  const name = Object.keys(COMMANDS_BY_BUNDLE).find((one) => COMMANDS_BY_BUNDLE[one]?.includes(command));
   const file = `${name}.cjs`;
   const folder = name === undefined ? undefined : folderWith(file);
   return folder && join(folder, file);
 }
 
 /** Returns the name of the manifest that lists the modules from which a bundle was built. */
-export const madeOf = (file: string): string => file.replace(/\.cjs$/, '.json');
+export const bundleManifestFile = (file: string): string => file.replace(/\.cjs$/, '.json');
 
 /**
  * Finds the folder with an up-to-date version of a bundle. Only the bundle's own modules are checked, since a new
  * module matters only once an existing one imports it.
  */
 function folderWith(file: string): string | undefined {
-  if (!existsSync(JOINED)) return undefined;
-  const released = join(JOINED, RELEASED);
+  if (!existsSync(BUNDLE_CACHE_DIRECTORY)) return undefined;
+  const released = join(BUNDLE_CACHE_DIRECTORY, RELEASE_BUNDLE_FOLDER);
   if (existsSync(join(released, file))) return released;
   const isOfNow = (folder: string): boolean => {
-    const sources = join(JOINED, folder, madeOf(file));
+    const sources = join(BUNDLE_CACHE_DIRECTORY, folder, bundleManifestFile(file));
     if (folder.startsWith('.') || !existsSync(sources)) return false;
     const text = readFileSync(sources, 'utf8');
     // A power cut leaves a new file empty.
     if (!text.endsWith(']')) return false;
-    const known = JSON.parse(text) as ReturnType<typeof seen>[];
-    return known.every((one) => seen(one[0]).join() === one.join());
+    const known = JSON.parse(text) as ReturnType<typeof fileFingerprint>[];
+    return known.every((one) => fileFingerprint(one[0]).join() === one.join());
   };
-  const folder = readdirSync(JOINED).find(isOfNow);
-  return folder === undefined ? undefined : join(JOINED, folder);
+  const folder = readdirSync(BUNDLE_CACHE_DIRECTORY).find(isOfNow);
+  return folder === undefined ? undefined : join(BUNDLE_CACHE_DIRECTORY, folder);
 }
 
 /** Matches the line `role: agent` in a settings file. */
@@ -123,7 +123,7 @@ export const isAgentSettings = (file: string): boolean =>
  * Turns the `server` command into `agent` if a quick scan of the settings file shows that the node is an agent. A
  * supervisor may start every node with `server`, but the `agent` command loads less code.
  */
-export function commandFor([command, ...rest]: string[]): string[] {
+export function preferAgentCommand([command, ...rest]: string[]): string[] {
   if (command !== 'server') return command === undefined ? [] : [command, ...rest];
   const named = rest.flatMap((word, at) =>
     word === '--config' ? [rest[at + 1] ?? ''] : word.startsWith('--config=') ? [word.slice(9)] : [],

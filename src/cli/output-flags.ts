@@ -1,10 +1,10 @@
 /** Flags that name a command's output files. Each file is checked for writability before the work starts. */
 import { errorMessageOf } from '#src/base/fault.ts';
 import { outputTo } from '#src/host/output-file.ts';
-import { type Flags, textFlag, UsageError } from './usage.ts';
+import { type ParsedFlags, textFlag, UsageError } from './usage.ts';
 
 /** A file that a flag names, or the standard output. */
-export interface Output {
+export interface CommandOutput {
   flag: string;
   /** True if the flag's value is `-`, in which case the command prints nothing else to stdout. */
   isStdout: boolean;
@@ -14,8 +14,8 @@ export interface Output {
 /**
  * Returns an output for each of the named flags that was given, after checking that it is writable. Faults: UsageError.
  */
-export async function outputFlags(flags: Flags, names: readonly string[]): Promise<Output[]> {
-  const found: Output[] = [];
+export async function outputFlags(flags: ParsedFlags, names: readonly string[]): Promise<CommandOutput[]> {
+  const found: CommandOutput[] = [];
   const places = new Map<string, string>();
   for (const flag of names) {
     const path = textFlag(flags, flag, '');
@@ -36,8 +36,8 @@ export async function outputFlags(flags: Flags, names: readonly string[]): Promi
 }
 
 /** Writes all outputs, continuing after a failure. Returns false if at least one failed; its error has been printed. */
-export async function writeAll(
-  outputs: readonly Output[],
+export async function writeCommandOutputs(
+  outputs: readonly CommandOutput[],
   texts: Readonly<Record<string, () => string>>,
 ): Promise<boolean> {
   let isDone = true;

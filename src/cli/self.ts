@@ -4,7 +4,7 @@
  */
 import { fileURLToPath } from 'node:url';
 import { basename, delimiter, dirname, relative, resolve } from 'node:path';
-import { shellWord } from './usage.ts';
+import { quoteShellWord } from './usage.ts';
 
 const ROOT = fileURLToPath(new URL('../../', import.meta.url));
 
@@ -18,26 +18,27 @@ const isInstalled = /[\\/]node_modules[\\/]/.test(ROOT);
 const file = process.env['KONTIKI_FILE'];
 
 /**
- * The environment variables that pass `KONTIKI` and `START` to a command in the nodes' container, whose messages are
+ * The environment variables that pass `KONTIKI_INVOCATION` and `CLUSTER_START_INVOCATION` to a command in the nodes' container, whose messages are
  * read by a user outside it.
  */
-export const TYPED_AS = { kontiki: 'KONTIKI_TYPED_AS', start: 'KONTIKI_START_TYPED_AS' } as const;
+export const INVOCATION_VARIABLES = { kontiki: 'KONTIKI_TYPED_AS', start: 'KONTIKI_START_TYPED_AS' } as const;
 
 const own = file === undefined ? (isInstalled ? 'npx kontiki' : 'npm run -s kontiki --') : asCalled(file);
 
 /** The command line with which the user invokes `kontiki` from the current directory. */
-export const KONTIKI = process.env[TYPED_AS.kontiki] ?? own;
+export const KONTIKI_INVOCATION = process.env[INVOCATION_VARIABLES.kontiki] ?? own;
 
 /** The command that starts a local cluster. */
-export const START =
-  process.env[TYPED_AS.start] ?? (file === undefined && !isInstalled ? 'npm start' : `${KONTIKI} up`);
+export const CLUSTER_START_INVOCATION =
+  process.env[INVOCATION_VARIABLES.start] ??
+  (file === undefined && !isInstalled ? 'npm start' : `${KONTIKI_INVOCATION} up`);
 
 /** Returns how to invoke an executable: its bare name if it is on the PATH, otherwise a path. */
 function asCalled(path: string): string {
   const whole = resolve(path);
-  if ((process.env['PATH'] ?? '').split(delimiter).includes(dirname(whole))) return shellWord(basename(whole));
+  if ((process.env['PATH'] ?? '').split(delimiter).includes(dirname(whole))) return quoteShellWord(basename(whole));
   const near = relative(process.cwd(), whole);
-  return shellWord(near.startsWith('..') ? whole : `./${near}`);
+  return quoteShellWord(near.startsWith('..') ? whole : `./${near}`);
 }
 
 /** Matches `kontiki` in a message where it starts a command for the user to run. */
@@ -47,11 +48,11 @@ const TOLD = /(?<=['(]|: )kontiki (?=\w)/g;
  * Rewrites the `kontiki` commands in a message to the way the user invokes the program, so that they can be pasted into
  * a shell.
  */
-export const asTyped = (text: string): string => text.replaceAll(TOLD, `${KONTIKI} `);
+export const withUserInvocation = (text: string): string => text.replaceAll(TOLD, `${KONTIKI_INVOCATION} `);
 
 /** Returns the path of one of the program's files, relative to the working directory where possible. */
-export function ownFile(path: string): string {
+export function programFilePath(path: string): string {
   const whole = `${ROOT}${path}`;
   const near = relative(process.cwd(), `${ROOT}${path}`);
-  return shellWord(near.startsWith('..') ? whole : near);
+  return quoteShellWord(near.startsWith('..') ? whole : near);
 }

@@ -6,12 +6,12 @@ import { resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { ALL_ADDRESSES, isHost } from '#src/node/addresses.ts';
-import { defaultData, LOCAL_DATA, nodeData } from './machine/default-data.ts';
+import { defaultDataDirectory, findNodeDataDirectory, LOCAL_CLUSTER_DIRECTORY } from './machine/default-data.ts';
 
 /** The command line is wrong; the usage line is printed with it. */
 export class UsageError extends Error {}
 
-export interface Flag {
+export interface FlagDefinition {
   type: 'string' | 'boolean';
   /** One letter, where kubectl has one for the same flag. */
   short?: string;
@@ -29,18 +29,18 @@ export interface Flag {
   meaning: string;
 }
 
-export type FlagTable = Readonly<Record<string, Flag>>;
+export type FlagTable = Readonly<Record<string, FlagDefinition>>;
 
 /** The --data flag, which most commands have. */
 export const DATA_FLAG = {
   type: 'string',
   value: 'DIR',
-  default: LOCAL_DATA,
-  find: defaultData,
+  default: LOCAL_CLUSTER_DIRECTORY,
+  find: defaultDataDirectory,
   meaning: "the data directory; not needed for this machine's node",
-} as const satisfies Flag;
+} as const satisfies FlagDefinition;
 /** The --data flag of commands that act on one node and never on a local cluster. */
-export const NODE_DATA_FLAG = { ...DATA_FLAG, find: nodeData } as const satisfies Flag;
+export const NODE_DATA_FLAG = { ...DATA_FLAG, find: findNodeDataDirectory } as const satisfies FlagDefinition;
 export const RUNTIMES = ['auto', 'docker', 'containerd', 'process'] as const;
 export const RUNTIME_FLAG = {
   type: 'string',
@@ -48,10 +48,10 @@ export const RUNTIME_FLAG = {
   default: 'auto',
   choices: RUNTIMES,
   meaning: 'auto, docker, containerd or process',
-} as const satisfies Flag;
-export const JSON_FLAG = { type: 'boolean', meaning: 'print JSON' } as const satisfies Flag;
+} as const satisfies FlagDefinition;
+export const JSON_FLAG = { type: 'boolean', meaning: 'print JSON' } as const satisfies FlagDefinition;
 
-export interface Flags {
+export interface ParsedFlags {
   values: Record<string, string | boolean | undefined>;
   positionals: string[];
   /** The table with which the flags were read. */
@@ -65,7 +65,7 @@ export interface Flags {
  * means zero or one, and 'any' means any number.
  * Faults: UsageError for an unknown, malformed, empty or repeated flag, and for surplus arguments.
  */
-export function readFlags(args: string[], table: FlagTable, positionals: number | 'optional' | 'any' = 0): Flags {
+export function readFlags(args: string[], table: FlagTable, positionals: number | 'optional' | 'any' = 0): ParsedFlags {
   const [least, most] =
     typeof positionals === 'number' ? [positionals, positionals] : [0, positionals === 'any' ? Infinity : 1];
   const options = Object.fromEntries(
@@ -79,7 +79,7 @@ export function readFlags(args: string[], table: FlagTable, positionals: number 
     if (given.length > most)
       throw new UsageError(`too many arguments: '${given.slice(most).join(' ')}' is not expected`);
     const flags = parsed.tokens.filter((token) => token.kind === 'option');
-    return { values: parsed.values as Flags['values'], positionals: parsed.positionals, table, given: flags };
+    return { values: parsed.values as ParsedFlags['values'], positionals: parsed.positionals, table, given: flags };
   } catch (error) {
     // Strip the end of Node.js's message, whose advice about arguments that start with a dash does not apply here.
     throw error instanceof UsageError ? error : new UsageError(errorMessageOf(error).replace(/\. To specify [^]*/, ''));
@@ -87,7 +87,7 @@ export function readFlags(args: string[], table: FlagTable, positionals: number 
 }
 
 /** Validates a subcommand, such as `verify` in `wal verify`. Faults: UsageError, which lists the subcommands. */
-export function taskOf<Task extends string>(given: string | undefined, tasks: readonly Task[]): Task {
+export function requireSubcommand<Task extends string>(given: string | undefined, tasks: readonly Task[]): Task {
   const task = tasks.find((one) => one === given);
   if (task !== undefined) return task;
   const why = given === undefined ? 'a subcommand is missing' : `'${given}' is not a subcommand`;
@@ -115,7 +115,7 @@ function refuseDoubtful(tokens: readonly Token[], table: FlagTable): void {
 }
 
 /** Returns a flag's given value, or else its default from the table, which the help also shows. */
-const valueOf = ({ values, table }: Flags, name: string): string | boolean | undefined =>
+const valueOf = ({ values, table }: ParsedFlags, name: string): string | boolean | undefined =>
   values[name] ?? table?.[name]?.find?.() ?? table?.[name]?.default;
 
 /**
@@ -123,7 +123,7 @@ const valueOf = ({ values, table }: Flags, name: string): string | boolean | und
  * accepted, because 0x10 or 1e3 is more often a typo than intended.
  */
 export function integerFlag(
-  flags: Flags,
+  flags: ParsedFlags,
   name: string,
   fallback: number,
   bounds: { min: number; max: number },
@@ -160,7 +160,7 @@ export const ADDRESS_FLAGS = {
 } as const satisfies FlagTable;
 
 /** Reads a node's --port and --peer-port flags. */
-export function portFlags(flags: Flags): { port: number; peerPort: number } {
+export function portFlags(flags: ParsedFlags): { port: number; peerPort: number } {
   const port = integerFlag(flags, 'port', 6443, PORTS);
   const peerPort = integerFlag(flags, 'peer-port', port + PEER_PORT_OFFSET, PORTS);
   if (peerPort > PORTS.max)
@@ -169,7 +169,7 @@ export function portFlags(flags: Flags): { port: number; peerPort: number } {
 }
 
 /** Reads a node's --host flag: the address at which other nodes reach it. */
-export function hostFlag(flags: Flags): string {
+export function hostFlag(flags: ParsedFlags): string {
   const host = textFlag(flags, 'host', '127.0.0.1');
   if (!isHost(host) || host === ALL_ADDRESSES)
     throw new UsageError(
@@ -178,7 +178,7 @@ export function hostFlag(flags: Flags): string {
   return host;
 }
 
-export function choiceFlag<T extends string>(flags: Flags, name: string, fallback: T, choices: readonly T[]): T {
+export function choiceFlag<T extends string>(flags: ParsedFlags, name: string, fallback: T, choices: readonly T[]): T {
   const given = valueOf(flags, name);
   if (given === undefined) return fallback;
   if (!choices.includes(given as T))
@@ -186,13 +186,13 @@ export function choiceFlag<T extends string>(flags: Flags, name: string, fallbac
   return given as T;
 }
 
-export function textFlag(flags: Flags, name: string, fallback: string): string {
+export function textFlag(flags: ParsedFlags, name: string, fallback: string): string {
   const given = valueOf(flags, name);
   return typeof given === 'string' ? given : fallback;
 }
 
 /** All values of a flag that may be repeated; undefined if it is left out. */
-export function listFlag({ given = [] }: Flags, name: string): string[] | undefined {
+export function listFlag({ given = [] }: ParsedFlags, name: string): string[] | undefined {
   const values = given.flatMap((flag) => (flag.name === name ? (flag.value ?? []) : []));
   return values.length === 0 ? undefined : values;
 }
@@ -201,10 +201,10 @@ export function listFlag({ given = [] }: Flags, name: string): string[] | undefi
  * Returns the ` --data DIR` suffix for a command suggested in a message, or '' if the command finds that directory by
  * default.
  */
-export const dataWords = (directory: string): string =>
-  resolve(directory) === resolve(defaultData()) ? '' : ` --data ${shellWord(directory)}`;
+export const dataFlagSuffix = (directory: string): string =>
+  resolve(directory) === resolve(defaultDataDirectory()) ? '' : ` --data ${quoteShellWord(directory)}`;
 
 /** Quotes a path for a shell, because readers copy the commands that a message shows. */
-export function shellWord(path: string): string {
+export function quoteShellWord(path: string): string {
   return /^[\w@%+=:,./-]+$/.test(path) ? path : `'${path.replaceAll("'", `'\\''`)}'`;
 }

@@ -8,7 +8,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Client } from '#src/client/client.ts';
-import { wordsOf } from '#src/cli/commands/restore.ts';
+import { formatRestorePlan } from '#src/cli/commands/restore.ts';
 import { computeBackupCoverage } from '#src/backups/coverage.ts';
 import { restorableKinds } from '#src/backups/namespace.ts';
 import { rehearseRestore } from '#src/backups/rehearsals.ts';
@@ -69,7 +69,7 @@ test("a restore keeps a claim that its preview keeps, even if the StatefulSet's 
     [await contentOf(world, 'data-s-0'), await contentOf(world, 'files-s-0')],
     ['data-s-0 monday', 'files-s-0 friday'],
   );
-  const words = wordsOf({ plan, backup: 'it' }).join('\n');
+  const words = formatRestorePlan({ plan, backup: 'it' }).join('\n');
   t.regex(
     words,
     /^files-s-0 +stays as it is +a local-path claim is in backups only with the annotation kontiki\/backup=files$/m,
@@ -248,7 +248,7 @@ test("an undo plan marks a local-path volume's content as unchecked, and reports
   await world.plane.pass(5000);
   await done(world, planned(world, saved));
   const words = async (): Promise<string> =>
-    wordsOf({ plan: (await world.plane.run(planRestoreUndo(localOf(world)))).plan, backup: '' }).join('\n');
+    formatRestorePlan({ plan: (await world.plane.run(planRestoreUndo(localOf(world)))).plan, backup: '' }).join('\n');
   t.regex(await words(), /^data +its own volume +\S+, with what is on it now$/m);
   t.regex(await words(), /^files +its own volume +\S+, NOT CHECKED whether its directory is still on n1$/m);
   const { status } = (await world.get<KubeObject & { status: object }>('Node', 'n1'))!;
@@ -376,6 +376,9 @@ test('a restore plan lists the claims whose data is not restored, unless the use
   const missing = [{ claim: 'unsaved', why: 'the backup has no content of this volume' }];
   t.deepEqual((await planOf({})).missing, missing);
   t.deepEqual((await planOf({ to: 'copy' })).missing, missing);
-  t.regex(wordsOf({ plan: await planOf({}), backup: 'b' }).join('\n'), /^INCOMPLETE: the data of unsaved is/m);
+  t.regex(
+    formatRestorePlan({ plan: await planOf({}), backup: 'b' }).join('\n'),
+    /^INCOMPLETE: the data of unsaved is/m,
+  );
   t.is((await planOf({ keepsVolumes: true })).missing, undefined);
 });

@@ -11,7 +11,7 @@ import { createHistogram, PerformanceObserver } from 'node:perf_hooks';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
-import { MEMORY_SETTINGS, NODE_FLAGS } from '#src/cli/local/processes.ts';
+import { GLIBC_MALLOC_SETTINGS, SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
 import { createTrust, issuePeer } from '#src/cluster/pki.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
@@ -144,8 +144,8 @@ function show(what: string, gaps: Gaps, bar: boolean, note: string): void {
 /** Runs the benchmark in a process with a node's settings, because they determine how long garbage collection takes. */
 export async function blocks(directory: string): Promise<void> {
   mkdirSync(directory, { recursive: true });
-  const child = spawn(process.execPath, [...NODE_FLAGS, ...profiling, file, directory], {
-    env: { ...process.env, ...MEMORY_SETTINGS },
+  const child = spawn(process.execPath, [...SERVER_V8_FLAGS, ...profiling, file, directory], {
+    env: { ...process.env, ...GLIBC_MALLOC_SETTINGS },
     stdio: ['ignore', 'inherit', 'inherit'],
   });
   const code = await new Promise((resolve) => child.once('exit', resolve));

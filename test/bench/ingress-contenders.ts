@@ -6,8 +6,8 @@ import { connect } from 'node:net';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { joinedFolder } from '#src/cli/joined.ts';
-import { COMPILE_CACHE, MEMORY_SETTINGS } from '#src/cli/local/processes.ts';
+import { currentBundleFolder } from '#src/cli/joined.ts';
+import { COMPILE_CACHE, GLIBC_MALLOC_SETTINGS } from '#src/cli/local/processes.ts';
 import { SMALL_FLAGS } from '#src/drivers/companions.ts';
 import type { FromProxy, ToProxy } from '#src/network/ingress/messages.ts';
 import { changeTo, nothingHeld, type Change } from '#src/network/ingress/parts.ts';
@@ -85,13 +85,13 @@ export async function startKontiki({ directory }: Pick<World, 'directory'>): Pro
   const main = fileURLToPath(new URL('../../src/main.ts', import.meta.url));
   // Bundles the modules as in an installed package, unless that is already done.
   execFileSync(process.execPath, [fileURLToPath(new URL('../../.build/join.ts', import.meta.url))]);
-  const joined = joinedFolder();
+  const joined = currentBundleFolder();
   const child = fork(main, ['ingress'], {
     execArgv: SMALL_FLAGS,
     // The same environment as when a node starts the proxy.
     env: {
       ...process.env,
-      ...MEMORY_SETTINGS,
+      ...GLIBC_MALLOC_SETTINGS,
       NODE_COMPILE_CACHE: COMPILE_CACHE,
       ...(joined && { KONTIKI_JOINED: joined }),
     },

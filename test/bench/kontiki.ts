@@ -4,8 +4,14 @@ import { randomUUID } from 'node:crypto';
 import { fileURLToPath } from 'node:url';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { askNode, readCredentials } from '#src/cli/local/admin.ts';
-import { layoutOf, nodeOf, readShape, type Layout, type Shape } from '#src/cli/local/layout.ts';
+import { readAdminCredentials, requestNode } from '#src/cli/local/admin.ts';
+import {
+  clusterFileLayoutOf,
+  requireTopologyNode,
+  readLocalTopology,
+  type ClusterFileLayout,
+  type ClusterTopology,
+} from '#src/cli/local/layout.ts';
 import { runningPid, spawnServer } from '#src/cli/local/processes.ts';
 import { clusterStatus } from '#src/cli/commands/status.ts';
 import type { ClientCredentials } from '#src/cluster/cluster.ts';
@@ -28,8 +34,8 @@ export interface StoreClient {
 }
 
 export interface KontikiCluster {
-  layout: Layout;
-  shape: Shape;
+  layout: ClusterFileLayout;
+  shape: ClusterTopology;
   pids: () => number[];
   pidOf: (node: string) => number;
   leader: () => Promise<string>;
@@ -52,8 +58,8 @@ export async function startKontiki(
   const run = (...args: string[]): Promise<unknown> =>
     exec(process.execPath, ['src/main.ts', ...args, '--data', directory], { cwd: checkout, maxBuffer: 1 << 26 });
   await run('up', '--detach', '--port', String(port), '--nodes', String(nodes), '--runtime', 'process', ...flags);
-  const layout = layoutOf(directory);
-  const shape = readShape(layout);
+  const layout = clusterFileLayoutOf(directory);
+  const shape = readLocalTopology(layout);
   const clock = createClock();
   const transport = createTransport();
   const log = createLog({ level: 'error' }, 'bench');
@@ -67,7 +73,7 @@ export async function startKontiki(
     throw new Error('Kontiki elected no leader');
   }
 
-  const credentials = (await askNode(readCredentials(layout), nodeOf(shape, await leader()), {
+  const credentials = (await requestNode(readAdminCredentials(layout), requireTopologyNode(shape, await leader()), {
     method: 'POST',
     path: '/cluster/v1/client-certificate',
     body: {},
@@ -83,7 +89,7 @@ export async function startKontiki(
       clusterId: (credentials as ClientCredentials).clusterId,
       name: (credentials as ClientCredentials).name,
       incarnation: randomUUID(),
-      address: `127.0.0.1:${nodeOf(shape, node).peerPort}`,
+      address: `127.0.0.1:${requireTopologyNode(shape, node).peerPort}`,
       node,
     });
     return {

@@ -5,7 +5,7 @@
  * time including startup.
  */
 import { availableParallelism } from 'node:os';
-import { playAll } from '#src/cli/lab/workers.ts';
+import { runCampaignOnWorkers } from '#src/cli/lab/workers.ts';
 import { Campaign } from '#src/lab/campaign.ts';
 import type { Experiment } from '#src/lab/experiment.ts';
 import { outcomesOf, summaryOf } from '#src/lab/results.ts';
@@ -40,7 +40,7 @@ export async function labBench({ quick }: { quick: boolean }): Promise<void> {
   const campaign = new Campaign(experiment);
   const startedMs = performance.now();
   let cpuMs = 0;
-  await playAll(campaign, { spent: (ms) => (cpuMs += ms) });
+  await runCampaignOnWorkers(campaign, { spent: (ms) => (cpuMs += ms) });
   const seconds = (performance.now() - startedMs) / 1000;
   const outcomes = outcomesOf(campaign, 'today');
   const failures = summaryOf(outcomes, 'failoverMs').count;

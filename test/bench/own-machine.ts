@@ -7,7 +7,7 @@ import { once } from 'node:events';
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { NODE_FLAGS } from '#src/cli/local/processes.ts';
+import { SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { canMakeNetns } from '#test/support/lab.ts';
 import { PREFIX, reap, removeCgroups, removeTree } from '#test/support/reap.ts';
@@ -34,7 +34,7 @@ export async function runOnOwnMachine(script: string, argument: string): Promise
     'unshare',
     [
       ...'--net --mount --pid --fork --mount-proc --kill-child sh -c'.split(' '),
-      ...[SCRIPT, 'sh', process.execPath, ...NODE_FLAGS, script, argument, directory, id],
+      ...[SCRIPT, 'sh', process.execPath, ...SERVER_V8_FLAGS, script, argument, directory, id],
     ],
     { stdio: ['pipe', 'inherit', 'inherit'], env: { ...process.env, KONTIKI_LAB: id, HOME: directory } },
   );

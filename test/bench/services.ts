@@ -7,7 +7,7 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { fileURLToPath } from 'node:url';
-import { NODE_FLAGS } from '#src/cli/local/processes.ts';
+import { SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
 import { servicesLoop } from './services-loop.ts';
 
 export async function servicesBench({ quick }: { quick: boolean }): Promise<void> {
@@ -15,7 +15,7 @@ export async function servicesBench({ quick }: { quick: boolean }): Promise<void
   await servicesLoop(quick ? 1000 : 10_000);
   console.log();
   const counts = quick ? '1000' : '1000,10000';
-  const child = spawn('unshare', ['--net', process.execPath, ...NODE_FLAGS, world, counts], { stdio: 'inherit' });
+  const child = spawn('unshare', ['--net', process.execPath, ...SERVER_V8_FLAGS, world, counts], { stdio: 'inherit' });
   const [code] = (await once(child, 'exit')) as [number];
   if (code !== 0) throw new Error(`the namespace ended with ${code}`);
 }

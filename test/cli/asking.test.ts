@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
-import { askAny, NEAR_MS } from '#src/cli/local/admin.ts';
-import { layoutOf, readCluster } from '#src/cli/local/layout.ts';
+import { FIRST_NODE_PROBE_TIMEOUT_MS, requestWithFailover } from '#src/cli/local/admin.ts';
+import { clusterFileLayoutOf, readClusterTopology } from '#src/cli/local/layout.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { loopback } from '#test/support/loopback.ts';
 
@@ -94,8 +94,13 @@ test("`kontiki status` falls back to the node's own status when the overview tim
 });
 
 const ask = async (directory: string): Promise<unknown> => {
-  const layout = layoutOf(directory);
-  return await askAny(layout, readCluster(layout), { method: 'GET', path: '/x', body: undefined, timeoutMs: 10_000 });
+  const layout = clusterFileLayoutOf(directory);
+  return await requestWithFailover(layout, readClusterTopology(layout), {
+    method: 'GET',
+    path: '/x',
+    body: undefined,
+    timeoutMs: 10_000,
+  });
 };
 const telling =
   (said: object) =>
@@ -108,7 +113,7 @@ test('the CLI sends its request to the first node that knows a leader, without c
   t.deepEqual(await ask(directory), { said: 'x' });
   t.false(asked[1]?.includes('/x'));
   // On a busy machine the first node may respond late, in which case the CLI does query the others.
-  if (performance.now() - begun < NEAR_MS) t.deepEqual(asked[1], []);
+  if (performance.now() - begun < FIRST_NODE_PROBE_TIMEOUT_MS) t.deepEqual(asked[1], []);
 });
 
 test('the CLI tries a node without a leader last', async (t) => {

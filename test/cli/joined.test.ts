@@ -5,8 +5,16 @@ import { join } from 'node:path';
 import test from 'ava';
 import { readImports } from '#test/scripts/imports.ts';
 import { main } from '#src/cli/cli.ts';
-import { NODE_FLAGS } from '#src/cli/local/processes.ts';
-import { commandFor, joinedFolder, QUICK, quickFile, ROOT, stateOfSources, TEST_CLUSTER } from '#src/cli/joined.ts';
+import { SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
+import {
+  commandBundleFile,
+  COMMANDS_BY_BUNDLE,
+  currentBundleFolder,
+  hashSourceState,
+  preferAgentCommand,
+  PROGRAM_ROOT,
+  TEST_CLUSTER_COMMAND,
+} from '#src/cli/joined.ts';
 import { needs } from '#test/support/needs.ts';
 
 const run = (...args: string[]): string => execFileSync(process.execPath, args, { encoding: 'utf8' });
@@ -30,26 +38,29 @@ async function saidBySources(commands: readonly string[][]): Promise<string> {
   return text;
 }
 
-needs('the joined program, which npm test makes', joinedFolder() !== undefined, { serial: true })(
+needs('the joined program, which npm test makes', currentBundleFolder() !== undefined, { serial: true })(
   'the bundled program prints the same help as the sources',
   async (t) => {
-    const names = Object.values(QUICK).flat();
-    for (const name of names) t.truthy(quickFile(name), name);
+    const names = Object.values(COMMANDS_BY_BUNDLE).flat();
+    for (const name of names) t.truthy(commandBundleFile(name), name);
     const helpOf = (name: string): string[] => [name, '--help'];
     /**
      * Runs all commands in one process, because starting one and loading the program takes longer than printing the
      * help.
      */
     const toldByQuick = (commands: string[][]): string => {
-      const calls = commands.map((args) => [quickFile(args[0] ?? ''), args]);
+      const calls = commands.map((args) => [commandBundleFile(args[0] ?? ''), args]);
       const all = `for (const [file, args] of ${JSON.stringify(calls)}) { await (await import(file)).main(args); console.log('END'); }`;
       return run('-e', `(async () => { ${all} })()`);
     };
     // Runs some commands as users type them: those outside the quick bundles, and one from each quick bundle.
-    const typed = [['help'], ...['server', ...Object.values(QUICK).map(([name = '']) => name)].map(helpOf)];
-    const said = typed.map((args) => `${run(join(ROOT, 'src/main.ts'), ...args)}END\n`);
-    // TEST_CLUSTER is left out, because its file is not a module and only src/main.ts runs it.
-    const quick = names.filter((name) => name !== TEST_CLUSTER).map(helpOf);
+    const typed = [
+      ['help'],
+      ...['server', ...Object.values(COMMANDS_BY_BUNDLE).map(([name = '']) => name)].map(helpOf),
+    ];
+    const said = typed.map((args) => `${run(join(PROGRAM_ROOT, 'src/main.ts'), ...args)}END\n`);
+    // TEST_CLUSTER_COMMAND is left out, because its file is not a module and only src/main.ts runs it.
+    const quick = names.filter((name) => name !== TEST_CLUSTER_COMMAND).map(helpOf);
     t.is(said.join('') + toldByQuick(quick), await saidBySources([...typed, ...quick]));
   },
 );
@@ -59,7 +70,9 @@ for (const args of [
   ['sim', '--wrong'],
 ])
   test(`kontiki ${args.join(' ')} prints a usage line and exits with code 2, bundled or not`, (t) => {
-    const { status, stderr } = spawnSync(process.execPath, [join(ROOT, 'src/main.ts'), ...args], { encoding: 'utf8' });
+    const { status, stderr } = spawnSync(process.execPath, [join(PROGRAM_ROOT, 'src/main.ts'), ...args], {
+      encoding: 'utf8',
+    });
     t.is(status, 2, stderr);
     t.regex(stderr, new RegExp(`kontiki -- ${args[0]} --help' shows the flags`));
   });
@@ -68,7 +81,7 @@ test('frequent commands load neither the Docker client nor gRPC, which would dom
   const commands = ['up', 'start', 'status', 'volume'];
   const help = `for (const one of ${JSON.stringify(commands)}) await main([one, '--help']);`;
   const heavy = 'Object.keys(require.cache).filter((path) => /docker|grpc/.test(path))';
-  const cli = JSON.stringify(join(ROOT, 'src/cli/cli.ts'));
+  const cli = JSON.stringify(join(PROGRAM_ROOT, 'src/cli/cli.ts'));
   const told = run(
     '-e',
     `import(${cli}).then(async ({ main }) => { ${help} console.log('heavy:', ${heavy}.length); })`,
@@ -77,21 +90,21 @@ test('frequent commands load neither the Docker client nor gRPC, which would dom
 });
 
 test('the telemetry process, which every node starts, does not import the kubelet', (t) => {
-  const loading = readImports(ROOT, ['src', 'actors']).noticing(['src/kubelet/kubelet.ts']);
+  const loading = readImports(PROGRAM_ROOT, ['src', 'actors']).noticing(['src/kubelet/kubelet.ts']);
   t.true(loading.has('src/cli/commands/agent.ts'));
   t.false(loading.has('src/cli/commands/telemetry.ts'));
 });
 
 test("a server's V8 flags keep Node's built-in code cache usable", (t) => {
-  const main = JSON.stringify(join(ROOT, 'src/main.ts'));
+  const main = JSON.stringify(join(PROGRAM_ROOT, 'src/main.ts'));
   const tag = "process.getBuiltinModule('node:v8').cachedDataVersionTag()";
-  const told = run(...NODE_FLAGS, '-e', `import(${main}).then(() => console.log('tag:', ${tag}))`, 'main', 'help');
+  const told = run(...SERVER_V8_FLAGS, '-e', `import(${main}).then(() => console.log('tag:', ${tag}))`, 'main', 'help');
   t.regex(told, new RegExp(`^tag: ${run('-p', tag).trim()}$`, 'm'));
 });
 
 test('stateOfSources returns the same hash while the sources are unchanged', (t) => {
-  t.is(stateOfSources(), stateOfSources());
-  t.regex(stateOfSources(), /^[0-9a-f]{16}$/);
+  t.is(hashSourceState(), hashSourceState());
+  t.regex(hashSourceState(), /^[0-9a-f]{16}$/);
 });
 
 test('`kontiki server` with a settings file of role agent runs the `agent` command', (t) => {
@@ -102,8 +115,8 @@ test('`kontiki server` with a settings file of role agent runs the `agent` comma
   writeFileSync(agent, 'name: a\nrole: "agent" # of the second room\n');
   writeFileSync(server, 'name: b\nlabels:\n  role: agent\n');
   const given = (file: string): string[] => ['server', '--data', folder, '--config', file];
-  t.deepEqual(commandFor(given(agent)), ['agent', ...given(agent).slice(1)]);
-  t.deepEqual(commandFor(['server', `--config=${agent}`]), ['agent', `--config=${agent}`]);
+  t.deepEqual(preferAgentCommand(given(agent)), ['agent', ...given(agent).slice(1)]);
+  t.deepEqual(preferAgentCommand(['server', `--config=${agent}`]), ['agent', `--config=${agent}`]);
   for (const words of [given(server), given(join(folder, 'missing')), ['server', '--config'], ['status'], []])
-    t.deepEqual(commandFor(words), words);
+    t.deepEqual(preferAgentCommand(words), words);
 });

@@ -1,6 +1,6 @@
 /** Tests the parsing of command line flags. */
 import test from 'ava';
-import { hostFlag, integerFlag, portFlags, readFlags, shellWord, textFlag, UsageError } from '#src/cli/usage.ts';
+import { hostFlag, integerFlag, portFlags, quoteShellWord, readFlags, textFlag, UsageError } from '#src/cli/usage.ts';
 
 const OPTIONS = {
   data: { type: 'string', meaning: 'a directory' },
@@ -47,6 +47,6 @@ test('--host rejects values at which other nodes cannot reach this one', (t) => 
 });
 
 test('shellWord quotes a path for the shell only when needed', (t) => {
-  t.is(shellWord('/srv/kontiki/n1'), '/srv/kontiki/n1');
-  t.is(shellWord("/srv/Anna's disk"), `'/srv/Anna'\\''s disk'`);
+  t.is(quoteShellWord('/srv/kontiki/n1'), '/srv/kontiki/n1');
+  t.is(quoteShellWord("/srv/Anna's disk"), `'/srv/Anna'\\''s disk'`);
 });

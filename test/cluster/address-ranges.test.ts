@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { rangeSettings, requireUsable } from '#src/cli/local/range-flags.ts';
+import { rangeSettings, requireUsableRanges } from '#src/cli/local/range-flags.ts';
 import { chooseRanges, routesHiddenBy } from '#src/cluster/address-ranges.ts';
 
 const HALVES = ['0.0.0.0/1', '128.0.0.0/1'];
@@ -58,10 +58,12 @@ test('`kontiki up` accepts range flags that match an existing cluster, and rejec
 });
 
 test('`kontiki up` requires loopback ranges when Pods have no network of their own, and rejects them otherwise', (t) => {
-  requireUsable({ pods: '10.8.0.0/16' }, { isRouted: true });
-  requireUsable({ pods: '127.8.0.0/16' }, { isRouted: false });
-  t.throws(() => requireUsable({ pods: '127.8.0.0/16' }, { isRouted: true }), { message: /--pod-range .* outside/ });
-  t.throws(() => requireUsable({ services: '10.8.0.0/16' }, { isRouted: false }), {
+  requireUsableRanges({ pods: '10.8.0.0/16' }, { isRouted: true });
+  requireUsableRanges({ pods: '127.8.0.0/16' }, { isRouted: false });
+  t.throws(() => requireUsableRanges({ pods: '127.8.0.0/16' }, { isRouted: true }), {
+    message: /--pod-range .* outside/,
+  });
+  t.throws(() => requireUsableRanges({ services: '10.8.0.0/16' }, { isRouted: false }), {
     message: /--service-range .* within/,
   });
 });

@@ -5,7 +5,7 @@ import { createSimCluster, type SimCluster, type SimClusterOptions } from '#src/
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { NodeStatus } from '#src/node/node.ts';
 import type { NodeConfig } from '#src/node/config.ts';
-import { settled } from '#src/cli/sim/event-loop.ts';
+import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 import { settle } from '#test/support/virtual.ts';
 
 const REPLACE_AFTER_MS = 5000;
@@ -29,7 +29,7 @@ export class Stage {
     },
   ) {
     const { zones = [], ...cluster } = options;
-    this.cluster = createSimCluster({ late: 0, agents: 0, ...cluster, settle: settled });
+    this.cluster = createSimCluster({ late: 0, agents: 0, ...cluster, settle: waitForPromisesToSettle });
     for (const [i, { config }] of this.cluster.nodes.entries()) {
       config.times = { ...config.times, voterReplaceMs: REPLACE_AFTER_MS };
       const zone = zones[i];

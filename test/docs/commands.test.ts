@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { commandForms } from '#src/cli/cli.ts';
-import { EXAMPLES } from '#src/cli/examples.ts';
+import { COMMAND_EXAMPLES } from '#src/cli/examples.ts';
 import { commandsPage } from '#test/support/commands-page.ts';
 
 /**
@@ -23,9 +23,9 @@ test('docs/reference/commands.md is up to date (regenerate it with node test/scr
 
 test('every form of a command has an example with output, and every example belongs to a command', async (t) => {
   const forms = await commandForms();
-  t.deepEqual(Object.keys(EXAMPLES).toSorted(), [...forms.keys()].toSorted());
+  t.deepEqual(Object.keys(COMMAND_EXAMPLES).toSorted(), [...forms.keys()].toSorted());
   for (const [name, ways] of forms) {
-    const lines = EXAMPLES[name]?.text.split('\n') ?? [];
+    const lines = COMMAND_EXAMPLES[name]?.text.split('\n') ?? [];
     for (const word of ways.flatMap(({ names }) => wordsOf(names))) {
       const call = `$ kontiki ${name}${word === '' ? '' : ` ${word}`}`;
       const at = lines.findIndex((line) => line === call || line.startsWith(`${call} `));

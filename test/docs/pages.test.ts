@@ -5,7 +5,7 @@ import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { describeCommands } from '#src/cli/cli.ts';
 import { commandHelp } from '#src/cli/help.ts';
-import { AGENT_FLAGS, MEMORY_SETTINGS, NODE_FLAGS } from '#src/cli/local/processes.ts';
+import { AGENT_V8_FLAGS, GLIBC_MALLOC_SETTINGS, SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
 import { PACKAGE_UNIT } from '#src/cli/machine/unit.ts';
 import { KUBERNETES_TIMES } from '#src/node/config.ts';
 import { REPLICA_MUTATIONS } from '#src/consensus/replica/replica.ts';
@@ -114,11 +114,11 @@ test('node-settings.md lists every times setting with its default', (t) => {
 });
 
 test('the packaged executable starts Node.js with the same flags and memory settings as the local cluster', (t) => {
-  const flags = NODE_FLAGS.join(' ');
-  const settings = Object.entries(MEMORY_SETTINGS).map(([name, value]) => `${name}=${value}`);
+  const flags = SERVER_V8_FLAGS.join(' ');
+  const settings = Object.entries(GLIBC_MALLOC_SETTINGS).map(([name, value]) => `${name}=${value}`);
   const start = read('.build/start.sh');
   t.true(start.includes(`/node" ${flags} "`));
-  t.true(start.includes(`/node" ${AGENT_FLAGS.join(' ')} "`));
+  t.true(start.includes(`/node" ${AGENT_V8_FLAGS.join(' ')} "`));
   t.true(start.includes(`export ${settings.join(' ')}\n`));
 });
 

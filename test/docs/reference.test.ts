@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import test from 'ava';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { NODE_TESTS } from '#src/cli/check/node-tests.ts';
-import { WORLDS } from '#src/cli/sim/worlds.ts';
+import { SEARCH_WORLDS } from '#src/cli/sim/worlds.ts';
 import { TODAYS_RULES } from '#src/consensus/raft/rules.ts';
 import { PROBLEMS_FILE } from '#src/host/problems-file.ts';
 import { FAULTS } from '#src/lab/faults.ts';
@@ -116,7 +116,7 @@ test('metrics.md lists the built-in alerts with the correct waiting time of each
 });
 
 test('simulation.md lists the simulated worlds of the search, and every fault that it names exists', (t) => {
-  t.deepEqual(sorted(firstColumn('simulation', 'Worlds of the search')), sorted(Object.keys(WORLDS)));
+  t.deepEqual(sorted(firstColumn('simulation', 'Worlds of the search')), sorted(Object.keys(SEARCH_WORLDS)));
   const faults = firstColumn('simulation', 'Faults').filter((name) => name !== 'nodes');
   t.true(faults.length >= 5);
   for (const name of faults) t.true(name in FAULTS, `${name} is not a fault`);

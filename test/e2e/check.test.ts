@@ -1,6 +1,6 @@
 /** Tests `kontiki check` on a real cluster: it passes, detects deliberate breakage, and leaves nothing behind. */
 import type { ExecutionContext } from 'ava';
-import { reportText, type Report } from '#src/cli/check/results.ts';
+import { formatCheckReport, type ClusterCheckReport } from '#src/cli/check/results.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
 import { background, canMakeNetns, createLab, eventually, kubectlPath, MAIN, type Lab } from '#test/support/lab.ts';
@@ -43,13 +43,13 @@ metadata: { name: open }
 spec: { policyName: open }
 `;
 
-async function check(lab: Lab, timeoutSeconds: number): Promise<Report & { code: number }> {
+async function check(lab: Lab, timeoutSeconds: number): Promise<ClusterCheckReport & { code: number }> {
   const { code, stdout, stderr } = await lab.kontiki('check', '--json', '--timeout', String(timeoutSeconds));
   if (stdout === '') throw new Error(stderr);
-  return { ...(JSON.parse(stdout) as Report), code };
+  return { ...(JSON.parse(stdout) as ClusterCheckReport), code };
 }
 
-const cellsOf = ({ nodes }: Report, wanted: string): string[] =>
+const cellsOf = ({ nodes }: ClusterCheckReport, wanted: string): string[] =>
   Object.entries(nodes).flatMap(([node, tests]) =>
     Object.entries(tests).flatMap(([test, { outcome }]) => (outcome === wanted ? [`${node} ${test}`] : [])),
   );
@@ -61,7 +61,7 @@ async function passes(t: ExecutionContext, lab: Lab): Promise<number> {
   t.is((await lab.apply(CLASSES)).code, 0);
   const before = await objectsOf(lab);
   const report = await check(lab, 300);
-  t.is(report.code, 0, reportText(report));
+  t.is(report.code, 0, formatCheckReport(report));
   const tests = 'pods pod-to-pod cluster-ip node-port dns policy ingress logs exec claim/kept claim/replicated'.split(
     ' ',
   );
@@ -70,7 +70,7 @@ async function passes(t: ExecutionContext, lab: Lab): Promise<number> {
     ['n1', 'n2'].flatMap((node) => tests.map((test) => `${node} ${test}`)),
   );
   t.regex(
-    reportText(report),
+    formatCheckReport(report),
     /^- claim\/local-path not measured on n1 n2: a claim might take your PersistentVolume mine$/m,
   );
   t.is(await objectsOf(lab), before);
@@ -87,7 +87,7 @@ async function fails(t: ExecutionContext, lab: Lab, seconds: number): Promise<vo
   // The machine may be busy, so the timeout is based on the first run, which included volumes. That is enough for the
   // checks that still pass.
   const report = await check(lab, Math.ceil(1.5 * seconds) + 2);
-  const text = reportText(report);
+  const text = formatCheckReport(report);
   t.is(report.code, 1, text);
   t.deepEqual(cellsOf(report, 'failed'), ['n1 pod-to-pod', 'n1 cluster-ip', 'n1 policy', 'n2 policy'], text);
   t.regex(text, /^n1 +✔ +✘ +✘ +✔ +✔ +✘ +✔ +✔ +✔$/m);

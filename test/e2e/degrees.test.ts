@@ -1,7 +1,7 @@
 /** Runs the core of the README tour at each reduced privilege level. tour.test.ts covers root with all tools. */
 import { readFileSync, readdirSync } from 'node:fs';
 import type { ExecutionContext } from 'ava';
-import type { Report } from '#src/cli/check/results.ts';
+import type { ClusterCheckReport } from '#src/cli/check/results.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { hasEngine } from '#test/support/engine.ts';
 import {
@@ -105,7 +105,7 @@ async function core(t: ExecutionContext, degree: Degree): Promise<void> {
     if (isLong || degree.lab.user === 'nobody') {
       const checked = await lab.kontiki('check', '--json', '--timeout', '300');
       t.is(checked.code, 0, checked.stdout + checked.stderr);
-      const tests = Object.entries((JSON.parse(checked.stdout) as Report).nodes['n1'] ?? {});
+      const tests = Object.entries((JSON.parse(checked.stdout) as ClusterCheckReport).nodes['n1'] ?? {});
       t.deepEqual(
         tests.flatMap(([name, { outcome }]) => (outcome === 'passed' ? [] : [name])),
         degree.notMeasured,

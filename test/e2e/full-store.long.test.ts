@@ -9,8 +9,8 @@ import { promisify } from 'node:util';
 import type { ExecutionContext } from 'ava';
 import { parse } from 'yaml';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { layoutOf, readShape } from '#src/cli/local/layout.ts';
-import { MEMORY_SETTINGS, NODE_FLAGS } from '#src/cli/local/processes.ts';
+import { clusterFileLayoutOf, readLocalTopology } from '#src/cli/local/layout.ts';
+import { GLIBC_MALLOC_SETTINGS, SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
 import { connectEngine } from '#src/drivers/docker/docker.ts';
 import type { NodeStatus } from '#src/node/node.ts';
 import { credentialsOf } from '#test/bench/credentials.ts';
@@ -37,8 +37,8 @@ class SmallServers {
   readonly api: ApiCaller;
 
   constructor(lab: Lab) {
-    const layout = layoutOf(lab.data);
-    const { nodes } = readShape(layout);
+    const layout = clusterFileLayoutOf(lab.data);
+    const { nodes } = readLocalTopology(layout);
     const { ca, cert, key } = credentialsOf(layout.kubeconfig);
     this.lab = lab;
     this.names = nodes.map(({ name }) => name);
@@ -52,7 +52,7 @@ class SmallServers {
 
   async start(): Promise<void> {
     await makeImage(connectEngine(), IMAGE, {});
-    const layout = layoutOf(this.lab.data);
+    const layout = clusterFileLayoutOf(this.lab.data);
     const folder = dirname(this.lab.data);
     for (const [at, name] of this.names.entries()) {
       const { hostShare: _shared, ...settings } = parse(readFileSync(layout.settings(name), 'utf8')) as {
@@ -62,8 +62,8 @@ class SmallServers {
       await docker(
         ...['run', '--detach', '--name', this.containers[at]!, '--network=host', '--memory=512m', '--memory-swap=512m'],
         ...['--user=0', `--volume=${PROJECT}:${PROJECT}:ro`, `--volume=${folder}:${folder}`],
-        ...Object.entries(MEMORY_SETTINGS).map(([variable, value]) => `--env=${variable}=${value}`),
-        ...[`--entrypoint=${process.execPath}`, IMAGE, ...NODE_FLAGS, MAIN, 'server'],
+        ...Object.entries(GLIBC_MALLOC_SETTINGS).map(([variable, value]) => `--env=${variable}=${value}`),
+        ...[`--entrypoint=${process.execPath}`, IMAGE, ...SERVER_V8_FLAGS, MAIN, 'server'],
         ...['--config', layout.settings(name), '--data', layout.data(name)],
       );
     }

@@ -5,8 +5,8 @@
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import type { ExecutionContext } from 'ava';
-import type { Report } from '#src/cli/check/results.ts';
-import { layoutOf, readContainerRecord } from '#src/cli/local/layout.ts';
+import type { ClusterCheckReport } from '#src/cli/check/results.ts';
+import { clusterFileLayoutOf, readContainerRecord } from '#src/cli/local/layout.ts';
 import { hasEngine } from '#test/support/engine.ts';
 import { canMakeNetns, createLab, eventually, kubectlPath, type Lab, type Output } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
@@ -21,7 +21,7 @@ function succeeded(t: ExecutionContext, { code, stdout, stderr }: Output): strin
   return stdout;
 }
 
-const containerOf = (lab: Lab): string => readContainerRecord(layoutOf(lab.data)).name;
+const containerOf = (lab: Lab): string => readContainerRecord(clusterFileLayoutOf(lab.data)).name;
 const fileOf = (lab: Lab, name: string): string => join(dirname(lab.data), name);
 
 /** The running containers that use the cluster's volume: that of the nodes, and those of Pods. */
@@ -71,7 +71,7 @@ needs('root (to become nobody), network namespaces, kubectl and a Docker engine'
       await tour(t, lab);
       await down(t, lab);
     } finally {
-      if (existsSync(layoutOf(lab.data).containerFile)) {
+      if (existsSync(clusterFileLayoutOf(lab.data).containerFile)) {
         await lab.kontiki('down');
         await lab.exec('docker', 'rm', '--force', containerOf(lab));
         await lab.exec('docker', 'volume', 'rm', containerOf(lab));
@@ -105,7 +105,9 @@ function withEngine(kind: EngineKind, title: string, body: (t: ExecutionContext,
  * measured.
  */
 async function notPassed(t: ExecutionContext, lab: Lab): Promise<string[]> {
-  const { nodes } = JSON.parse(succeeded(t, await lab.kontiki('check', '--json', '--timeout', '300'))) as Report;
+  const { nodes } = JSON.parse(
+    succeeded(t, await lab.kontiki('check', '--json', '--timeout', '300')),
+  ) as ClusterCheckReport;
   const tests = Object.values(nodes).flatMap((node) => Object.entries(node));
   return [...new Set(tests.filter(([, { outcome }]) => outcome !== 'passed').map(([name]) => name))];
 }

@@ -7,7 +7,7 @@ import { createServer, type Server } from 'node:net';
 import { dirname, join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { isFault } from '#src/base/fault.ts';
-import { startOf } from '#src/cli/commands/node-start.ts';
+import { readNodeStartOptions } from '#src/cli/commands/node-start.ts';
 import { background, createLab, eventually, MAIN, type Lab } from '#test/support/lab.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';
 
@@ -156,7 +156,7 @@ test.serial('a node rejects invalid settings with an error that names the settin
       writeFileSync(file, JSON.stringify(settings));
       // Call the function that `kontiki server` runs before it starts anything. A process for each invalid setting
       // would load a whole server each time.
-      const error = await t.throwsAsync(startOf(given), { message });
+      const error = await t.throwsAsync(readNodeStartOptions(given), { message });
       t.true(isFault(error, 'CONFIG_INVALID'));
     }
     // These two errors are only detected by the starting node itself.

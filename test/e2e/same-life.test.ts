@@ -8,7 +8,7 @@
 import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import type { ExecutionContext } from 'ava';
-import { layoutOf, readShape } from '#src/cli/local/layout.ts';
+import { clusterFileLayoutOf, readLocalTopology } from '#src/cli/local/layout.ts';
 import { IDLE_TIMES } from '#src/drivers/http/idle-connections.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
 import { isLong } from '#test/lab/sim/seeds.ts';
@@ -56,14 +56,14 @@ const CLUSTER_MARGINS: ClusterUse['counts'] = {
 };
 
 async function startAgent(lab: Lab, runtime: string): Promise<ReturnType<typeof background>> {
-  const layout = layoutOf(lab.data);
+  const layout = clusterFileLayoutOf(lab.data);
   const [token] = /kontiki1\.[^@\s]+/.exec((await lab.kontiki('token', 'create', '--role', 'agent')).stdout) ?? [];
   const settings = {
     name: AGENT,
     role: 'agent',
     api: { port: lab.port + 9 },
     peer: { port: lab.port + 1009 },
-    join: { server: `https://127.0.0.1:${readShape(layout).nodes[0]?.apiPort}`, token },
+    join: { server: `https://127.0.0.1:${readLocalTopology(layout).nodes[0]?.apiPort}`, token },
     runtime,
     hostShare: { index: SERVERS, count: SERVERS + 1 },
   };
@@ -119,7 +119,7 @@ for (const runtime of isLong ? (['process', 'docker'] as const) : (['process'] a
       t.teardown(async () => void (await agent.end('SIGTERM')));
       const options: LifeOptions = {
         data: lab.data,
-        apiPorts: readShape(layoutOf(lab.data)).nodes.map(({ apiPort }) => apiPort),
+        apiPorts: readLocalTopology(clusterFileLayoutOf(lab.data)).nodes.map(({ apiPort }) => apiPort),
         nodes: ['n1', AGENT],
         rounds: ROUNDS,
         restMs: isLong ? STORE_HISTORY_MS + 30_000 : IDLE_TIMES.pingMs + 1000,

@@ -7,11 +7,11 @@ import { parse } from 'yaml';
 import { prepareToJoin } from '#src/cli/local/rejoin.ts';
 import { writeClusterFile, writeNewClusterFile } from '#src/host/cluster-files.ts';
 import { writeMissingSettings } from '#src/cli/local/first-start.ts';
-import { layoutOf, readShape, type Shape } from '#src/cli/local/layout.ts';
+import { clusterFileLayoutOf, type ClusterTopology, readLocalTopology } from '#src/cli/local/layout.ts';
 import { parseTimes } from '#src/node/config.ts';
 import { tracePower } from '#test/support/power-trace.ts';
 
-const shape: Shape = {
+const shape: ClusterTopology = {
   version: 1,
   sharedPort: 0,
   runtime: 'process',
@@ -21,7 +21,7 @@ const shape: Shape = {
 test.serial(
   'the cluster file and node settings survive a power cut right after the first start, while unsynced files do not',
   async (t) => {
-    const layout = layoutOf(mkdtempSync(join(tmpdir(), 'kt-power-')));
+    const layout = clusterFileLayoutOf(mkdtempSync(join(tmpdir(), 'kt-power-')));
     const trace = tracePower(layout.directory);
     t.teardown(() => {
       trace.end();
@@ -35,7 +35,7 @@ test.serial(
     await writeClusterFile(layout.kubeconfig, 'clusters: []\n');
     writeFileSync(layout.log('n1'), 'not synced');
     trace.cut();
-    t.deepEqual(readShape(layout), shape);
+    t.deepEqual(readLocalTopology(layout), shape);
     for (const { name, apiPort } of shape.nodes)
       t.like(parse(readFileSync(layout.settings(name), 'utf8')), { name, api: { port: apiPort } });
     t.is(readFileSync(layout.kubeconfig, 'utf8'), 'clusters: []\n');

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { EXPERIMENT, experimentFor, OWNER } from '#src/host/experiment.ts';
 import { stopExperiment } from '#src/cli/lab/local-cluster.ts';
-import { restartIn } from '#src/cli/lab/restarts.ts';
+import { restartUnlessStopped } from '#src/cli/lab/restarts.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 
 test('an inherited experiment variable does not enrol a node that this experiment did not start', async (t) => {
@@ -57,15 +57,15 @@ test('stopping an experiment waits for a node restart in progress, and no restar
     there.push(readdirSync(root));
     return false;
   };
-  await restartIn(root, { isOn: isOver, start });
+  await restartUnlessStopped(root, { isOn: isOver, start });
   t.deepEqual(there, [[OWNER]], 'who comes after the end leaves no mark');
-  const restart = restartIn(root, { isOn, start });
+  const restart = restartUnlessStopped(root, { isOn, start });
   await begun.promise;
   const ended = stopExperiment(root).then(() => steps.push('ended'));
-  await restartIn(root, { isOn, start: async () => steps.push('too late') });
+  await restartUnlessStopped(root, { isOn, start: async () => steps.push('too late') });
   spawned.resolve();
   await Promise.all([restart, ended]);
   t.deepEqual(steps, ['started', 'ended']);
-  await restartIn(root, { isOn: () => true, start: async () => steps.push('without a directory') });
+  await restartUnlessStopped(root, { isOn: () => true, start: async () => steps.push('without a directory') });
   t.is(steps.length, 2);
 });

@@ -21,7 +21,7 @@ import { readFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { outputFlags, writeAll } from '#src/cli/output-flags.ts';
+import { outputFlags, writeCommandOutputs } from '#src/cli/output-flags.ts';
 import { outputTo, writeOutput } from '#src/host/output-file.ts';
 import { isFault } from '#src/base/fault.ts';
 
@@ -80,7 +80,7 @@ test('writeOutput does not replace a device, and one full output does not stop w
   await writeOutput('/dev/null', 'a');
   t.true(lstatSync('/dev/null').isCharacterDevice());
   const outputs = await outputFlags(flagsOf({ csv: '/dev/full', json: at('json') }), ['csv', 'html', 'json']);
-  t.false(await writeAll(outputs, { csv: () => 'a', json: () => 'b' }));
+  t.false(await writeCommandOutputs(outputs, { csv: () => 'a', json: () => 'b' }));
   t.is(readFileSync(at('json'), 'utf8'), 'b');
   t.deepEqual([lstatSync('/dev/full').ino, lstatSync('/dev/full').mode], [before.ino, before.mode]);
 });

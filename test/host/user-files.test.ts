@@ -6,7 +6,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { experimentFrom } from '#src/cli/lab/file.ts';
+import { loadExperimentFile } from '#src/cli/lab/file.ts';
 import { readSettings } from '#src/host/user-files.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'kontiki-files-'));
@@ -37,9 +37,9 @@ for (const [form, save] of Object.entries(SAME))
   test(`a settings or experiment file is parsed like the clean file: ${form}`, async (t) => {
     t.deepEqual(readSettings(fileWith(save(SETTINGS))), { name: 'a', times: { podEvictionMs: 300_000 } });
     const path = fileWith(EXPERIMENT);
-    const clean = await experimentFrom(path);
+    const clean = await loadExperimentFile(path);
     writeFileSync(path, save(EXPERIMENT));
-    t.deepEqual(await experimentFrom(path), clean);
+    t.deepEqual(await loadExperimentFile(path), clean);
   });
 
 const REFUSED: Record<string, [(text: string) => string | Buffer, RegExp]> = {
@@ -56,11 +56,11 @@ const REFUSED: Record<string, [(text: string) => string | Buffer, RegExp]> = {
 for (const [form, [save, message]] of Object.entries(REFUSED))
   test(`a settings or experiment file is rejected with the cause: ${form}`, async (t) => {
     t.throws(() => readSettings(fileWith(save(SETTINGS))), { code: 'CONFIG_INVALID', message });
-    await t.throwsAsync(experimentFrom(fileWith(save(EXPERIMENT))), { message });
+    await t.throwsAsync(loadExperimentFile(fileWith(save(EXPERIMENT))), { message });
   });
 
 test('a decimal number is rejected only when its dot could be a thousands separator, as in 1.500', async (t) => {
-  const experiment = (line: string) => experimentFrom(fileWith(`name: a\n${line}\n`));
+  const experiment = (line: string) => loadExperimentFile(fileWith(`name: a\n${line}\n`));
   await t.notThrowsAsync(experiment('load: { writesPerSecond: 1.125 }'));
   await t.notThrowsAsync(experiment('load: { writesPerSecond: 200.500 }'));
   await t.throwsAsync(experiment('load: { writesPerSecond: 1.500 }'), { message: /may mean 1500 or 1\.5;/ });

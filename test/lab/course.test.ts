@@ -9,8 +9,13 @@ import test from 'ava';
 import { courseCommand } from '#src/cli/lab/course.ts';
 import { EXERCISES } from '#src/cli/lab/exercises.ts';
 import { labCommand } from '#src/cli/lab/lab.ts';
-import { LETTERS, programOf, PROGRAMS, withMistakes } from '#src/cli/lab/programs.ts';
-import { experimentIn } from '#src/cli/lab/file.ts';
+import {
+  COURSE_PROGRAM_LETTERS,
+  COURSE_PROGRAMS,
+  plantedBugIndexOf,
+  resolvePlantedBugs,
+} from '#src/cli/lab/programs.ts';
+import { parseExperimentText } from '#src/cli/lab/file.ts';
 import { playedBy } from '#src/lab/campaign.ts';
 import { isLong } from './sim/seeds.ts';
 
@@ -22,24 +27,24 @@ function folder(t: { teardown: (act: () => void) => void }): string {
 
 test('an exercise seed assigns each program a distinct hidden bug or none, and the starter file does not name the bugs', (t) => {
   for (let seed = 1; seed <= 50; seed += 1) {
-    const programs = LETTERS.map((letter) => programOf(seed, letter));
+    const programs = COURSE_PROGRAM_LETTERS.map((letter) => plantedBugIndexOf(seed, letter));
     const wrong = programs.filter((one) => one > 0);
-    t.true(wrong.length >= 3 && wrong.length < LETTERS.length, programs.join());
+    t.true(wrong.length >= 3 && wrong.length < COURSE_PROGRAM_LETTERS.length, programs.join());
     t.is(new Set(wrong).size, wrong.length);
   }
   const starter = EXERCISES.find(({ name }) => name === 'programs')?.starter(9)['try-programs.yaml'] ?? '';
-  for (const { mutation } of PROGRAMS) t.false(mutation !== undefined && starter.includes(mutation));
-  const experiment = experimentIn('try-programs.yaml', starter);
+  for (const { mutation } of COURSE_PROGRAMS) t.false(mutation !== undefined && starter.includes(mutation));
+  const experiment = parseExperimentText('try-programs.yaml', starter);
   for (const [at, variant] of experiment.variants.entries()) {
-    const { mutation } = PROGRAMS[programOf(9, LETTERS[at] ?? '')] ?? {};
-    const run = withMistakes({ ...playedBy(experiment, variant), seed: 1 });
+    const { mutation } = COURSE_PROGRAMS[plantedBugIndexOf(9, COURSE_PROGRAM_LETTERS[at] ?? '')] ?? {};
+    const run = resolvePlantedBugs({ ...playedBy(experiment, variant), seed: 1 });
     t.deepEqual(run.variant.mutations, mutation === undefined ? [] : [mutation]);
   }
 });
 
 test('a folder of submissions is graded even if some are incomplete, malformed or empty', async (t) => {
   const path = folder(t);
-  const answers = LETTERS.map((letter) => `${letter}: ${programOf(4, letter)}`);
+  const answers = COURSE_PROGRAM_LETTERS.map((letter) => `${letter}: ${plantedBugIndexOf(4, letter)}`);
   writeFileSync(join(path, 'ada.yaml'), answers.join('\n'));
   writeFileSync(join(path, 'bob.yaml'), answers.slice(1).join('\n'));
   writeFileSync(join(path, 'cy.yaml'), 'A: [');

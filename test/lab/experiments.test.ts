@@ -5,8 +5,8 @@
 import { readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
-import { experimentFrom } from '#src/cli/lab/file.ts';
-import { Player } from '#src/cli/lab/player.ts';
+import { loadExperimentFile } from '#src/cli/lab/file.ts';
+import { ExperimentRunner } from '#src/cli/lab/player.ts';
 import { Campaign } from '#src/lab/campaign.ts';
 import type { World } from '#src/lab/experiment.ts';
 import { verdictOn } from '#src/lab/results.ts';
@@ -26,7 +26,7 @@ const DURATION_MS_MAX = 1500;
 
 for (const file of files)
   test.serial(`the shipped experiment ${file} runs with the expected verdicts`, async (t) => {
-    const whole = await experimentFrom(`${folder}${file}`);
+    const whole = await loadExperimentFile(`${folder}${file}`);
     const { world, safety, seeds } = whole;
     // Clusters take several CPU seconds to form a federation, so only `npm run test:long` runs them
     // (test/lab/sim/sites.test.ts).
@@ -46,7 +46,7 @@ for (const file of files)
       safety: { ...safety, count: 0 },
       seeds: { ...seeds, count: 1 },
     });
-    const player = new Player();
+    const player = new ExperimentRunner();
     for (let run = campaign.next(); run !== undefined; run = campaign.next()) campaign.done(await player.play(run));
     for (const { name } of variants) {
       const verdict = verdictOn(campaign, name);

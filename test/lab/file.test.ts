@@ -1,6 +1,6 @@
 /** Tests of parsing an experiment file: what it means, and how its errors are reported. */
 import test from 'ava';
-import { requireLocal } from '#src/cli/lab/local.ts';
+import { requireLocalTargetSupport } from '#src/cli/lab/local.ts';
 import { faultsOf, linkConditionsOf } from '#src/lab/chance.ts';
 import { readExperiment } from '#src/lab/read.ts';
 import type { Subject } from '#src/lab/tiers.ts';
@@ -174,6 +174,8 @@ test('all errors in an experiment file are reported at once', (t) => {
 });
 
 test('experiments on real processes reject lease reads, because their clocks can stall', (t) => {
-  t.throws(() => requireLocal(read('settings: { reads: lease }')), { message: /does not support 'reads: lease'/ });
-  t.notThrows(() => requireLocal(read('settings: { reads: index }')));
+  t.throws(() => requireLocalTargetSupport(read('settings: { reads: lease }')), {
+    message: /does not support 'reads: lease'/,
+  });
+  t.notThrows(() => requireLocalTargetSupport(read('settings: { reads: index }')));
 });

@@ -1,13 +1,13 @@
 /** Tests that the objects of two clusters in one experiment are translated so that they can be compared. */
 import test from 'ava';
-import { translatorOf } from '#src/cli/lab/real-controller/first-states.ts';
+import { createObjectNormalizer } from '#src/cli/lab/real-controller/first-states.ts';
 
 const service = (uid: string, port: number, more = {}) => ({
   kind: 'Service',
   metadata: { name: 'kubernetes', uid },
   spec: { ports: [{ port }], ...more },
 });
-const translate = translatorOf(
+const translate = createObjectNormalizer(
   { objects: [service('own', 2000)], authorityPem: 'own' },
   { objects: [service('first', 1000)], authorityPem: 'first' },
 );

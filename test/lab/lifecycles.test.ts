@@ -1,8 +1,8 @@
 /** Tests of experiments with full nodes whose controllers run with replaced lifecycle state machines. */
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
-import { experimentIn } from '#src/cli/lab/file.ts';
-import { settled } from '#src/cli/sim/event-loop.ts';
+import { parseExperimentText } from '#src/cli/lab/file.ts';
+import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 import type { Outcome } from '#src/lab/experiment.ts';
 import { playWithNodes } from '#src/lab/sim/lab/nodes-run.ts';
 
@@ -16,8 +16,8 @@ lifecycle: ./rules/slow-start.ts#never
 `;
 
 function playWith(lifecycle: object): Promise<Outcome> {
-  const { world, variants } = experimentIn(path, FILE);
-  return playWithNodes({ world, variant: variants[0]!, seed: 1 }, undefined, settled, lifecycle);
+  const { world, variants } = parseExperimentText(path, FILE);
+  return playWithNodes({ world, variant: variants[0]!, seed: 1 }, undefined, waitForPromisesToSettle, lifecycle);
 }
 
 test.serial("a rollout under a quota is measured with the variant's replacement lifecycle", async (t) => {
@@ -43,5 +43,7 @@ test.serial(
 );
 
 test('an experiment with a lifecycle is rejected unless its tier is `nodes`', (t) => {
-  t.throws(() => experimentIn(path, 'lifecycle: ./rules/slow-start.ts#never'), { message: /belongs to 'tier: nodes'/ });
+  t.throws(() => parseExperimentText(path, 'lifecycle: ./rules/slow-start.ts#never'), {
+    message: /belongs to 'tier: nodes'/,
+  });
 });

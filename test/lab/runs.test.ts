@@ -7,9 +7,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
-import { Player } from '#src/cli/lab/player.ts';
+import { ExperimentRunner } from '#src/cli/lab/player.ts';
 import { traceCommand } from '#src/cli/lab/trace.ts';
-import { playAll } from '#src/cli/lab/workers.ts';
+import { runCampaignOnWorkers } from '#src/cli/lab/workers.ts';
 import { Campaign } from '#src/lab/campaign.ts';
 import type { Outcome, Run, Variant } from '#src/lab/experiment.ts';
 import { readExperiment } from '#src/lab/read.ts';
@@ -51,7 +51,7 @@ async function seen(run: Run): Promise<{ outcome: Outcome; faults: string[]; del
   const delays = new Map<string, number>();
   const latest = new Map<string, number>();
   let faults: { atMs: number; text: string }[] = [];
-  const outcome = await new Player().play(run, (group, labFaults) => {
+  const outcome = await new ExperimentRunner().play(run, (group, labFaults) => {
     faults = labFaults.told;
     const witness = group.network.witness;
     group.network.witness = (passage: Passage) => {
@@ -94,7 +94,7 @@ const ENDINGS: [string, string, Outcome['ending'], RegExp][] = [
 ];
 for (const [what, module, ending, why] of ENDINGS)
   test(`a run with a rules module that ${what} ends with a verdict`, async (t) => {
-    const outcome = await new Player().play(runOf({ rules: rules(module) }));
+    const outcome = await new ExperimentRunner().play(runOf({ rules: rules(module) }));
     t.is(outcome.ending, ending);
     t.regex(outcome.why.join('\n'), why);
   });
@@ -103,7 +103,7 @@ test.serial(
   'a rule that throws only in joining members is reported as a broken rule, not as a consensus failure',
   async (t) => {
     const run: Run = { ...runOf({ rules: rules('joiners') }, 3), hunt: { tier: 'consensus', profile: 'flaky' } };
-    const { ending, why } = await new Player().play(run);
+    const { ending, why } = await new ExperimentRunner().play(run);
     t.is(ending, 'broken-rule');
     t.regex(why.join(), /^n\d: the rule electionWait threw: it knows voters only$/);
   },
@@ -114,7 +114,7 @@ test.serial('a fault whose target is already down is counted as idle, not as mis
 duration: 2s
 faults: [{ at: 500ms, kill: n1, for: 1s }, { at: 700ms, kill: n1, for: 100ms }]
 `);
-  const { ending, values } = await new Player().play({ ...runOf({}), world: twice });
+  const { ending, values } = await new ExperimentRunner().play({ ...runOf({}), world: twice });
   t.is(ending, 'measured');
   t.like(values, { missedFaults: 0, idleFaults: 1 });
 });
@@ -126,7 +126,7 @@ const PLAYED: [string, Partial<Run>][] = [
 for (const [where, more] of isLong ? PLAYED : PLAYED.slice(0, 1))
   test(`a rule that uses Math.random, Date.now and a counter gives identical results in two runs, ${where}`, async (t) => {
     const run: Run = { ...runOf({ rules: rules('dice') }), ...more };
-    const player = new Player();
+    const player = new ExperimentRunner();
     const first = await player.play(run);
     t.is(first.ending, 'measured', first.why.join());
     t.deepEqual(await player.play(run), first);
@@ -142,7 +142,7 @@ for (const [what, module, wanted] of [
 ] as const)
   test(`a run with a scheduling policy that ${what} ends as a broken rule`, async (t) => {
     const { world: nodes } = experimentOf('tier: nodes\nmembers: 1\npods: { replicas: 1 }\nduration: 1s');
-    const { ending, why } = await new Player().play({ ...runOf({ policy: rules(module) }), world: nodes });
+    const { ending, why } = await new ExperimentRunner().play({ ...runOf({ policy: rules(module) }), world: nodes });
     t.is(ending, 'broken-rule');
     t.regex(why.join(), wanted);
   });
@@ -156,7 +156,7 @@ safety: { seeds: 0 }
 seeds: 2
 `);
   const campaign = new Campaign(experiment);
-  await playAll(campaign, { count: 1, silenceMs: 800 });
+  await runCampaignOnWorkers(campaign, { count: 1, silenceMs: 800 });
   t.deepEqual(
     campaign.sorted().map((one) => [one.variant, one.seed, one.ending]),
     [
@@ -169,7 +169,7 @@ seeds: 2
 
 test('a deliberately unsafe rule is detected, and its failing case is shrunk', async (t) => {
   const trusting = fileURLToPath(new URL('../../cluster-config/experiments/rules/trusting-leader.ts', import.meta.url));
-  const player = new Player();
+  const player = new ExperimentRunner();
   const run: Run = {
     variant: variant({ rules: trusting }),
     seed: 1,

@@ -9,7 +9,7 @@ import type { AnyActorScope, AnyStateMachine, AnyStateNode, AnyTransitionDefinit
 import { containerMachine } from '#actors/container/container.ts';
 import { CONTROLLER_MACHINES } from '#actors/lifecycles.ts';
 import { podMachine } from '#actors/pod/pod.ts';
-import { settled } from '#src/cli/sim/event-loop.ts';
+import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 import { runSimulation } from '#src/lab/sim/run.ts';
 import { readRecordings } from '#test/kubernetes/stories/recordings.ts';
 import { playStory, reportOf, STORIES } from '#test/kubernetes/stories/stories.ts';
@@ -44,7 +44,7 @@ for (const [name, story] of Object.entries(STORIES)) {
 }
 await liveThrough(() => false);
 for (let seed = 1; seed <= seeds; seed += 1) {
-  const { violations } = await runSimulation({ seed, profile: 'hostile', pods: true, settle: settled });
+  const { violations } = await runSimulation({ seed, profile: 'hostile', pods: true, settle: waitForPromisesToSettle });
   if (violations.length > 0) fail(`seed ${seed}: ${violations[0]?.message}`);
 }
 

@@ -6,7 +6,7 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { main as Main } from '#src/cli/cli.ts';
-import { joinedFolder } from '#src/cli/joined.ts';
+import { currentBundleFolder } from '#src/cli/joined.ts';
 import type { Output } from './lab.ts';
 
 export interface Asked {
@@ -31,7 +31,7 @@ for (const name of ['stdout', 'stderr'] as const) {
 }
 
 // Choose between the bundle and the sources in the same way as src/main.ts.
-const folder = joinedFolder();
+const folder = currentBundleFolder();
 const program = folder === undefined ? '#src/cli/cli.ts' : pathToFileURL(join(folder, 'cli.js')).href;
 const { main } = (await import(program)) as { main: typeof Main };
 

@@ -1,13 +1,13 @@
 /** Generates the text of docs/reference/commands.md: each command's `--help` text with its example. */
 import { wrapDocText } from '#src/api/effects/page.ts';
 import { describeCommands } from '#src/cli/cli.ts';
-import { EXAMPLES } from '#src/cli/examples.ts';
-import { flagLines, type Form } from '#src/cli/help.ts';
+import { COMMAND_EXAMPLES } from '#src/cli/examples.ts';
+import { type CommandUsageForm, flagLines } from '#src/cli/help.ts';
 import { DATA_FLAG, type FlagTable, JSON_FLAG } from '#src/cli/usage.ts';
-import { FLAGS as WHY_FLAGS } from '#src/cli/commands/why.ts';
+import { WHY_COMMAND_FLAGS } from '#src/cli/commands/why.ts';
 
 /** The common flags, which are documented once at the top of the page. */
-const COMMON: FlagTable = { data: DATA_FLAG, json: JSON_FLAG, kubeconfig: WHY_FLAGS.kubeconfig };
+const COMMON: FlagTable = { data: DATA_FLAG, json: JSON_FLAG, kubeconfig: WHY_COMMAND_FLAGS.kubeconfig };
 
 const INTRODUCTION = `# Commands
 
@@ -24,14 +24,14 @@ ${flagLines(COMMON).join('\n')}
 - If the output is closed early (\`| head\`), a command that only reads exits silently. One that changes something finishes first.
 `;
 
-function ownFlags({ flags }: Form): string {
+function ownFlags({ flags }: CommandUsageForm): string {
   return flagLines(
     Object.fromEntries(Object.entries(flags).filter(([name, flag]) => COMMON[name]?.meaning !== flag.meaning)),
   ).join('\n');
 }
 
 /** Formats a command's usage, grouping the forms that take the same flags. */
-function usageOf(command: string, forms: readonly Form[]): string {
+function usageOf(command: string, forms: readonly CommandUsageForm[]): string {
   const alike = Map.groupBy(forms, (form) =>
     [ownFlags(form), ...(form.notes ?? [])].filter((part) => part !== '').join('\n\n'),
   );
@@ -43,11 +43,11 @@ function usageOf(command: string, forms: readonly Form[]): string {
 }
 
 export async function commandsPage(): Promise<string> {
-  const seen = new Map<readonly Form[], string>();
+  const seen = new Map<readonly CommandUsageForm[], string>();
   const sections = (await describeCommands()).map(({ name, summary, forms }) => {
     const same = seen.get(forms);
     seen.set(forms, name);
-    const { about, text = '' } = EXAMPLES[name] ?? {};
+    const { about, text = '' } = COMMAND_EXAMPLES[name] ?? {};
     const first = `${summary.charAt(0).toUpperCase()}${summary.slice(1)}.`;
     const usage = usageOf(name, forms);
     const told = same === undefined ? `\`\`\`\n${usage}\n\`\`\`` : `It takes the flags of [\`${same}\`](#${same}).`;

@@ -1,7 +1,7 @@
 /** Helpers that drive virtual time in tests. Tests may yield to the real event loop; the simulated world may not. */
 import { createHash } from 'node:crypto';
 import type { RunningHash } from '#src/base/ports/disk.ts';
-import { settled } from '#src/cli/sim/event-loop.ts';
+import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 import type { World } from '#src/lab/sim/clock.ts';
 
 /** A native SHA-256 for simulated disks. It gives the same digests as base/sha256.ts in a tenth of the time. */
@@ -11,7 +11,7 @@ export function nativeSha256(): RunningHash {
 }
 
 /** Waits until all promises that can settle now have settled. */
-export const drained = settled;
+export const drained = waitForPromisesToSettle;
 
 /**
  * Runs events until `promise` settles. Fails when the world has no events left, because the promise can then never

@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
-import { MEMORY_SETTINGS } from '#src/cli/local/processes.ts';
+import { GLIBC_MALLOC_SETTINGS } from '#src/cli/local/processes.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { SMALL_FLAGS } from '#src/drivers/companions.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
@@ -71,7 +71,7 @@ export class VolumeNode {
     this.process = spawn(process.execPath, [...SMALL_FLAGS, MAIN, 'volumes', this.directory], {
       stdio: ['ignore', 'ignore', 'pipe'],
       // In production the process gets these memory settings from its node.
-      env: { ...MEMORY_SETTINGS, ...process.env },
+      env: { ...GLIBC_MALLOC_SETTINGS, ...process.env },
     });
     this.process.stderr!.setEncoding('utf8').on('data', (text: string) => (this.said += text));
     // Drop the old connection: a client that was refused in the meantime would back off before its next attempt.

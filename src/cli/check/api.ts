@@ -4,8 +4,8 @@
 import { Fault, isFault } from '#src/base/fault.ts';
 import { fetchOnce } from '#src/drivers/http/client.ts';
 import { readWebSocket } from '#src/drivers/http/web-socket-client.ts';
-import { bestFirst, readCredentials } from '../local/admin.ts';
-import { addressOf, type Layout, type Shape, type ShapeNode } from '../local/layout.ts';
+import { nodesByReachability, readAdminCredentials } from '../local/admin.ts';
+import { type ClusterFileLayout, type ClusterTopology, nodeApiUrl, type TopologyNode } from '../local/layout.ts';
 
 const TIMEOUT_MS = 5000;
 const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
@@ -17,7 +17,7 @@ const STDOUT = 1;
 const STATUS = 3;
 
 /** The API client of `kontiki check`. Faults of all methods: HTTP_*, CLI_NOT_FOUND, CLI_EXISTS, CLI_REFUSED. */
-export interface Api {
+export interface AdminApiClient {
   text(method: string, path: string, body?: unknown): Promise<string>;
   get<T>(path: string): Promise<T>;
   /** Returns the items of a list, from a response that may be cached for up to `SHARED_MS`. */
@@ -26,9 +26,9 @@ export interface Api {
   exec(podPath: string, command: readonly string[]): Promise<string>;
 }
 
-export async function openApi(layout: Layout, shape: Shape): Promise<Api> {
-  const credentials = readCredentials(layout);
-  const servers = await bestFirst(layout, shape);
+export async function openAdminApiClient(layout: ClusterFileLayout, shape: ClusterTopology): Promise<AdminApiClient> {
+  const credentials = readAdminCredentials(layout);
+  const servers = await nodesByReachability(layout, shape);
   const lists = new Map<string, Promise<unknown[]>>();
   const waiting: (() => void)[] = [];
   let underWay = 0;
@@ -40,7 +40,7 @@ export async function openApi(layout: Layout, shape: Shape): Promise<Api> {
     else await new Promise<void>((resolve) => waiting.push(resolve));
     const used = current;
     try {
-      return await send(addressOf(servers[used] as ShapeNode));
+      return await send(nodeApiUrl(servers[used] as TopologyNode));
     } catch (error) {
       if (isFault(error, 'HTTP_UNREACHABLE') || isFault(error, 'HTTP_TIMEOUT')) current = (used + 1) % servers.length;
       throw error;

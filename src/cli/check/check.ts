@@ -7,13 +7,25 @@
 import { randomBytes } from 'node:crypto';
 import type { Node } from '#src/api/objects/node.ts';
 import type { PersistentVolume, StorageClass } from '#src/api/objects/storage.ts';
-import type { Api } from './api.ts';
-import { testClass } from './claim-tests.ts';
-import { abandonedNamespaces, createNamespace, PREFIX, removeNamespace, VOLUMES } from './namespace.ts';
+import type { AdminApiClient } from './api.ts';
+import { testStorageClass } from './claim-tests.ts';
+import {
+  abandonedNamespaces,
+  CHECK_NAMESPACE_PREFIX,
+  createCheckNamespace,
+  PERSISTENT_VOLUMES_PATH,
+  removeCheckNamespace,
+} from './namespace.ts';
 import { NODE_TESTS } from './node-tests.ts';
-import { countOf, notMeasured, type Report, type Result, type Results } from './results.ts';
-import { nextStep, resultOf, type Run } from './run.ts';
-import { siteOf, startSite, type LiveSite } from './sites.ts';
+import {
+  type CheckResultsByNode,
+  type CheckTestResult,
+  type ClusterCheckReport,
+  countResultsWithOutcome,
+  notMeasuredResult,
+} from './results.ts';
+import { type ClusterCheckRun, runCheckTest, withFreshDeadline } from './run.ts';
+import { planNodeTestSetup, startNodeTestSetup, type RunningNodeTestSetup } from './sites.ts';
 
 /**
  * The longest sequence of timed steps: the two Pods of a claim test, each with one step to start its container and one
@@ -31,34 +43,40 @@ export interface CheckOptions {
 }
 
 /**
- * Runs all tests and returns the report. Faults: those of `Api`, if the cluster rejects the first requests; no objects
+ * Runs all tests and returns the report. Faults: those of `AdminApiClient`, if the cluster rejects the first requests; no objects
  * are left behind in that case.
  */
-export async function checkCluster(api: Api, { timeoutSeconds, signal }: CheckOptions): Promise<Report> {
+export async function checkCluster(
+  api: AdminApiClient,
+  { timeoutSeconds, signal }: CheckOptions,
+): Promise<ClusterCheckReport> {
   const beganMs = performance.now();
   const timeoutMs = timeoutSeconds * 1000;
   const [nodes, classes, volumes, abandoned] = await Promise.all([
     api.list<Node>('/api/v1/nodes'),
     api.list<StorageClass>('/apis/storage.k8s.io/v1/storageclasses'),
-    api.list<PersistentVolume>(VOLUMES),
+    api.list<PersistentVolume>(PERSISTENT_VOLUMES_PATH),
     abandonedNamespaces(api),
   ]);
-  const run: Run = {
+  const run: ClusterCheckRun = {
     api,
     signal,
-    namespace: PREFIX + randomBytes(4).toString('hex'),
+    namespace: CHECK_NAMESPACE_PREFIX + randomBytes(4).toString('hex'),
     key: randomBytes(16).toString('hex'),
     timeoutMs,
     deadlineMs: beganMs + timeoutMs,
     lifeSeconds: STEPS_MAX * timeoutSeconds + LIFE_SECONDS_MORE,
   };
-  const removals = abandoned.map((name) => removeNamespace(api, name, timeoutMs));
+  const removals = abandoned.map((name) => removeCheckNamespace(api, name, timeoutMs));
   const tested = testAll(run, { nodes, classes, volumes });
   await Promise.allSettled([tested]);
-  const leftovers = (await Promise.all([...removals, removeNamespace(api, run.namespace, timeoutMs)])).flat();
+  const leftovers = (await Promise.all([...removals, removeCheckNamespace(api, run.namespace, timeoutMs)])).flat();
   const results = signal.aborted ? {} : await tested;
   return {
-    ok: countOf(results, 'passed') > 0 && countOf(results, 'failed') === 0 && leftovers.length === 0,
+    ok:
+      countResultsWithOutcome(results, 'passed') > 0 &&
+      countResultsWithOutcome(results, 'failed') === 0 &&
+      leftovers.length === 0,
     seconds: Math.round((performance.now() - beganMs) / 100) / 10,
     nodes: results,
     leftovers,
@@ -66,26 +84,31 @@ export async function checkCluster(api: Api, { timeoutSeconds, signal }: CheckOp
 }
 
 async function testAll(
-  run: Run,
+  run: ClusterCheckRun,
   cluster: { nodes: Node[]; classes: StorageClass[]; volumes: PersistentVolume[] },
-): Promise<Results> {
+): Promise<CheckResultsByNode> {
   const { nodes, classes, volumes } = cluster;
-  await createNamespace(run);
-  const sites = nodes.map((node, index) => siteOf(run, node, index));
-  const starts = sites.map((site) => startSite(run, site));
+  await createCheckNamespace(run);
+  const sites = nodes.map((node, index) => planNodeTestSetup(run, node, index));
+  const starts = sites.map((site) => startNodeTestSetup(run, site));
   const live = Promise.all(starts.map((start) => start.catch(() => undefined)));
 
-  async function testNode(start: Promise<LiveSite>, index: number): Promise<Record<string, Result>> {
-    const pods = await resultOf(async () => void (await start));
+  async function testNode(
+    start: Promise<RunningNodeTestSetup>,
+    index: number,
+  ): Promise<Record<string, CheckTestResult>> {
+    const pods = await runCheckTest(async () => void (await start));
     const others = live.then((all) => [...all.slice(index + 1), ...all.slice(0, index)].flatMap((one) => one ?? []));
     // Most tests send requests to a Pod on another node, so their time limit starts once all Pods have started.
     await live;
-    const step = nextStep(run);
-    const tests = Object.entries(NODE_TESTS).map(async ([name, test]): Promise<[string, Result]> => {
-      if (pods.outcome !== 'passed') return [name, notMeasured('the node runs no Pods')];
+    const step = withFreshDeadline(run);
+    const tests = Object.entries(NODE_TESTS).map(async ([name, test]): Promise<[string, CheckTestResult]> => {
+      if (pods.outcome !== 'passed') return [name, notMeasuredResult('the node runs no Pods')];
       return [
         name,
-        await resultOf(async () => await test({ run: step, site: await start, others, isAlone: sites.length === 1 })),
+        await runCheckTest(
+          async () => await test({ run: step, site: await start, others, isAlone: sites.length === 1 }),
+        ),
       ];
     });
     return { pods, ...Object.fromEntries(await Promise.all(tests)) };
@@ -93,12 +116,12 @@ async function testAll(
 
   const [byNode, byClass] = await Promise.all([
     Promise.all(starts.map(testNode)),
-    Promise.all(classes.map((storageClass, index) => testClass(run, { storageClass, index, volumes }, sites))),
+    Promise.all(classes.map((storageClass, index) => testStorageClass(run, { storageClass, index, volumes }, sites))),
   ]);
   return Object.fromEntries(
     sites.map(({ node, index }) => {
       const claims = classes.map(
-        ({ metadata }, i) => [`claim/${metadata.name}`, byClass[i]?.[index] as Result] as const,
+        ({ metadata }, i) => [`claim/${metadata.name}`, byClass[i]?.[index] as CheckTestResult] as const,
       );
       return [node, { ...byNode[index], ...Object.fromEntries(claims) }];
     }),

@@ -12,10 +12,17 @@ import {
   waitsForFirstConsumer,
 } from '#src/api/volume-binding.ts';
 import type { VolumesView } from '#src/node/volumes.ts';
-import { runPod } from './pods.ts';
-import { notMeasured, PASSED, type Result } from './results.ts';
-import { create, nextStep, pathOf, resultOf, until, type Run } from './run.ts';
-import type { Site } from './sites.ts';
+import { runCheckPod } from './pods.ts';
+import { type CheckTestResult, notMeasuredResult, PASSED_RESULT } from './results.ts';
+import {
+  createCheckObject,
+  withFreshDeadline,
+  checkCollectionPath,
+  runCheckTest,
+  retryUntilDeadline,
+  type ClusterCheckRun,
+} from './run.ts';
+import type { NodeTestSetup } from './sites.ts';
 
 /** The claim size for Kontiki's own storage: the minimum size of a replicated volume. */
 const OWN_SIZE = '16Mi';
@@ -28,7 +35,7 @@ const OTHER_SIZE = '1Gi';
  */
 const LACKING = /replicated volumes need /;
 
-export interface ClassTest {
+export interface StorageClassTest {
   storageClass: StorageClass;
   /** A number that makes the object names of this StorageClass's test unique. */
   index: number;
@@ -37,28 +44,33 @@ export interface ClassTest {
 }
 
 /** Tests one StorageClass and returns one result per node, in the order of `sites`. */
-export async function testClass(run: Run, test: ClassTest, sites: readonly Site[]): Promise<Result[]> {
+export async function testStorageClass(
+  run: ClusterCheckRun,
+  test: StorageClassTest,
+  sites: readonly NodeTestSetup[],
+): Promise<CheckTestResult[]> {
   const { storageClass, index, volumes } = test;
   const name = storageClass.metadata.name ?? '';
-  const everywhere = (result: Result): Result[] => sites.map(() => result);
-  if (storageClass.provisioner === NO_PROVISIONER) return everywhere(notMeasured('the class provisions no volumes'));
+  const everywhere = (result: CheckTestResult): CheckTestResult[] => sites.map(() => result);
+  if (storageClass.provisioner === NO_PROVISIONER)
+    return everywhere(notMeasuredResult('the class provisions no volumes'));
   const free = volumes.find((volume) => storageClassNameOf(volume) === name && volume.spec?.claimRef === undefined);
   if (free !== undefined)
-    return everywhere(notMeasured(`a claim might take your PersistentVolume ${free.metadata.name}`));
+    return everywhere(notMeasuredResult(`a claim might take your PersistentVolume ${free.metadata.name}`));
 
   const isOwn = [LOCAL_PATH_DRIVER, REPLICATED_VOLUME_DRIVER].includes(storageClass.provisioner);
   const size = isOwn ? OWN_SIZE : OTHER_SIZE;
   if (isOwn && waitsForFirstConsumer(storageClass) && storageClass.allowedTopologies === undefined)
     return await Promise.all(
       sites.map(async (site) => {
-        if (site.unready !== undefined) return notMeasured('the node runs no Pods');
+        if (site.unready !== undefined) return notMeasuredResult('the node runs no Pods');
         const claim = { name: `claim-${index}-${site.index}`, storageClass, size, node: site.node };
         return (await testClaim(run, claim)).result;
       }),
     );
   // Test only one claim: the StorageClass decides where its volume can be used, and each volume may cost money.
   const { result, node } = await testClaim(run, { name: `claim-${index}`, storageClass, size });
-  const elsewhere = notMeasured(`the class is tested with one claim, whose Pod ran on ${node}`);
+  const elsewhere = notMeasuredResult(`the class is tested with one claim, whose Pod ran on ${node}`);
   return sites.map((site) => (node === undefined || site.node === node ? result : elsewhere));
 }
 
@@ -70,13 +82,16 @@ interface Claim {
 }
 
 /** Writes and reads a file through one claim. The returned `node` is the node on which the file was written. */
-async function testClaim(run: Run, claim: Claim): Promise<{ result: Result; node: string | undefined }> {
+async function testClaim(
+  run: ClusterCheckRun,
+  claim: Claim,
+): Promise<{ result: CheckTestResult; node: string | undefined }> {
   const { name, storageClass, size } = claim;
   let { node } = claim;
   const ended = new AbortController();
   const own = { ...run, signal: AbortSignal.any([run.signal, ended.signal]) };
-  const used = resultOf(async () => {
-    await create(own, pathOf(run, 'persistentvolumeclaims'), {
+  const used = runCheckTest(async () => {
+    await createCheckObject(own, checkCollectionPath(run, 'persistentvolumeclaims'), {
       apiVersion: 'v1',
       kind: 'PersistentVolumeClaim',
       metadata: { name, annotations: { [SCRATCH_ANNOTATION]: 'true' } },
@@ -86,9 +101,9 @@ async function testClaim(run: Run, claim: Claim): Promise<{ result: Result; node
         resources: { requests: { storage: size } },
       },
     });
-    node = (await runPod(own, { name: `${name}-write`, node, task: 'write', claim: name })).spec?.nodeName;
-    await runPod(nextStep(own), { name: `${name}-read`, node, task: 'read', claim: name });
-    return PASSED;
+    node = (await runCheckPod(own, { name: `${name}-write`, node, task: 'write', claim: name })).spec?.nodeName;
+    await runCheckPod(withFreshDeadline(own), { name: `${name}-read`, node, task: 'read', claim: name });
+    return PASSED_RESULT;
   });
   const unable =
     storageClass.provisioner === REPLICATED_VOLUME_DRIVER ? untilUnable(own, node).catch(() => used) : used;
@@ -102,12 +117,12 @@ async function testClaim(run: Run, claim: Claim): Promise<{ result: Result; node
  * Waits until nodes report that they cannot host replicated volumes. A node detects this only when the first claim
  * starts its volume process.
  */
-async function untilUnable(run: Run, node: string | undefined): Promise<Result> {
-  return await until(run, async () => {
+async function untilUnable(run: ClusterCheckRun, node: string | undefined): Promise<CheckTestResult> {
+  return await retryUntilDeadline(run, async () => {
     const { unable } = await run.api.get<VolumesView>('/cluster/v1/volumes');
     const nodes = node === undefined ? (await run.api.list('/api/v1/nodes')).length : 1;
     const own = unable.filter((one) => (node === undefined || one.node === node) && LACKING.test(one.missing));
     if (own.length < nodes) throw new Error('a node can host replicated volumes');
-    return notMeasured(own[0]?.missing ?? '');
+    return notMeasuredResult(own[0]?.missing ?? '');
   });
 }

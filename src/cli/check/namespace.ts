@@ -3,25 +3,25 @@ import { hostname } from 'node:os';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { isFault } from '#src/base/fault.ts';
-import { reasonOf } from '../local/admin.ts';
-import type { Api } from './api.ts';
-import { create, until, type Run } from './run.ts';
+import { requestFailureReason } from '../local/admin.ts';
+import type { AdminApiClient } from './api.ts';
+import { createCheckObject, retryUntilDeadline, type ClusterCheckRun } from './run.ts';
 
-export const PREFIX = 'kontiki-check-';
+export const CHECK_NAMESPACE_PREFIX = 'kontiki-check-';
 const NAMESPACES = '/api/v1/namespaces';
-export const VOLUMES = '/api/v1/persistentvolumes';
+export const PERSISTENT_VOLUMES_PATH = '/api/v1/persistentvolumes';
 const LABEL = 'kontiki/check';
 /** The annotation that identifies the `kontiki check` process, as HOST/PID. */
 const OWNER = 'kontiki/check-by';
 const EXPIRES = 'kontiki/check-until';
 
-export async function createNamespace(run: Run): Promise<void> {
+export async function createCheckNamespace(run: ClusterCheckRun): Promise<void> {
   // Use the `privileged` Pod Security level: the cluster's default may be `restricted`, which demands a profile that
   // the process runtime rejects.
   const security = ['enforce', 'warn', 'audit'].map(
     (mode) => [`pod-security.kubernetes.io/${mode}`, 'privileged'] as const,
   );
-  await create(run, NAMESPACES, {
+  await createCheckObject(run, NAMESPACES, {
     apiVersion: 'v1',
     kind: 'Namespace',
     metadata: {
@@ -39,13 +39,13 @@ export async function createNamespace(run: Run): Promise<void> {
  * Lists the Namespaces left behind by checks that were killed. Namespaces of checks that are still running are
  * excluded.
  */
-export async function abandonedNamespaces(api: Api): Promise<string[]> {
+export async function abandonedNamespaces(api: AdminApiClient): Promise<string[]> {
   const all = await api.list<Namespace>(`${NAMESPACES}?labelSelector=${LABEL}`);
   return all.flatMap(({ metadata: { name = '', annotations = {} } }) => {
     const [host, pid] = annotations[OWNER]?.split('/') ?? [];
     const isOver =
       Date.parse(annotations[EXPIRES] ?? '') < Date.now() || (host === hostname() && !isRunning(Number(pid)));
-    return name.startsWith(PREFIX) && isOver ? [name] : [];
+    return name.startsWith(CHECK_NAMESPACE_PREFIX) && isOver ? [name] : [];
   });
 }
 
@@ -61,11 +61,11 @@ function isRunning(pid: number): boolean {
  * Deletes the Namespace and waits until it and its volumes are gone, even after an interruption. Returns a description
  * of each leftover.
  */
-export async function removeNamespace(api: Api, name: string, timeoutMs: number): Promise<string[]> {
+export async function removeCheckNamespace(api: AdminApiClient, name: string, timeoutMs: number): Promise<string[]> {
   const waiting = { deadlineMs: performance.now() + timeoutMs, signal: new AbortController().signal };
   let isDeleted = false;
   try {
-    await until(waiting, async () => {
+    await retryUntilDeadline(waiting, async () => {
       const isThere = await api.text(isDeleted ? 'GET' : 'DELETE', `${NAMESPACES}/${name}`).then(
         () => true,
         (error: unknown) => {
@@ -87,7 +87,7 @@ export async function removeNamespace(api: Api, name: string, timeoutMs: number)
     const remedy = isDeleted
       ? 'the cluster is still deleting it'
       : `the next check removes it, or 'kubectl delete namespace ${name}'`;
-    return [`the namespace ${name}: ${reasonOf(error)}; ${remedy}`];
+    return [`the namespace ${name}: ${requestFailureReason(error)}; ${remedy}`];
   }
 }
 
@@ -95,8 +95,8 @@ export async function removeNamespace(api: Api, name: string, timeoutMs: number)
  * Returns the names of the volumes provisioned for the Namespace, and makes sure that they are deleted with their
  * claims even if their StorageClass retains volumes.
  */
-async function releaseVolumes(api: Api, namespace: string): Promise<string[]> {
-  const { items } = await api.get<{ items: PersistentVolume[] }>(VOLUMES);
+async function releaseVolumes(api: AdminApiClient, namespace: string): Promise<string[]> {
+  const { items } = await api.get<{ items: PersistentVolume[] }>(PERSISTENT_VOLUMES_PATH);
   // A volume that the check did not create is never touched.
   const own = items.filter(
     ({ metadata, spec }) =>
@@ -104,6 +104,8 @@ async function releaseVolumes(api: Api, namespace: string): Promise<string[]> {
   );
   for (const { metadata, spec } of own)
     if (spec?.persistentVolumeReclaimPolicy !== 'Delete')
-      await api.text('PATCH', `${VOLUMES}/${metadata.name}`, { spec: { persistentVolumeReclaimPolicy: 'Delete' } });
+      await api.text('PATCH', `${PERSISTENT_VOLUMES_PATH}/${metadata.name}`, {
+        spec: { persistentVolumeReclaimPolicy: 'Delete' },
+      });
   return own.map(({ metadata }) => metadata.name ?? '');
 }

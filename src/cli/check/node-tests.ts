@@ -7,24 +7,31 @@ import type { Service } from '#src/api/objects/service.ts';
 import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
 import { fetchOnce } from '#src/drivers/http/client.ts';
 import { PORTS_ANNOTATION } from '#src/network/ingress/announce.ts';
-import { askFrom, GUARDED_PORT, logOf, OPEN_PORT, POD_LABEL, type Question } from './pods.ts';
-import { notMeasured, type Result } from './results.ts';
-import { create, pathOf, until, type Run } from './run.ts';
-import type { LiveSite } from './sites.ts';
+import {
+  CHECK_OPEN_PORT,
+  CHECK_POD_LABEL,
+  CHECK_POLICY_BLOCKED_PORT,
+  fetchCheckPodLog,
+  type NetworkProbe,
+  runProbesFromPod,
+} from './pods.ts';
+import { type CheckTestResult, notMeasuredResult } from './results.ts';
+import { createCheckObject, checkCollectionPath, retryUntilDeadline, type ClusterCheckRun } from './run.ts';
+import type { RunningNodeTestSetup } from './sites.ts';
 
 const OUTSIDE_TIMEOUT_MS = 2000;
 const OUTSIDE_BYTES_MAX = 65_536;
 
-export interface Subject {
-  run: Run;
-  site: LiveSite;
+export interface NodeTestContext {
+  run: ClusterCheckRun;
+  site: RunningNodeTestSetup;
   /** The test setups of all other nodes whose Pods are running, starting with the next node. */
-  others: Promise<LiveSite[]>;
+  others: Promise<RunningNodeTestSetup[]>;
   /** The cluster has no other node. */
   isAlone: boolean;
 }
 
-type Test = (subject: Subject) => Promise<Result | void>;
+type Test = (subject: NodeTestContext) => Promise<CheckTestResult | void>;
 
 /** The tests by name, in the order of the result table's columns. */
 export const NODE_TESTS: Readonly<Record<string, Test>> = {
@@ -42,9 +49,9 @@ export const NODE_TESTS: Readonly<Record<string, Test>> = {
  * Whether the Pods of two nodes can reach each other directly. Across machines, this needs either routed Pod addresses
  * on both nodes, or loopback Pod addresses on both, which the links between nodes forward.
  */
-function isDirect(a: LiveSite, b: LiveSite): boolean {
-  const isRouted = ({ userspace }: LiveSite): boolean => userspace === undefined;
-  const isLoopback = (site: LiveSite): boolean => !isRouted(site) && !site.hasEngine;
+function isDirect(a: RunningNodeTestSetup, b: RunningNodeTestSetup): boolean {
+  const isRouted = ({ userspace }: RunningNodeTestSetup): boolean => userspace === undefined;
+  const isLoopback = (site: RunningNodeTestSetup): boolean => !isRouted(site) && !site.hasEngine;
   return a.machine === b.machine || [a, b].every(isRouted) || [a, b].every(isLoopback);
 }
 
@@ -52,8 +59,9 @@ function isDirect(a: LiveSite, b: LiveSite): boolean {
  * Chooses the node whose Service this node's test calls. Another node is preferred, so that the request has to be
  * forwarded.
  */
-async function targetOf({ site, others }: Subject): Promise<LiveSite> {
-  const isAlike = (other: LiveSite): boolean => (other.userspace === undefined) === (site.userspace === undefined);
+async function targetOf({ site, others }: NodeTestContext): Promise<RunningNodeTestSetup> {
+  const isAlike = (other: RunningNodeTestSetup): boolean =>
+    (other.userspace === undefined) === (site.userspace === undefined);
   return (await others).find(isAlike) ?? site;
 }
 
@@ -61,9 +69,12 @@ async function targetOf({ site, others }: Subject): Promise<LiveSite> {
  * Retries until the client Pod gets the expected response to every probe. `questions` is keyed by a description of each
  * probe.
  */
-async function untilAnswered({ run, site }: Subject, questions: ReadonlyMap<string, Question>): Promise<void> {
-  await until(run, async () => {
-    const answers = await askFrom(run, site.client, [...questions.values()]);
+async function untilAnswered(
+  { run, site }: NodeTestContext,
+  questions: ReadonlyMap<string, NetworkProbe>,
+): Promise<void> {
+  await retryUntilDeadline(run, async () => {
+    const answers = await runProbesFromPod(run, site.client, [...questions.values()]);
     const errors = [...questions.keys()].flatMap((what, i) =>
       answers[i]?.error ? `${what}: ${answers[i].error}` : [],
     );
@@ -71,13 +82,13 @@ async function untilAnswered({ run, site }: Subject, questions: ReadonlyMap<stri
   });
 }
 
-const toServer = ({ serverIp, server }: LiveSite, port = OPEN_PORT): Question => ({
+const toServer = ({ serverIp, server }: RunningNodeTestSetup, port = CHECK_OPEN_PORT): NetworkProbe => ({
   host: serverIp,
   port,
   expected: server,
 });
 
-async function podToPod(subject: Subject): Promise<Result | void> {
+async function podToPod(subject: NodeTestContext): Promise<CheckTestResult | void> {
   const { site, isAlone } = subject;
   const others = await subject.others;
   const peers = others.filter((other) => isDirect(site, other));
@@ -86,45 +97,50 @@ async function podToPod(subject: Subject): Promise<Result | void> {
     new Map([site, ...peers].map((peer) => [`the Pod on ${peer.node} (${peer.serverIp})`, toServer(peer)])),
   );
   if (isAlone || peers.length > 0) return;
-  return notMeasured(
+  return notMeasuredResult(
     others.length === 0
       ? 'no other node runs Pods'
       : 'without nftables on both machines, these Pods have no route to each other',
   );
 }
 
-async function clusterIp(subject: Subject): Promise<Result | void> {
+async function clusterIp(subject: NodeTestContext): Promise<CheckTestResult | void> {
   const { userspace, hasEngine } = subject.site;
   if (userspace !== undefined && hasEngine)
-    return notMeasured(`Pods on the engine's network do not reach Services (${userspace})`);
+    return notMeasuredResult(`Pods on the engine's network do not reach Services (${userspace})`);
   const { node, server, service } = await targetOf(subject);
   const host = (await service).clusterIp;
   await untilAnswered(
     subject,
     new Map([
-      [`the Service ${host}:${OPEN_PORT} with its Pod on ${node}`, { host, port: OPEN_PORT, expected: server }],
+      [
+        `the Service ${host}:${CHECK_OPEN_PORT} with its Pod on ${node}`,
+        { host, port: CHECK_OPEN_PORT, expected: server },
+      ],
     ]),
   );
 }
 
-async function nodePort(subject: Subject): Promise<void> {
+async function nodePort(subject: NodeTestContext): Promise<void> {
   const target = await targetOf(subject);
   const port = (await target.service).nodePort;
-  await until(subject.run, () => askFromOutside(`${subject.site.address}:${port}`, target));
+  await retryUntilDeadline(subject.run, () => requestFromOutside(`${subject.site.address}:${port}`, target));
 }
 
-async function dns({ run, site }: Subject): Promise<Result | void> {
+async function dns({ run, site }: NodeTestContext): Promise<CheckTestResult | void> {
   const name = `${site.server}.${run.namespace}.svc.${CLUSTER_DOMAIN}`;
   const expected = (await site.service).clusterIp;
   const only = site.userspace === undefined ? {} : { only: [site.address, await dnsAddressOf(run)] };
-  return await until(run, async () => {
-    const [answer] = await askFrom(run, site.client, [{ name, expected, ...only }]);
+  return await retryUntilDeadline(run, async () => {
+    const [answer] = await runProbesFromPod(run, site.client, [{ name, expected, ...only }]);
     if (answer?.error !== undefined) throw new Error(`the name of a Service is not resolved: ${answer.error}`);
-    return answer?.isSkipped ? notMeasured(`Pods use the DNS servers of the host (${site.userspace})`) : undefined;
+    return answer?.isSkipped
+      ? notMeasuredResult(`Pods use the DNS servers of the host (${site.userspace})`)
+      : undefined;
   });
 }
 
-async function dnsAddressOf({ api }: Run): Promise<string> {
+async function dnsAddressOf({ api }: ClusterCheckRun): Promise<string> {
   const services = await api.list<Service>('/api/v1/namespaces/kube-system/services');
   return services.find(({ metadata }) => metadata.name === 'kube-dns')?.spec?.clusterIP ?? '';
 }
@@ -133,40 +149,46 @@ async function dnsAddressOf({ api }: Run): Promise<string> {
  * Tests NetworkPolicy: a port that responded before must stop responding, while the port that the policy allows keeps
  * working.
  */
-async function policy(subject: Subject): Promise<Result | void> {
+async function policy(subject: NodeTestContext): Promise<CheckTestResult | void> {
   const { run, site } = subject;
-  if (site.userspace !== undefined) return notMeasured(`NetworkPolicies need nftables (${site.userspace})`);
-  await untilAnswered(subject, new Map([['before the policy', toServer(site, GUARDED_PORT)]]));
+  if (site.userspace !== undefined) return notMeasuredResult(`NetworkPolicies need nftables (${site.userspace})`);
+  await untilAnswered(subject, new Map([['before the policy', toServer(site, CHECK_POLICY_BLOCKED_PORT)]]));
   const apiVersion = 'networking.k8s.io/v1';
-  await create(run, pathOf(run, 'networkpolicies', apiVersion), {
+  await createCheckObject(run, checkCollectionPath(run, 'networkpolicies', apiVersion), {
     apiVersion,
     kind: 'NetworkPolicy',
     metadata: { name: site.server },
-    spec: { podSelector: { matchLabels: { [POD_LABEL]: site.server } }, ingress: [{ ports: [{ port: OPEN_PORT }] }] },
+    spec: {
+      podSelector: { matchLabels: { [CHECK_POD_LABEL]: site.server } },
+      ingress: [{ ports: [{ port: CHECK_OPEN_PORT }] }],
+    },
   });
-  await until(run, async () => {
-    const [open, guarded] = await askFrom(run, site.client, [toServer(site), toServer(site, GUARDED_PORT)]);
+  await retryUntilDeadline(run, async () => {
+    const [open, guarded] = await runProbesFromPod(run, site.client, [
+      toServer(site),
+      toServer(site, CHECK_POLICY_BLOCKED_PORT),
+    ]);
     if (guarded?.isConnected !== false) throw new Error('a port that the NetworkPolicy forbids accepts connections');
     if (open?.error !== undefined) throw new Error(`a port that the NetworkPolicy allows: ${open.error}`);
   });
 }
 
-async function ingress(subject: Subject): Promise<Result | void> {
+async function ingress(subject: NodeTestContext): Promise<CheckTestResult | void> {
   const { run, site } = subject;
   const target = await targetOf(subject);
   await target.ingress;
-  return await until(run, async () => {
+  return await retryUntilDeadline(run, async () => {
     const own = (await run.api.list<Node>('/api/v1/nodes')).find(({ metadata }) => metadata.name === site.node);
     const [port] = own?.metadata.annotations?.[PORTS_ANNOTATION]?.split(',') ?? [];
     if (port === undefined) throw new Error("the node's ingress proxy does not listen");
     if (port === '')
-      return notMeasured('this agent takes no Ingress traffic: ports 80 and 443 are taken, or need root');
-    return await askFromOutside(`${site.address}:${port}`, target);
+      return notMeasuredResult('this agent takes no Ingress traffic: ports 80 and 443 are taken, or need root');
+    return await requestFromOutside(`${site.address}:${port}`, target);
   });
 }
 
 /** Sends an HTTP request from the machine that runs this command, like a client outside the cluster. */
-async function askFromOutside(address: string, { host, server, node }: LiveSite): Promise<void> {
+async function requestFromOutside(address: string, { host, server, node }: RunningNodeTestSetup): Promise<void> {
   const url = `http://${address}/`;
   const { status, body } = await fetchOnce({
     method: 'GET',
@@ -180,17 +202,21 @@ async function askFromOutside(address: string, { host, server, node }: LiveSite)
     throw new Error(`${url} answers ${status}, and not from the Pod on ${node}`);
 }
 
-async function logs({ run, site }: Subject): Promise<void> {
-  await until(run, async () => {
-    if (!(await logOf(run, site.server)).includes(`${site.server} serves`))
+async function logs({ run, site }: NodeTestContext): Promise<void> {
+  await retryUntilDeadline(run, async () => {
+    if (!(await fetchCheckPodLog(run, site.server)).includes(`${site.server} serves`))
       throw new Error('the log lacks the line that the Pod has printed');
   });
 }
 
 /** Tests exec. Printing the Pod's environment variable proves that the command ran inside the container. */
-async function exec({ run, site }: Subject): Promise<void> {
-  await until(run, async () => {
-    const said = await run.api.exec(`${pathOf(run, 'pods')}/${site.server}`, ['sh', '-c', 'echo "$CHECK_NAME"']);
+async function exec({ run, site }: NodeTestContext): Promise<void> {
+  await retryUntilDeadline(run, async () => {
+    const said = await run.api.exec(`${checkCollectionPath(run, 'pods')}/${site.server}`, [
+      'sh',
+      '-c',
+      'echo "$CHECK_NAME"',
+    ]);
     if (said.trim() !== site.server) throw new Error(`the command printed '${said.trim()}', not '${site.server}'`);
   });
 }

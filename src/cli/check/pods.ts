@@ -7,17 +7,24 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { DEMO_IMAGE } from '#src/drivers/engines/demo-name.ts';
 import type { Explanation } from '#src/node/health/why/read-objects.ts';
-import { reasonOf } from '../local/admin.ts';
-import { create, Hopeless, nextStep, pathOf, until, type Run } from './run.ts';
+import { requestFailureReason } from '../local/admin.ts';
+import {
+  createCheckObject,
+  NonRetryableError,
+  withFreshDeadline,
+  checkCollectionPath,
+  retryUntilDeadline,
+  type ClusterCheckRun,
+} from './run.ts';
 
-export const OPEN_PORT = 8080;
+export const CHECK_OPEN_PORT = 8080;
 /** The port that the test's NetworkPolicy blocks. */
-export const GUARDED_PORT = 8081;
-export const POD_LABEL = 'kontiki/check-pod';
+export const CHECK_POLICY_BLOCKED_PORT = 8081;
+export const CHECK_POD_LABEL = 'kontiki/check-pod';
 
 const PROBE = new URL('./probe.js', import.meta.url);
 
-export interface PodWish {
+export interface CheckPodOptions {
   name: string;
   /** The node to run the Pod on. If absent, the scheduler chooses. */
   node?: string | undefined;
@@ -29,15 +36,15 @@ export interface PodWish {
  * Creates a Pod and returns it once it is listening or, for a volume task, has succeeded. @throws Error that says what
  * the Pod is waiting for.
  */
-export async function runPod(run: Run, wish: PodWish): Promise<Pod> {
+export async function runCheckPod(run: ClusterCheckRun, wish: CheckPodOptions): Promise<Pod> {
   const { name, task } = wish;
-  await create(run, pathOf(run, 'pods'), podOf(run, wish));
+  await createCheckObject(run, checkCollectionPath(run, 'pods'), podOf(run, wish));
   let hasStarted = false;
   try {
-    await until(run, () => startedPod(run, wish));
+    await retryUntilDeadline(run, () => startedPod(run, wish));
     hasStarted = true;
     // On a busy machine, the program may start many seconds after its container, so it gets a new time limit.
-    return await until(nextStep(run), async () => {
+    return await retryUntilDeadline(withFreshDeadline(run), async () => {
       const pod = await startedPod(run, wish);
       if (task === 'serve') await requireListening(run, name);
       else if (pod.status?.phase !== 'Succeeded') throw new Error('it still runs');
@@ -46,40 +53,42 @@ export async function runPod(run: Run, wish: PodWish): Promise<Pod> {
   } catch (error) {
     run.signal.throwIfAborted();
     const what = { serve: 'a Pod did not start', write: 'a Pod did not write', read: 'a Pod did not read' }[task];
-    const when = error instanceof Hopeless ? '' : ` within ${run.timeoutMs / 1000} s`;
+    const when = error instanceof NonRetryableError ? '' : ` within ${run.timeoutMs / 1000} s`;
     const state = task === 'serve' ? 'neither answers nor logs that it listens' : 'has not finished';
     const why =
-      hasStarted && !(error instanceof Hopeless)
+      hasStarted && !(error instanceof NonRetryableError)
         ? `its container has started, but its program ${state}; on a busy machine, give a larger --timeout`
-        : await causeOf(run, name).catch(() => reasonOf(error));
-    const log = error instanceof Hopeless ? await logOf(run, name).catch(() => '') : '';
+        : await causeOf(run, name).catch(() => requestFailureReason(error));
+    const log = error instanceof NonRetryableError ? await fetchCheckPodLog(run, name).catch(() => '') : '';
     throw new Error(`${what}${when}: ${why}${log === '' ? '' : `; its log: ${log.trim()}`}`, { cause: error });
   }
 }
 
 /** Returns the Pod if it is running or has completed its volume task. @throws Error otherwise. */
-async function startedPod(run: Run, { name, task }: PodWish): Promise<Pod> {
-  const pod = (await run.api.list<Pod>(pathOf(run, 'pods'))).find(({ metadata }) => metadata.name === name);
+async function startedPod(run: ClusterCheckRun, { name, task }: CheckPodOptions): Promise<Pod> {
+  const pod = (await run.api.list<Pod>(checkCollectionPath(run, 'pods'))).find(
+    ({ metadata }) => metadata.name === name,
+  );
   const { phase, podIP } = pod?.status ?? {};
   if (pod && (task === 'serve' ? phase === 'Running' && podIP : phase === 'Running' || phase === 'Succeeded'))
     return pod;
-  throw pod && isPodTerminal(pod) ? new Hopeless('it has ended') : new Error(`it is ${phase ?? 'missing'}`);
+  throw pod && isPodTerminal(pod) ? new NonRetryableError('it has ended') : new Error(`it is ${phase ?? 'missing'}`);
 }
 
 /**
  * Checks that the Pod is listening. Either its log line or a response is enough, so that broken logs or a broken
  * network fail only their own tests.
  */
-async function requireListening(run: Run, name: string): Promise<void> {
-  if ((await logOf(run, name).catch(() => '')).includes(`${name} serves`)) return;
-  await askFrom(run, name, []);
+async function requireListening(run: ClusterCheckRun, name: string): Promise<void> {
+  if ((await fetchCheckPodLog(run, name).catch(() => '')).includes(`${name} serves`)) return;
+  await runProbesFromPod(run, name, []);
 }
 
-export const logOf = (run: Run, name: string): Promise<string> =>
-  run.api.text('GET', `${pathOf(run, 'pods')}/${name}/log`);
+export const fetchCheckPodLog = (run: ClusterCheckRun, name: string): Promise<string> =>
+  run.api.text('GET', `${checkCollectionPath(run, 'pods')}/${name}/log`);
 
 /** Returns why a Pod is not running, from the last link of the `kontiki why` chain. */
-async function causeOf({ api, namespace }: Run, name: string): Promise<string> {
+async function causeOf({ api, namespace }: ClusterCheckRun, name: string): Promise<string> {
   const { chain } = await api.get<Explanation>(
     `/cluster/v1/why?${new URLSearchParams({ type: 'pod', name, namespace }).toString()}`,
   );
@@ -93,19 +102,19 @@ async function causeOf({ api, namespace }: Run, name: string): Promise<string> {
     .join('; ');
 }
 
-function podOf({ key, lifeSeconds }: Run, { name, node, task, claim }: PodWish) {
+function podOf({ key, lifeSeconds }: ClusterCheckRun, { name, node, task, claim }: CheckPodOptions) {
   const env = {
     NODE_OPTIONS: `--import=data:text/javascript;base64,${readFileSync(PROBE, 'base64')}`,
     CHECK_NAME: name,
     CHECK_KEY: key,
     CHECK_TASK: task,
-    CHECK_PORTS: `${OPEN_PORT},${GUARDED_PORT}`,
+    CHECK_PORTS: `${CHECK_OPEN_PORT},${CHECK_POLICY_BLOCKED_PORT}`,
   };
   const nodeSelectorTerms = [{ matchFields: [{ key: 'metadata.name', operator: 'In', values: [node] }] }];
   return {
     apiVersion: 'v1',
     kind: 'Pod',
-    metadata: { name, labels: { [POD_LABEL]: name } },
+    metadata: { name, labels: { [CHECK_POD_LABEL]: name } },
     spec: {
       // Use node affinity rather than `nodeName`, because the scheduler is also under test and claims wait for its
       // decision.
@@ -134,9 +143,9 @@ function podOf({ key, lifeSeconds }: Run, { name, node, task, claim }: PodWish) 
  * A probe for a Pod to run: an HTTP request whose response must be a given Pod name, or a DNS query whose answer must
  * be a given address.
  */
-export type Question = { expected: string } & ({ host: string; port: number } | { name: string; only?: string[] });
+export type NetworkProbe = { expected: string } & ({ host: string; port: number } | { name: string; only?: string[] });
 
-export interface Answer {
+export interface NetworkProbeResult {
   /** Why the probe failed. Absent if the response was the expected one. */
   error?: string;
   isConnected?: boolean;
@@ -148,10 +157,14 @@ export interface Answer {
  * Makes a Pod run probes from its own network namespace. The request goes through the API server's Pod proxy, so it
  * needs neither logs nor exec.
  */
-export async function askFrom(run: Run, pod: string, questions: readonly Question[]): Promise<Answer[]> {
-  const path = `${pathOf(run, 'pods')}/${pod}:${OPEN_PORT}/proxy/${run.key}`;
+export async function runProbesFromPod(
+  run: ClusterCheckRun,
+  pod: string,
+  questions: readonly NetworkProbe[],
+): Promise<NetworkProbeResult[]> {
+  const path = `${checkCollectionPath(run, 'pods')}/${pod}:${CHECK_OPEN_PORT}/proxy/${run.key}`;
   const said = await run.api.text('POST', path, questions).catch((error: unknown) => {
-    throw new Error(`the API cannot reach the client Pod: ${reasonOf(error)}`, { cause: error });
+    throw new Error(`the API cannot reach the client Pod: ${requestFailureReason(error)}`, { cause: error });
   });
-  return JSON.parse(said) as Answer[];
+  return JSON.parse(said) as NetworkProbeResult[];
 }

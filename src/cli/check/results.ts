@@ -1,42 +1,42 @@
 /** The results of `kontiki check`, and their table. Pure. */
-import { tableOf } from '../help.ts';
+import { formatTextTable } from '../help.ts';
 
-export type Result = { outcome: 'passed' } | { outcome: 'failed' | 'not measured'; reason: string };
+export type CheckTestResult = { outcome: 'passed' } | { outcome: 'failed' | 'not measured'; reason: string };
 
-export const PASSED: Result = { outcome: 'passed' };
-export const failed = (reason: string): Result => ({ outcome: 'failed', reason });
-export const notMeasured = (reason: string): Result => ({ outcome: 'not measured', reason });
+export const PASSED_RESULT: CheckTestResult = { outcome: 'passed' };
+export const failedResult = (reason: string): CheckTestResult => ({ outcome: 'failed', reason });
+export const notMeasuredResult = (reason: string): CheckTestResult => ({ outcome: 'not measured', reason });
 
 /** Test results keyed by node name, then by test name. Every node has the same tests. */
-export type Results = Record<string, Record<string, Result>>;
+export type CheckResultsByNode = Record<string, Record<string, CheckTestResult>>;
 
-export interface Report {
+export interface ClusterCheckReport {
   /** True if no test failed and no object was left behind. */
   ok: boolean;
   seconds: number;
-  nodes: Results;
+  nodes: CheckResultsByNode;
   /** Descriptions of the objects that could not be removed, each with the command that removes it. */
   leftovers: string[];
 }
 
 const MARKS = { passed: '✔', failed: '✘', 'not measured': '-' } as const;
 
-export const countOf = (nodes: Results, wanted: Result['outcome']): number =>
+export const countResultsWithOutcome = (nodes: CheckResultsByNode, wanted: CheckTestResult['outcome']): number =>
   Object.values(nodes)
     .flatMap((tests) => Object.values(tests))
     .filter(({ outcome }) => outcome === wanted).length;
 
-export function reportText({ nodes, seconds, leftovers }: Report): string {
+export function formatCheckReport({ nodes, seconds, leftovers }: ClusterCheckReport): string {
   const tests = Object.keys(Object.values(nodes)[0] ?? {});
   const rows = Object.entries(nodes).map(([node, own]) => [
     node,
     ...Object.values(own).map(({ outcome }) => MARKS[outcome]),
   ]);
   const counts = (['passed', 'failed', 'not measured'] as const).map(
-    (outcome) => `${countOf(nodes, outcome)} ${outcome}`,
+    (outcome) => `${countResultsWithOutcome(nodes, outcome)} ${outcome}`,
   );
   return [
-    tableOf([['NODE', ...tests], ...rows]),
+    formatTextTable([['NODE', ...tests], ...rows]),
     [
       ...reasonLines(nodes, 'failed'),
       ...reasonLines(nodes, 'not measured'),
@@ -49,7 +49,7 @@ export function reportText({ nodes, seconds, leftovers }: Report): string {
 }
 
 /** Formats one line per distinct reason, listing all tests and nodes with that reason. */
-function reasonLines(nodes: Results, wanted: 'failed' | 'not measured'): string[] {
+function reasonLines(nodes: CheckResultsByNode, wanted: 'failed' | 'not measured'): string[] {
   const cells = Object.entries(nodes).flatMap(([node, tests]) =>
     Object.entries(tests).flatMap(([test, result]) => (result.outcome === wanted ? [{ node, test, ...result }] : [])),
   );

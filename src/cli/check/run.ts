@@ -1,16 +1,16 @@
 /** One run of `kontiki check`: its namespace, its deadline, and how its tests wait and create objects. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { isFault } from '#src/base/fault.ts';
-import { reasonOf } from '../local/admin.ts';
-import type { Api } from './api.ts';
-import { failed, PASSED, type Result } from './results.ts';
+import { requestFailureReason } from '../local/admin.ts';
+import type { AdminApiClient } from './api.ts';
+import { type CheckTestResult, failedResult, PASSED_RESULT } from './results.ts';
 
 const PAUSE_MS = 200;
 /** The minimum time limit of a step, even if it started late after waiting for another node's Pod. */
 const STEP_MS_MIN = 1500;
 
-export interface Run {
-  api: Api;
+export interface ClusterCheckRun {
+  api: AdminApiClient;
   namespace: string;
   /** A random secret. The check's Pods run probes only for requests that carry it. */
   key: string;
@@ -24,17 +24,20 @@ export interface Run {
 }
 
 /** Returns the run with a fresh deadline, so that a slow step does not use up the time of the next one. */
-export const nextStep = (run: Run): Run => ({ ...run, deadlineMs: performance.now() + run.timeoutMs });
+export const withFreshDeadline = (run: ClusterCheckRun): ClusterCheckRun => ({
+  ...run,
+  deadlineMs: performance.now() + run.timeoutMs,
+});
 
-/** An error that stops the retries of `until` immediately, because waiting would not help. */
-export class Hopeless extends Error {}
+/** An error that stops the retries of `retryUntilDeadline` immediately, because waiting would not help. */
+export class NonRetryableError extends Error {}
 
 /**
  * Retries `attempt` until it succeeds. @throws the last error once the deadline has passed, or the abort reason after
  * an interruption.
  */
-export async function until<T>(
-  { deadlineMs, signal }: Pick<Run, 'deadlineMs' | 'signal'>,
+export async function retryUntilDeadline<T>(
+  { deadlineMs, signal }: Pick<ClusterCheckRun, 'deadlineMs' | 'signal'>,
   attempt: () => Promise<T>,
 ): Promise<T> {
   const endMs = Math.max(deadlineMs, performance.now() + STEP_MS_MIN);
@@ -43,26 +46,26 @@ export async function until<T>(
     try {
       return await attempt();
     } catch (error) {
-      if (error instanceof Hopeless || performance.now() >= endMs) throw error;
+      if (error instanceof NonRetryableError || performance.now() >= endMs) throw error;
     }
     await sleep(PAUSE_MS);
   }
 }
 
 /** Runs a test and returns its result. The test passes unless it throws or returns a different result. */
-export async function resultOf(test: () => Promise<Result | void>): Promise<Result> {
+export async function runCheckTest(test: () => Promise<CheckTestResult | void>): Promise<CheckTestResult> {
   try {
-    return (await test()) ?? PASSED;
+    return (await test()) ?? PASSED_RESULT;
   } catch (error) {
-    return failed(reasonOf(error));
+    return failedResult(requestFailureReason(error));
   }
 }
 
 /** The path of a collection in the namespace of the run. */
-export const pathOf = ({ namespace }: Run, resource: string, apiVersion = 'v1'): string =>
+export const checkCollectionPath = ({ namespace }: ClusterCheckRun, resource: string, apiVersion = 'v1'): string =>
   `/${apiVersion === 'v1' ? 'api' : 'apis'}/${apiVersion}/namespaces/${namespace}/${resource}`;
 
-export interface Manifest {
+export interface CheckManifest {
   apiVersion: string;
   kind: string;
   metadata: { name: string; labels?: Record<string, string>; annotations?: Record<string, string> };
@@ -73,8 +76,8 @@ export interface Manifest {
  * Creates an object and returns the stored version. If it already exists, an earlier attempt created it and the
  * response was lost.
  */
-export async function create<T>(run: Run, path: string, object: Manifest): Promise<T> {
-  return await until(run, async () => {
+export async function createCheckObject<T>(run: ClusterCheckRun, path: string, object: CheckManifest): Promise<T> {
+  return await retryUntilDeadline(run, async () => {
     try {
       return JSON.parse(await run.api.text('POST', path, object)) as T;
     } catch (error) {

@@ -3,13 +3,13 @@ import { findCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { addressOf, machineOf } from '#src/network/node-facts.ts';
-import { OPEN_PORT, POD_LABEL, runPod } from './pods.ts';
-import { create, pathOf, type Run } from './run.ts';
+import { CHECK_OPEN_PORT, CHECK_POD_LABEL, runCheckPod } from './pods.ts';
+import { checkCollectionPath, type ClusterCheckRun, createCheckObject } from './run.ts';
 
 /** The text by which every release reports a userspace proxy in the Node condition KontikiLimited. */
 const USERSPACE = 'Services go through a userspace proxy';
 
-export interface Site {
+export interface NodeTestSetup {
   node: string;
   /** A number that makes this node's object names unique; the node name may be too long for that. */
   index: number;
@@ -26,7 +26,7 @@ export interface Site {
   host: string;
 }
 
-export function siteOf({ namespace }: Run, node: Node, index: number): Site {
+export function planNodeTestSetup({ namespace }: ClusterCheckRun, node: Node, index: number): NodeTestSetup {
   const { conditions, nodeInfo } = node.status ?? {};
   const ready = findCondition(conditions, 'Ready');
   const limits = findCondition(conditions, 'KontikiLimited')?.message?.split('; ') ?? [];
@@ -45,7 +45,7 @@ export function siteOf({ namespace }: Run, node: Node, index: number): Site {
 }
 
 /** A node's test setup whose Pods are running. */
-export interface LiveSite extends Site {
+export interface RunningNodeTestSetup extends NodeTestSetup {
   serverIp: string;
   /** The creation of the node's Service and Ingress. Each promise rejects if the API server rejected the object. */
   service: Promise<{ clusterIp: string; nodePort: number }>;
@@ -53,31 +53,31 @@ export interface LiveSite extends Site {
 }
 
 /** Creates a node's test objects and waits for its Pods. @throws Error if a Pod does not start. */
-export async function startSite(run: Run, site: Site): Promise<LiveSite> {
+export async function startNodeTestSetup(run: ClusterCheckRun, site: NodeTestSetup): Promise<RunningNodeTestSetup> {
   if (site.unready !== undefined) throw new Error(site.unready);
   const { node, server, client } = site;
   const service = createService(run, site);
   const ingress = createIngress(run, site);
-  const pods = [server, client].map((name) => runPod(run, { name, node, task: 'serve' }));
+  const pods = [server, client].map((name) => runCheckPod(run, { name, node, task: 'serve' }));
   await Promise.allSettled([...pods, service, ingress]);
   const [pod] = await Promise.all(pods);
   return { ...site, serverIp: pod?.status?.podIP ?? '', service, ingress };
 }
 
-async function createService(run: Run, { server }: Site): LiveSite['service'] {
-  const { spec } = await create<Service>(run, pathOf(run, 'services'), {
+async function createService(run: ClusterCheckRun, { server }: NodeTestSetup): RunningNodeTestSetup['service'] {
+  const { spec } = await createCheckObject<Service>(run, checkCollectionPath(run, 'services'), {
     apiVersion: 'v1',
     kind: 'Service',
     metadata: { name: server },
-    spec: { type: 'NodePort', selector: { [POD_LABEL]: server }, ports: [{ port: OPEN_PORT }] },
+    spec: { type: 'NodePort', selector: { [CHECK_POD_LABEL]: server }, ports: [{ port: CHECK_OPEN_PORT }] },
   });
   return { clusterIp: spec?.clusterIP ?? '', nodePort: spec?.ports?.[0]?.nodePort ?? 0 };
 }
 
-async function createIngress(run: Run, { server, host }: Site): Promise<unknown> {
+async function createIngress(run: ClusterCheckRun, { server, host }: NodeTestSetup): Promise<unknown> {
   const apiVersion = 'networking.k8s.io/v1';
-  const backend = { service: { name: server, port: { number: OPEN_PORT } } };
-  return await create(run, pathOf(run, 'ingresses', apiVersion), {
+  const backend = { service: { name: server, port: { number: CHECK_OPEN_PORT } } };
+  return await createCheckObject(run, checkCollectionPath(run, 'ingresses', apiVersion), {
     apiVersion,
     kind: 'Ingress',
     metadata: { name: server },

@@ -1,7 +1,7 @@
 /** Replaces file references in the `authentication` and `authorization` settings with the files' contents. */
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { readTextFile } from '#src/host/user-files.ts';
-import { credentialsIn } from '../local/user-kubeconfig.ts';
+import { readKubeconfigCredentials } from '../local/user-kubeconfig.ts';
 
 type Fields = Record<string, unknown>;
 
@@ -9,7 +9,7 @@ type Fields = Record<string, unknown>;
  * Returns the settings with the referenced files inlined. Errors in other settings are reported later, by the code that
  * reads them. Faults: CONFIG_INVALID.
  */
-export function withAccessFiles(settings: unknown): unknown {
+export function inlineAuthSettingsFiles(settings: unknown): unknown {
   const caFile = inlined(
     settings,
     ['authentication', 'oidc', 'caFile'],
@@ -34,7 +34,7 @@ export function withAccessFiles(settings: unknown): unknown {
 }
 
 function reviewServerIn(file: string): object {
-  const { server, token, authorityPem, certificatePem, privateKeyPem } = credentialsIn(file);
+  const { server, token, authorityPem, certificatePem, privateKeyPem } = readKubeconfigCredentials(file);
   if (!server.startsWith('https://')) throw new Error(`its server ${JSON.stringify(server)} is not an https:// URL`);
   const all = { url: server, token, authorityPem, certificatePem, privateKeyPem };
   return Object.fromEntries(Object.entries(all).filter(([, value]) => value !== undefined));

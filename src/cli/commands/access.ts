@@ -3,11 +3,19 @@ import { readFileSync } from 'node:fs';
 import type { AccessView } from '#src/cluster/access.ts';
 import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { type Credentials, serversIn } from '#src/host/kubeconfig-file.ts';
-import { tableOf } from '../help.ts';
-import { layoutOf, readCluster } from '../local/layout.ts';
-import { askNewer } from '../local/admin.ts';
-import { DATA_FLAG, type Flags, JSON_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
-import { secondsOf } from './token.ts';
+import { formatTextTable } from '../help.ts';
+import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
+import { requestIfSupported } from '../local/admin.ts';
+import {
+  DATA_FLAG,
+  JSON_FLAG,
+  type ParsedFlags,
+  readFlags,
+  requireSubcommand,
+  textFlag,
+  UsageError,
+} from '../usage.ts';
+import { parseValiditySeconds } from './token.ts';
 import { excludeStandardOutput } from '#src/host/git-ignore.ts';
 import { usesProcessRuntime } from '#src/api/isolation.ts';
 import type { Node } from '#src/api/objects/node.ts';
@@ -16,8 +24,8 @@ import { errorMessageOf } from '#src/base/fault.ts';
 const TIMEOUT_MS = 15_000;
 const PATH = '/cluster/v1/access';
 
-export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
-export const CREATE_FLAGS = {
+export const ACCESS_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
+export const ACCESS_CREATE_FLAGS = {
   data: DATA_FLAG,
   for: { type: 'string', value: 'TIME', default: '365d', meaning: 'validity, such as 8h or 90d' },
   role: {
@@ -30,15 +38,16 @@ export const CREATE_FLAGS = {
 
 export async function accessCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
-  const task = taskOf(given, ['create', 'list', 'withdraw']);
-  const flags = readFlags(rest, task === 'create' ? CREATE_FLAGS : FLAGS, task === 'list' ? 0 : 1);
-  const lifeSeconds = task === 'create' ? secondsOf(textFlag(flags, 'for', CREATE_FLAGS.for.default)) : 0;
+  const task = requireSubcommand(given, ['create', 'list', 'withdraw']);
+  const flags = readFlags(rest, task === 'create' ? ACCESS_CREATE_FLAGS : ACCESS_FLAGS, task === 'list' ? 0 : 1);
+  const lifeSeconds =
+    task === 'create' ? parseValiditySeconds(textFlag(flags, 'for', ACCESS_CREATE_FLAGS.for.default)) : 0;
   if (task === 'create' && lifeSeconds === 0)
     throw new UsageError("--for is '0'; a kubeconfig must expire, after at most 3650d");
-  const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
-  const shape = readCluster(layout);
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const shape = readClusterTopology(layout);
   const ask = (method: string, path: string, body: unknown = {}): Promise<unknown> =>
-    askNewer(layout, shape, { method, path, body, timeoutMs: TIMEOUT_MS });
+    requestIfSupported(layout, shape, { method, path, body, timeoutMs: TIMEOUT_MS });
   const isJson = flags.values['json'] === true;
   const [name = ''] = flags.positionals;
 
@@ -66,7 +75,7 @@ export async function accessCommand(args: string[]): Promise<number> {
     if (isJson) console.log(JSON.stringify(access, null, 2));
     else
       console.log(
-        tableOf([['ID', 'NAME', 'NODE', 'CREATED', 'EXPIRES', 'LAST USED', 'ACCESS'], ...access.map(cellsOf)]),
+        formatTextTable([['ID', 'NAME', 'NODE', 'CREATED', 'EXPIRES', 'LAST USED', 'ACCESS'], ...access.map(cellsOf)]),
       );
   } else {
     const { withdrawn } = (await ask('DELETE', `${PATH}/${encodeURIComponent(name)}`)) as { withdrawn: AccessView[] };
@@ -97,7 +106,7 @@ async function warnOfProcesses(ask: (method: string, path: string) => Promise<un
 }
 
 /** Reads the role and namespace from the flags. Faults: UsageError. */
-function scopeIn(flags: Flags): { role?: string; namespace?: string } {
+function scopeIn(flags: ParsedFlags): { role?: string; namespace?: string } {
   const [role, namespace] = ['role', 'namespace'].map((name) => textFlag(flags, name, ''));
   if (namespace && !role)
     throw new UsageError(`--role is missing: give the role for ${namespace}, such as view, edit or admin`);

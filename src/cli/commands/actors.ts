@@ -1,11 +1,11 @@
 /** `kontiki actors`: the live actors of every node, with their state, last decision and last transitions. */
 import { decisionText, stateText } from '#src/base/state-texts.ts';
 import { stepText } from '#src/node/health/why/print.ts';
-import { askNode, noAnswer, readCredentials } from '../local/admin.ts';
-import { layoutOf, readCluster } from '../local/layout.ts';
+import { noNodeRespondsFault, readAdminCredentials, requestNode } from '../local/admin.ts';
+import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
 
-export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
+export const ACTORS_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
 
 interface ActorRow {
   node: string;
@@ -21,12 +21,12 @@ interface ActorRow {
 }
 
 export async function actorsCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS);
-  const layout = layoutOf(textFlag(flags, 'data', '.kontiki'));
-  const shape = readCluster(layout);
-  const credentials = readCredentials(layout);
+  const flags = readFlags(args, ACTORS_FLAGS);
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
+  const shape = readClusterTopology(layout);
+  const credentials = readAdminCredentials(layout);
   const answers = await Promise.all(
-    shape.nodes.map((node) => askNode(credentials, node, { method: 'GET', path: '/cluster/v1/actors' })),
+    shape.nodes.map((node) => requestNode(credentials, node, { method: 'GET', path: '/cluster/v1/actors' })),
   );
   const rows = answers.flatMap((answer) => (answer as { actors: ActorRow[] } | undefined)?.actors ?? []);
   const isSilent = answers.every((answer) => answer === undefined);
@@ -34,7 +34,7 @@ export async function actorsCommand(args: string[]): Promise<number> {
     console.log(JSON.stringify({ actors: rows }, null, 2));
     return isSilent ? 1 : 0;
   }
-  if (isSilent) throw noAnswer(shape);
+  if (isSilent) throw noNodeRespondsFault(shape);
   for (const row of rows) {
     console.log(
       `${row.node}  ${row.kind} ${row.namespace ? `${row.namespace}/` : ''}${row.name}  ${stateText(row.kind, row.lifecycleState ?? row.state)}${row.waitsFor ? `  waits for ${row.waitsFor}` : ''}`,

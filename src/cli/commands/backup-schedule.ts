@@ -9,18 +9,18 @@ import { SETTINGS, SETTINGS_NAME, SETTINGS_NAMESPACE } from '#src/client/cluster
 import { isThere } from '#src/host/cluster-files.ts';
 import { writeOutput } from '#src/host/output-file.ts';
 import { readTextFile } from '#src/host/user-files.ts';
-import { type Api, openApi } from '../check/api.ts';
-import type { Backups } from '../local/backups.ts';
-import { type Layout, readCluster } from '../local/layout.ts';
-import { DATA_FLAG, type Flags, integerFlag, textFlag, UsageError } from '../usage.ts';
-import { bucketOf } from './restore-source.ts';
-import { keyOfCluster } from './secrets.ts';
+import { type AdminApiClient, openAdminApiClient } from '../check/api.ts';
+import type { ScheduledBackupStatus } from '../local/backups.ts';
+import { type ClusterFileLayout, readClusterTopology } from '../local/layout.ts';
+import { DATA_FLAG, integerFlag, type ParsedFlags, textFlag, UsageError } from '../usage.ts';
+import { parseS3BackupSource } from './restore-source.ts';
+import { fetchBackupKey } from './secrets.ts';
 
 const SECRET = 'backups-s3';
 
 type Undo = () => Promise<unknown>;
 
-export const SCHEDULE_FLAGS = {
+export const BACKUP_SCHEDULE_FLAGS = {
   key: {
     type: 'string',
     value: 'FILE',
@@ -45,22 +45,22 @@ export const SCHEDULE_FLAGS = {
  * whose outcome is returned. Faults: BACKUP_FAILED, after the earlier settings were put back.
  */
 export async function scheduleBackups(
-  layout: Layout,
-  flags: Flags,
-  backUpNow: () => Promise<Backups>,
-): Promise<Backups> {
+  layout: ClusterFileLayout,
+  flags: ParsedFlags,
+  backUpNow: () => Promise<ScheduledBackupStatus>,
+): Promise<ScheduledBackupStatus> {
   const [place = ''] = flags.positionals;
   const keyFile = textFlag(flags, 'key', '');
   if (keyFile === '') throw new UsageError('--key FILE is required: without the key no backup can be restored');
-  const bucket = /^https?:\/\//.test(place) ? bucketOf(place, 'the place') : undefined;
+  const bucket = /^https?:\/\//.test(place) ? parseS3BackupSource(place, 'the place') : undefined;
   const directory = resolve(place);
   if (bucket === undefined && resolve(keyFile).startsWith(directory + sep))
     throw new UsageError(
       `--key is ${keyFile}, beside the backups, where every reader could decrypt them; name another folder`,
     );
-  const shape = readCluster(layout);
-  const key = await keyOfCluster(layout);
-  const api = await openApi(layout, shape);
+  const shape = readClusterTopology(layout);
+  const key = await fetchBackupKey(layout);
+  const api = await openAdminApiClient(layout, shape);
   const path = `/apis/${SETTINGS.group}/${SETTINGS.version}/${SETTINGS.resource}/${SETTINGS_NAME}`;
   const present = (await api.get<{ spec?: { backups?: Partial<BackupSettings> } }>(path)).spec?.backups;
   const node = textFlag(flags, 'node', bucket === undefined ? (shape.nodes[0]?.name ?? '') : '');
@@ -86,7 +86,7 @@ export async function scheduleBackups(
 
   await saveKey(keyFile, key);
   const undoSteps: Undo[] = [];
-  let first: Backups;
+  let first: ScheduledBackupStatus;
   try {
     if (bucket !== undefined) undoSteps.push(await storeCredentials(api, bucket.place));
     undoSteps.push(() => api.text('PATCH', path, inversePatch({ spec: { backups } }, { spec: { backups: present } })));
@@ -124,7 +124,7 @@ function inversePatch(patch: unknown, before: unknown): unknown {
   return Object.fromEntries(Object.entries(patch).map(([name, value]) => [name, inversePatch(value, before[name])]));
 }
 
-async function requireNode(api: Api, node: string): Promise<void> {
+async function requireNode(api: AdminApiClient, node: string): Promise<void> {
   const names = (await api.list<{ metadata: { name: string } }>('/api/v1/nodes')).map(({ metadata }) => metadata.name);
   if (!names.includes(node)) throw new UsageError(`--node is '${node}'; it must be one of ${names.join(', ')}`);
 }
@@ -151,7 +151,7 @@ function holdsKey(file: string, key: string): boolean {
   }
 }
 
-async function storeCredentials(api: Api, { id, secret }: { id: string; secret: string }): Promise<Undo> {
+async function storeCredentials(api: AdminApiClient, { id, secret }: { id: string; secret: string }): Promise<Undo> {
   const secrets = `/api/v1/namespaces/${SETTINGS_NAMESPACE}/secrets`;
   const path = `${secrets}/${SECRET}`;
   const data = { id: Buffer.from(id).toString('base64'), key: Buffer.from(secret).toString('base64') };

@@ -2,12 +2,12 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { BackupListResponse } from '#src/backups/restores.ts';
 import { Fault } from '#src/base/fault.ts';
-import { tableOf } from '../help.ts';
-import { askNewer, bestFirst } from '../local/admin.ts';
-import { type Backups, describeBackups, scheduledBackups } from '../local/backups.ts';
-import { layoutOf, readCluster, type Layout } from '../local/layout.ts';
-import { DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag } from '../usage.ts';
-import { SCHEDULE_FLAGS, scheduleBackups } from './backup-schedule.ts';
+import { formatTextTable } from '../help.ts';
+import { nodesByReachability, requestIfSupported } from '../local/admin.ts';
+import { describeBackups, fetchBackupStatus, type ScheduledBackupStatus } from '../local/backups.ts';
+import { clusterFileLayoutOf, readClusterTopology, type ClusterFileLayout } from '../local/layout.ts';
+import { DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand, textFlag } from '../usage.ts';
+import { BACKUP_SCHEDULE_FLAGS, scheduleBackups } from './backup-schedule.ts';
 
 const ANSWER_MS = 60_000;
 const LOOK_MS = 1000;
@@ -19,13 +19,13 @@ const SILENT_MS = 120_000;
 const WAIT_MS = 13 * 3_600_000;
 const MEBIBYTE = 1024 ** 2;
 
-export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
+export const BACKUP_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
 
 export async function backupCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
-  const task = taskOf(given, ['schedule', 'list', 'now']);
-  const flags = task === 'schedule' ? readFlags(rest, SCHEDULE_FLAGS, 1) : readFlags(rest, FLAGS);
-  const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const task = requireSubcommand(given, ['schedule', 'list', 'now']);
+  const flags = task === 'schedule' ? readFlags(rest, BACKUP_SCHEDULE_FLAGS, 1) : readFlags(rest, BACKUP_FLAGS);
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
   const isJson = flags.values['json'] === true;
   if (task === 'list') return await list(layout, isJson);
   return printOutcome(
@@ -34,11 +34,16 @@ export async function backupCommand(args: string[]): Promise<number> {
   );
 }
 
-const ask = async (layout: Layout, method: string): Promise<unknown> =>
-  await askNewer(layout, readCluster(layout), { method, path: '/cluster/v1/backups', body: {}, timeoutMs: ANSWER_MS });
+const requestBackups = async (layout: ClusterFileLayout, method: string): Promise<unknown> =>
+  await requestIfSupported(layout, readClusterTopology(layout), {
+    method,
+    path: '/cluster/v1/backups',
+    body: {},
+    timeoutMs: ANSWER_MS,
+  });
 
-async function list(layout: Layout, isJson: boolean): Promise<number> {
-  const { place, backups } = (await ask(layout, 'GET')) as BackupListResponse;
+async function list(layout: ClusterFileLayout, isJson: boolean): Promise<number> {
+  const { place, backups } = (await requestBackups(layout, 'GET')) as BackupListResponse;
   if (isJson) console.log(JSON.stringify({ place, backups }, null, 2));
   else if (backups.length === 0) console.log(`there is no backup of this cluster in ${place}`);
   else {
@@ -47,20 +52,22 @@ async function list(layout: Layout, isJson: boolean): Promise<number> {
       `${(bytes / MEBIBYTE).toFixed(1)} MiB`,
       name,
     ]);
-    console.log(`${place}\n${tableOf([['TAKEN', 'OBJECTS', 'NAME'], ...rows])}`);
+    console.log(`${place}\n${formatTextTable([['TAKEN', 'OBJECTS', 'NAME'], ...rows])}`);
   }
   return 0;
 }
 
 /** Requests a backup and waits for it. With volumes this may take long; Ctrl-C stops the waiting but not the backup. */
-async function backUpNow(layout: Layout): Promise<Backups> {
-  const shape = readCluster(layout);
-  const known = async (): Promise<Backups | undefined> =>
-    await scheduledBackups(layout, shape, (await bestFirst(layout, shape))[0]?.name ?? '').catch(() => undefined);
+async function backUpNow(layout: ClusterFileLayout): Promise<ScheduledBackupStatus> {
+  const shape = readClusterTopology(layout);
+  const known = async (): Promise<ScheduledBackupStatus | undefined> =>
+    await fetchBackupStatus(layout, shape, (await nodesByReachability(layout, shape))[0]?.name ?? '').catch(
+      () => undefined,
+    );
   const before = (await known())?.triedAt;
   // The request is stored in the cluster, so that a new leader still carries it out. Earlier releases keep it only in
   // memory.
-  const { isRecorded = false } = (await ask(layout, 'POST')) as { isRecorded?: boolean };
+  const { isRecorded = false } = (await requestBackups(layout, 'POST')) as { isRecorded?: boolean };
   const beganMs = performance.now();
   for (let heardMs = beganMs; ;) {
     await sleep(LOOK_MS);
@@ -84,7 +91,7 @@ async function backUpNow(layout: Layout): Promise<Backups> {
 }
 
 /** Returns the exit code. */
-function printOutcome(backups: Backups, isJson: boolean): number {
+function printOutcome(backups: ScheduledBackupStatus, isJson: boolean): number {
   if (isJson) console.log(JSON.stringify(backups, null, 2));
   else for (const line of describeBackups(backups, Date.now())) console.log(line);
   if (backups.error !== undefined && isJson) throw new Fault('BACKUP_FAILED', backups.error, 'later');

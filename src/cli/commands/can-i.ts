@@ -5,10 +5,10 @@
 import { BUILT_IN_KINDS } from '#src/api/kinds.ts';
 import type { SelfSubjectAccessReview, SelfSubjectReview } from '#src/api/objects/access.ts';
 import { isFault } from '#src/base/fault.ts';
-import { layoutOf } from '../local/layout.ts';
-import { kubeconfigsOf, openKubeconfig, type UserApi } from '../local/user-kubeconfig.ts';
+import { clusterFileLayoutOf } from '../local/layout.ts';
+import { kubeconfigPathsOf, openKubeconfig, type UserApi } from '../local/user-kubeconfig.ts';
 import { DATA_FLAG, type FlagTable, JSON_FLAG, readFlags, textFlag, UsageError } from '../usage.ts';
-import { type Asked, type NamedRole, remedyFor } from './missing-binding.ts';
+import { type CheckedAction, type NamedRole, suggestRbacFix } from './missing-binding.ts';
 
 const ACCESS = '/apis/authorization.k8s.io/v1/selfsubjectaccessreviews';
 const SELF = '/apis/authentication.k8s.io/v1/selfsubjectreviews';
@@ -23,7 +23,7 @@ const WORDS = new Map([
   ['signers', 'certificates.k8s.io'],
 ]);
 
-export const FLAGS = {
+export const CAN_I_FLAGS = {
   as: {
     type: 'string',
     value: 'USER',
@@ -38,10 +38,12 @@ export const FLAGS = {
 } as const satisfies FlagTable;
 
 export async function canICommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS, 'any');
-  const api = openKubeconfig(...(kubeconfigsOf(flags) ?? [layoutOf(textFlag(flags, 'data', '')).kubeconfig]));
+  const flags = readFlags(args, CAN_I_FLAGS, 'any');
+  const api = openKubeconfig(
+    ...(kubeconfigPathsOf(flags) ?? [clusterFileLayoutOf(textFlag(flags, 'data', '')).kubeconfig]),
+  );
   const asked = await questionOf(api, flags.positionals, textFlag(flags, 'namespace', api.namespace ?? 'default'));
-  const headers = standInHeaders(textFlag(flags, 'as', ''), textFlag(flags, 'as-group', ''));
+  const headers = impersonationHeaders(textFlag(flags, 'as', ''), textFlag(flags, 'as-group', ''));
   const { status } = (await api.post(ACCESS, { spec: specOf(asked) }, headers)) as SelfSubjectAccessReview;
   const isAllowed = status?.allowed === true;
   const isAskedWhy = flags.values['why'] === true;
@@ -58,7 +60,11 @@ export async function canICommand(args: string[]): Promise<number> {
 }
 
 /** Parses the action to check, such as `get pods/log web`, `create deployments.apps` or `get /metrics`. */
-async function questionOf(api: UserApi, [verb, what, name, ...more]: string[], namespace: string): Promise<Asked> {
+async function questionOf(
+  api: UserApi,
+  [verb, what, name, ...more]: string[],
+  namespace: string,
+): Promise<CheckedAction> {
   if (verb === undefined || what === undefined || more.length > 0)
     throw new UsageError('a verb and a resource must be given, and at most one name: get pods, delete deployments web');
   if (what.startsWith('/')) return { verb, path: what };
@@ -121,12 +127,12 @@ async function customKinds(api: UserApi): Promise<Named[]> {
   );
 }
 
-function specOf(asked: Asked): SelfSubjectAccessReview['spec'] {
+function specOf(asked: CheckedAction): SelfSubjectAccessReview['spec'] {
   if ('path' in asked) return { nonResourceAttributes: { verb: asked.verb, path: asked.path } };
   return { resourceAttributes: asked };
 }
 
-function standInHeaders(user: string, groups: string): Record<string, string | string[]> {
+function impersonationHeaders(user: string, groups: string): Record<string, string | string[]> {
   if (user === '' && groups !== '') throw new UsageError('--as-group names the groups of a user; add --as USER');
   if ([...user, ...groups].some((character) => character < ' '))
     throw new UsageError('--as and --as-group must not contain line breaks');
@@ -141,7 +147,11 @@ function standInHeaders(user: string, groups: string): Record<string, string | s
  */
 const headerOf = (name: string): string => Buffer.from(name, 'utf8').toString('latin1');
 
-async function missingFor(api: UserApi, asked: Asked, headers: Record<string, string | string[]>): Promise<string[]> {
+async function missingFor(
+  api: UserApi,
+  asked: CheckedAction,
+  headers: Record<string, string | string[]>,
+): Promise<string[]> {
   const { status } = (await api.post(SELF, {}, headers)) as SelfSubjectReview;
   const { username = '', groups = [] } = status?.userInfo ?? {};
   const inNamespace = 'path' in asked || asked.namespace === undefined ? undefined : asked.namespace;
@@ -149,7 +159,7 @@ async function missingFor(api: UserApi, asked: Asked, headers: Record<string, st
     rolesAt(api, `${ROLES}/clusterroles`),
     inNamespace === undefined ? [] : rolesAt(api, `${ROLES}/namespaces/${encodeURIComponent(inNamespace)}/roles`),
   ]);
-  return remedyFor({ user: username, groups }, asked, [...here, ...everywhere]);
+  return suggestRbacFix({ user: username, groups }, asked, [...here, ...everywhere]);
 }
 
 /** Lists the roles at an API path. If the caller may not read roles, the suggested fix is computed without them. */

@@ -3,10 +3,18 @@ import type { OwnKeyView } from '#src/cluster/own-key-rotation.ts';
 import { OWN_KEY_NAME, ROTATED, type Rotated } from '#src/cluster/own-key.ts';
 import { TRUST_NAMES, type TrustName } from '#src/cluster/pki.ts';
 import type { CertificatesView, RootView } from '#src/cluster/rotator.ts';
-import { tableOf } from '../help.ts';
-import { layoutOf, readCluster } from '../local/layout.ts';
-import { askNewer } from '../local/admin.ts';
-import { DATA_FLAG, type Flags, JSON_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
+import { formatTextTable } from '../help.ts';
+import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
+import { requestIfSupported } from '../local/admin.ts';
+import {
+  DATA_FLAG,
+  JSON_FLAG,
+  type ParsedFlags,
+  readFlags,
+  requireSubcommand,
+  textFlag,
+  UsageError,
+} from '../usage.ts';
 
 const TIMEOUT_MS = 15_000;
 const PATH = '/cluster/v1/certificates';
@@ -14,9 +22,9 @@ const LOOK_MS = 1000;
 /** How long to wait for a rotation; running nodes need less. An unfinished rotation continues in the background. */
 const WAIT_MS = 90_000;
 
-export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
-export const ROTATE_FLAGS = {
-  ...FLAGS,
+export const CERTS_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
+export const CERTS_ROTATE_FLAGS = {
+  ...CERTS_FLAGS,
   all: { type: 'boolean', meaning: `all trust roots: ${TRUST_NAMES.join(', ')}` },
   finish: { type: 'boolean', meaning: 'stop trusting the old roots now, even if they are still in use' },
 } as const;
@@ -33,13 +41,13 @@ type Ask = (method: string, body?: unknown) => Promise<CertificatesView>;
 
 export async function certsCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
-  const task = taskOf(given, ['status', 'rotate']);
-  const flags = task === 'rotate' ? readFlags(rest, ROTATE_FLAGS, 'any') : readFlags(rest, FLAGS);
-  const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const task = requireSubcommand(given, ['status', 'rotate']);
+  const flags = task === 'rotate' ? readFlags(rest, CERTS_ROTATE_FLAGS, 'any') : readFlags(rest, CERTS_FLAGS);
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
   const roots = task === 'rotate' ? rootsOf(flags) : [];
-  const shape = readCluster(layout);
+  const shape = readClusterTopology(layout);
   const ask: Ask = async (method, body = {}) =>
-    (await askNewer(layout, shape, { method, path: PATH, body, timeoutMs: TIMEOUT_MS })) as CertificatesView;
+    (await requestIfSupported(layout, shape, { method, path: PATH, body, timeoutMs: TIMEOUT_MS })) as CertificatesView;
   const isJson = flags.values['json'] === true;
   if (task === 'status') {
     const view = await ask('GET');
@@ -49,7 +57,7 @@ export async function certsCommand(args: string[]): Promise<number> {
   const action = flags.values['finish'] === true ? 'finish' : 'rotate';
   const begun = await ask('POST', { action, roots });
   const view = action === 'finish' ? begun : await untilReplaced(ask, roots, !isJson);
-  const chosen = lookedAt(view, roots);
+  const chosen = selectedRoots(view, roots);
   const left = chosen.filter(({ state }) => state !== 'stable');
   if (isJson) console.log(JSON.stringify(view, null, 2));
   else if (action === 'finish') console.log(`only the current roots are trusted now: ${roots.join(', ')}`);
@@ -58,7 +66,7 @@ export async function certsCommand(args: string[]): Promise<number> {
 }
 
 /** Returns the roots that the command line selects for rotation. Faults: UsageError. */
-function rootsOf({ values, positionals }: Flags): Rotated[] {
+function rootsOf({ values, positionals }: ParsedFlags): Rotated[] {
   const unknown = positionals.find((name) => !ROTATED.includes(name as Rotated));
   if (unknown !== undefined)
     throw new UsageError(
@@ -83,7 +91,7 @@ async function untilReplaced(ask: Ask, roots: readonly Rotated[], isReported: bo
   let last = '';
   for (;;) {
     const view = await ask('GET');
-    const open = lookedAt(view, roots).filter((one) => !isReplaced(one));
+    const open = selectedRoots(view, roots).filter((one) => !isReplaced(one));
     if (open.length === 0 || performance.now() > untilMs) return view;
     const now = open.map(({ name, waitsFor }) => `${name} waits for ${waitsFor.join(', ') || 'the leader'}`).join('; ');
     if (isReported && now !== last) console.error(now);
@@ -99,7 +107,7 @@ const isReplaced = ({ state, waitsFor }: Looked): boolean =>
 type Looked = RootView | (OwnKeyView & { name: typeof OWN_KEY_NAME });
 
 /** Returns the status of the requested roots. The cluster key comes first, because the other rotations wait for it. */
-const lookedAt = ({ clusterKey, roots }: CertificatesView, names: readonly Rotated[]): Looked[] => [
+const selectedRoots = ({ clusterKey, roots }: CertificatesView, names: readonly Rotated[]): Looked[] => [
   ...(clusterKey !== undefined && names.includes(OWN_KEY_NAME) ? [{ name: OWN_KEY_NAME, ...clusterKey } as const] : []),
   ...roots.filter(({ name }) => names.includes(name)),
 ];
@@ -152,10 +160,10 @@ function textOf({ roots, nodes, silent, clusterKey }: CertificatesView): string 
     state === 'stable' || waitsFor.length < 2 ? [] : [`${name} waits for ${waitsFor.join(', ')}`],
   );
   return [
-    tableOf([['ROOT', 'FOR', 'NAME', 'EXPIRES', 'RENEWS', 'STATE'], ...ofRoots]),
+    formatTextTable([['ROOT', 'FOR', 'NAME', 'EXPIRES', 'RENEWS', 'STATE'], ...ofRoots]),
     ...(clusterKey === undefined ? [] : ['', textOfKey(clusterKey)]),
     '',
-    tableOf([['NODE', 'FOR', 'NAME', 'SIGNED BY', 'EXPIRES', 'RENEWS'], ...ofNodes]),
+    formatTextTable([['NODE', 'FOR', 'NAME', 'SIGNED BY', 'EXPIRES', 'RENEWS'], ...ofNodes]),
     ...(silent.length === 0
       ? []
       : ['', `no report from ${silent.join(', ')}: it has been down, or runs an earlier release`]),

@@ -2,14 +2,14 @@
  * `kontiki changes --since 3h`: shows what changed in the whole cluster between two points in time within the last day.
  */
 import type { ChangedObject, ChangedThen } from '#src/dashboard/answers.ts';
-import { askAny } from '../local/admin.ts';
-import { layoutOf, readCluster } from '../local/layout.ts';
-import { askerOf } from '../local/user-kubeconfig.ts';
+import { requestWithFailover } from '../local/admin.ts';
+import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
+import { resolveUserAndNamespace } from '../local/user-kubeconfig.ts';
 import { choiceFlag, DATA_FLAG, readFlags, textFlag, type FlagTable } from '../usage.ts';
 
 const TIMEOUT_MS = 30_000;
 
-export const FLAGS = {
+export const CHANGES_FLAGS = {
   since: { type: 'string', value: 'TIME', default: '1h', meaning: 'start time: 30m, 3h or 2026-01-31T09:00:00Z' },
   until: { type: 'string', value: 'TIME', meaning: 'end time (default: now)' },
   namespace: { type: 'string', short: 'n', value: 'NAMESPACE', meaning: 'in this namespace only' },
@@ -20,24 +20,29 @@ export const FLAGS = {
 } as const satisfies FlagTable;
 
 export async function changesCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS);
+  const flags = readFlags(args, CHANGES_FLAGS);
   const { values } = flags;
   const output = choiceFlag(flags, 'output', 'text', ['text', 'json']);
-  const query = new URLSearchParams({ since: textFlag(flags, 'since', FLAGS.since.default) });
+  const query = new URLSearchParams({ since: textFlag(flags, 'since', CHANGES_FLAGS.since.default) });
   for (const name of ['until', 'namespace'] as const)
     if (typeof values[name] === 'string') query.set(name, values[name]);
   const path = `/ui/api/changed?${query.toString()}`;
-  const { user } = askerOf(flags);
+  const { user } = resolveUserAndNamespace(flags);
   const found = (
-    user === undefined ? await askCluster(textFlag(flags, 'data', '.kontiki'), path) : await user.get(path)
+    user === undefined ? await queryCluster(textFlag(flags, 'data', '.kontiki'), path) : await user.get(path)
   ) as ChangedThen;
   console.log(output === 'json' ? JSON.stringify(found, null, 2) : changesText(found, values['all'] === true));
   return 0;
 }
 
-async function askCluster(directory: string, path: string): Promise<unknown> {
-  const layout = layoutOf(directory);
-  return await askAny(layout, readCluster(layout), { method: 'GET', path, body: undefined, timeoutMs: TIMEOUT_MS });
+async function queryCluster(directory: string, path: string): Promise<unknown> {
+  const layout = clusterFileLayoutOf(directory);
+  return await requestWithFailover(layout, readClusterTopology(layout), {
+    method: 'GET',
+    path,
+    body: undefined,
+    timeoutMs: TIMEOUT_MS,
+  });
 }
 
 export function changesText({ changed, isCut, fromMs, isShort }: ChangedThen, isWhole: boolean): string {

@@ -6,10 +6,10 @@ import { isMap, isScalar, type Document, type LineCounter } from 'yaml';
 import { parseNodeConfig } from '#src/node/config.ts';
 import { isFault } from '#src/base/fault.ts';
 import { readSettingsDocument } from '#src/host/user-files.ts';
-import { withFiles } from './node-settings.ts';
-import { JSON_FLAG, readFlags, taskOf } from '../usage.ts';
+import { inlineSettingsFiles } from './node-settings.ts';
+import { JSON_FLAG, readFlags, requireSubcommand } from '../usage.ts';
 
-export const FLAGS = { json: JSON_FLAG };
+export const CONFIG_CHECK_FLAGS = { json: JSON_FLAG };
 
 /**
  * The maximum number of validation passes. Each error costs another pass over the whole file, and an error that hides
@@ -18,8 +18,8 @@ export const FLAGS = { json: JSON_FLAG };
 const CHECKS_MAX = 200;
 
 export function checkSettingsCommand([given, ...rest]: string[]): Promise<number> {
-  taskOf(given, ['check']);
-  const flags = readFlags(rest, FLAGS, 1);
+  requireSubcommand(given, ['check']);
+  const flags = readFlags(rest, CONFIG_CHECK_FLAGS, 1);
   const [file = ''] = flags.positionals;
   // This throws, with the line number, if the file is not valid YAML.
   const { document, lines } = readSettingsDocument(file, 'the file');
@@ -80,7 +80,7 @@ function findingsIn(settings: unknown): Finding[] {
 
 function firstIn(settings: unknown): Finding | undefined {
   try {
-    parseNodeConfig(withFiles(settings, { values: {}, positionals: [] }));
+    parseNodeConfig(inlineSettingsFiles(settings, { values: {}, positionals: [] }));
     return undefined;
   } catch (error) {
     if (isFault(error, 'AUDIT_POLICY')) return { field: 'audit.policyFile', message: error.message };

@@ -1,11 +1,11 @@
 /** `kontiki check`: tests the cluster with real Pods on every node, and prints a table of results by node and test. */
 import { constants } from 'node:os';
-import { openApi } from '../check/api.ts';
+import { openAdminApiClient } from '../check/api.ts';
 import { checkCluster } from '../check/check.ts';
-import { reportText } from '../check/results.ts';
-import { askAny } from '../local/admin.ts';
-import { layoutOf, readCluster } from '../local/layout.ts';
-import { asTyped } from '../self.ts';
+import { formatCheckReport } from '../check/results.ts';
+import { requestWithFailover } from '../local/admin.ts';
+import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
+import { withUserInvocation } from '../self.ts';
 import { DATA_FLAG, integerFlag, JSON_FLAG, readFlags, textFlag, type FlagTable } from '../usage.ts';
 
 const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
@@ -13,7 +13,7 @@ const SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP'] as const;
 const SIGNALLED = 128;
 const FIRST_TIMEOUT_MS = 10_000;
 
-export const FLAGS = {
+export const CHECK_FLAGS = {
   data: DATA_FLAG,
   json: JSON_FLAG,
   timeout: {
@@ -25,18 +25,18 @@ export const FLAGS = {
 } as const satisfies FlagTable;
 
 export async function checkCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS);
+  const flags = readFlags(args, CHECK_FLAGS);
   const timeoutSeconds = integerFlag(flags, 'timeout', 0, { min: 1, max: 3600 });
-  const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
-  const shape = readCluster(layout);
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const shape = readClusterTopology(layout);
   // This first request fails with a helpful message if no node responds or there is no leader.
-  await askAny(layout, shape, {
+  await requestWithFailover(layout, shape, {
     method: 'GET',
     path: '/api/v1/namespaces/default',
     body: undefined,
     timeoutMs: FIRST_TIMEOUT_MS,
   });
-  const api = await openApi(layout, shape);
+  const api = await openAdminApiClient(layout, shape);
 
   const interruption = new AbortController();
   let exitCode: number | undefined;
@@ -51,8 +51,12 @@ export async function checkCommand(args: string[]): Promise<number> {
   for (const signal of SIGNALS) process.on(signal, interrupt);
   try {
     const report = await checkCluster(api, { timeoutSeconds, signal: interruption.signal });
-    if (exitCode !== undefined) for (const one of report.leftovers) console.error(asTyped(`left behind: ${one}`));
-    else console.log(flags.values['json'] === true ? JSON.stringify(report, null, 2) : asTyped(reportText(report)));
+    if (exitCode !== undefined)
+      for (const one of report.leftovers) console.error(withUserInvocation(`left behind: ${one}`));
+    else
+      console.log(
+        flags.values['json'] === true ? JSON.stringify(report, null, 2) : withUserInvocation(formatCheckReport(report)),
+      );
     return exitCode ?? (report.ok ? 0 : 1);
   } finally {
     for (const signal of SIGNALS) process.off(signal, interrupt);

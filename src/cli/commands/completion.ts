@@ -2,15 +2,15 @@
 import { bashCompletion } from '../completion/bash.ts';
 import {
   type CommandDescription,
-  type Offer,
-  quoted as posixQuoted,
-  tasksOf,
-  valueOffer,
-  type Way,
-  waysOf,
+  type CompletionForm,
+  completionFormsOf,
+  type CompletionSource,
+  flagValueCompletion,
+  shellSingleQuote,
+  subcommandNamesOf,
 } from '../completion/grammar.ts';
 import { zshCompletion } from '../completion/zsh.ts';
-import { readFlags, taskOf } from '../usage.ts';
+import { readFlags, requireSubcommand } from '../usage.ts';
 
 const HEAD = `# Completion of kontiki for fish, made by 'kontiki completion fish'.
 function __kontiki_at # the command and its task, as typed so far
@@ -35,8 +35,8 @@ const ARGUMENTS = { directory: '(__fish_complete_directories)', file: '', node: 
 /** Completion for fish. */
 function fishCompletion(commands: readonly CommandDescription[]): string {
   const lines = commands.flatMap((command) => {
-    const ways = waysOf(command);
-    const tasks = tasksOf(ways);
+    const ways = completionFormsOf(command);
+    const tasks = subcommandNamesOf(ways);
     return [
       `complete -c kontiki -n '__kontiki_next' -a ${command.name} -d ${quoted(command.summary)}`,
       ...(tasks.length === 0
@@ -48,39 +48,40 @@ function fishCompletion(commands: readonly CommandDescription[]): string {
   return `${HEAD}${lines.join('\n')}\n`;
 }
 
-function linesOf({ command, task, flags, names }: Way): string[] {
+function linesOf({ command, task, flags, names }: CompletionForm): string[] {
   const at = `complete -c kontiki -n '__kontiki_at ${command}${task === undefined ? '' : ` ${task}`}'`;
   // The fish script does not distinguish positional arguments: one kind of completion is offered for all of them.
   const offer = names.find(({ of }) => of !== 'nothing');
   return [
     ...(offer === undefined ? [] : [`${at} ${offersOf(offer)}`]),
     ...Object.entries(flags).map(([name, flag]) => {
-      const value = valueOffer(name, flag);
+      const value = flagValueCompletion(name, flag);
       return `${at} -l ${name} -d ${quoted(flag.meaning)}${value === undefined ? '' : ` -r ${offersOf(value)}`}`;
     }),
   ];
 }
 
-function offersOf(offer: Offer): string {
+function offersOf(offer: CompletionSource): string {
   if (offer.of === 'file') return '-F';
   if (offer.of === 'nothing') return '-f';
   return `-f -a ${quoted(offer.of === 'words' ? offer.words.join(' ') : ARGUMENTS[offer.of])}`;
 }
 
 /** Quotes a text for fish, which allows an escaped quote inside single quotes. */
-const quoted = (text: string): string => posixQuoted(text).replaceAll(`'\\''`, `\\'`);
+const quoted = (text: string): string => shellSingleQuote(text).replaceAll(`'\\''`, `\\'`);
 
 const SHELLS = { bash: bashCompletion, zsh: zshCompletion, fish: fishCompletion };
-export type Shell = keyof typeof SHELLS;
+export type CompletionShell = keyof typeof SHELLS;
 
-export const completionFor = (shell: Shell, commands: readonly CommandDescription[]): string => SHELLS[shell](commands);
+export const completionScriptFor = (shell: CompletionShell, commands: readonly CommandDescription[]): string =>
+  SHELLS[shell](commands);
 
 export function completionCommand(
   [given, ...rest]: string[],
   commands: readonly CommandDescription[],
 ): Promise<number> {
-  const shell = taskOf(given, ['bash', 'zsh', 'fish']);
+  const shell = requireSubcommand(given, ['bash', 'zsh', 'fish']);
   readFlags(rest, {});
-  process.stdout.write(completionFor(shell, commands));
+  process.stdout.write(completionScriptFor(shell, commands));
   return Promise.resolve(0);
 }

@@ -6,13 +6,18 @@ import type { Examination } from '#src/node/examination.ts';
 import { isFault, type Fault, errorMessageOf } from '#src/base/fault.ts';
 import { holderPidOf } from '#src/drivers/disk/lock.ts';
 import { isThere } from '#src/host/cluster-files.ts';
-import { askAny, askNode, readCredentials } from '../local/admin.ts';
-import { agentStatusIn } from '../local/agent-status.ts';
-import { layoutOf, readCluster, type Layout, type Shape } from '../local/layout.ts';
-import { findingLines, gathered, hasErrors } from '../machine/findings.ts';
+import { readAdminCredentials, requestNode, requestWithFailover } from '../local/admin.ts';
+import { readAgentStatusFile } from '../local/agent-status.ts';
+import {
+  clusterFileLayoutOf,
+  readClusterTopology,
+  type ClusterFileLayout,
+  type ClusterTopology,
+} from '../local/layout.ts';
+import { formatDiagnosticLines, groupSharedFindings, hasErrors } from '../machine/findings.ts';
 import { hasIdentity, hasSupervisor, startAdvice } from '../machine/machine.ts';
 import { findSupervisor } from '../machine/supervisor.ts';
-import { DATA_FLAG, dataWords, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
+import { DATA_FLAG, dataFlagSuffix, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
 import { readProblemsFile } from '#src/host/problems-file.ts';
 import { stateOf } from '#src/host/supervisor.ts';
 import { healthFindings } from '#src/node/health/findings.ts';
@@ -25,15 +30,15 @@ const HERE = 'this machine';
 /** Fault codes which mean that no node can be queried. The command then examines this machine itself. */
 const ALONE = ['CLI_NO_CLUSTER', 'CLI_NO_ANSWER', 'CLI_NO_KUBECONFIG', 'CLI_AGENT'];
 
-export const FLAGS = {
+export const DOCTOR_FLAGS = {
   data: DATA_FLAG,
   json: JSON_FLAG,
   quiet: { type: 'boolean', meaning: 'show only warnings and errors' },
 } as const;
 
 export async function doctorCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS);
-  const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const flags = readFlags(args, DOCTOR_FLAGS);
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
   const { nodes, own } = await examined(layout);
   for (const finding of await bootFindings(layout)) (nodes[own] ??= []).push(finding);
   const all = Object.values(nodes).flat();
@@ -43,19 +48,19 @@ export async function doctorCommand(args: string[]): Promise<number> {
 }
 
 /** Collects the findings of all machines. `own` is the key of this machine's findings in `nodes`. */
-async function examined(layout: Layout): Promise<{ nodes: Examination['nodes']; own: string }> {
+async function examined(layout: ClusterFileLayout): Promise<{ nodes: Examination['nodes']; own: string }> {
   // Examine this machine first, because no other machine can find out why its node is unresponsive.
   const here = await examineSilentNode(layout);
   try {
-    const shape = readCluster(layout);
+    const shape = readClusterTopology(layout);
     const request = { method: 'GET', path: '/cluster/v1/examination', body: undefined, timeoutMs: TIMEOUT_MS };
-    const { nodes } = (await askAny(layout, shape, request)) as Examination;
+    const { nodes } = (await requestWithFailover(layout, shape, request)) as Examination;
     // This machine may reach a member that the others do not.
     const silent = shape.nodes.filter(({ name }) => nodes[name]?.some(({ check }) => check === 'answers'));
     const asked = { method: 'GET', path: '/cluster/v1/examination?own', timeoutMs: OWN_TIMEOUT_MS };
     await Promise.all(
       silent.map(async (node) => {
-        const said = (await askNode(readCredentials(layout), node, asked)) as Examination | undefined;
+        const said = (await requestNode(readAdminCredentials(layout), node, asked)) as Examination | undefined;
         if (said !== undefined) nodes[node.name]?.push(...(said.nodes[node.name] ?? []));
       }),
     );
@@ -78,14 +83,14 @@ async function examined(layout: Layout): Promise<{ nodes: Examination['nodes']; 
  * Examines this machine if its node is unresponsive. Returns undefined if the data directory does not belong to a
  * single node, or if that node is running and examines the machine itself.
  */
-async function examineSilentNode(layout: Layout): Promise<Finding[] | undefined> {
+async function examineSilentNode(layout: ClusterFileLayout): Promise<Finding[] | undefined> {
   const { directory } = layout;
   if (isThere(layout.shapeFile) || !(hasSupervisor(directory) || hasIdentity(directory))) return undefined;
   const isRunning = (await holderPidOf(directory)) !== undefined;
-  if (isRunning && (agentStatusIn(directory) !== undefined || (await ownNodeAnswers(layout)))) return undefined;
+  if (isRunning && (readAgentStatusFile(directory) !== undefined || (await ownNodeAnswers(layout)))) return undefined;
   const supervisor = await findSupervisor(directory);
-  const { movedFindings } = await import('../machine/preflight.ts');
-  const moved = await movedFindings(directory, supervisor?.settings).catch((error: unknown): Finding[] => [
+  const { changedAddressFindings } = await import('../machine/preflight.ts');
+  const moved = await changedAddressFindings(directory, supervisor?.settings).catch((error: unknown): Finding[] => [
     { check: 'settings', level: 'error', measured: errorMessageOf(error) },
   ]);
   const last = (await supervisor?.lastLogLines(1)) ?? '';
@@ -101,7 +106,7 @@ async function examineSilentNode(layout: Layout): Promise<Finding[] | undefined>
 }
 
 /** Warns if the node could be started at boot but is not configured to be. */
-async function bootFindings({ directory }: Layout): Promise<Finding[]> {
+async function bootFindings({ directory }: ClusterFileLayout): Promise<Finding[]> {
   const supervisor = hasSupervisor(directory) ? await findSupervisor(directory) : undefined;
   if (supervisor === undefined) return [];
   const warning = { check: 'boot', level: 'warning', measured: "this machine's node does not start at boot" } as const;
@@ -112,14 +117,14 @@ async function bootFindings({ directory }: Layout): Promise<Finding[]> {
   const { whyNoUnit } = await import('../machine/install.ts');
   const host = lastHostOf(directory);
   if (host === undefined || whyNoUnit({ host, isBackground: false }) !== undefined) return [];
-  return [{ ...warning, remedy: `'kontiki up --host ${host}${dataWords(directory)}' gives it to systemd` }];
+  return [{ ...warning, remedy: `'kontiki up --host ${host}${dataFlagSuffix(directory)}' gives it to systemd` }];
 }
 
-async function ownNodeAnswers(layout: Layout): Promise<boolean> {
+async function ownNodeAnswers(layout: ClusterFileLayout): Promise<boolean> {
   if (!hasIdentity(layout.directory) || !isThere(layout.kubeconfig)) return false;
-  const [own] = readCluster(layout).nodes;
+  const [own] = readClusterTopology(layout).nodes;
   const request = { method: 'GET', path: '/cluster/v1/status', timeoutMs: OWN_TIMEOUT_MS };
-  return own !== undefined && (await askNode(readCredentials(layout), own, request)) !== undefined;
+  return own !== undefined && (await requestNode(readAdminCredentials(layout), own, request)) !== undefined;
 }
 
 function withoutPathsTo(node: string, nodes: Examination['nodes']): Examination['nodes'] {
@@ -129,12 +134,12 @@ function withoutPathsTo(node: string, nodes: Examination['nodes']): Examination[
   );
 }
 
-const agentProblems = async (layout: Layout, shape: Shape): Promise<ClusterStatus['health']> =>
+const agentProblems = async (layout: ClusterFileLayout, shape: ClusterTopology): Promise<ClusterStatus['health']> =>
   (await clusterStatus(layout, shape)).health.filter(({ problems = [] }) => problems.length > 0);
 
 /** Returns the last health status that this machine's nodes saved to disk, for use when no node responds. */
-function lastKnown({ directory }: Layout): Examination['nodes'] {
-  const agent = agentStatusIn(directory);
+function lastKnown({ directory }: ClusterFileLayout): Examination['nodes'] {
+  const agent = readAgentStatusFile(directory);
   if (agent !== undefined) return { [agent.name]: healthFindings(agent) };
   const inner = existsSync(join(directory, 'cluster.json')) ? readdirSync(directory) : [];
   const all = ['', ...inner].map(
@@ -154,9 +159,9 @@ const clusterFinding = ({ code, message }: Fault): Finding =>
     ? { check: 'cluster', level: 'ok', measured: 'none yet; these are the results for this machine' }
     : { check: 'cluster', level: 'error', measured: message };
 
-async function examineAlone({ directory }: Layout): Promise<Finding[]> {
-  const { examineHere } = await import('../machine/preflight.ts');
-  return await examineHere(nearestOf(directory));
+async function examineAlone({ directory }: ClusterFileLayout): Promise<Finding[]> {
+  const { examineThisMachine } = await import('../machine/preflight.ts');
+  return await examineThisMachine(nearestOf(directory));
 }
 
 /** Returns the directory if it exists, otherwise its nearest existing ancestor. */
@@ -169,12 +174,12 @@ function nearestOf(directory: string): string {
 function print(nodes: Examination['nodes'], own: string, isQuiet: boolean): void {
   const all = Object.values(nodes).flat();
   const width = Math.max(...all.map(({ check }) => check.length));
-  const ownFirst = [...gathered(nodes)].toSorted(([a], [b]) => Number(b === own) - Number(a === own));
+  const ownFirst = [...groupSharedFindings(nodes)].toSorted(([a], [b]) => Number(b === own) - Number(a === own));
   for (const [name, findings] of ownFirst) {
     const shown = findings.filter(({ level }) => !isQuiet || level === 'error' || level === 'warning');
     if (shown.length === 0) continue;
     console.log(name);
-    for (const finding of shown) for (const line of findingLines(finding, width)) console.log(line);
+    for (const finding of shown) for (const line of formatDiagnosticLines(finding, width)) console.log(line);
   }
   const count = (level: Finding['level']): number => all.filter((finding) => finding.level === level).length;
   const errors = count('error');

@@ -8,36 +8,36 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { holderPidOf } from '#src/drivers/disk/lock.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { stateOf, type Unit } from '#src/host/supervisor.ts';
-import { noteDown } from '../local/down-notice.ts';
-import { type Layout, layoutOf, readShape } from '../local/layout.ts';
-import { endProcess, runningPid, startTimeOf } from '../local/processes.ts';
-import { removeRemains } from '../local/leftovers.ts';
+import { writeDownNotice } from '../local/down-notice.ts';
+import { type ClusterFileLayout, clusterFileLayoutOf, readLocalTopology } from '../local/layout.ts';
+import { processStartTimeOf, runningPid, stopNodeProcess } from '../local/processes.ts';
+import { removeNodeLeftovers } from '../local/leftovers.ts';
 import { hasSupervisor } from '../machine/machine.ts';
 import { findSupervisor } from '../machine/supervisor.ts';
-import { asTyped } from '../self.ts';
-import { DATA_FLAG, dataWords, readFlags, textFlag } from '../usage.ts';
-import { endsContainer } from './own-container.ts';
+import { withUserInvocation } from '../self.ts';
+import { DATA_FLAG, dataFlagSuffix, readFlags, textFlag } from '../usage.ts';
+import { exitStopsContainer } from './own-container.ts';
 
-export const STOP_GRACE_MS = 20_000;
+export const NODE_STOP_GRACE_MS = 20_000;
 /** The exit code of a command that Ctrl-C has ended. */
 const INTERRUPTED = 130;
 const KILLED_MS = 5000;
 const POLL_MS = 30;
 
-export const FLAGS = {
+export const DOWN_FLAGS = {
   data: DATA_FLAG,
   keep: { type: 'boolean', meaning: 'stop only the nodes; their containers keep running' },
 } as const;
 
 export async function downCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS);
-  const layout = layoutOf(textFlag(flags, 'data', ''));
+  const flags = readFlags(args, DOWN_FLAGS);
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', ''));
   const keep = flags.values['keep'] === true;
   const isNode =
     hasSupervisor(layout.directory) || ['identity.json', 'lock'].some((name) => isThere(join(layout.directory, name)));
   if (isNode && !isThere(layout.shapeFile)) return await endServer(layout.directory, keep);
-  const code = await stopAll(layout, { keep });
-  await noteDown(layout);
+  const code = await stopAllNodes(layout, { keep });
+  await writeDownNotice(layout);
   return code;
 }
 
@@ -45,19 +45,19 @@ export async function downCommand(args: string[]): Promise<number> {
  * Stops all running nodes other than those in `except`. Without `keep`, all containers are stopped too, including those
  * of crashed nodes. With `isQuiet`, nothing is printed unless a node was stopped.
  */
-export async function stopAll(
-  layout: Layout,
+export async function stopAllNodes(
+  layout: ClusterFileLayout,
   options: { keep: boolean; except?: readonly string[]; isQuiet?: boolean },
 ): Promise<number> {
-  const { nodes, runtime } = readShape(layout);
+  const { nodes, runtime } = readLocalTopology(layout);
   const names = nodes.map(({ name }) => name).filter((name) => options.except?.includes(name) !== true);
   const running = names.filter((name) => runningPid(layout, name) !== undefined);
   const outcomes = await Promise.all(
-    running.map(async (name) => [name, await endProcess(layout, name, STOP_GRACE_MS)] as const),
+    running.map(async (name) => [name, await stopNodeProcess(layout, name, NODE_STOP_GRACE_MS)] as const),
   );
   for (const [name, outcome] of outcomes) if (outcome === 'killed') printKilled(name);
   const isClean =
-    options.keep || (await removeRemains(names.map((name) => ({ directory: layout.data(name), runtime }))));
+    options.keep || (await removeNodeLeftovers(names.map((name) => ({ directory: layout.data(name), runtime }))));
   const ended = running.length === 0 ? 'no node was running' : `stopped ${running.join(' ')}`;
   const left = options.keep || running.length > 0 ? '' : '; leftover containers were removed and the data is kept';
   if (running.length > 0 || options.isQuiet !== true) console.log(`  ${ended}${isClean ? left : ''}`);
@@ -65,18 +65,18 @@ export async function stopAll(
 }
 
 function printKilled(name: string): void {
-  console.error(`  ! ${name} did not stop within ${STOP_GRACE_MS / 1000} s and was killed`);
+  console.error(`  ! ${name} did not stop within ${NODE_STOP_GRACE_MS / 1000} s and was killed`);
 }
 
 async function endServer(directory: string, keep: boolean): Promise<number> {
   const pid = await holderPidOf(directory);
-  if (pid !== undefined && endsContainer(pid)) return await endContainer(directory, pid, keep);
+  if (pid !== undefined && exitStopsContainer(pid)) return await endContainer(directory, pid, keep);
   const { unit, isClean } = await stopNode(directory, keep);
   const by = unit === undefined ? '' : ` by its unit ${unit.name}`;
   const ended = pid === undefined ? 'no node was running' : `stopped the node (pid ${pid})${by}`;
   console.log(`  ${ended}${keep || !isClean ? '' : '; its containers and their network are removed, its data stays'}`);
   if (unit !== undefined && (await stateOf(unit)).isEnabled)
-    console.log(asTyped(`  'kontiki up${dataWords(directory)}' starts it again, and so does a reboot`));
+    console.log(withUserInvocation(`  'kontiki up${dataFlagSuffix(directory)}' starts it again, and so does a reboot`));
   return isClean ? 0 : 1;
 }
 
@@ -89,21 +89,21 @@ export async function stopNode(
   keep: boolean,
 ): Promise<{ unit: Unit | undefined; isClean: boolean }> {
   const pid = await holderPidOf(directory);
-  const started = pid === undefined ? undefined : startTimeOf(pid);
+  const started = pid === undefined ? undefined : processStartTimeOf(pid);
   const supervisor = await findSupervisor(directory);
   const unit = supervisor?.unit;
   // Stop the unit even if no process is running, because systemd may be about to restart it.
   if (unit !== undefined) await supervisor?.stop();
-  if (pid !== undefined && started !== undefined && startTimeOf(pid) === started) {
+  if (pid !== undefined && started !== undefined && processStartTimeOf(pid) === started) {
     signal(pid, 'SIGTERM');
-    if (!(await hasEnded(pid, started, STOP_GRACE_MS))) {
+    if (!(await hasEnded(pid, started, NODE_STOP_GRACE_MS))) {
       printKilled(basename(directory));
       signal(pid, 'SIGKILL');
       if (!(await hasEnded(pid, started, KILLED_MS)))
         throw new Fault('CLI_TIMEOUT', `process ${pid} did not exit; it may be blocked on a hung disk`, 'later');
     }
   }
-  return { unit, isClean: keep || (await removeRemains([{ directory, runtime: 'auto' }])) };
+  return { unit, isClean: keep || (await removeNodeLeftovers([{ directory, runtime: 'auto' }])) };
 }
 
 /**
@@ -121,7 +121,7 @@ async function endContainer(directory: string, pid: number, keep: boolean): Prom
   signal(pid, 'SIGSTOP');
   let isClean = keep;
   try {
-    isClean ||= await removeRemains([{ directory, runtime: 'auto' }], { isHeld: true });
+    isClean ||= await removeNodeLeftovers([{ directory, runtime: 'auto' }], { isHeld: true });
     console.log('  stopping the node and this container; its data stays in the volume');
   } finally {
     signal(pid, 'SIGTERM');
@@ -147,7 +147,7 @@ function signal(pid: number, name: NodeJS.Signals): void {
  */
 async function hasEnded(pid: number, started: string, withinMs: number): Promise<boolean> {
   const endMs = performance.now() + withinMs;
-  while (startTimeOf(pid) === started) {
+  while (processStartTimeOf(pid) === started) {
     if (performance.now() > endMs) return false;
     await sleep(POLL_MS);
   }

@@ -11,11 +11,11 @@ import { createLog } from '#src/drivers/log/log.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import { startWitness } from '#src/federation/witness.ts';
-import { type Flags } from '../usage.ts';
+import { type ParsedFlags } from '../usage.ts';
 import { makeClusterDirectory } from '#src/host/cluster-files.ts';
 import { versionOf } from '#src/node/version.ts';
 
-export async function runWitness(flags: Flags, given: { data: string; as: string }): Promise<number> {
+export async function runWitness(flags: ParsedFlags, given: { data: string; as: string }): Promise<number> {
   const directory = resolve(given.data);
   await makeClusterDirectory(directory);
   const { region, zone } = flags.values;

@@ -5,12 +5,21 @@ import { succeed } from '#src/federation/relay/handover.ts';
 import type { ToRelay } from '#src/federation/services/relay-table.ts';
 import type { FederationStatus } from '#src/federation/status.ts';
 import type { Accepted } from '#src/federation/workloads/accepts.ts';
-import { tableOf } from '../help.ts';
-import { askAny, bestFirst } from '../local/admin.ts';
-import { addressOf, layoutOf, readCluster, type Shape } from '../local/layout.ts';
-import { asTyped } from '../self.ts';
-import { DATA_FLAG, type Flags, type FlagTable, JSON_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
-import { secondsOf } from './token.ts';
+import { formatTextTable } from '../help.ts';
+import { nodesByReachability, requestWithFailover } from '../local/admin.ts';
+import { clusterFileLayoutOf, type ClusterTopology, nodeApiUrl, readClusterTopology } from '../local/layout.ts';
+import { withUserInvocation } from '../self.ts';
+import {
+  DATA_FLAG,
+  type FlagTable,
+  JSON_FLAG,
+  type ParsedFlags,
+  readFlags,
+  requireSubcommand,
+  textFlag,
+  UsageError,
+} from '../usage.ts';
+import { parseValiditySeconds } from './token.ts';
 import { Relay } from '#src/federation/relay/relay.ts';
 import { spareMemory } from '#src/host/spare-memory.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
@@ -58,7 +67,7 @@ export const WITNESS_FLAGS = {
   zone: PLACE.zone,
 } as const;
 
-export const FORMS = [
+export const FEDERATION_FORMS = [
   { names: 'init NAME', flags: BEGIN_FLAGS },
   { names: 'invite', flags: INVITE_FLAGS },
   { names: 'join TOKEN@HOST:PORT', flags: BEGIN_FLAGS },
@@ -81,14 +90,14 @@ const LOOPBACK =
   "this cluster listens on 127.0.0.1, so only clusters on this machine can join it; one created with 'kontiki up --host ADDRESS' can be joined " +
   "by others. Move this cluster there with 'kontiki snapshot save' and 'restore', and 'kontiki server --host ADDRESS'";
 
-const isOnLoopback = ({ nodes }: Shape): boolean =>
+const isOnLoopback = ({ nodes }: ClusterTopology): boolean =>
   nodes.every(({ host = '127.0.0.1' }) => host === 'localhost' || host === '::1' || host.startsWith('127.'));
 
 type Ask = (task: string, body?: object) => Promise<unknown>;
 
 export async function federationCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
-  const task = taskOf(given, TASKS);
+  const task = requireSubcommand(given, TASKS);
   if (task === 'witness') {
     const flags = readFlags(rest, WITNESS_FLAGS, 'optional');
     const { data, as } = WITNESS_FLAGS;
@@ -96,37 +105,37 @@ export async function federationCommand(args: string[]): Promise<number> {
     return await (await import('./federation-witness.ts')).runWitness(flags, given);
   }
   const flags = flagsOf(task, rest);
-  const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
-  const shape = readCluster(layout);
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const shape = readClusterTopology(layout);
   const isJson = flags.values['json'] === true;
   const ask: Ask = (what, body = {}) =>
-    askAny(layout, shape, { method: 'POST', path: `${PATH}/${what}`, body, timeoutMs: TIMEOUT_MS });
+    requestWithFailover(layout, shape, { method: 'POST', path: `${PATH}/${what}`, body, timeoutMs: TIMEOUT_MS });
   const [name = ''] = flags.positionals;
 
   // Warn about a loopback address first, because a cluster that others cannot reach must change its address before it
   // starts a federation.
   const isAddressed = flags.values['address'] !== undefined;
   if (!isJson && !isAddressed && (task === 'init' || task === 'invite') && isOnLoopback(shape))
-    console.error(asTyped(LOOPBACK));
+    console.error(withUserInvocation(LOOPBACK));
   if (task === 'status') return show((await ask('status')) as FederationStatus, isJson);
   if (task === 'invite') {
-    const lifeSeconds = secondsOf(textFlag(flags, 'for', INVITE_FLAGS.for.default));
+    const lifeSeconds = parseValiditySeconds(textFlag(flags, 'for', INVITE_FLAGS.for.default));
     const { token } = (await ask('invite', { lifeSeconds })) as { token: string };
-    const [node] = await bestFirst(layout, shape);
-    const invitation = `${token}@${node === undefined ? 'HOST:PORT' : addressOf(node).replace('https://', '')}`;
+    const [node] = await nodesByReachability(layout, shape);
+    const invitation = `${token}@${node === undefined ? 'HOST:PORT' : nodeApiUrl(node).replace('https://', '')}`;
     // Only the invitation goes to standard output, for `> FILE`.
     console.log(isJson ? JSON.stringify({ invitation, lifeSeconds }) : invitation);
-    if (!isJson) console.error(asTyped('on the other cluster: kontiki federation join TOKEN@HOST:PORT'));
+    if (!isJson) console.error(withUserInvocation('on the other cluster: kontiki federation join TOKEN@HOST:PORT'));
     return 0;
   }
   if (task === 'accepts') {
     const accepted = (await ask('accepts')) as Accepted[];
     const rows = accepted.map(({ what, namespace = '-', from = 'all' }) => [what, namespace, from]);
-    console.log(isJson ? JSON.stringify(accepted) : tableOf([['ACCEPTED', 'NAMESPACE', 'FROM'], ...rows]));
+    console.log(isJson ? JSON.stringify(accepted) : formatTextTable([['ACCEPTED', 'NAMESPACE', 'FROM'], ...rows]));
     return 0;
   }
   // Print the notice before the action runs, and not in JSON output, which programs read.
-  if (!isJson && (task === 'init' || task === 'join')) console.error(asTyped(AGREEMENT));
+  if (!isJson && (task === 'init' || task === 'join')) console.error(withUserInvocation(AGREEMENT));
   const decided = (): object => {
     const { namespace, from, name: called } = flags.values;
     return { ...(name !== '' && { what: name }), namespace, from, name: called };
@@ -145,7 +154,7 @@ export async function federationCommand(args: string[]): Promise<number> {
   return 0;
 }
 
-function flagsOf(task: Exclude<(typeof TASKS)[number], 'witness'>, args: string[]): Flags {
+function flagsOf(task: Exclude<(typeof TASKS)[number], 'witness'>, args: string[]): ParsedFlags {
   const tables: Record<typeof task, [FlagTable, number | 'optional']> = {
     init: [BEGIN_FLAGS, 1],
     invite: [INVITE_FLAGS, 0],
@@ -162,7 +171,7 @@ function flagsOf(task: Exclude<(typeof TASKS)[number], 'witness'>, args: string[
 }
 
 /** Reads the flags that give a cluster's name, location, labels and address. Faults: UsageError. */
-function placeOf({ values }: Flags): Record<string, unknown> {
+function placeOf({ values }: ParsedFlags): Record<string, unknown> {
   const { as, region, zone, labels, address } = values;
   const pairs = typeof labels === 'string' ? labels.split(',').map((pair) => pair.split('=')) : undefined;
   const wrong = pairs?.find((pair) => pair.length !== 2 || pair[0] === '');
@@ -182,12 +191,14 @@ function show(status: FederationStatus, isJson: boolean): number {
     return 0;
   }
   if (!status.isMember) {
-    console.log(asTyped("this cluster belongs to no federation ('kontiki federation init NAME' creates one)"));
+    console.log(
+      withUserInvocation("this cluster belongs to no federation ('kontiki federation init NAME' creates one)"),
+    );
     return 0;
   }
   const { federation, self, ended, leader, members } = status;
   if (ended !== undefined) {
-    console.log(`${self} does not participate in the federation ${federation}: ${asTyped(ended)}`);
+    console.log(`${self} does not participate in the federation ${federation}: ${withUserInvocation(ended)}`);
     return 1;
   }
   console.log(
@@ -197,7 +208,7 @@ function show(status: FederationStatus, isJson: boolean): number {
   if (old !== undefined) console.log(old);
   console.log('');
   console.log(
-    tableOf([
+    formatTextTable([
       ['CLUSTER', 'ROLE', 'STATE', 'REGION', 'ZONE', 'LAG', 'LAST HEARD'],
       ...members.map((one) => [
         one.isSelf ? `${one.name} (this)` : one.name,
@@ -231,7 +242,7 @@ function survival({ mayFail, members }: Extract<FederationStatus, { isMember: tr
   if (mayFail > 0) return `${mayFail} more ${mayFail === 1 ? 'cluster' : 'clusters'} may fail`;
   const advice =
     members.length === 2 ? "; a third cluster or a witness changes that ('kontiki federation invite')" : '';
-  return asTyped(`no cluster may fail${members.length === 1 ? ': it is the only one' : advice}`);
+  return withUserInvocation(`no cluster may fail${members.length === 1 ? ': it is the only one' : advice}`);
 }
 
 /**

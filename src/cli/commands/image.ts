@@ -7,18 +7,27 @@ import { openOnce } from '#src/drivers/http/client.ts';
 import type { Delivery } from '#src/kubelet/images.ts';
 import { engineNameOf } from '#src/client/loaded-images.ts';
 import type { ImageList } from '#src/node/image-routes.ts';
-import { tableOf } from '../help.ts';
-import { bestFirst, readCredentials, reasonOf } from '../local/admin.ts';
-import { addressOf, layoutOf, readCluster } from '../local/layout.ts';
-import { askerOf, type LongRequest, type UserApi } from '../local/user-kubeconfig.ts';
-import { DATA_FLAG, type Flags, type FlagTable, JSON_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
+import { formatTextTable } from '../help.ts';
+import { nodesByReachability, readAdminCredentials, requestFailureReason } from '../local/admin.ts';
+import { clusterFileLayoutOf, nodeApiUrl, readClusterTopology } from '../local/layout.ts';
+import { type LongRequest, resolveUserAndNamespace, type UserApi } from '../local/user-kubeconfig.ts';
+import {
+  DATA_FLAG,
+  type FlagTable,
+  JSON_FLAG,
+  type ParsedFlags,
+  readFlags,
+  requireSubcommand,
+  textFlag,
+  UsageError,
+} from '../usage.ts';
 
-export const PUSH_FLAGS = {
+export const IMAGE_PUSH_FLAGS = {
   kubeconfig: { type: 'string', value: 'FILE', meaning: 'use this kubeconfig and its permissions' },
   data: DATA_FLAG,
   json: JSON_FLAG,
 } as const satisfies FlagTable;
-export const FLAGS = {
+export const IMAGE_FLAGS = {
   namespace: {
     type: 'string',
     short: 'n',
@@ -26,11 +35,11 @@ export const FLAGS = {
     meaning:
       "the images of this namespace (default: those of the cluster if you have that right, else of the kubeconfig's namespace)",
   },
-  ...PUSH_FLAGS,
+  ...IMAGE_PUSH_FLAGS,
 } as const satisfies FlagTable;
-export const LOAD_FLAGS = {
+export const IMAGE_LOAD_FLAGS = {
   name: { type: 'string', value: 'IMAGE', meaning: 'load the image under this name, not that in the archive' },
-  ...FLAGS,
+  ...IMAGE_FLAGS,
 } as const satisfies FlagTable;
 
 const PATH = '/cluster/v1/images';
@@ -54,17 +63,17 @@ const RESULTS: Record<Delivery['result'], string> = {
 
 export async function imageCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
-  return await { ls: list, load, push, rm: remove }[taskOf(given, ['ls', 'load', 'push', 'rm'])](rest);
+  return await { ls: list, load, push, rm: remove }[requireSubcommand(given, ['ls', 'load', 'push', 'rm'])](rest);
 }
 
 async function list(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS);
+  const flags = readFlags(args, IMAGE_FLAGS);
   const { send, namespace } = await connect(flags, 'list');
   const answer = (await send({ method: 'GET', path: pathWith({ namespace }), timeoutMs: ASK_MS })) as ImageList;
   const failed = answer.nodes.filter(({ error }) => error !== undefined);
   if (flags.values['json']) console.log(JSON.stringify(answer, null, 2));
   else {
-    console.log(tableOf([['IMAGE', 'ID', 'SIZE', 'NODES', 'LOADED FOR'], ...rowsOf(answer)]));
+    console.log(formatTextTable([['IMAGE', 'ID', 'SIZE', 'NODES', 'LOADED FOR'], ...rowsOf(answer)]));
     for (const { node, error } of failed) console.error(`${node}: ${error}`);
   }
   return failed.length > 0 ? 1 : 0;
@@ -93,7 +102,7 @@ function rowsOf({ nodes, loaded = [] }: ImageList): string[][] {
 }
 
 async function push(args: string[]): Promise<number> {
-  const flags = readFlags(args, PUSH_FLAGS, 1);
+  const flags = readFlags(args, IMAGE_PUSH_FLAGS, 1);
   const [image = ''] = flags.positionals;
   const { send } = await connect(flags);
   const body = ReadableStream.from([new TextEncoder().encode(JSON.stringify({ image }))]);
@@ -102,7 +111,7 @@ async function push(args: string[]): Promise<number> {
 }
 
 async function load(args: string[]): Promise<number> {
-  const flags = readFlags(args, LOAD_FLAGS, 1);
+  const flags = readFlags(args, IMAGE_LOAD_FLAGS, 1);
   const [file = ''] = flags.positionals;
   if (file === '-' && process.stdin.isTTY)
     throw new UsageError("'-' reads an archive from a pipe: docker save IMAGE | kontiki image load -");
@@ -125,7 +134,7 @@ async function load(args: string[]): Promise<number> {
 }
 
 async function remove(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS, 1);
+  const flags = readFlags(args, IMAGE_FLAGS, 1);
   const [image = ''] = flags.positionals;
   const { send, namespace } = await connect(flags, 'delete');
   const answer = await send({ method: 'DELETE', path: pathWith({ namespace, image }), timeoutMs: ASK_MS });
@@ -149,14 +158,14 @@ interface Connection {
  * Chooses the server and credentials to use. With a `verb`, it also determines the namespace and checks the permission
  * before gigabytes are uploaded.
  */
-async function connect(flags: Flags, verb?: string): Promise<Connection> {
-  const { user, namespace: usual } = askerOf(flags);
+async function connect(flags: ParsedFlags, verb?: string): Promise<Connection> {
+  const { user, namespace: usual } = resolveUserAndNamespace(flags);
   const named = flags.values['namespace'] as string | undefined;
   if (user === undefined) {
-    const layout = layoutOf(textFlag(flags, 'data', '.kontiki'));
-    const [node] = await bestFirst(layout, readCluster(layout));
-    const own = { ...readCredentials(layout), isInCluster: true };
-    const open = ({ path, ...request }: LongRequest) => openOnce({ ...request, ...own, url: addressOf(node!) + path });
+    const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
+    const [node] = await nodesByReachability(layout, readClusterTopology(layout));
+    const own = { ...readAdminCredentials(layout), isInCluster: true };
+    const open = ({ path, ...request }: LongRequest) => openOnce({ ...request, ...own, url: nodeApiUrl(node!) + path });
     return { namespace: named, send: (request) => answerOf(open(request), node!.name) };
   }
   const send = (request: LongRequest) => answerOf(user.send(request), user.server);
@@ -192,7 +201,7 @@ async function answerOf(opened: Promise<HttpStreamingResponse>, who: string): Pr
     throw new Fault('CLI_REFUSED', said.message ?? `status ${answer.status}`, 'never');
   } catch (error) {
     if (isFault(error, 'CLI_REFUSED')) throw error;
-    throw new Fault('CLI_NO_ANSWER', `no answer from ${who}: ${reasonOf(error)}`, 'later', error);
+    throw new Fault('CLI_NO_ANSWER', `no answer from ${who}: ${requestFailureReason(error)}`, 'later', error);
   }
 }
 
@@ -220,7 +229,7 @@ interface Outcome {
   warnings?: string[];
 }
 
-function report({ images, deliveries, warnings = [] }: Outcome, done: string, flags: Flags): number {
+function report({ images, deliveries, warnings = [] }: Outcome, done: string, flags: ParsedFlags): number {
   for (const warning of warnings) console.error(`warning: ${warning}`);
   if (flags.values['json']) console.log(JSON.stringify({ images, deliveries }, null, 2));
   else {

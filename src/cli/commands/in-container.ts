@@ -8,26 +8,26 @@ import { Writable } from 'node:stream';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { outputTo } from '#src/host/output-file.ts';
-import { noteDown } from '../local/down-notice.ts';
-import { untilSignal } from '../local/interruption.ts';
-import { type Layout, layoutOf, readContainerRecord } from '../local/layout.ts';
-import { asTyped } from '../self.ts';
+import { writeDownNotice } from '../local/down-notice.ts';
+import { abortOnInterrupt } from '../local/interruption.ts';
+import { type ClusterFileLayout, clusterFileLayoutOf, readContainerRecord } from '../local/layout.ts';
+import { withUserInvocation } from '../self.ts';
 import { type FlagTable, readFlags } from '../usage.ts';
 import { openEngine } from '../container/engine.ts';
-import { outputOf, startProgram } from '../container/exec.ts';
+import { execAndCaptureOutput, startProgramInContainer } from '../container/exec.ts';
 import { ensureForwarder, untilForwarderEnds } from '../container/forwarder.ts';
 import { nodesImage } from '../container/image.ts';
 import {
-  findContainer,
-  hasPods,
-  killContainer,
+  findNodeContainer,
+  hasPodContainers,
+  killNodeContainer,
   type NodeContainer,
-  removePods,
   runningImage,
-  startContainer,
+  startNodeContainer,
+  stopNodesAndRemovePods,
 } from '../container/node-container.ts';
-import { argumentsInside } from '../container/routing.ts';
-import { runInside } from '../container/run-inside.ts';
+import { rewriteArgsForContainer } from '../container/routing.ts';
+import { runKontikiInContainer } from '../container/run-inside.ts';
 
 /** The commands that need running nodes. */
 const NEED_NODES = ['status', 'check', 'kill-leader', 'start'];
@@ -41,48 +41,51 @@ export async function runInContainer(
   { command, args, flags }: { command: string; args: string[]; flags: FlagTable },
 ): Promise<number> {
   const { values, positionals } = readFlags(args, flags, command === 'down' ? 0 : 'any');
-  const layout = layoutOf(directory);
+  const layout = clusterFileLayoutOf(directory);
   if (command === 'down') {
     const code = await down(layout, { keep: values['keep'] === true });
-    await noteDown(layout);
+    await writeDownNotice(layout);
     return code;
   }
-  const container = await findContainer(await openEngine(), layout, readContainerRecord(layout));
-  const inside = [command, ...argumentsInside(command, args, { outside: directory, inside: container.directory })];
+  const container = await findNodeContainer(await openEngine(), layout, readContainerRecord(layout));
+  const inside = [
+    command,
+    ...rewriteArgsForContainer(command, args, { outside: directory, inside: container.directory }),
+  ];
   if (NEED_NODES.includes(command) && (await runningImage(container)) === undefined) {
     const stopped = `no node runs, because their container ${container.name} is stopped; 'kontiki up' starts the cluster`;
     // Two cases continue with a warning: `--json`, because scripts read the nodes' state from it, and `start`, because
     // after a recovery one node is a whole cluster.
     if (command !== 'start' && values['json'] !== true) throw new Fault('CLI_NO_ANSWER', stopped, 'later');
-    console.error(asTyped(`  ! ${stopped}`));
+    console.error(withUserInvocation(`  ! ${stopped}`));
   }
   const wasRunning = await ensureRunning(container);
   const staysRunning = wasRunning || command === 'start';
   try {
-    if (!wasRunning && staysRunning && (await hasPods(container))) await removePods(container);
+    if (!wasRunning && staysRunning && (await hasPodContainers(container))) await stopNodesAndRemovePods(container);
     if (staysRunning) await ensureForwarder(layout);
-    if (command === 'check') return await runInside(container, inside, { signal: untilSignal() });
+    if (command === 'check') return await runKontikiInContainer(container, inside, { signal: abortOnInterrupt() });
     if (command === 'report') return await runWithOutput(container, inside, positionals[0]);
-    if (command !== 'snapshot') return await runInside(container, inside);
+    if (command !== 'snapshot') return await runKontikiInContainer(container, inside);
     const [, file] = positionals;
     if (file !== undefined && isThere(file) && (await outputTo(file)).isPlain)
       throw new Fault('CLI_FILE_EXISTS', `${resolve(file)} already exists; name another file`, 'never');
     return await runWithOutput(container, inside, file);
   } finally {
-    if (!staysRunning) await killContainer(container);
+    if (!staysRunning) await killNodeContainer(container);
   }
 }
 
-async function down(layout: Layout, options: { keep: boolean }): Promise<number> {
+async function down(layout: ClusterFileLayout, options: { keep: boolean }): Promise<number> {
   const engine = await openEngine();
   const record = readContainerRecord(layout);
   try {
-    return await stopCluster(await findContainer(engine, layout, record), options);
+    return await stopContainerCluster(await findNodeContainer(engine, layout, record), options);
   } catch (error) {
     // A missing volume means that no node is running, since an engine never removes a volume that a container uses. If
     // the engine has changed, though, the cluster may still run on the old one.
     if (!isFault(error, 'CLI_NO_VOLUME') || record.engine !== engine.where) throw error;
-    console.log(asTyped(`  no node was running\n  ! ${errorMessageOf(error)}`));
+    console.log(withUserInvocation(`  no node was running\n  ! ${errorMessageOf(error)}`));
     return 0;
   }
 }
@@ -92,7 +95,7 @@ async function ensureRunning(container: NodeContainer): Promise<boolean> {
   if ((await runningImage(container)) !== undefined) return true;
   const image = nodesImage(container.engine);
   await image.ensure((doing) => console.error(`  ${doing}`));
-  await startContainer(container, image.name);
+  await startNodeContainer(container, image.name);
   return false;
 }
 
@@ -100,22 +103,26 @@ async function ensureRunning(container: NodeContainer): Promise<boolean> {
  * Implements `kontiki down` for nodes in a container, and returns the exit code. With `keep`, the container keeps
  * running, because the Pod network is inside it. With `isQuiet`, only errors are printed.
  */
-export async function stopCluster(
+export async function stopContainerCluster(
   container: NodeContainer,
   { keep, isQuiet = false }: { keep: boolean; isQuiet?: boolean },
 ): Promise<number> {
   const wasRunning = (await runningImage(container)) !== undefined;
-  if (!wasRunning && (keep || !(await hasPods(container)))) {
+  if (!wasRunning && (keep || !(await hasPodContainers(container)))) {
     if (!isQuiet) console.log('  no node was running');
     return 0;
   }
   await ensureRunning(container);
   const stdout = isQuiet ? new Writable({ write: (_chunk, _encoding, done) => done() }) : process.stdout;
-  const code = await runInside(container, ['down', '--data', container.directory, ...(keep ? ['--keep'] : [])], {
-    stdout,
-  });
+  const code = await runKontikiInContainer(
+    container,
+    ['down', '--data', container.directory, ...(keep ? ['--keep'] : [])],
+    {
+      stdout,
+    },
+  );
   if (keep) return code;
-  await killContainer(container);
+  await killNodeContainer(container);
   if (wasRunning) await untilForwarderEnds(container.layout);
   return code;
 }
@@ -132,24 +139,30 @@ async function runWithOutput(container: NodeContainer, args: string[], file: str
   // file and none of the messages.
   const isPlain = file === undefined || (await outputTo(file)).isPlain;
   const inside = file === undefined ? args : args.with(args.lastIndexOf(file), posix.join(folder, basename(file)));
-  await outputOf(engine, name, { command: ['mkdir', '-m', '700', folder] });
+  await execAndCaptureOutput(engine, name, { command: ['mkdir', '-m', '700', folder] });
   try {
     const stdout = isPlain ? process.stdout : process.stderr;
-    const code = await runInside(container, inside, { workingDir: folder, paths: { [folder]: target }, stdout });
+    const code = await runKontikiInContainer(container, inside, {
+      workingDir: folder,
+      paths: { [folder]: target },
+      stdout,
+    });
     const list = ['sh', '-c', 'for file in * .[!.]*; do [ ! -f "$file" ] || printf "%s/" "$file"; done'];
-    const written = (await outputOf(engine, name, { command: list, workingDir: folder })).toString().split('/');
+    const written = (await execAndCaptureOutput(engine, name, { command: list, workingDir: folder }))
+      .toString()
+      .split('/');
     for (const one of written.slice(0, -1))
       if (isPlain || one === basename(file)) await copyOut(container, posix.join(folder, one), join(target, one));
     return code;
   } finally {
-    await outputOf(engine, name, { command: ['rm', '-r', folder] });
+    await execAndCaptureOutput(engine, name, { command: ['rm', '-r', folder] });
   }
 }
 
 async function copyOut({ engine, name }: NodeContainer, inside: string, file: string): Promise<void> {
   const output = await outputTo(file, { isSecret: true });
   await output.write(async (write) => {
-    const session = await startProgram(engine, name, { command: ['cat', inside] });
+    const session = await startProgramInContainer(engine, name, { command: ['cat', inside] });
     await session.output.pump((chunk, stream) => (stream === 'stdout' ? write(chunk) : undefined));
     if ((await session.exited).exitCode !== 0)
       throw new Fault('CLI_CONTAINER', `${file} could not be copied from the container ${name}`, 'later');

@@ -5,21 +5,27 @@ import { isLoopbackAddress } from '#src/cluster/reach.ts';
 import { troubleAt } from '#src/host/own-addresses.ts';
 import { ALL_ADDRESSES } from '#src/node/addresses.ts';
 import { requireLinux } from '../container/placement.ts';
-import { layoutOf } from '../local/layout.ts';
-import { joinAnew } from '../machine/anew.ts';
+import { clusterFileLayoutOf } from '../local/layout.ts';
+import { rejoinCluster } from '../machine/anew.ts';
 import { startNewNode } from '../machine/first-start.ts';
-import { settingsFor } from '../machine/machine.ts';
-import { directoryFor, nameFlag, NEW_NODE_FLAGS, portsAndRuntime, wishOf } from '../machine/node-flags.ts';
-import type { Settings } from '../machine/preflight.ts';
-import { settingsIn } from '../machine/settings-file.ts';
+import { buildFirstNodeSettings } from '../machine/machine.ts';
+import {
+  chooseNodeDataDirectory,
+  nameFlag,
+  NEW_NODE_FLAGS,
+  portsAndRuntime,
+  supervisorPreferencesOf,
+} from '../machine/node-flags.ts';
+import type { NodeSettingsFile } from '../machine/preflight.ts';
+import { readNodeSettingsFile } from '../machine/settings-file.ts';
 import { findSupervisor } from '../machine/supervisor.ts';
-import { asTyped } from '../self.ts';
+import { withUserInvocation } from '../self.ts';
 import { hostFlag, readFlags, textFlag, UsageError } from '../usage.ts';
-import { addressTowards } from './own-address.ts';
+import { localAddressTowards } from './own-address.ts';
 
 const API_PORT = 6443;
 
-export const FLAGS = {
+export const JOIN_FLAGS = {
   name: { type: 'string', value: 'NAME', meaning: "the node's name (default: the host name)" },
   host: {
     type: 'string',
@@ -36,25 +42,25 @@ export const FLAGS = {
 } as const;
 
 export async function joinCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS, 1);
+  const flags = readFlags(args, JOIN_FLAGS, 1);
   requireLinux('a node that joins other machines');
-  const { token, host, port } = targetIn(await targetFrom(flags.positionals[0] ?? '', process.stdin));
+  const { token, host, port } = parseJoinTarget(await readJoinTarget(flags.positionals[0] ?? '', process.stdin));
   if (flags.values['anew'] === true) {
     const other = ['name', 'host', 'port', 'peer-port', 'runtime', 'background'].find(
       (name) => flags.values[name] !== undefined,
     );
     if (other !== undefined) throw new UsageError(`--${other} cannot be changed with --anew; leave it out`);
-    const layout = layoutOf(textFlag(flags, 'data', ''));
-    return await joinAnew(layout, { server: `https://${host}:${port}`, token }, flags.values['agent'] === true);
+    const layout = clusterFileLayoutOf(textFlag(flags, 'data', ''));
+    return await rejoinCluster(layout, { server: `https://${host}:${port}`, token }, flags.values['agent'] === true);
   }
   const isGiven = flags.values['host'] !== undefined;
-  const routed = isGiven ? hostFlag(flags) : await addressTowards(host);
+  const routed = isGiven ? hostFlag(flags) : await localAddressTowards(host);
   if (routed === undefined) throw new UsageError(`there is no route to ${host}; correct the address after the @`);
-  const directory = directoryFor(flags, wishOf(flags, routed));
+  const directory = chooseNodeDataDirectory(flags, supervisorPreferencesOf(flags, routed));
   // If the node lost its data disk, reuse the name and address from its surviving settings.
-  const earlier = settingsIn((await findSupervisor(directory))?.settings);
+  const earlier = readNodeSettingsFile((await findSupervisor(directory))?.settings);
   const own = isGiven ? routed : ((await keptHost(earlier)) ?? routed);
-  const settings = settingsFor({
+  const settings = buildFirstNodeSettings({
     name: nameFlag(flags, earlier),
     host: own,
     ...portsAndRuntime(flags, earlier),
@@ -63,11 +69,11 @@ export async function joinCommand(args: string[]): Promise<number> {
   });
   if (isLoopbackAddress(settings.peer.advertise) !== isLoopbackAddress(`${host}:${port}`))
     throw new UsageError(`--host is ${own}, which ${host} cannot reach; give the address of this machine`);
-  return await startNewNode(directory, settings, wishOf(flags, own));
+  return await startNewNode(directory, settings, supervisorPreferencesOf(flags, own));
 }
 
 /** Returns the node's previous address if the machine still has it. */
-async function keptHost({ api }: Partial<Settings>): Promise<string | undefined> {
+async function keptHost({ api }: Partial<NodeSettingsFile>): Promise<string | undefined> {
   if (api?.host === undefined || api.host === ALL_ADDRESSES) return undefined;
   return (await troubleAt(api.host, 0)) === undefined ? api.host : undefined;
 }
@@ -76,17 +82,17 @@ async function keptHost({ api }: Partial<Settings>): Promise<string | undefined>
  * Returns the TOKEN@ADDRESS argument, or the first line of stdin if the argument is `-`. Stdin keeps the token out of
  * the command line, which other users of this machine can see.
  */
-export async function targetFrom(given: string, input: Readable): Promise<string> {
+export async function readJoinTarget(given: string, input: Readable): Promise<string> {
   return given === '-' ? ((await text(input)).trim().split('\n')[0] ?? '') : given;
 }
 
 /** Parses TOKEN@HOST[:PORT]. Faults: UsageError. */
-export function targetIn(target: string): { token: string; host: string; port: number } {
+export function parseJoinTarget(target: string): { token: string; host: string; port: number } {
   const [, token = '', host = '', port = String(API_PORT)] =
     /^(kontiki1\.[^@\s]+)@([^:@\s]+)(?::(\d{1,5}))?$/.exec(target) ?? [];
   if (token === '' || Number(port) > 65_535)
     throw new UsageError(
-      asTyped(
+      withUserInvocation(
         "the target must be TOKEN@HOST:PORT, as 'kontiki up --host' and 'kontiki join' print it on the other machine",
       ),
     );

@@ -5,9 +5,9 @@
 import { readFileSync } from 'node:fs';
 import { fetchOnce } from '#src/drivers/http/client.ts';
 import { Fault } from '#src/base/fault.ts';
-import { readCredentials, reasonOf } from '../local/admin.ts';
+import { readAdminCredentials, requestFailureReason } from '../local/admin.ts';
 import { type Context, contextsIn, withCurrent } from '#src/host/kubeconfig-file.ts';
-import { layoutOf } from '../local/layout.ts';
+import { clusterFileLayoutOf } from '../local/layout.ts';
 import { DATA_FLAG, readFlags, textFlag } from '../usage.ts';
 import { excludeStandardOutput } from '#src/host/git-ignore.ts';
 
@@ -15,19 +15,19 @@ import { excludeStandardOutput } from '#src/host/git-ignore.ts';
 const ANSWER_MS = 2000;
 const ANSWER_BYTES_MAX = 1024 * 1024;
 
-export const FLAGS = {
+export const KUBECONFIG_FLAGS = {
   data: DATA_FLAG,
   kubeconfig: { type: 'string', value: 'FILE', meaning: 'read this kubeconfig instead of the one in --data' },
 } as const;
 
 export async function kubeconfigCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS);
-  const layout = layoutOf(textFlag(flags, 'data', ''));
+  const flags = readFlags(args, KUBECONFIG_FLAGS);
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', ''));
   const file = textFlag(flags, 'kubeconfig', layout.kubeconfig);
-  const credentials = readCredentials({ ...layout, kubeconfig: file });
+  const credentials = readAdminCredentials({ ...layout, kubeconfig: file });
   const text = readFileSync(file, 'utf8');
   const contexts = contextsIn(text);
-  const troubles = await Promise.all(contexts.map((context) => troubleOf(context, credentials)));
+  const troubles = await Promise.all(contexts.map((context) => probeServer(context, credentials)));
   const silent = contexts.flatMap(({ name }, i) => (troubles[i] === undefined ? [] : [`${name}: ${troubles[i]}`]));
   const found = contexts.find((_context, i) => troubles[i] === undefined);
   if (found === undefined)
@@ -39,9 +39,9 @@ export async function kubeconfigCommand(args: string[]): Promise<number> {
 }
 
 /** Returns the reason why a server cannot be used, or undefined if it is serving. */
-async function troubleOf(
+async function probeServer(
   { address }: Context,
-  credentials: ReturnType<typeof readCredentials>,
+  credentials: ReturnType<typeof readAdminCredentials>,
 ): Promise<string | undefined> {
   try {
     const { status, body } = await fetchOnce({
@@ -54,6 +54,6 @@ async function troubleOf(
     });
     return status === 200 ? undefined : `not ready: ${new TextDecoder().decode(body).trim().split('\n')[0]}`;
   } catch (error) {
-    return reasonOf(error);
+    return requestFailureReason(error);
   }
 }

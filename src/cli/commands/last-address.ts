@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { isLoopbackAddress } from '#src/cluster/reach.ts';
 import { API_ADDRESS, PEER_ADDRESS } from '#src/host/last-addresses.ts';
 import { isHost } from '#src/node/addresses.ts';
-import { type Flags, hostFlag, portFlags } from '../usage.ts';
+import { hostFlag, type ParsedFlags, portFlags } from '../usage.ts';
 
 interface Place {
   host: string;
@@ -53,7 +53,7 @@ const movedTo = (api: Place | undefined): Place | undefined =>
   api && !isLoopbackAddress(`${api.host}:${api.port}`) ? api : undefined;
 
 /** Returns the host and ports from the flags, defaulting to those of the node's last start. */
-export function addressFlags(flags: Flags, data: string): { host: string; port: number; peerPort: number } {
+export function resolveNodeAddress(flags: ParsedFlags, data: string): { host: string; port: number; peerPort: number } {
   const api = placeIn(textOf(join(data, API_ADDRESS)));
   const last = placeIn(textOf(join(data, PEER_ADDRESS)));
   const first = placeFromIdentity(data);

@@ -1,29 +1,37 @@
 /** `kontiki start`, `stop` and `kill-leader`: starts, stops and kills single nodes of a local cluster. */
-import { hasData, prepareToJoin } from '../local/rejoin.ts';
-import { STOP_GRACE_MS } from './down.ts';
-import { layoutOf, nodeOf, readShape, readCluster, type Layout, type Shape, type ShapeNode } from '../local/layout.ts';
-import { endProcess, runningPid, spawnServer, waitFor, logTail } from '../local/processes.ts';
-import { identityIn, putAside } from '../machine/anew.ts';
-import { KONTIKI } from '../self.ts';
-import { clusterStatus, removedText } from './status.ts';
+import { nodeHasData, prepareToJoin } from '../local/rejoin.ts';
+import { NODE_STOP_GRACE_MS } from './down.ts';
+import {
+  clusterFileLayoutOf,
+  requireTopologyNode,
+  readLocalTopology,
+  readClusterTopology,
+  type ClusterFileLayout,
+  type ClusterTopology,
+  type TopologyNode,
+} from '../local/layout.ts';
+import { stopNodeProcess, runningPid, spawnServer, waitFor, logTail } from '../local/processes.ts';
+import { moveMembershipAside, readNodeIdentityFile } from '../machine/anew.ts';
+import { KONTIKI_INVOCATION } from '../self.ts';
+import { clusterStatus, removedNodeMessage } from './status.ts';
 import { DATA_FLAG, readFlags, textFlag } from '../usage.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
-import { askAny } from '../local/admin.ts';
+import { requestWithFailover } from '../local/admin.ts';
 import { excludeStandardOutput } from '#src/host/git-ignore.ts';
 
 const START_DEADLINE_MS = 60_000;
 
-export const FLAGS = { data: DATA_FLAG };
+export const NODE_LIFECYCLE_FLAGS = { data: DATA_FLAG };
 export const START_FLAGS = {
   data: DATA_FLAG,
   anew: { type: 'boolean', meaning: 'rejoin a removed node; its volumes are kept' },
 } as const;
 
 export async function stopCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS, 1);
-  const layout = layoutOf(textFlag(flags, 'data', '.kontiki'));
-  const node = nodeOf(readShape(layout), flags.positionals[0] ?? '');
-  const outcome = await endProcess(layout, node.name, STOP_GRACE_MS);
+  const flags = readFlags(args, NODE_LIFECYCLE_FLAGS, 1);
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
+  const node = requireTopologyNode(readLocalTopology(layout), flags.positionals[0] ?? '');
+  const outcome = await stopNodeProcess(layout, node.name, NODE_STOP_GRACE_MS);
   console.log(
     {
       stopped: `${node.name} stopped; its containers keep running`,
@@ -36,19 +44,19 @@ export async function stopCommand(args: string[]): Promise<number> {
 
 export async function startCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, START_FLAGS, 1);
-  const layout = layoutOf(textFlag(flags, 'data', '.kontiki'));
-  const shape = readShape(layout);
-  const node = nodeOf(shape, flags.positionals[0] ?? '');
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
+  const shape = readLocalTopology(layout);
+  const node = requireTopologyNode(shape, flags.positionals[0] ?? '');
   const isAnew = flags.values['anew'] === true;
   const running = runningPid(layout, node.name);
   if (running !== undefined && !isAnew) {
     console.log(`${node.name} is already running (pid ${running})`);
     return 0;
   }
-  const before = hasData(layout, node) ? await clusterStatus(layout, shape) : undefined;
+  const before = nodeHasData(layout, node) ? await clusterStatus(layout, shape) : undefined;
   const isRemoved = before?.nodes.some(({ name, removed }) => removed && name === node.name) === true;
   if (isRemoved && !isAnew)
-    throw new Fault('CLI_REMOVED', `${node.name} was not started: ${removedText(node.name)}`, 'never');
+    throw new Fault('CLI_REMOVED', `${node.name} was not started: ${removedNodeMessage(node.name)}`, 'never');
   const isOutside = isRemoved || isOfAnother(layout, shape, node);
   if (isAnew && before !== undefined && !isOutside)
     throw new Fault(
@@ -57,8 +65,8 @@ export async function startCommand(args: string[]): Promise<number> {
       'never',
     );
   if (isAnew && isOutside) {
-    await endProcess(layout, node.name, STOP_GRACE_MS);
-    console.log(`the old membership data of ${node.name} is in ${putAside(layout.data(node.name))}`);
+    await stopNodeProcess(layout, node.name, NODE_STOP_GRACE_MS);
+    console.log(`the old membership data of ${node.name} is in ${moveMembershipAside(layout.data(node.name))}`);
   }
   await prepareToJoin(layout, shape, node);
   const started = performance.now();
@@ -89,17 +97,18 @@ export async function startCommand(args: string[]): Promise<number> {
 }
 
 /** Whether the node belongs to a different cluster than the running nodes, as happens after a recovery or a restore. */
-function isOfAnother(layout: Layout, shape: Shape, node: ShapeNode): boolean {
-  if (!hasData(layout, node)) return false;
-  const clusterOf = ({ name }: ShapeNode): string => identityIn(layoutOf(layout.data(name))).clusterId;
+function isOfAnother(layout: ClusterFileLayout, shape: ClusterTopology, node: TopologyNode): boolean {
+  if (!nodeHasData(layout, node)) return false;
+  const clusterOf = ({ name }: TopologyNode): string =>
+    readNodeIdentityFile(clusterFileLayoutOf(layout.data(name))).clusterId;
   const others = shape.nodes.filter((one) => one !== node && runningPid(layout, one.name) !== undefined);
-  return others.some((one) => hasData(layout, one) && clusterOf(one) !== clusterOf(node));
+  return others.some((one) => nodeHasData(layout, one) && clusterOf(one) !== clusterOf(node));
 }
 
 export async function killLeaderCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS);
-  const layout = layoutOf(textFlag(flags, 'data', '.kontiki'));
-  const shape = readShape(layout);
+  const flags = readFlags(args, NODE_LIFECYCLE_FLAGS);
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
+  const shape = readLocalTopology(layout);
   const before = await clusterStatus(layout, shape);
   const leader = before.nodes.find((node) => node.name === before.leader);
   if (!leader || leader.pid === null) {
@@ -114,7 +123,7 @@ export async function killLeaderCommand(args: string[]): Promise<number> {
   console.log(`killed ${leader.name} (pid ${leader.pid}, leader of term ${before.term}) with SIGKILL`);
   if (shape.nodes.length < 3) {
     console.log(
-      `a cluster of ${shape.nodes.length} cannot elect another; '${KONTIKI} start ${leader.name}' brings it back`,
+      `a cluster of ${shape.nodes.length} cannot elect another; '${KONTIKI_INVOCATION} start ${leader.name}' brings it back`,
     );
     return 0;
   }
@@ -127,7 +136,7 @@ export async function killLeaderCommand(args: string[]): Promise<number> {
     throw new Fault('CLI_TIMEOUT', `${message}; 'kontiki start ${leader.name}' brings one back`, 'later', error);
   });
   console.log(`${after.leader} leads term ${after.term} after ${((performance.now() - killed) / 1000).toFixed(2)} s`);
-  console.log(`'${KONTIKI} start ${leader.name}' brings ${leader.name} back`);
+  console.log(`'${KONTIKI_INVOCATION} start ${leader.name}' brings ${leader.name} back`);
   return 0;
 }
 
@@ -138,10 +147,10 @@ const TIMEOUT_MS = 15_000;
  * node's machine is lost.
  */
 export async function joinTokenCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS);
-  const layout = layoutOf(textFlag(flags, 'data', ''));
+  const flags = readFlags(args, NODE_LIFECYCLE_FLAGS);
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', ''));
   const request = { method: 'POST', path: '/cluster/v1/join-token', body: {}, timeoutMs: TIMEOUT_MS };
-  const { token } = (await askAny(layout, readCluster(layout), request)) as { token: string };
+  const { token } = (await requestWithFailover(layout, readClusterTopology(layout), request)) as { token: string };
   // The token is the only output, for `> FILE`.
   excludeStandardOutput();
   console.log(token);

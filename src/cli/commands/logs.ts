@@ -6,14 +6,14 @@ import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { LogEntry } from '#src/telemetry/log-entries.ts';
 import { LINES_DEFAULT } from '#src/telemetry/log-query.ts';
-import { askAny, openAny } from '../local/admin.ts';
-import { layoutOf, readCluster } from '../local/layout.ts';
-import { askerOf } from '../local/user-kubeconfig.ts';
-import { DATA_FLAG, JSON_FLAG, readFlags, textFlag, UsageError, type Flags, type FlagTable } from '../usage.ts';
+import { openStreamWithFailover, requestWithFailover } from '../local/admin.ts';
+import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
+import { resolveUserAndNamespace } from '../local/user-kubeconfig.ts';
+import { DATA_FLAG, JSON_FLAG, readFlags, textFlag, UsageError, type ParsedFlags, type FlagTable } from '../usage.ts';
 
 const TIMEOUT_MS = 35_000;
 
-export const FLAGS = {
+export const LOGS_FLAGS = {
   search: { type: 'string', value: 'TEXT', meaning: 'lines that contain this text, ignoring case' },
   regexp: { type: 'string', value: 'PATTERN', meaning: "lines that match; '(?i)' before it ignores case" },
   trace: { type: 'string', value: 'ID', meaning: "a trace's spans, and the lines that contain its id" },
@@ -50,18 +50,20 @@ interface Away {
 }
 
 export async function logsCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS, 'optional');
-  const { user, namespace } = askerOf(flags);
+  const flags = readFlags(args, LOGS_FLAGS, 'optional');
+  const { user, namespace } = resolveUserAndNamespace(flags);
   const own = `/telemetry/v1/logs?${queryOf(flags, namespace).toString()}`;
   const { cluster } = flags.values;
   const path = typeof cluster === 'string' ? throughCluster(cluster, own) : own;
   const isJson = flags.values['json'] === true;
   const print = isJson ? (entry: object) => console.log(JSON.stringify(entry)) : printerOf(flags);
-  const layout = (): ReturnType<typeof layoutOf> => layoutOf(textFlag(flags, 'data', '.kontiki'));
+  const layout = (): ReturnType<typeof clusterFileLayoutOf> => clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
   if (flags.values['follow'] === true) {
     if (flags.values['all-clusters'] === true)
       throw new UsageError('--follow works on one cluster only: use --cluster instead of --all-clusters');
-    const answer = user ? await user.open(path) : await openAny(layout(), readCluster(layout()), path, TIMEOUT_MS);
+    const answer = user
+      ? await user.open(path)
+      : await openStreamWithFailover(layout(), readClusterTopology(layout()), path, TIMEOUT_MS);
     await follow(answer, print);
     return 0;
   }
@@ -69,7 +71,9 @@ export async function logsCommand(args: string[]): Promise<number> {
     throw new UsageError('--cluster and --all-clusters cannot be combined');
   const request = { method: 'GET', path, body: undefined, timeoutMs: TIMEOUT_MS };
   const get = async (asked: string): Promise<unknown> =>
-    user ? await user.get(asked) : await askAny(layout(), readCluster(layout()), { ...request, path: asked });
+    user
+      ? await user.get(asked)
+      : await requestWithFailover(layout(), readClusterTopology(layout()), { ...request, path: asked });
   const said = flags.values['all-clusters'] === true ? await ofAllClusters(get, own) : ((await get(path)) as Found);
   const { entries, isCut, away } = said;
   if (isJson) {
@@ -112,7 +116,7 @@ async function ofAllClusters(get: (path: string) => Promise<unknown>, path: stri
   };
 }
 
-function queryOf(flags: Flags, namespace: string): URLSearchParams {
+function queryOf(flags: ParsedFlags, namespace: string): URLSearchParams {
   const { values, positionals } = flags;
   const isAll = values['all-namespaces'] === true;
   if (isAll && values['namespace'] !== undefined)
@@ -135,7 +139,7 @@ function queryOf(flags: Flags, namespace: string): URLSearchParams {
   return new URLSearchParams(pairs);
 }
 
-function printerOf({ values }: Flags): (entry: LogEntry | (Away & { kind: 'away' })) => void {
+function printerOf({ values }: ParsedFlags): (entry: LogEntry | (Away & { kind: 'away' })) => void {
   const isAll = values['all-namespaces'] === true;
   return (entry) => {
     if (entry.kind === 'away') {

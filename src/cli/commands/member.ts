@@ -5,18 +5,29 @@
 import { nodeOf } from '#src/cluster/member-names.ts';
 import type { MemberAction } from '#src/cluster/operations.ts';
 import { LIVE_MS } from '#src/cluster/voters.ts';
-import { tableOf } from '../help.ts';
-import { askAny, askNode, bestFirst, noAnswer, readCredentials } from '../local/admin.ts';
-import { layoutOf, readCluster, type Layout, type Shape } from '../local/layout.ts';
-import { type View, viewOf } from '../local/view.ts';
-import { asTyped } from '../self.ts';
-import { DATA_FLAG, type Flags, JSON_FLAG, readFlags, taskOf, textFlag } from '../usage.ts';
+import { formatTextTable } from '../help.ts';
+import {
+  nodesByReachability,
+  noNodeRespondsFault,
+  readAdminCredentials,
+  requestNode,
+  requestWithFailover,
+} from '../local/admin.ts';
+import {
+  clusterFileLayoutOf,
+  readClusterTopology,
+  type ClusterFileLayout,
+  type ClusterTopology,
+} from '../local/layout.ts';
+import { type ClusterStatusView, fetchClusterStatusView } from '../local/view.ts';
+import { withUserInvocation } from '../self.ts';
+import { DATA_FLAG, JSON_FLAG, type ParsedFlags, readFlags, requireSubcommand, textFlag } from '../usage.ts';
 
 const CHANGE_TIMEOUT_MS = 20_000;
-export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
+export const MEMBER_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
 const force = { type: 'boolean', meaning: 'remove the member even if it is running' } as const;
 const leave = { type: 'boolean', meaning: 'remove it even if it has the last copy of a replicated volume' } as const;
-export const REMOVE_FLAGS = { ...FLAGS, force, 'leave-volumes': leave };
+export const MEMBER_REMOVE_FLAGS = { ...MEMBER_FLAGS, force, 'leave-volumes': leave };
 
 const GOING_BACK =
   "Before a downgrade, set the highest version that the older release supports: see its 'kontiki version', " +
@@ -35,14 +46,14 @@ interface MemberRow {
 
 export async function memberCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
-  const action = taskOf(given, ['list', 'promote', 'demote', 'remove']);
+  const action = requireSubcommand(given, ['list', 'promote', 'demote', 'remove']);
   if (action === 'list') return await list(rest);
-  const flags = readFlags(rest, action === 'remove' ? REMOVE_FLAGS : FLAGS, 1);
+  const flags = readFlags(rest, action === 'remove' ? MEMBER_REMOVE_FLAGS : MEMBER_FLAGS, 1);
   return await change(flags, action, flags.positionals[0] ?? '');
 }
 
 export async function transferLeaderCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS, 'optional');
+  const flags = readFlags(args, MEMBER_FLAGS, 'optional');
   return await change(flags, 'transfer', flags.positionals[0] ?? '');
 }
 
@@ -51,13 +62,13 @@ export async function transferLeaderCommand(args: string[]): Promise<number> {
  * supports.
  */
 export async function clusterVersionCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS, 'optional');
+  const flags = readFlags(args, MEMBER_FLAGS, 'optional');
   const [wanted] = flags.positionals;
   if (wanted !== undefined) return await change(flags, 'command-version', wanted);
-  const layout = layoutOf(textFlag(flags, 'data', '.kontiki'));
-  const shape = readCluster(layout);
-  const { answers, troubles } = await viewOf(layout, shape);
-  if (answers.size === 0) throw noAnswer(shape, whyOf(troubles));
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
+  const shape = readClusterTopology(layout);
+  const { answers, troubles } = await fetchClusterStatusView(layout, shape);
+  if (answers.size === 0) throw noNodeRespondsFault(shape, whyOf(troubles));
   const rows = [...answers].map(([name, { replica }]) => ({
     name,
     commandVersion: replica.commandVersion,
@@ -66,18 +77,18 @@ export async function clusterVersionCommand(args: string[]): Promise<number> {
   if (flags.values['json']) console.log(JSON.stringify(rows, null, 2));
   else {
     const cells = rows.map(({ name, commandVersion, min, max }) => [name, String(commandVersion), `${min} to ${max}`]);
-    console.log(tableOf([['NAME', 'COMMAND VERSION', 'SUPPORTED'], ...cells]));
-    console.log(asTyped(`\n${GOING_BACK}`));
+    console.log(formatTextTable([['NAME', 'COMMAND VERSION', 'SUPPORTED'], ...cells]));
+    console.log(withUserInvocation(`\n${GOING_BACK}`));
   }
   return 0;
 }
 
 const whyOf = (troubles: Map<string, string>): string[] => [...troubles].map(([name, why]) => `${name}: ${why}`);
 
-async function change(flags: Flags, action: MemberAction, name: string): Promise<number> {
-  const layout = layoutOf(textFlag(flags, 'data', '.kontiki'));
-  const shape = readCluster(layout);
-  const answer = await askAny(layout, shape, {
+async function change(flags: ParsedFlags, action: MemberAction, name: string): Promise<number> {
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
+  const shape = readClusterTopology(layout);
+  const answer = await requestWithFailover(layout, shape, {
     method: 'POST',
     path: '/cluster/v1/members',
     body: {
@@ -89,7 +100,7 @@ async function change(flags: Flags, action: MemberAction, name: string): Promise
     timeoutMs: CHANGE_TIMEOUT_MS,
   });
   const { message, volumesLeft = [] } = answer as { message: string; volumesLeft?: string[] };
-  console.log(flags.values['json'] === true ? JSON.stringify({ message }) : asTyped(message));
+  console.log(flags.values['json'] === true ? JSON.stringify({ message }) : withUserInvocation(message));
   if (volumesLeft.length > 0) console.error(`keep the disk of ${nodeOf(name)}: it has ${volumesLeft.join(', ')}`);
   const left = action === 'remove' ? await podsOn(layout, shape, nodeOf(name)) : 0;
   if (left > 0) console.error(leftBehind(nodeOf(name), left));
@@ -97,11 +108,11 @@ async function change(flags: Flags, action: MemberAction, name: string): Promise
 }
 
 /** Counts the Pods on a lost node that have not terminated. */
-async function podsOn(layout: Layout, shape: Shape, node: string): Promise<number> {
+async function podsOn(layout: ClusterFileLayout, shape: ClusterTopology, node: string): Promise<number> {
   const ended = 'status.phase!=Succeeded,status.phase!=Failed';
   const path = `/api/v1/pods?fieldSelector=${encodeURIComponent(`spec.nodeName=${node},${ended}`)}`;
-  const [first] = await bestFirst(layout, shape);
-  const list = first && (await askNode(readCredentials(layout), first, { method: 'GET', path }));
+  const [first] = await nodesByReachability(layout, shape);
+  const list = first && (await requestNode(readAdminCredentials(layout), first, { method: 'GET', path }));
   return (list as { items?: unknown[] } | undefined)?.items?.length ?? 0;
 }
 
@@ -115,16 +126,16 @@ function leftBehind(node: string, count: number): string {
 }
 
 async function list(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS);
-  const layout = layoutOf(textFlag(flags, 'data', '.kontiki'));
-  const shape = readCluster(layout);
-  const view = await viewOf(layout, shape);
+  const flags = readFlags(args, MEMBER_FLAGS);
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
+  const shape = readClusterTopology(layout);
+  const view = await fetchClusterStatusView(layout, shape);
   const rows = membersOf(shape, view);
   if (flags.values['json']) console.log(JSON.stringify(rows, null, 2));
   else {
     const text = (value: number | null, unit: string): string => (value === null ? '-' : `${value}${unit}`);
     console.log(
-      tableOf([
+      formatTextTable([
         ['NAME', 'ROLE', 'STATE', 'ZONE', 'ADDRESS', 'LAG', 'LAST CONTACT'],
         ...rows.map((row) => [
           row.name,
@@ -148,8 +159,11 @@ async function list(args: string[]): Promise<number> {
  * Lists the members as the leader sees them. Without a leader, the list shows which members respond to the node that
  * was queried.
  */
-function membersOf(shape: Shape, { leader, voice, answers, silent, older, troubles }: View): MemberRow[] {
-  if (voice === undefined) throw noAnswer(shape, whyOf(troubles));
+function membersOf(
+  shape: ClusterTopology,
+  { leader, voice, answers, silent, older, troubles }: ClusterStatusView,
+): MemberRow[] {
+  if (voice === undefined) throw noNodeRespondsFault(shape, whyOf(troubles));
   const { voters, learners, addresses, progress, commitIndex } = voice.replica;
   return [...voters, ...learners].map((name) => {
     const its = progress[name];

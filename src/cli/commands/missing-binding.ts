@@ -7,7 +7,7 @@ import type { PolicyRule } from '#src/api/objects/access.ts';
 import { holdsUrl } from '#src/server/registry/path-rules.ts';
 import { ruleAllows } from '#src/server/registry/rbac.ts';
 
-export type Asked =
+export type CheckedAction =
   | { verb: string; path: string }
   | {
       verb: string;
@@ -26,9 +26,9 @@ export interface NamedRole {
 const ACCOUNT = /^system:serviceaccount:([^:]+):([^:]+)$/;
 
 /** Returns the advice as lines of text. The commands in it can be run unchanged. */
-export function remedyFor(
+export function suggestRbacFix(
   { user }: { user: string; groups: readonly string[] },
-  asked: Asked,
+  asked: CheckedAction,
   roles: readonly NamedRole[],
 ): string[] {
   const what = 'path' in asked ? `${asked.verb} ${asked.path}` : `${asked.verb} ${fullNameOf(asked)}`;
@@ -59,7 +59,7 @@ export function remedyFor(
 /**
  * Returns the role with the fewest permissions that allows the action. Roles that allow everything are never suggested.
  */
-function narrowest(asked: Asked, roles: readonly NamedRole[]): NamedRole | undefined {
+function narrowest(asked: CheckedAction, roles: readonly NamedRole[]): NamedRole | undefined {
   const holds = (rule: PolicyRule): boolean => {
     if ('path' in asked)
       return rule.verbs.includes(asked.verb) && rule.nonResourceURLs?.some((own) => holdsUrl(own, asked.path)) === true;
@@ -81,7 +81,7 @@ const rightsIn = ({ rules }: NamedRole): number =>
     0,
   );
 
-function ruleFlags(asked: Asked): string {
+function ruleFlags(asked: CheckedAction): string {
   const verb = `--verb=${quoted(asked.verb)}`;
   if ('path' in asked) return `${verb} --non-resource-url=${quoted(asked.path)}`;
   const only = asked.name === undefined ? '' : ` --resource-name=${quoted(asked.name)}`;
@@ -91,14 +91,17 @@ function ruleFlags(asked: Asked): string {
 /** Resources for which `kubectl create role` fails, because no API server has objects of them. */
 const UNKNOWN = ['uids', 'signers'];
 
-function clusterRoleOf(name: string, { verb, group, resource, name: only }: Exclude<Asked, { path: string }>): string {
+function clusterRoleOf(
+  name: string,
+  { verb, group, resource, name: only }: Exclude<CheckedAction, { path: string }>,
+): string {
   const names = only === undefined ? {} : { resourceNames: [only] };
   const rules = [{ apiGroups: [group], resources: [resource], ...names, verbs: [verb] }];
   const role = { apiVersion: 'rbac.authorization.k8s.io/v1', kind: 'ClusterRole', metadata: { name }, rules };
   return `echo ${quoted(JSON.stringify(role))} | kubectl apply -f -`;
 }
 
-function fullNameOf({ resource, group, subresource }: Exclude<Asked, { path: string }>): string {
+function fullNameOf({ resource, group, subresource }: Exclude<CheckedAction, { path: string }>): string {
   return `${resource}${group === '' ? '' : `.${group}`}${subresource === undefined ? '' : `/${subresource}`}`;
 }
 
@@ -108,7 +111,7 @@ function subjectFlag(user: string): string {
 }
 
 /** Returns a valid object name for the suggested role and binding, such as `jane-get-pods`. */
-function bindingName(user: string, asked: Asked): string {
+function bindingName(user: string, asked: CheckedAction): string {
   const what = 'path' in asked ? [asked.path] : [asked.resource, asked.subresource ?? ''];
   const words = [user.replace(/^system:serviceaccount:/, ''), asked.verb, ...what].join('-').toLowerCase();
   return words.replace(/[^a-z0-9]+/g, '-').replace(/^-|-$/g, '');

@@ -8,7 +8,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
 
 /** Sends a GET request to this cluster's API and returns the response body. */
-export type Get = (path: string) => Promise<unknown>;
+export type ApiGetter = (path: string) => Promise<unknown>;
 
 const END = `.svc.${CLUSTERSET_ZONE}`;
 
@@ -32,7 +32,7 @@ interface Way {
 
 const refused = (decides: string, steps: string[] = []): Verdict => ({ passes: false, steps, decides });
 
-export async function explainClusterset(get: Get, facts: FlowFacts, flow: ClustersetFlow): Promise<Verdict> {
+export async function explainClusterset(get: ApiGetter, facts: FlowFacts, flow: ClustersetFlow): Promise<Verdict> {
   const labels = flow.to.replace(/\.$/, '').slice(0, -END.length).split('.').toReversed();
   const [namespace = '', name = '', ...below] = labels;
   if (name === '' || below.length === 1 || below.length > 2)
@@ -55,7 +55,7 @@ const slicesOf = ({ slices }: FlowFacts, { metadata }: Service): EndpointSlice[]
   );
 
 /** Traces a connection to this cluster's Pods, or to its relays and from there into the other clusters. */
-async function follow(get: Get, facts: FlowFacts, { from, port }: ClustersetFlow, way: Way): Promise<Verdict> {
+async function follow(get: ApiGetter, facts: FlowFacts, { from, port }: ClustersetFlow, way: Way): Promise<Verdict> {
   const { metadata } = way.service;
   const to = { namespace: metadata.namespace ?? '', name: metadata.name ?? '' };
   const here = explainFlow(facts, { from, to, port });
@@ -105,7 +105,7 @@ function joined(steps: string[], far: FarFlow[]): Verdict {
 
 /** Traces a connection to every endpoint of a headless Service, since clients choose an endpoint themselves. */
 async function followEndpoints(
-  get: Get,
+  get: ApiGetter,
   facts: FlowFacts,
   flow: ClustersetFlow,
   { service, asked, below: [host, cluster] }: Way & { below: string[] },

@@ -29,7 +29,7 @@ import type { Described } from '#src/node/health/why/certificates.ts';
 import { problemLines, problemsConcerning } from '#src/node/health/why/node-problems.ts';
 import { explainUrl, type UrlVerdict } from '#src/node/health/why/urls.ts';
 import { UsageError } from '../usage.ts';
-import type { Get } from './net-clusterset.ts';
+import type { ApiGetter } from './net-clusterset.ts';
 
 const NETWORKING = '/apis/networking.k8s.io/v1';
 /**
@@ -48,10 +48,10 @@ const HIDDEN: Secret = {
 
 export const isUrl = (text: string): boolean => /^https?:\/\//i.test(text);
 
-const list = async <T extends KubeObject>(get: Get, path: string): Promise<T[]> =>
+const list = async <T extends KubeObject>(get: ApiGetter, path: string): Promise<T[]> =>
   ((await get(path)) as { items: T[] }).items;
 
-export async function explainUrlWith(get: Get, text: string): Promise<UrlVerdict> {
+export async function fetchAndExplainUrl(get: ApiGetter, text: string): Promise<UrlVerdict> {
   if (!URL.canParse(text)) throw new UsageError(`'${text}' is not a URL such as https://shop.example/cart`);
   const url = new URL(text);
   const [ingresses, classes, services, slices, pods, nodes, objects] = await Promise.all([
@@ -110,7 +110,7 @@ export async function explainUrlWith(get: Get, text: string): Promise<UrlVerdict
  * Reads the Secrets of the Ingresses that may apply to the host, because a missing login or certificate changes the
  * outcome.
  */
-async function secretsFor(host: string, ingresses: readonly Ingress[], get: Get): Promise<Map<string, Secret>> {
+async function secretsFor(host: string, ingresses: readonly Ingress[], get: ApiGetter): Promise<Map<string, Secret>> {
   const concerns = ({ spec }: Ingress): boolean => {
     const hosts = [
       ...(spec?.rules ?? []).map((rule) => rule.host ?? ''),
@@ -118,11 +118,16 @@ async function secretsFor(host: string, ingresses: readonly Ingress[], get: Get)
     ];
     return spec?.defaultBackend !== undefined || hosts.some((one) => one === '' || one === host || one.startsWith('*'));
   };
-  return await readNamed<Secret>(get, 'secrets', new Set(ingresses.filter(concerns).flatMap(secretsOf)), HIDDEN);
+  return await readObjectsByName<Secret>(
+    get,
+    'secrets',
+    new Set(ingresses.filter(concerns).flatMap(secretsOf)),
+    HIDDEN,
+  );
 }
 
 function describe(pem: string): Described | undefined {
-  if (pem === 'hidden' || pem === HIDDEN_PEM) return undefined;
+  if (pem === 'hidden' || pem === PLACEHOLDER_PEM) return undefined;
   try {
     const { subjectAltName = '', validFromDate, validToDate } = new X509Certificate(pem);
     const dnsNames = [...subjectAltName.matchAll(/DNS:([^,\s]+)/g)].map(([, name = '']) => name);
@@ -134,18 +139,18 @@ function describe(pem: string): Described | undefined {
 }
 
 /** A dummy PEM block that replaces the certificate and key of a Secret that the user may not read. */
-export const HIDDEN_PEM = '-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----\n';
+export const PLACEHOLDER_PEM = '-----BEGIN CERTIFICATE-----\nMAA=\n-----END CERTIFICATE-----\n';
 const HIDDEN_KINDS: Secret = {
   metadata: {},
-  data: { 'tls.crt': btoa(HIDDEN_PEM), 'tls.key': btoa(HIDDEN_PEM.replaceAll('CERTIFICATE', 'PRIVATE KEY')) },
+  data: { 'tls.crt': btoa(PLACEHOLDER_PEM), 'tls.key': btoa(PLACEHOLDER_PEM.replaceAll('CERTIFICATE', 'PRIVATE KEY')) },
 };
-const HIDDEN_MAP: ConfigMap = { metadata: {}, data: { 'ca.crt': HIDDEN_PEM } };
+const HIDDEN_MAP: ConfigMap = { metadata: {}, data: { 'ca.crt': PLACEHOLDER_PEM } };
 
 /**
  * Reads the Gateway API objects for `kontiki net why URL`. Kinds that the cluster lacks or that the user may not read
  * are omitted.
  */
-export async function readGateways(get: Get): Promise<GatewayObjects> {
+export async function readGateways(get: ApiGetter): Promise<GatewayObjects> {
   const list = async <T extends KubeObject>(resource: string, kind: string, version = 'v1'): Promise<T[]> => {
     const items = await listOrNone<T>(get, `/apis/${GROUP}/${version}/${resource}`);
     // List items do not name their kind, which is needed to distinguish routes.
@@ -173,8 +178,8 @@ export async function readGateways(get: Get): Promise<GatewayObjects> {
   const mapNames = policies.flatMap(({ metadata, spec }) =>
     (spec.validation.caCertificateRefs ?? []).map(({ name }) => `${metadata.namespace}/${name}`),
   );
-  const secrets = await readNamed(get, 'secrets', new Set(secretNames), HIDDEN_KINDS);
-  const configMaps = await readNamed(get, 'configmaps', new Set(mapNames), HIDDEN_MAP);
+  const secrets = await readObjectsByName(get, 'secrets', new Set(secretNames), HIDDEN_KINDS);
+  const configMaps = await readObjectsByName(get, 'configmaps', new Set(mapNames), HIDDEN_MAP);
   return {
     classes,
     gateways,
@@ -189,7 +194,7 @@ export async function readGateways(get: Get): Promise<GatewayObjects> {
   };
 }
 
-async function listOrNone<T extends KubeObject>(get: Get, path: string): Promise<T[]> {
+async function listOrNone<T extends KubeObject>(get: ApiGetter, path: string): Promise<T[]> {
   try {
     return ((await get(path)) as { items: T[] }).items;
   } catch (error) {
@@ -202,8 +207,8 @@ async function listOrNone<T extends KubeObject>(get: Get, path: string): Promise
  * Reads objects by `NAMESPACE/NAME`. Objects that the user may not read are replaced by `hidden`; missing objects are
  * omitted.
  */
-export async function readNamed<T extends KubeObject>(
-  get: Get,
+export async function readObjectsByName<T extends KubeObject>(
+  get: ApiGetter,
   resource: string,
   keys: ReadonlySet<string>,
   hidden: T,

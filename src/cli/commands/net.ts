@@ -5,16 +5,16 @@
 import type { KubeObject } from '#src/api/object.ts';
 import { explainFlow, type Flow, type FlowFacts, type Place, type Verdict } from '#src/network/explain-flow.ts';
 import { problemsConcerning, withProblems } from '#src/node/health/why/node-problems.ts';
-import { askAny } from '../local/admin.ts';
-import { layoutOf, readCluster } from '../local/layout.ts';
-import { askerOf } from '../local/user-kubeconfig.ts';
-import { choiceFlag, DATA_FLAG, type FlagTable, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
-import { explainClusterset, type Get, isClustersetName } from './net-clusterset.ts';
-import { explainUrlWith, isUrl } from './net-url.ts';
+import { requestWithFailover } from '../local/admin.ts';
+import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
+import { resolveUserAndNamespace } from '../local/user-kubeconfig.ts';
+import { choiceFlag, DATA_FLAG, type FlagTable, readFlags, requireSubcommand, textFlag, UsageError } from '../usage.ts';
+import { type ApiGetter, explainClusterset, isClustersetName } from './net-clusterset.ts';
+import { fetchAndExplainUrl, isUrl } from './net-url.ts';
 
 const TIMEOUT_MS = 10_000;
 
-export const FLAGS = {
+export const NET_WHY_FLAGS = {
   namespace: {
     type: 'string',
     short: 'n',
@@ -37,8 +37,8 @@ const LISTS: Record<keyof FlowFacts, string> = {
 
 /** Exit code 0 when the connection is allowed, 1 when it is not. */
 export async function netCommand([given, ...rest]: string[]): Promise<number> {
-  taskOf(given, ['why']);
-  const flags = readFlags(rest, FLAGS, 'any');
+  requireSubcommand(given, ['why']);
+  const flags = readFlags(rest, NET_WHY_FLAGS, 'any');
   const [from, to, ...more] = flags.positionals;
   const isOutside = from !== undefined && isUrl(from);
   if (from === undefined || (to === undefined) !== isOutside || more.length > 0)
@@ -46,10 +46,11 @@ export async function netCommand([given, ...rest]: string[]): Promise<number> {
       'give POD and one of SERVICE:PORT, POD:PORT or NAME.NAMESPACE.svc.clusterset.local:PORT; or one URL: https://shop.example/cart',
     );
   const output = choiceFlag(flags, 'output', 'text', ['text', 'json']);
-  const { user, namespace } = askerOf(flags);
+  const { user, namespace } = resolveUserAndNamespace(flags);
   const directory = textFlag(flags, 'data', '.kontiki');
-  const get = user ? (path: string) => user.get(path) : (path: string) => askCluster(directory, path);
-  const verdict = to === undefined ? await explainUrlWith(get, from) : await explain(get, flowOf(from, to, namespace));
+  const get = user ? (path: string) => user.get(path) : (path: string) => queryCluster(directory, path);
+  const verdict =
+    to === undefined ? await fetchAndExplainUrl(get, from) : await explain(get, flowOf(from, to, namespace));
   if (output === 'json') console.log(JSON.stringify(verdict, null, 2));
   else {
     for (const step of verdict.steps) console.log(`  ${step}`);
@@ -58,7 +59,7 @@ export async function netCommand([given, ...rest]: string[]): Promise<number> {
   return verdict.passes ? 0 : 1;
 }
 
-async function explain(get: Get, flow: Flow): Promise<Verdict> {
+async function explain(get: ApiGetter, flow: Flow): Promise<Verdict> {
   const facts = await factsFrom(get);
   const { from, to, port } = flow;
   const verdict = isClustersetName(to.name)
@@ -71,7 +72,7 @@ async function explain(get: Get, flow: Flow): Promise<Verdict> {
   return withProblems(verdict, problemsConcerning('Service', own));
 }
 
-async function factsFrom(get: Get): Promise<FlowFacts> {
+async function factsFrom(get: ApiGetter): Promise<FlowFacts> {
   const lists = Object.entries(LISTS).map(async ([name, path]) => {
     const { items } = (await get(path)) as { items: KubeObject[] };
     return [name, items] as const;
@@ -79,9 +80,14 @@ async function factsFrom(get: Get): Promise<FlowFacts> {
   return Object.fromEntries(await Promise.all(lists)) as unknown as FlowFacts;
 }
 
-async function askCluster(directory: string, path: string): Promise<unknown> {
-  const layout = layoutOf(directory);
-  return await askAny(layout, readCluster(layout), { method: 'GET', path, body: undefined, timeoutMs: TIMEOUT_MS });
+async function queryCluster(directory: string, path: string): Promise<unknown> {
+  const layout = clusterFileLayoutOf(directory);
+  return await requestWithFailover(layout, readClusterTopology(layout), {
+    method: 'GET',
+    path,
+    body: undefined,
+    timeoutMs: TIMEOUT_MS,
+  });
 }
 
 /** Reads `web`, `shop/web`, `web:80` or `shop/web:http`. */

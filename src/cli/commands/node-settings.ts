@@ -6,20 +6,20 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { readSettings, readTextFile } from '#src/host/user-files.ts';
-import type { Form } from '../help.ts';
+import type { CommandUsageForm } from '../help.ts';
 import {
   ADDRESS_FLAGS,
   choiceFlag,
-  type Flags,
   type FlagTable,
   integerFlag,
+  type ParsedFlags,
   RUNTIME_FLAG,
   RUNTIMES,
   textFlag,
   UsageError,
 } from '../usage.ts';
-import { withAccessFiles } from './access-files.ts';
-import { addressFlags } from './last-address.ts';
+import { inlineAuthSettingsFiles } from './access-files.ts';
+import { resolveNodeAddress } from './last-address.ts';
 
 const DATA = { type: 'string', value: 'DIR', meaning: "required: this node's data directory" } as const;
 const LOG_FILE = {
@@ -41,7 +41,7 @@ const AUDIT_FLAGS = {
 } as const;
 
 /** The flags of a node that is configured by a settings file. */
-export const FILE_FLAGS = {
+export const NODE_CONFIG_FILE_FLAGS = {
   data: DATA,
   config: { type: 'string', value: 'FILE', meaning: 'required: the settings file (docs/settings.md)' },
   'log-file': LOG_FILE,
@@ -49,7 +49,7 @@ export const FILE_FLAGS = {
 } as const satisfies FlagTable;
 
 /** The flags of a node that is configured without a settings file. */
-export const PLAIN_FLAGS = {
+export const NODE_INLINE_FLAGS = {
   data: DATA,
   name: { type: 'string', value: 'NAME', meaning: 'required: the name of the node, unique in the cluster' },
   ...ADDRESS_FLAGS,
@@ -83,34 +83,34 @@ const NOTES = [
   "'kontiki down --data DIR' stops both.",
 ];
 
-export const FORMS: readonly Form[] = [
-  { names: '--data DIR --config FILE', flags: FILE_FLAGS },
-  { names: '--data DIR --name NAME', flags: PLAIN_FLAGS, notes: [NOTES.join('\n')] },
+export const NODE_COMMAND_FORMS: readonly CommandUsageForm[] = [
+  { names: '--data DIR --config FILE', flags: NODE_CONFIG_FILE_FLAGS },
+  { names: '--data DIR --name NAME', flags: NODE_INLINE_FLAGS, notes: [NOTES.join('\n')] },
 ];
 
 /** The settings that `kontiki server` was given, complete and not yet validated. Faults: UsageError, CONFIG_INVALID. */
-export function settingsFrom(flags: Flags, data: string): unknown {
+export function readNodeSettings(flags: ParsedFlags, data: string): unknown {
   const file = textFlag(flags, 'config', '');
-  return withFiles(file === '' ? settingsOfFlags(flags, data) : settingsOfFile(flags, file), flags, data);
+  return inlineSettingsFiles(file === '' ? settingsOfFlags(flags, data) : settingsOfFile(flags, file), flags, data);
 }
 
 /**
  * Returns the settings with the contents of the referenced files inlined. `data` is the node's data directory, if
  * known.
  */
-export function withFiles(settings: unknown, flags: Flags, data?: string): unknown {
-  return withJoinToken(withAccessFiles(withAuditPolicy(settings, flags)), data);
+export function inlineSettingsFiles(settings: unknown, flags: ParsedFlags, data?: string): unknown {
+  return withJoinToken(inlineAuthSettingsFiles(withAuditPolicy(settings, flags)), data);
 }
 
-function settingsOfFile(flags: Flags, file: string): unknown {
-  const others = Object.keys(flags.values).filter((name) => !Object.hasOwn(FILE_FLAGS, name));
+function settingsOfFile(flags: ParsedFlags, file: string): unknown {
+  const others = Object.keys(flags.values).filter((name) => !Object.hasOwn(NODE_CONFIG_FILE_FLAGS, name));
   if (others.length > 0) throw new UsageError(`--config FILE holds all settings; leave out --${others.join(', --')}`);
   return readSettings(file, '--config');
 }
 
-function settingsOfFlags(flags: Flags, data: string): unknown {
+function settingsOfFlags(flags: ParsedFlags, data: string): unknown {
   if (textFlag(flags, 'name', '') === '') throw new UsageError('either --config FILE or --name NAME is needed');
-  const { host, port, peerPort } = addressFlags(flags, data);
+  const { host, port, peerPort } = resolveNodeAddress(flags, data);
   const joining = joinOf(flags);
   return {
     name: textFlag(flags, 'name', ''),
@@ -118,12 +118,12 @@ function settingsOfFlags(flags: Flags, data: string): unknown {
     peer: { host, port: peerPort, advertise: `${host}:${peerPort}` },
     runtime: choiceFlag(flags, 'runtime', 'auto', RUNTIMES),
     ...(joining === undefined ? {} : { join: joining }),
-    peers: peersOf(textFlag(flags, 'peers', '')),
+    peers: parsePeersFlag(textFlag(flags, 'peers', '')),
   };
 }
 
 /** Parses the --peers flag, such as `b=192.0.2.12:7443,c=192.0.2.13:7443`, into the `peers` setting. */
-export function peersOf(given: string): Record<string, string> {
+export function parsePeersFlag(given: string): Record<string, string> {
   if (given === '') return {};
   return Object.fromEntries(
     given.split(',').map((pair) => {
@@ -137,7 +137,7 @@ export function peersOf(given: string): Record<string, string> {
   );
 }
 
-function joinOf(flags: Flags): object | undefined {
+function joinOf(flags: ParsedFlags): object | undefined {
   const [server, token, tokenFile] = ['join-server', 'join-token', 'join-token-file'].map((name) =>
     textFlag(flags, name, ''),
   ) as [string, string, string];
@@ -176,7 +176,7 @@ function withJoinToken(settings: unknown, data: string | undefined): unknown {
 }
 
 /** Replaces `audit.policyFile`, or --audit-policy-file, by the policy in that file. */
-function withAuditPolicy(settings: unknown, flags: Flags): unknown {
+function withAuditPolicy(settings: unknown, flags: ParsedFlags): unknown {
   const given = settings as { audit?: { policyFile?: unknown } } | null;
   const flag = textFlag(flags, 'audit-policy-file', '');
   const file = flag || given?.audit?.policyFile;

@@ -9,19 +9,19 @@ import type { HostOptions } from '#src/host/world.ts';
 import { parseNodeConfig } from '#src/node/config.ts';
 import { requireMayFound } from '#src/node/founding.ts';
 import { removeUsedToken } from '../machine/used-token.ts';
-import { readFlags, textFlag, UsageError, type Flags } from '../usage.ts';
-import { FILE_FLAGS, PLAIN_FLAGS, settingsFrom } from './node-settings.ts';
+import { readFlags, textFlag, UsageError, type ParsedFlags } from '../usage.ts';
+import { NODE_CONFIG_FILE_FLAGS, NODE_INLINE_FLAGS, readNodeSettings } from './node-settings.ts';
 
 /**
  * Builds a node's start options from the command line. Faults: UsageError, CONFIG_INVALID, and the faults for addresses
  * that this machine does not have.
  */
-export async function startOf(args: string[], role?: 'agent'): Promise<HostOptions> {
-  const flags = readFlags(args, { ...PLAIN_FLAGS, ...FILE_FLAGS });
+export async function readNodeStartOptions(args: string[], role?: 'agent'): Promise<HostOptions> {
+  const flags = readFlags(args, { ...NODE_INLINE_FLAGS, ...NODE_CONFIG_FILE_FLAGS });
   hideToken(flags);
   const data = textFlag(flags, 'data', '');
   if (data === '') throw new UsageError("--data DIR is required: this node's data directory");
-  const config = parseNodeConfig(settingsFrom(flags, data));
+  const config = parseNodeConfig(readNodeSettings(flags, data));
   // Reject an invalid start before anything is written to the directory, which may be a mount point. The node repeats
   // this check while holding its lock.
   const cannotJoin =
@@ -53,7 +53,7 @@ export async function startOf(args: string[], role?: 'agent'): Promise<HostOptio
  * Removes the join token from the process title, which `ps` shows to every user of the host. The token is then visible
  * only briefly at startup.
  */
-function hideToken({ values }: Flags): void {
+function hideToken({ values }: ParsedFlags): void {
   const token = values['join-token'];
   if (typeof token !== 'string') return;
   process.title = [process.execPath, ...process.argv.slice(1)].join(' ').replaceAll(token, 'hidden');

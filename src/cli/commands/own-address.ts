@@ -6,7 +6,7 @@ import { hostname } from 'node:os';
  * Returns the source address that the kernel would use for packets to `host`, or undefined if there is no route. No
  * packet is sent.
  */
-export async function addressTowards(host: string): Promise<string | undefined> {
+export async function localAddressTowards(host: string): Promise<string | undefined> {
   return await new Promise((resolve) => {
     const socket = createSocket('udp4');
     const end = (address?: string): void => {
@@ -20,7 +20,7 @@ export async function addressTowards(host: string): Promise<string | undefined> 
 }
 
 /** Derives a node name from the first label of the host name. */
-export function ownName(name = hostname()): string {
+export function defaultNodeName(name = hostname()): string {
   const label = (name.split('.')[0] ?? '').toLowerCase().replaceAll(/[^a-z0-9-]/g, '-');
   return label.slice(0, 63).replaceAll(/^-+|-+$/g, '');
 }

@@ -20,19 +20,19 @@ function fileOf(pid: number, name: string): string {
 }
 
 /** Returns the command-line arguments of a process. */
-const wordsOf = (pid: number): string[] => fileOf(pid, 'cmdline').split('\0').slice(0, -1);
+const commandLineOf = (pid: number): string[] => fileOf(pid, 'cmdline').split('\0').slice(0, -1);
 
 /** Whether the exit of this node process would stop the container in which this command runs. */
-export function endsContainer(pid: number): boolean {
+export function exitStopsContainer(pid: number): boolean {
   const parent = Number(/^PPid:\s+(\d+)$/m.exec(fileOf(pid, 'status'))?.[1]);
-  return pid === 1 || isMainOf(wordsOf(parent), wordsOf(pid));
+  return pid === 1 || isContainerMainProcess(commandLineOf(parent), commandLineOf(pid));
 }
 
 /**
  * Whether a node is its container's main process, judged from the command lines of its parent and of the node. A node
  * started by a shell in the container is not.
  */
-export function isMainOf([program = '', ...first]: readonly string[], node: readonly string[]): boolean {
+export function isContainerMainProcess([program = '', ...first]: readonly string[], node: readonly string[]): boolean {
   if (basename(program).startsWith(SHIM)) return true;
   if (!INITS.has(basename(program))) return false;
   // The init program runs the `kontiki` script, which turns into the node process with the same trailing arguments.

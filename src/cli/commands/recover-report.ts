@@ -6,20 +6,20 @@ import { type Identity, memberNameOf } from '#src/cluster/identity.ts';
 import type { SnapshotDamage } from '#src/consensus/store/salvage.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import type { Held } from '#src/node/recover.ts';
-import { tableOf } from '../help.ts';
-import { missingOf, type OpenDirectory } from '../local/data-directory.ts';
-import { layoutOf, readCluster } from '../local/layout.ts';
-import { viewOf } from '../local/view.ts';
+import { formatTextTable } from '../help.ts';
+import { describeMissingEntries, type OpenedDataDirectory } from '../local/data-directory.ts';
+import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
+import { fetchClusterStatusView } from '../local/view.ts';
 
 /**
  * Returns the name of the cluster's leader, found through the kubeconfig in the node's directory, or undefined if no
  * leader can be reached from here.
  */
-export async function leaderOf(directory: string, { clusterId }: Identity): Promise<string | undefined> {
-  const layout = layoutOf(directory);
+export async function findRunningLeader(directory: string, { clusterId }: Identity): Promise<string | undefined> {
+  const layout = clusterFileLayoutOf(directory);
   if (!isThere(layout.kubeconfig)) return undefined;
   try {
-    const { leader } = await viewOf(layout, readCluster(layout));
+    const { leader } = await fetchClusterStatusView(layout, readClusterTopology(layout));
     // Compare the cluster id, because a cluster restored from a backup accepts the same certificates.
     return leader?.clusterId === clusterId ? leader.name : undefined;
   } catch {
@@ -30,7 +30,7 @@ export async function leaderOf(directory: string, { clusterId }: Identity): Prom
 /** The maximum number of keys that are listed as possibly corrupted by a damaged snapshot. */
 const DOUBTFUL_NAMED = 20;
 /** The message for surviving data directories that still form a quorum. */
-export const QUORUM_LEFT = 'these directories form a quorum: start the nodes instead, and nothing is lost';
+export const QUORUM_SURVIVES_MESSAGE = 'these directories form a quorum: start the nodes instead, and nothing is lost';
 
 /** One directory, as `--json` shows it. */
 interface Row {
@@ -43,7 +43,7 @@ interface Row {
   remark: string;
 }
 
-export interface Report {
+export interface RecoveryReport {
   rows: Row[];
   /** Sentences that describe which data survives and which is lost. */
   lines: string[];
@@ -52,15 +52,15 @@ export interface Report {
   isQuorum: boolean;
 }
 
-export function tableIn({ rows }: Report): string {
-  return tableOf([
+export function formatRecoveryTable({ rows }: RecoveryReport): string {
+  return formatTextTable([
     ['DIRECTORY', 'NODE', 'LAST TERM', 'LAST INDEX', 'KNOWN COMMITTED', 'REVISION', ''],
     ...rows.map((row) => Object.values(row).map(String)),
   ]);
 }
 
 /** Builds the report on the directories' contents, assuming that the new cluster starts from `best`. */
-export function reportOf(held: Held<OpenDirectory>[], unread: string[], best: Held): Report {
+export function buildRecoveryReport(held: Held<OpenedDataDirectory>[], unread: string[], best: Held): RecoveryReport {
   const lines: string[] = [];
   const rows = held.map((one) => ({
     directory: one.opened.path,
@@ -98,7 +98,7 @@ export function reportOf(held: Held<OpenDirectory>[], unread: string[], best: He
   const absent = groups.find((group) => group.filter((id) => !isHere(id)).length >= quorumOf(group));
   const isQuorum = groups.length > 0 && groups.every((group) => group.filter(isHere).length >= quorumOf(group));
   if (isQuorum) {
-    lines.push(QUORUM_LEFT);
+    lines.push(QUORUM_SURVIVES_MESSAGE);
   } else if (absent !== undefined) {
     const away = absent.filter((id) => ofMember(id).length === 0);
     const damaged = absent.filter((id) => ofMember(id).length > 0 && !isHere(id));
@@ -144,7 +144,7 @@ function remarkOn(one: Held, best: Held): string {
   return [
     ...(one === best ? ['<- this one'] : []),
     ...(fewer > 0 ? [`${fewer} ${fewer === 1 ? 'entry' : 'entries'} fewer`] : []),
-    ...(found.repairTo === undefined ? [] : [`damaged: ${missingOf(found)}`]),
+    ...(found.repairTo === undefined ? [] : [`damaged: ${describeMissingEntries(found)}`]),
     ...(found.diverged === undefined ? [] : ['its state had diverged']),
     ...(damage === undefined ? [] : ['its snapshot is damaged']),
   ].join('; ');

@@ -14,17 +14,29 @@ import { createRandom } from '#src/drivers/random.ts';
 import { stateOf } from '#src/host/supervisor.ts';
 import { nodeAddressOf } from '#src/kubelet/addresses.ts';
 import { beginAnew, type Held, isDisputed, look, mostComplete } from '#src/node/recover.ts';
-import { copyDurably, type OpenDirectory, openDirectory, PODS_OF_LOST, quietLog } from '../local/data-directory.ts';
-import { layoutOf } from '../local/layout.ts';
-import { identityIn } from '../machine/anew.ts';
-import { nodeData } from '../machine/default-data.ts';
+import {
+  copyDurably,
+  LOST_NODES_ADVICE,
+  type OpenedDataDirectory,
+  openStoppedNodeDirectory,
+  quietLog,
+} from '../local/data-directory.ts';
+import { clusterFileLayoutOf } from '../local/layout.ts';
+import { readNodeIdentityFile } from '../machine/anew.ts';
+import { findNodeDataDirectory } from '../machine/default-data.ts';
 import { hasIdentity, startAdvice } from '../machine/machine.ts';
 import { findSupervisor, type Supervisor } from '../machine/supervisor.ts';
-import { asTyped } from '../self.ts';
-import { JSON_FLAG, readFlags, shellWord, textFlag, UsageError } from '../usage.ts';
-import { leaderOf, QUORUM_LEFT, type Report, reportOf, tableIn } from './recover-report.ts';
+import { withUserInvocation } from '../self.ts';
+import { JSON_FLAG, quoteShellWord, readFlags, textFlag, UsageError } from '../usage.ts';
+import {
+  buildRecoveryReport,
+  findRunningLeader,
+  formatRecoveryTable,
+  QUORUM_SURVIVES_MESSAGE,
+  type RecoveryReport,
+} from './recover-report.ts';
 
-export const FLAGS = {
+export const RECOVER_FLAGS = {
   use: { type: 'string', value: 'DIR', meaning: 'recover from this directory instead of the most complete one' },
   yes: { type: 'boolean', meaning: 'do not ask for confirmation' },
   force: { type: 'boolean', meaning: 'even if a quorum could be restarted or is running elsewhere' },
@@ -41,7 +53,7 @@ interface Choice {
 
 /** What `--json` prints. */
 interface Outcome {
-  directories: Report['rows'];
+  directories: RecoveryReport['rows'];
   voters: string[];
   /** True if the surviving nodes form a quorum and could simply be started. */
   isQuorum: boolean;
@@ -54,22 +66,22 @@ interface Outcome {
 }
 
 export async function recoverCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS, 'any');
+  const flags = readFlags(args, RECOVER_FLAGS, 'any');
   // Each directory is opened once: a second attempt would find the lock that this command already holds.
-  const named = flags.positionals.length > 0 ? flags.positionals : [nodeData() ?? []].flat();
+  const named = flags.positionals.length > 0 ? flags.positionals : [findNodeDataDirectory() ?? []].flat();
   const directories = [...new Set(named.map(realPathOf))];
   if (directories.length === 0) throw new UsageError('name the surviving data directories');
   const given = textFlag(flags, 'use', '');
   const use = given === '' ? undefined : realPathOf(given);
   if (use !== undefined && !directories.includes(use))
     throw new UsageError(`--use is '${given}'; it must be one of the given directories`);
-  const opened: OpenDirectory[] = [];
-  const isSet = (name: keyof typeof FLAGS): boolean => flags.values[name] === true;
+  const opened: OpenedDataDirectory[] = [];
+  const isSet = (name: keyof typeof RECOVER_FLAGS): boolean => flags.values[name] === true;
   const paused: Supervisor[] = [];
   try {
     for (const directory of directories) {
       paused.push(...(await pauseUnit(directory, isSet('force'))));
-      opened.push(await openDirectory(directory));
+      opened.push(await openStoppedNodeDirectory(directory));
     }
     return await recover(opened, { use, yes: isSet('yes'), force: isSet('force'), isJson: isSet('json') });
   } finally {
@@ -86,7 +98,9 @@ export async function recoverCommand(args: string[]): Promise<number> {
 async function pauseUnit(directory: string, force: boolean): Promise<Supervisor[]> {
   const supervisor = hasIdentity(directory) ? await findSupervisor(directory) : undefined;
   if (supervisor?.unit === undefined || !(await stateOf(supervisor.unit)).isActive) return [];
-  const leader = force ? undefined : await leaderOf(directory, identityIn(layoutOf(directory)));
+  const leader = force
+    ? undefined
+    : await findRunningLeader(directory, readNodeIdentityFile(clusterFileLayoutOf(directory)));
   if (leader !== undefined) {
     const message = `this cluster is running, and ${leader} leads it, so there is nothing to recover; if this node fails, let it rejoin (see 'A lost disk' in docs/repair.md)`;
     throw new Fault('CLI_CLUSTER_LIVES', `${message}; to create a second cluster anyway, add --force`, 'never');
@@ -95,14 +109,14 @@ async function pauseUnit(directory: string, force: boolean): Promise<Supervisor[
   return [supervisor];
 }
 
-async function recover(opened: OpenDirectory[], choice: Choice): Promise<number> {
+async function recover(opened: OpenedDataDirectory[], choice: Choice): Promise<number> {
   const { use } = choice;
   const clusters = new Set(opened.map(({ identity }) => identity.clusterId));
   if (clusters.size > 1) {
     const whose = opened.map(({ path, identity }) => `${path} of ${identity.clusterId}`).join(', ');
     throw new Fault('CLI_FOREIGN', `these are directories of different clusters: ${whose}`, 'never');
   }
-  const held: Held<OpenDirectory>[] = [];
+  const held: Held<OpenedDataDirectory>[] = [];
   const unread: string[] = [];
   for (const one of opened) {
     try {
@@ -116,15 +130,15 @@ async function recover(opened: OpenDirectory[], choice: Choice): Promise<number>
     const message = `${use === undefined ? 'no directory can' : `${use} cannot`} be read: ${unread.join('; ')}`;
     throw new Fault('CLI_NOTHING_LEFT', `${message}. Restore a backup instead ('kontiki snapshot restore')`, 'never');
   }
-  const report = reportOf(held, unread, best);
+  const report = buildRecoveryReport(held, unread, best);
   const notes: string[] = [];
-  const say = (line: string): void => void (choice.isJson ? notes.push(line.trim()) : console.log(line));
-  if (!choice.isJson) console.log(tableIn(report));
-  for (const line of report.lines) say(line);
+  const printLine = (line: string): void => void (choice.isJson ? notes.push(line.trim()) : console.log(line));
+  if (!choice.isJson) console.log(formatRecoveryTable(report));
+  for (const line of report.lines) printLine(line);
   let recovered: Outcome['recovered'];
-  if (await isWanted({ best, held, unread, isQuorum: report.isQuorum }, choice, say))
-    recovered = await beginFrom(best, held, say);
-  else say('nothing was changed');
+  if (await isWanted({ best, held, unread, isQuorum: report.isQuorum }, choice, printLine))
+    recovered = await beginFrom(best, held, printLine);
+  else printLine('nothing was changed');
   if (choice.isJson) {
     const { rows: directories, voters, isQuorum } = report;
     const outcome: Outcome = { directories, voters, isQuorum, notes, chosen: best.opened.path };
@@ -133,23 +147,23 @@ async function recover(opened: OpenDirectory[], choice: Choice): Promise<number>
   return recovered === undefined ? 1 : 0;
 }
 
-type Say = (line: string) => void;
+type PrintLine = (line: string) => void;
 
 /**
  * Decides whether to go ahead and create a new cluster. Faults: CLI_QUORUM_LEFT, CLI_CLUSTER_LIVES, and CLI_WHICH if
  * `--yes` would confirm an unsafe choice.
  */
 async function isWanted(
-  found: { best: Held<OpenDirectory>; held: Held<OpenDirectory>[]; unread: string[]; isQuorum: boolean },
+  found: { best: Held<OpenedDataDirectory>; held: Held<OpenedDataDirectory>[]; unread: string[]; isQuorum: boolean },
   { use, yes, force, isJson }: Choice,
-  say: Say,
+  say: PrintLine,
 ): Promise<boolean> {
   const { best, held, unread, isQuorum } = found;
   if (isQuorum && !force) {
-    if (yes) throw new Fault('CLI_QUORUM_LEFT', `${QUORUM_LEFT}; to recover anyway, add --force`, 'never');
+    if (yes) throw new Fault('CLI_QUORUM_LEFT', `${QUORUM_SURVIVES_MESSAGE}; to recover anyway, add --force`, 'never');
     return false;
   }
-  const leader = force ? undefined : await leaderOf(best.opened.path, best.opened.identity);
+  const leader = force ? undefined : await findRunningLeader(best.opened.path, best.opened.identity);
   if (leader !== undefined) {
     const lives = `this cluster is still running without these directories, and ${leader} leads it: start the node again, or let it rejoin (see 'A lost disk' in docs/repair.md)`;
     if (yes) throw new Fault('CLI_CLUSTER_LIVES', `${lives}; to create a second cluster anyway, add --force`, 'never');
@@ -161,20 +175,22 @@ async function isWanted(
   if (isOpen && yes)
     throw new Fault(
       'CLI_WHICH',
-      `--yes alone is not enough here; add --use ${shellWord(best.opened.path)}, or another`,
+      `--yes alone is not enough here; add --use ${quoteShellWord(best.opened.path)}, or another`,
       'never',
     );
   if (yes) return true;
   const { nodeName } = best.opened.identity;
   if (process.stdin.isTTY && !isJson) return await agreed(nodeName);
-  say(`\nto make ${nodeName} a new cluster of one, add ${isOpen ? `--use ${shellWord(best.opened.path)} ` : ''}--yes`);
+  say(
+    `\nto make ${nodeName} a new cluster of one, add ${isOpen ? `--use ${quoteShellWord(best.opened.path)} ` : ''}--yes`,
+  );
   return false;
 }
 
 async function beginFrom(
-  best: Held<OpenDirectory>,
-  held: Held<OpenDirectory>[],
-  say: Say,
+  best: Held<OpenedDataDirectory>,
+  held: Held<OpenedDataDirectory>[],
+  say: PrintLine,
 ): Promise<NonNullable<Outcome['recovered']>> {
   const { path, identity } = best.opened;
   const copy = `${path}.before-recover-${new Date().toISOString().slice(0, 19).replaceAll(':', '')}`;
@@ -185,11 +201,13 @@ async function beginFrom(
   const ports = { log: quietLog(), random: createRandom(), crypto: createCrypto(), clock: createClock() };
   const fresh = await beginAnew(best, held, ports);
   await removeOldNetwork(identity);
-  say(`${identity.nodeName} is the only voter of cluster ${fresh.clusterId} now; ${asTyped(startAdvice(path))}`);
+  say(
+    `${identity.nodeName} is the only voter of cluster ${fresh.clusterId} now; ${withUserInvocation(startAdvice(path))}`,
+  );
   say('agents reconnect within a minute if this node has the address of a former server');
   say('to rejoin the other servers with their volumes, run on each:');
   say(`  kontiki join TOKEN@HOST:PORT --anew    (the token is in ${path}/join-token)`);
-  say(PODS_OF_LOST);
+  say(LOST_NODES_ADVICE);
   return { cluster: fresh.clusterId, node: identity.nodeName, copy };
 }
 

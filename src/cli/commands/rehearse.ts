@@ -11,7 +11,7 @@ import { rehearse, type RehearsalResult } from '#src/lab/sim/rehearsal.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Explanation } from '#src/node/health/why/read-objects.ts';
 import { explanationText } from '#src/node/health/why/print.ts';
-import { tableOf } from '../help.ts';
+import { formatTextTable } from '../help.ts';
 
 /** The memory needed per byte of backup: three simulated nodes each hold the state, a log and decoded objects. */
 const MEMORY_FACTOR = 20;
@@ -63,7 +63,7 @@ function print(result: RehearsalResult, of: { isPassed: boolean; openedMs: numbe
   }
   if (workloads.length > 0) {
     const rows = workloads.map(({ name, before, now, nodes }) => [name, `${now}/${before}`, nodes.join(', ')]);
-    console.log(`\n${tableOf([['WORKLOAD', 'READY', 'NODES'], ...rows])}`);
+    console.log(`\n${formatTextTable([['WORKLOAD', 'READY', 'NODES'], ...rows])}`);
   }
   for (const explanation of explanations) console.log(`\n${explanationText(explanation as Explanation)}`);
   for (const line of notes) console.log(`\nnote: ${line}`);

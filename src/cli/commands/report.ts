@@ -2,13 +2,13 @@
 import { gzipSync } from 'node:zlib';
 import { tarBytes, type TarEntry } from '#src/drivers/engines/tar.ts';
 import { outputTo } from '#src/host/output-file.ts';
-import { layoutOf } from '../local/layout.ts';
-import { contentsOf } from '../report/contents.ts';
+import { clusterFileLayoutOf } from '../local/layout.ts';
+import { collectBugReport } from '../report/contents.ts';
 import { DATA_FLAG, readFlags, textFlag, type FlagTable } from '../usage.ts';
 
 const FOLDER = 'kontiki-report';
 
-export const FLAGS = {
+export const REPORT_FLAGS = {
   data: DATA_FLAG,
   config: {
     type: 'string',
@@ -19,11 +19,11 @@ export const FLAGS = {
 } as const satisfies FlagTable;
 
 export async function reportCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS, 'optional');
+  const flags = readFlags(args, REPORT_FLAGS, 'optional');
   const time = new Date().toISOString().slice(0, 19).replaceAll(/[-:]/g, '');
   const [path = `${FOLDER}-${time}Z.tar.gz`] = flags.positionals;
   const output = await outputTo(path, { isSecret: true });
-  const { files, missing } = await contentsOf(layoutOf(textFlag(flags, 'data', DATA_FLAG.default)), {
+  const { files, missing } = await collectBugReport(clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default)), {
     settings: textFlag(flags, 'config', ''),
     log: textFlag(flags, 'log-file', ''),
   });
@@ -36,9 +36,9 @@ export async function reportCommand(args: string[]): Promise<number> {
   const archive = gzipSync(await tarBytes(entries));
   await output.write(archive);
   // The archive itself may be going to the standard output.
-  const say = output.isPlain ? console.log : console.error;
-  say(`${path}: ${files.size} files, ${Math.ceil(archive.length / 1024)} KiB`);
-  for (const one of missing) say(`  without ${one}`);
-  say('Keys and tokens are removed. It names your machines, addresses and objects: read it before you share it.');
+  const printLine = output.isPlain ? console.log : console.error;
+  printLine(`${path}: ${files.size} files, ${Math.ceil(archive.length / 1024)} KiB`);
+  for (const one of missing) printLine(`  without ${one}`);
+  printLine('Keys and tokens are removed. It names your machines, addresses and objects: read it before you share it.');
   return 0;
 }

@@ -37,20 +37,39 @@ import { writeOutput } from '#src/host/output-file.ts';
 import { ALL_ADDRESSES } from '#src/node/addresses.ts';
 import { isNodeName, NODE_NAME } from '#src/node/config.ts';
 import { applyAlone } from '#src/node/rebuild.ts';
-import { tableOf } from '../help.ts';
-import { askAny } from '../local/admin.ts';
-import { layoutOf, readCluster, type Layout } from '../local/layout.ts';
-import { isMachine, settingsFor } from '../machine/machine.ts';
-import { startAt } from '../machine/moved.ts';
-import { directoryFor, NEW_NODE_FLAGS, portsAndRuntime, wishOf } from '../machine/node-flags.ts';
+import { formatTextTable } from '../help.ts';
+import { requestWithFailover } from '../local/admin.ts';
+import { clusterFileLayoutOf, readClusterTopology, type ClusterFileLayout } from '../local/layout.ts';
+import { buildFirstNodeSettings, hasBackgroundNode } from '../machine/machine.ts';
+import { startNodeAtAddress } from '../machine/moved.ts';
+import {
+  chooseNodeDataDirectory,
+  NEW_NODE_FLAGS,
+  portsAndRuntime,
+  supervisorPreferencesOf,
+} from '../machine/node-flags.ts';
 import { preflightMachine } from '../machine/preflight.ts';
 import { buildRestoredNode, type RestoredNode } from '../machine/restored-node.ts';
-import { settingsIn } from '../machine/settings-file.ts';
+import { readNodeSettingsFile } from '../machine/settings-file.ts';
 import { startNode } from '../machine/start.ts';
 import { findSupervisor, requireSupervisor } from '../machine/supervisor.ts';
-import { asTyped } from '../self.ts';
-import { ADDRESS_FLAGS, dataWords, type Flags, hostFlag, readFlags, textFlag, UsageError } from '../usage.ts';
-import { confirm, keysFor, sizeOf, sourceOf, type Source } from './restore-source.ts';
+import { withUserInvocation } from '../self.ts';
+import {
+  ADDRESS_FLAGS,
+  dataFlagSuffix,
+  hostFlag,
+  type ParsedFlags,
+  readFlags,
+  textFlag,
+  UsageError,
+} from '../usage.ts';
+import {
+  promptForConfirmation,
+  readRestoreKeys,
+  formatMebibytes,
+  parseBackupSource,
+  type RestoreSource,
+} from './restore-source.ts';
 
 /** The marker file in a data directory that this command created. It contains the name of the backup. */
 const MARKER = 'restored-from';
@@ -59,7 +78,7 @@ const LOOK_MS = 500;
 const PROGRESS_MS = 5000;
 const UNREADY_SHOWN_MAX = 20;
 
-export const CLUSTER_FLAGS = {
+export const RESTORE_CLUSTER_FLAGS = {
   cluster: { type: 'boolean', meaning: 'restore the whole cluster on this machine, after the loss of all machines' },
   from: {
     type: 'string',
@@ -84,11 +103,11 @@ interface Loaded extends ClusterRestorePlan {
 }
 
 export async function restoreCluster(args: string[]): Promise<number> {
-  const flags = readFlags(args, CLUSTER_FLAGS);
+  const flags = readFlags(args, RESTORE_CLUSTER_FLAGS);
   const from = textFlag(flags, 'from', '');
   if (from === '') throw new UsageError('--cluster needs --from, the folder or bucket of the backups');
-  const source = sourceOf(from, textFlag(flags, 'backup', ''));
-  const layout = layoutOf(directoryFor(flags, wishOf(flags, hostFlag(flags))));
+  const source = parseBackupSource(from, textFlag(flags, 'backup', ''));
+  const layout = clusterFileLayoutOf(chooseNodeDataDirectory(flags, supervisorPreferencesOf(flags, hostFlag(flags))));
   const { directory } = layout;
   const begun = begunIn(directory);
   if (begun !== undefined) {
@@ -102,7 +121,7 @@ export async function restoreCluster(args: string[]): Promise<number> {
     const node = { name: loaded.node, ...address };
     for (const line of describePlan(loaded, { ...node, directory })) console.log(line);
     if (flags.values['dry-run'] === true) return loaded.lacks.length === 0 ? 0 : 1;
-    if (flags.values['yes'] !== true && !(await confirm('restore the cluster on this machine?'))) {
+    if (flags.values['yes'] !== true && !(await promptForConfirmation('restore the cluster on this machine?'))) {
       console.error('nothing was changed; to do it, add --yes');
       return 1;
     }
@@ -112,10 +131,10 @@ export async function restoreCluster(args: string[]): Promise<number> {
   if ((await holderPidOf(directory)) === undefined) {
     const supervisor = await requireSupervisor(directory);
     // A hand-written unit may have no settings file.
-    const host = settingsIn(supervisor.settings).api?.host;
+    const host = readNodeSettingsFile(supervisor.settings).api?.host;
     await (host === undefined || host === ALL_ADDRESSES
       ? startNode(supervisor)
-      : startAt(supervisor, wishOf(flags, host)));
+      : startNodeAtAddress(supervisor, supervisorPreferencesOf(flags, host)));
   }
   return report(await follow(layout, source), directory);
 }
@@ -131,7 +150,7 @@ function begunIn(directory: string): string | undefined {
   const entries = contentsOf(directory);
   // The node is fully built if its settings exist, since they are written last, or if `runtime` exists, which a node
   // creates when it first runs.
-  const isBuilt = isMachine(directory) || entries.includes('runtime');
+  const isBuilt = hasBackgroundNode(directory) || entries.includes('runtime');
   if (entries.includes(MARKER)) return isBuilt ? readFileSync(join(directory, MARKER), 'utf8').trim() : undefined;
   if (entries.length === 0) return undefined;
   const message = `${directory} is not empty, and a restore never overwrites a node; name a new directory with --data`;
@@ -144,7 +163,7 @@ const contentsOf = (directory: string): string[] =>
     (name) => name !== GIT_IGNORE && name !== 'lost+found' && (name === MARKER || !name.includes(MARKER)),
   );
 
-function targetOf({ place }: Source): BackupTarget {
+function targetOf({ place }: RestoreSource): BackupTarget {
   if ('directory' in place) return createDirectoryBackupTarget(createDisk(place.directory), place.directory);
   const credentials = { accessKeyId: place.id, secretAccessKey: place.secret, region: place.s3.region };
   return createS3BackupTarget({
@@ -157,10 +176,10 @@ function targetOf({ place }: Source): BackupTarget {
 }
 
 /** Loads the backup and plans the restore. Faults: BACKUP_*, RESTORE_UNCLEAR. */
-async function loadBackup(source: Source, flags: Flags): Promise<Loaded> {
+async function loadBackup(source: RestoreSource, flags: ParsedFlags): Promise<Loaded> {
   const name = textFlag(flags, 'name', '');
   if (name !== '' && !isNodeName(name)) throw new UsageError(`--name is '${name}'; it must be ${NODE_NAME}`);
-  const { keys = [] } = keysFor(textFlag(flags, 'key', ''), textFlag(flags, 'from', ''));
+  const { keys = [] } = readRestoreKeys(textFlag(flags, 'key', ''), textFlag(flags, 'from', ''));
   const target = targetOf(source);
   const random = createRandom();
 
@@ -210,13 +229,14 @@ function describePlan(plan: Loaded, node: RestoredNode & { directory: string }):
     `the cluster ${header.clusterId}, as it was at ${new Date(header.takenAtMs).toISOString().slice(0, 19)}Z (${backup})`,
     `${objectCount} objects in the namespaces ${namespaces.join(', ')}`,
     `it starts with one node, ${node.name} at ${node.host}:${node.port}, in ${node.directory}`,
-    ...(rows.length === 0 ? [] : ['', tableOf([['VOLUME', 'CONTENT', ''], ...rows]), '']),
+    ...(rows.length === 0 ? [] : ['', formatTextTable([['VOLUME', 'CONTENT', ''], ...rows]), '']),
     ...notes.map((note) => `note: ${note}`),
   ];
 }
 
 function describeFate(one: VolumeRestoreOutcome): [string, string] {
-  if (one.fate === 'filled') return [sizeOf(one.content.usedBytes), `as it was at ${one.content.cutAt.slice(0, 19)}Z`];
+  if (one.fate === 'filled')
+    return [formatMebibytes(one.content.usedBytes), `as it was at ${one.content.cutAt.slice(0, 19)}Z`];
   return [{ empty: 'empty', lost: 'NOT IN THE BACKUP', untouched: 'stays as it is' }[one.fate], one.why];
 }
 
@@ -225,7 +245,7 @@ async function prepare(directory: string, loaded: Loaded, node: RestoredNode): P
   await makeClusterDirectory(directory);
   await (await findSupervisor(directory))?.stop();
   // Detect a wrong address or a port in use before the address is written into certificates.
-  await preflightMachine(directory, undefined, settingsFor(node));
+  await preflightMachine(directory, undefined, buildFirstNodeSettings(node));
   if ((await holderPidOf(directory)) !== undefined || begunIn(directory) !== undefined)
     throw new Fault('CLI_NOT_EMPTY', `another command is using ${directory}; wait for that one`, 'later');
   for (const name of contentsOf(directory)) if (name !== MARKER) rmSync(join(directory, name), { recursive: true });
@@ -237,14 +257,14 @@ async function prepare(directory: string, loaded: Loaded, node: RestoredNode): P
 }
 
 /** Shows the restore's progress until it finishes. Ctrl-C stops only this command; the node continues the restore. */
-async function follow(layout: Layout, { place }: Source): Promise<ClusterRestoreResult> {
-  const shape = readCluster(layout);
+async function follow(layout: ClusterFileLayout, { place }: RestoreSource): Promise<ClusterRestoreResult> {
+  const shape = readClusterTopology(layout);
   // Use only this machine's node, because other nodes cannot read files on this machine.
   const own = { ...shape, nodes: shape.nodes.slice(0, 1) };
   const again = 'repeat the command to continue';
-  const ask = async (body: object): Promise<ClusterRestoreProgress> => {
+  const requestProgress = async (body: object): Promise<ClusterRestoreProgress> => {
     const request = { method: 'POST', path: '/cluster/v1/restores/cluster', body, timeoutMs: ANSWER_MS };
-    return (await askAny(layout, own, request).catch((error: unknown) => {
+    return (await requestWithFailover(layout, own, request).catch((error: unknown) => {
       throw isFault(error, 'CLI_NO_ANSWER')
         ? new Fault(error.code, `the node does not answer; ${again}`, 'later', error)
         : error;
@@ -253,14 +273,16 @@ async function follow(layout: Layout, { place }: Source): Promise<ClusterRestore
   console.log('');
   let printedCount = 0;
   let printedMs = performance.now();
-  for (let progress = await ask({ place }); ; progress = await ask({})) {
+  for (let progress = await requestProgress({ place }); ; progress = await requestProgress({})) {
     const { steps, filling, end, error } = progress;
     for (const step of steps.slice(printedCount)) console.log(`  ${step}`);
     printedCount = steps.length;
     if (end !== undefined) return end;
     if (error !== undefined) throw new Fault('RESTORE_FAILED', `${error}; ${again}`, 'later');
     if (filling !== undefined && performance.now() - printedMs >= PROGRESS_MS) {
-      console.log(`  filling ${filling.claim}: ${sizeOf(filling.doneBytes)} of ${sizeOf(filling.usedBytes)}`);
+      console.log(
+        `  filling ${filling.claim}: ${formatMebibytes(filling.doneBytes)} of ${formatMebibytes(filling.usedBytes)}`,
+      );
       printedMs = performance.now();
     }
     await sleep(LOOK_MS);
@@ -287,8 +309,8 @@ function report({ restored, failed, lost, exposed, unready }: ClusterRestoreResu
       ? ['Pods wait for claims whose data is not in the backup: delete such a claim and its Pods to start empty']
       : []),
     ...(exposed.length > 0 ? [`these volumes lack copies until more machines have joined: ${exposed.join(', ')}`] : []),
-    asTyped(
-      `to add a machine, get a token with 'kontiki token create${dataWords(directory)}', and run 'kontiki join' there`,
+    withUserInvocation(
+      `to add a machine, get a token with 'kontiki token create${dataFlagSuffix(directory)}', and run 'kontiki join' there`,
     ),
   ];
   for (const line of lines) console.log(line);

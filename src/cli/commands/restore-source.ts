@@ -14,21 +14,21 @@ import { UsageError } from '../usage.ts';
 
 const MEBIBYTE = 1024 ** 2;
 
-export interface Source {
+export interface RestoreSource {
   place: NonNullable<RestoreRequest['place']>;
   /** The name of the backup. If absent, the newest backup is used. */
   backup?: string;
 }
 
 /** Parses --from and --backup into a backup source. Faults: CLI_NO_FILE, UsageError. */
-export function sourceOf(from: string, backup: string): Source {
-  const source = /^https?:\/\//.test(from) ? bucketOf(from) : pathOf(from);
+export function parseBackupSource(from: string, backup: string): RestoreSource {
+  const source = /^https?:\/\//.test(from) ? parseS3BackupSource(from) : pathOf(from);
   if (backup === '') return source;
   if (source.backup !== undefined) throw new UsageError('--from already names a file; leave out --backup');
   return { ...source, backup };
 }
 
-function pathOf(from: string): Source {
+function pathOf(from: string): RestoreSource {
   const path = resolve(from);
   const facts = isThere(path) ? statSync(path) : undefined;
   if (facts === undefined) throw new Fault('CLI_NO_FILE', `${path} does not exist`, 'never');
@@ -38,7 +38,10 @@ function pathOf(from: string): Source {
 }
 
 /** Parses an S3 URL into a backup source. `name` is what error messages call the argument. Faults: UsageError. */
-export function bucketOf(from: string, name = '--from'): Source & { place: Extract<Source['place'], { s3: unknown }> } {
+export function parseS3BackupSource(
+  from: string,
+  name = '--from',
+): RestoreSource & { place: Extract<RestoreSource['place'], { s3: unknown }> } {
   if (!URL.canParse(from)) throw new UsageError(`${name} is '${from}'; it must be https://HOST/BUCKET/PREFIX/`);
   const { origin, pathname } = new URL(from);
   const [, bucket = '', ...rest] = decodeURIComponent(pathname).split('/');
@@ -61,7 +64,7 @@ export function bucketOf(from: string, name = '--from'): Source & { place: Extra
  * Reads the backup key from the --key file, or else from the key file that `snapshot save` wrote next to the backup.
  * Faults: BACKUP_KEY, KEY_FILE.
  */
-export function keysFor(given: string, from: string): { keys?: string[] } {
+export function readRestoreKeys(given: string, from: string): { keys?: string[] } {
   const beside = `${from}.key`;
   const path = given === '' ? beside : resolve(given);
   if (given === '' && (from === '' || /^https?:/.test(from) || !isThere(beside))) return {};
@@ -73,10 +76,10 @@ export function keysFor(given: string, from: string): { keys?: string[] } {
   };
 }
 
-export const sizeOf = (bytes = 0): string => `${(bytes / MEBIBYTE).toFixed(1)} MiB`;
+export const formatMebibytes = (bytes = 0): string => `${(bytes / MEBIBYTE).toFixed(1)} MiB`;
 
 /** Asks the user a yes/no question. Returns false if stdin is not a terminal. */
-export async function confirm(question: string): Promise<boolean> {
+export async function promptForConfirmation(question: string): Promise<boolean> {
   if (!process.stdin.isTTY) return false;
   const terminal = createInterface({ input: process.stdin, output: process.stdout });
   try {

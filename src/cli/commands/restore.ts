@@ -8,12 +8,17 @@ import type { ClaimRestoreOutcome } from '#src/backups/restore-steps.ts';
 import type { RestorePlan } from '#src/backups/restore.ts';
 import type { PlannedRestoreResponse, RestoreProgress, RestoreRequest } from '#src/backups/restores.ts';
 import { Fault } from '#src/base/fault.ts';
-import { tableOf } from '../help.ts';
-import { layoutOf, readCluster, type Layout, type Shape } from '../local/layout.ts';
-import { askNewer } from '../local/admin.ts';
-import { DATA_FLAG, type Flags, integerFlag, JSON_FLAG, readFlags, textFlag, UsageError } from '../usage.ts';
-import { asTyped } from '../self.ts';
-import { confirm, keysFor, sizeOf, sourceOf } from './restore-source.ts';
+import { formatTextTable } from '../help.ts';
+import {
+  clusterFileLayoutOf,
+  readClusterTopology,
+  type ClusterFileLayout,
+  type ClusterTopology,
+} from '../local/layout.ts';
+import { requestIfSupported } from '../local/admin.ts';
+import { DATA_FLAG, integerFlag, JSON_FLAG, type ParsedFlags, readFlags, textFlag, UsageError } from '../usage.ts';
+import { withUserInvocation } from '../self.ts';
+import { formatMebibytes, parseBackupSource, promptForConfirmation, readRestoreKeys } from './restore-source.ts';
 
 /** The timeout for planning a restore, which reads the entire backup. */
 const PLAN_MS = 310_000;
@@ -21,7 +26,7 @@ const ANSWER_MS = 30_000;
 const LOOK_MS = 500;
 const NAMED_MAX = 8;
 
-export const FLAGS = {
+export const RESTORE_NAMESPACE_FLAGS = {
   data: DATA_FLAG,
   as: { type: 'string', value: 'NAME', meaning: 'restore into a namespace of this name' },
   from: {
@@ -50,9 +55,9 @@ export const FLAGS = {
 
 export async function restoreCommand(args: string[]): Promise<number> {
   if (args.includes('--cluster')) return await (await import('./restore-cluster.ts')).restoreCluster(args);
-  const flags = readFlags(args, FLAGS, 1);
-  const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
-  const shape = readCluster(layout);
+  const flags = readFlags(args, RESTORE_NAMESPACE_FLAGS, 1);
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const shape = readClusterTopology(layout);
   const isJson = flags.values['json'] === true;
   const [namespace = ''] = flags.positionals;
   const local = localOf(flags);
@@ -62,15 +67,15 @@ export async function restoreCommand(args: string[]): Promise<number> {
     ...local,
     ...(as !== '' && { to: as }),
     ...(backup !== '' && { backup }),
-    ...(from && sourceOf(from, backup ?? '')),
-    ...keysFor(key ?? '', from ?? ''),
+    ...(from && parseBackupSource(from, backup ?? '')),
+    ...readRestoreKeys(key ?? '', from ?? ''),
     ...(flags.values['keep-new'] === true && { keepsNew: true }),
     ...(flags.values['keep-volumes'] === true && { keepsVolumes: true }),
   } as RestoreRequest;
   // A backup in a local directory can be read only by the nodes on this machine.
   const isHere = request.place !== undefined && 'directory' in request.place;
   const asked = isHere && shape.partial === true ? { ...shape, nodes: shape.nodes.slice(0, 1) } : shape;
-  const planned = (await ask(layout, asked, '', request, PLAN_MS)) as PlannedRestoreResponse;
+  const planned = (await requestRestore(layout, asked, '', request, PLAN_MS)) as PlannedRestoreResponse;
   const { plan } = planned;
   // A node of an earlier release ignores `undo` and `forget`, and plans a restore of its newest backup instead.
   if (local !== undefined && (plan.undoes ?? plan.forgets) === undefined)
@@ -79,14 +84,14 @@ export async function restoreCommand(args: string[]): Promise<number> {
       'the responding node runs an earlier release, which saves no states; upgrade all nodes first',
       'later',
     );
-  if (!isJson) for (const line of wordsOf(planned)) console.log(line);
+  if (!isJson) for (const line of formatRestorePlan(planned)) console.log(line);
   const isNothing = plan.changes.length === 0 && plan.volumes.every(({ fate }) => fate === 'kept');
   if (flags.values['dry-run'] === true || !(plan.hasWork ?? !isNothing)) {
     if (isJson) console.log(JSON.stringify(planned, null, 2));
     return flags.values['dry-run'] === true || plan.missing === undefined ? 0 : 1;
   }
   const question = plan.forgets === undefined ? `apply these changes to the namespace ${plan.to}?` : 'delete them?';
-  if (flags.values['yes'] !== true && (isJson || !(await confirm(question)))) {
+  if (flags.values['yes'] !== true && (isJson || !(await promptForConfirmation(question)))) {
     const next = 'nothing was changed; to do it, add --yes';
     if (isJson) console.log(JSON.stringify(planned, null, 2));
     console.error(next);
@@ -98,7 +103,7 @@ export async function restoreCommand(args: string[]): Promise<number> {
 /**
  * Reads --undo and --forget, the operations that need no backup. @throws UsageError for flags that conflict with them.
  */
-function localOf(flags: Flags): Pick<RestoreRequest, 'undo' | 'forget'> | undefined {
+function localOf(flags: ParsedFlags): Pick<RestoreRequest, 'undo' | 'forget'> | undefined {
   const given = (names: string[]): string[] =>
     names.filter((name) => flags.values[name] !== undefined && flags.values[name] !== false);
   const [task, other] = given(['undo', 'forget']);
@@ -110,10 +115,16 @@ function localOf(flags: Flags): Pick<RestoreRequest, 'undo' | 'forget'> | undefi
   return { undo: integerFlag(flags, 'saved', 0, { min: 1, max: Number.MAX_SAFE_INTEGER }) || true };
 }
 
-const ask = async (layout: Layout, shape: Shape, path: string, body: object, timeoutMs = ANSWER_MS): Promise<unknown> =>
-  await askNewer(layout, shape, { method: 'POST', path: `/cluster/v1/restores${path}`, body, timeoutMs });
+const requestRestore = async (
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
+  path: string,
+  body: object,
+  timeoutMs = ANSWER_MS,
+): Promise<unknown> =>
+  await requestIfSupported(layout, shape, { method: 'POST', path: `/cluster/v1/restores${path}`, body, timeoutMs });
 
-export function wordsOf({ plan, backup }: Pick<PlannedRestoreResponse, 'plan' | 'backup'>): string[] {
+export function formatRestorePlan({ plan, backup }: Pick<PlannedRestoreResponse, 'plan' | 'backup'>): string[] {
   const { from, to, isNew, takenAt, changes, volumes, stopped, notes, undoes, forgets, savesAs, setAside = [] } = plan;
   if (forgets !== undefined) return forgetting(to, forgets);
   const where = to === from ? '' : ` as ${to}`;
@@ -128,7 +139,7 @@ export function wordsOf({ plan, backup }: Pick<PlannedRestoreResponse, 'plan' | 
   if (changes.length === 0) lines.push('', 'its objects are unchanged');
   if (volumes.length > 0) {
     const rows = volumes.map((one) => [one.claim, ...fateOf(one)]);
-    lines.push('', tableOf([['VOLUME', 'CONTENT', ''], ...rows]));
+    lines.push('', formatTextTable([['VOLUME', 'CONTENT', ''], ...rows]));
   }
   if (stopped.length > 0) lines.push('', `stopped meanwhile: ${stopped.join(', ')}`);
   const kept =
@@ -150,7 +161,7 @@ function forgetting(namespace: string, { saved, volumes }: NonNullable<RestorePl
   ]);
   return [
     `the saved states of ${namespace} are deleted (${saved.join(', ') || 'only volumes are left'}); --undo cannot return to them afterwards`,
-    ...(rows.length === 0 ? [] : ['', tableOf([['CLAIM', 'FORMER VOLUME', 'CONTENT'], ...rows])]),
+    ...(rows.length === 0 ? [] : ['', formatTextTable([['CLAIM', 'FORMER VOLUME', 'CONTENT'], ...rows])]),
     ...(volumes.some(({ isDeleted }) => isDeleted)
       ? ['note: a volume with snapshots keeps its space until they are deleted']
       : []),
@@ -181,7 +192,7 @@ function linesOf(type: RestoreChange['type'], changes: readonly RestoreChange[])
 }
 
 function fateOf({ fate, usedBytes, cutAt = '', why = '', volume, doubt }: ClaimRestoreOutcome): [string, string] {
-  if (fate === 'filled') return [sizeOf(usedBytes), `as it was at ${cutAt.slice(0, 19)}Z`];
+  if (fate === 'filled') return [formatMebibytes(usedBytes), `as it was at ${cutAt.slice(0, 19)}Z`];
   if (fate === 'attached') return ['its own volume', `${volume}, ${doubt ?? 'with what is on it now'}`];
   if (fate === 'waiting') return ['PENDING', `it waits for the PersistentVolume ${volume}: ${why}`];
   return fate === 'kept' ? ['stays as it is', why] : ['EMPTY', why];
@@ -189,19 +200,19 @@ function fateOf({ fate, usedBytes, cutAt = '', why = '', volume, doubt }: ClaimR
 
 /** Shows the restore's progress until it finishes. Ctrl-C stops only this command; the restore continues. */
 async function follow(
-  layout: Layout,
-  shape: Shape,
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
   { id, plan, backup }: PlannedRestoreResponse,
   isJson: boolean,
 ): Promise<number> {
-  let { steps, end, error } = (await ask(layout, shape, '', { run: id })) as RestoreProgress;
+  let { steps, end, error } = (await requestRestore(layout, shape, '', { run: id })) as RestoreProgress;
   let printedCount = 0;
   for (;;) {
     if (!isJson) for (const step of steps.slice(printedCount)) console.log(`  ${step}`);
     printedCount = steps.length;
     if (end !== undefined || error !== undefined) break;
     await sleep(LOOK_MS);
-    ({ steps, end, error } = (await ask(layout, shape, '/look', { id })) as RestoreProgress);
+    ({ steps, end, error } = (await requestRestore(layout, shape, '/look', { id })) as RestoreProgress);
   }
   if (isJson) console.log(JSON.stringify({ backup, plan, ...end, error }, null, 2));
   if (end === undefined) {
@@ -222,7 +233,7 @@ async function follow(
     const back = plan.undoes === undefined ? '--undo' : `--undo --saved ${plan.savesAs}`;
     if (plan.savesAs !== undefined)
       console.log(
-        asTyped(
+        withUserInvocation(
           `'kontiki restore ${plan.to} ${back}' reverts this; 'kontiki restore ${plan.to} --forget' deletes the saved state`,
         ),
       );

@@ -8,14 +8,14 @@ import { join } from 'node:path';
 import { FORMER } from '#src/cluster/identity.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
-import { askAll, askAny } from '../local/admin.ts';
-import { addressOf, layoutOf, readCluster, type Layout } from '../local/layout.ts';
-import { identityIn, type Joining, OF_MEMBERSHIP, prepareJoin } from '../machine/anew.ts';
+import { fetchAllNodeStatuses, requestWithFailover } from '../local/admin.ts';
+import { nodeApiUrl, clusterFileLayoutOf, readClusterTopology, type ClusterFileLayout } from '../local/layout.ts';
+import { type JoinTarget, MEMBERSHIP_FILES, prepareJoin, readNodeIdentityFile } from '../machine/anew.ts';
 import { forgetToken } from '../machine/settings-file.ts';
 import { startNode } from '../machine/start.ts';
 import { requireSupervisor, settingsFileOf, whileStopped } from '../machine/supervisor.ts';
-import { NODE_DATA_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
-import { targetFrom, targetIn } from './join.ts';
+import { NODE_DATA_FLAG, readFlags, requireSubcommand, textFlag, UsageError } from '../usage.ts';
+import { parseJoinTarget, readJoinTarget } from './join.ts';
 import { checkToken } from '#src/cluster/join.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
@@ -24,28 +24,28 @@ import { createHttp } from '#src/drivers/http/http.ts';
 const TIMEOUT_MS = 20_000;
 const TOKEN_SECONDS = 3600;
 
-export const FLAGS = { data: NODE_DATA_FLAG } as const;
+export const ROLE_FLAGS = { data: NODE_DATA_FLAG } as const;
 
 type Role = 'server' | 'agent';
 
 export async function roleCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
-  const role = taskOf(given, ['server', 'agent']);
-  const flags = readFlags(rest, FLAGS, 'optional');
-  const layout = layoutOf(textFlag(flags, 'data', ''));
-  const identity = identityIn(layout);
+  const role = requireSubcommand(given, ['server', 'agent']);
+  const flags = readFlags(rest, ROLE_FLAGS, 'optional');
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', ''));
+  const identity = readNodeIdentityFile(layout);
   if ((identity.role ?? 'server') === role) throw new UsageError(`${identity.nodeName} is ${named(role)} already`);
   const supervisor = await requireSupervisor(layout.directory);
   const file = settingsFileOf(supervisor);
   const [target] = flags.positionals;
   const joining =
-    target === undefined ? await ownToken(layout, role) : joiningOf(await targetFrom(target, process.stdin));
+    target === undefined ? await ownToken(layout, role) : joiningOf(await readJoinTarget(target, process.stdin));
   if (target !== undefined) await requireGoodToken(joining, role);
   if (role === 'agent') await endMembership(layout, identity.nodeName);
   await whileStopped(supervisor, async () => {
     await prepareJoin({ directory: layout.directory, file }, role, joining);
     if (role === 'server') await writeClusterFile(join(layout.directory, FORMER), `${identity.incarnation}\n`);
-    for (const name of OF_MEMBERSHIP) rmSync(join(layout.directory, name), { recursive: true, force: true });
+    for (const name of MEMBERSHIP_FILES) rmSync(join(layout.directory, name), { recursive: true, force: true });
   });
   await startNode(supervisor).catch((error: unknown) => {
     console.error(
@@ -62,7 +62,7 @@ export async function roleCommand(args: string[]): Promise<number> {
  * Validates the join token before anything is changed, because a node whose token is rejected later would be left
  * outside its cluster.
  */
-async function requireGoodToken(joining: Joining, role: Role): Promise<void> {
+async function requireGoodToken(joining: JoinTarget, role: Role): Promise<void> {
   await checkToken({ ...joining, http: createHttp(), crypto: createCrypto(), clock: createClock() }, role).catch(
     (error: unknown) => {
       // A server of an earlier release does not support the token check.
@@ -73,19 +73,19 @@ async function requireGoodToken(joining: Joining, role: Role): Promise<void> {
 
 const named = (role: Role): string => (role === 'agent' ? 'an agent' : 'a server');
 
-function joiningOf(target: string): Joining {
-  const { token, host, port } = targetIn(target);
+function joiningOf(target: string): JoinTarget {
+  const { token, host, port } = parseJoinTarget(target);
   return { server: `https://${host}:${port}`, token };
 }
 
 /** Creates a join token for this node and picks another server to rejoin through. Faults: CLI_ROLE. */
-async function ownToken(layout: Layout, role: Role): Promise<Joining> {
+async function ownToken(layout: ClusterFileLayout, role: Role): Promise<JoinTarget> {
   if (role === 'server')
     throw new UsageError(
       "an agent needs a join token to become a server: add TOKEN@HOST:PORT, as 'kontiki token create --once' on a server prints it",
     );
-  const shape = readCluster(layout);
-  const { answers } = await askAll(layout, shape);
+  const shape = readClusterTopology(layout);
+  const { answers } = await fetchAllNodeStatuses(layout, shape);
   const other = shape.nodes.slice(1).find(({ name }) => answers.has(name));
   if (other === undefined)
     throw new Fault(
@@ -95,17 +95,17 @@ async function ownToken(layout: Layout, role: Role): Promise<Joining> {
     );
   const body = { lifeSeconds: TOKEN_SECONDS, once: true, role };
   const request = { method: 'POST', path: '/cluster/v1/join-tokens', body, timeoutMs: TIMEOUT_MS };
-  const { token } = (await askAny(layout, shape, request)) as { token: string };
-  return { server: addressOf(other), token };
+  const { token } = (await requestWithFailover(layout, shape, request)) as { token: string };
+  return { server: nodeApiUrl(other), token };
 }
 
 /**
  * Removes this node from the Raft membership. The request is rejected, with nothing changed, if the remaining voters
  * would not form a quorum.
  */
-async function endMembership(layout: Layout, name: string): Promise<void> {
+async function endMembership(layout: ClusterFileLayout, name: string): Promise<void> {
   const body = { action: 'remove', name, force: true };
-  await askAny(layout, readCluster(layout), {
+  await requestWithFailover(layout, readClusterTopology(layout), {
     method: 'POST',
     path: '/cluster/v1/members',
     body,

@@ -8,10 +8,10 @@ import { constants } from 'node:os';
 import { isatty } from 'node:tty';
 import { fileURLToPath } from 'node:url';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { Form } from '../help.ts';
+import type { CommandUsageForm } from '../help.ts';
 import { launchCluster, type LaunchedCluster } from '../run/launch.cjs';
 import { sessionOf } from '../run/proc-files.ts';
-import { type Flags, listFlag, readFlags, textFlag, UsageError } from '../usage.ts';
+import { listFlag, type ParsedFlags, readFlags, textFlag, UsageError } from '../usage.ts';
 
 const LAUNCHER = fileURLToPath(new URL('../../kontiki.js', import.meta.url));
 /** The exit codes that shells use by convention. */
@@ -42,13 +42,13 @@ const FLAGS = {
   log: { type: 'string', value: 'FILE', meaning: "append the cluster's log to this file" },
 } as const;
 
-export const FORM: Form = {
+export const RUN_COMMAND_FORM: CommandUsageForm = {
   names: '',
   flags: FLAGS,
   notes: ['after the flags: -- COMMAND [ARGUMENT ...]; it gets KUBECONFIG, and its exit code is returned'],
 };
 
-export async function runCommand(args: string[]): Promise<number> {
+export async function runWithClusterCommand(args: string[]): Promise<number> {
   const split = args.indexOf('--');
   const [program = '', ...rest] = split < 0 ? [] : args.slice(split + 1);
   if (program === '')
@@ -67,7 +67,7 @@ export async function runCommand(args: string[]): Promise<number> {
   }
 }
 
-function optionsOf(flags: Flags): object {
+function optionsOf(flags: ParsedFlags): object {
   const names = (flag: string): string[] | undefined => listFlag(flags, flag)?.flatMap((list) => list.split(','));
   const nodes = textFlag(flags, 'nodes', '');
   return {

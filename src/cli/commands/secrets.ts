@@ -7,11 +7,11 @@ import type { SealingReport } from '#src/server/registry/encryption/orders.ts';
 import { outputTo } from '#src/host/output-file.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
-import { tableOf } from '../help.ts';
-import { askAny } from '../local/admin.ts';
-import { layoutOf, readCluster, type Layout } from '../local/layout.ts';
-import { asTyped } from '../self.ts';
-import { DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag } from '../usage.ts';
+import { formatTextTable } from '../help.ts';
+import { requestWithFailover } from '../local/admin.ts';
+import { clusterFileLayoutOf, readClusterTopology, type ClusterFileLayout } from '../local/layout.ts';
+import { withUserInvocation } from '../self.ts';
+import { DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand, textFlag } from '../usage.ts';
 
 const TIMEOUT_MS = 20_000;
 const PATH = '/cluster/v1/secrets';
@@ -19,30 +19,40 @@ const TASKS = ['status', 'rotate', 'purge', 'include', 'exclude', 'on', 'off', '
 /** The subcommands that take a name: a resource, an object or a file. */
 const NAMING: readonly string[] = ['include', 'exclude', 'remove', 'key'];
 
-export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
-export const KEY_FLAGS = { data: DATA_FLAG };
+export const SECRETS_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
+export const SECRETS_KEY_FLAGS = { data: DATA_FLAG };
 
 export async function secretsCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
-  const task = taskOf(given, TASKS);
-  const flags = readFlags(rest, task === 'key' ? KEY_FLAGS : FLAGS, NAMING.includes(task) ? 1 : 0);
+  const task = requireSubcommand(given, TASKS);
+  const flags = readFlags(rest, task === 'key' ? SECRETS_KEY_FLAGS : SECRETS_FLAGS, NAMING.includes(task) ? 1 : 0);
   const [name = ''] = flags.positionals;
-  const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
   const isJson = flags.values['json'] === true;
   if (task === 'key') return await writeKey(layout, name);
   if (task === 'status') {
-    const report = (await ask(layout, 'GET', PATH)) as SealingReport;
-    console.log(isJson ? JSON.stringify(report, null, 2) : asTyped(textOf(report)));
+    const report = (await requestCluster(layout, 'GET', PATH)) as SealingReport;
+    console.log(isJson ? JSON.stringify(report, null, 2) : withUserInvocation(textOf(report)));
     return 0;
   }
-  const { message } = (await ask(layout, 'POST', PATH, { action: task, name })) as { message: string };
-  console.log(isJson ? JSON.stringify({ message }) : asTyped(message));
+  const { message } = (await requestCluster(layout, 'POST', PATH, { action: task, name })) as { message: string };
+  console.log(isJson ? JSON.stringify({ message }) : withUserInvocation(message));
   return 0;
 }
 
-async function ask(layout: Layout, method: string, path: string, body: unknown = {}): Promise<unknown> {
+async function requestCluster(
+  layout: ClusterFileLayout,
+  method: string,
+  path: string,
+  body: unknown = {},
+): Promise<unknown> {
   try {
-    return await askAny(layout, readCluster(layout), { method, path, body, timeoutMs: TIMEOUT_MS });
+    return await requestWithFailover(layout, readClusterTopology(layout), {
+      method,
+      path,
+      body,
+      timeoutMs: TIMEOUT_MS,
+    });
   } catch (error) {
     if (!isFault(error, 'CLI_REFUSED') || !error.message.startsWith('there is no ')) throw error;
     const message =
@@ -52,15 +62,17 @@ async function ask(layout: Layout, method: string, path: string, body: unknown =
 }
 
 /** The text of the key file for backups of the running cluster. */
-export async function keyOfCluster(layout: Layout): Promise<string> {
-  return formatBackupKeyFile((await ask(layout, 'GET', `${PATH}/key`)) as { clusterId: string; clusterKey: string });
+export async function fetchBackupKey(layout: ClusterFileLayout): Promise<string> {
+  return formatBackupKeyFile(
+    (await requestCluster(layout, 'GET', `${PATH}/key`)) as { clusterId: string; clusterKey: string },
+  );
 }
 
-async function writeKey(layout: Layout, file: string): Promise<number> {
+async function writeKey(layout: ClusterFileLayout, file: string): Promise<number> {
   if (isThere(file)) throw new Fault('CLI_FILE_EXISTS', `${file} already exists; name another file`, 'never');
   // Check that the file is writable before the key is fetched from the cluster.
   const output = await outputTo(file, { isSecret: true });
-  await output.write(await keyOfCluster(layout));
+  await output.write(await fetchBackupKey(layout));
   console.log(`${file} decrypts every backup of this cluster; store it separately`);
   return 0;
 }
@@ -89,7 +101,7 @@ function textOf({ state, key, oldKeys, resources, unreadable }: SealingReport): 
   return [
     STATES[state],
     ...keys,
-    ...(rows.length === 0 ? [] : ['', tableOf([['RESOURCE', 'ENCRYPTED', 'OBJECTS', 'TO REWRITE'], ...rows])]),
+    ...(rows.length === 0 ? [] : ['', formatTextTable([['RESOURCE', 'ENCRYPTED', 'OBJECTS', 'TO REWRITE'], ...rows])]),
     ...(unreadable.length === 0
       ? []
       : [

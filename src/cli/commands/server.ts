@@ -4,10 +4,10 @@
  */
 import type { KeepCode } from '#src/host/compiled.ts';
 import { runNode } from '#src/host/host.ts';
-import { startOf } from './node-start.ts';
+import { readNodeStartOptions } from './node-start.ts';
 
 export async function serverCommand(args: string[], keepCode?: KeepCode): Promise<number> {
-  const options = await startOf(args);
+  const options = await readNodeStartOptions(args);
   // The role in the settings takes precedence. This case arises when the role is written in a form that `commandFor`
   // did not recognize, so it did not choose the `agent` command.
   if (options.config.role === 'agent') return await (await import('./agent.ts')).agentCommand(args);

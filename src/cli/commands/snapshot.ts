@@ -15,30 +15,35 @@ import { backupChunks, openBackup, type VerifiedBackup } from '#src/backups/back
 import { isNodeName, NODE_NAME } from '#src/node/config.ts';
 import { committedIn, endOf, readLog, type ReadLog, storeOf } from '#src/node/stopped-node-data.ts';
 import { loadStoreFromBackup } from '#src/backups/read-store.ts';
-import { bestFirst, leaderlessIn, readCredentials, reasonOf } from '../local/admin.ts';
-import { missingOf, openDirectory, PODS_OF_LOST } from '../local/data-directory.ts';
-import { type Layout, layoutOf, readCluster } from '../local/layout.ts';
+import {
+  explainMissingLeader,
+  nodesByReachability,
+  readAdminCredentials,
+  requestFailureReason,
+} from '../local/admin.ts';
+import { describeMissingEntries, LOST_NODES_ADVICE, openStoppedNodeDirectory } from '../local/data-directory.ts';
+import { type ClusterFileLayout, clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { buildRestoredNode } from '../machine/restored-node.ts';
-import { asTyped, KONTIKI } from '../self.ts';
+import { KONTIKI_INVOCATION, withUserInvocation } from '../self.ts';
 import {
   ADDRESS_FLAGS,
   DATA_FLAG,
   hostFlag,
   JSON_FLAG,
   portFlags,
+  quoteShellWord,
   readFlags,
-  shellWord,
-  taskOf,
+  requireSubcommand,
   textFlag,
   UsageError,
 } from '../usage.ts';
 import { keyForBackup, saveBackupKey } from './backup-keys.ts';
-import { keyOfCluster } from './secrets.ts';
+import { fetchBackupKey } from './secrets.ts';
 
 const SAVE_TIMEOUT_MS = 10_000;
 const REFUSAL_LENGTH_MAX = 500;
 
-export const SAVE_FLAGS = {
+export const SNAPSHOT_SAVE_FLAGS = {
   data: DATA_FLAG,
   json: JSON_FLAG,
   from: { type: 'string', value: 'DIR', meaning: "a stopped node's data directory, instead of the running cluster" },
@@ -50,10 +55,10 @@ const KEY_FLAG = {
   meaning: "the key of the backup, or pki.json of a member's data directory; by default FILE.key beside the backup",
 } as const;
 
-export const VERIFY_FLAGS = { json: JSON_FLAG };
-export const REHEARSE_FLAGS = { key: KEY_FLAG, json: JSON_FLAG };
+export const SNAPSHOT_VERIFY_FLAGS = { json: JSON_FLAG };
+export const SNAPSHOT_REHEARSE_FLAGS = { key: KEY_FLAG, json: JSON_FLAG };
 
-export const RESTORE_FLAGS = {
+export const SNAPSHOT_RESTORE_FLAGS = {
   key: KEY_FLAG,
   to: { type: 'string', value: 'DIR', meaning: 'required: the new data directory, which must be empty' },
   name: { type: 'string', value: 'NODE', meaning: 'required: the name of the node' },
@@ -62,11 +67,13 @@ export const RESTORE_FLAGS = {
 
 export async function snapshotCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
-  return await { save, verify, rehearse, restore }[taskOf(given, ['save', 'verify', 'rehearse', 'restore'])](rest);
+  return await { save, verify, rehearse, restore }[requireSubcommand(given, ['save', 'verify', 'rehearse', 'restore'])](
+    rest,
+  );
 }
 
 async function save(args: string[]): Promise<number> {
-  const flags = readFlags(args, SAVE_FLAGS, 1);
+  const flags = readFlags(args, SNAPSHOT_SAVE_FLAGS, 1);
   const file = resolve(flags.positionals[0] ?? '');
   // Refuse to overwrite only regular files; a pipe or a device has no content to lose.
   if (statSync(file, { throwIfNoEntry: false })?.isFile() === true)
@@ -77,7 +84,7 @@ async function save(args: string[]): Promise<number> {
   if (!existsSync(dirname(file)))
     throw new Fault('CLI_NO_DIRECTORY', `${file} cannot be written: there is no directory ${dirname(file)}`, 'never');
   const isJson = flags.values['json'] === true;
-  const layout = from === '' ? layoutOf(textFlag(flags, 'data', '.kontiki')) : undefined;
+  const layout = from === '' ? clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki')) : undefined;
   // The backup is readable only by its owner, and gets its final name only after it has been read back and verified.
   const output = await outputTo(file, { isSecret: true, check: (aside) => printSummary(aside, isJson, file) });
   let key: string | undefined;
@@ -87,13 +94,13 @@ async function save(args: string[]): Promise<number> {
   });
   if (!output.isPlain) {
     console.error(`${file} is not a regular file, so it was not verified`);
-    console.error(asTyped(`its key is not in it; 'kontiki secrets key FILE' writes that to a file`));
+    console.error(withUserInvocation(`its key is not in it; 'kontiki secrets key FILE' writes that to a file`));
     return 0;
   }
   const header = await opening(file, (backup) => Promise.resolve(backup.header));
   // A node with an older release sends the key within the backup.
   if (header.clusterKey !== undefined) return 0;
-  key ??= await keyOfCluster(layout!).catch((error: unknown) => {
+  key ??= await fetchBackupKey(layout!).catch((error: unknown) => {
     const next = "'kontiki secrets key FILE' writes it later, and a restore needs it";
     throw new Fault(
       'CLI_NO_KEY',
@@ -113,11 +120,11 @@ async function save(args: string[]): Promise<number> {
   return 0;
 }
 
-async function saveOnline(layout: Layout, write: Write): Promise<void> {
-  const shape = readCluster(layout);
-  const { authorityPem, certificatePem, privateKeyPem } = readCredentials(layout);
+async function saveOnline(layout: ClusterFileLayout, write: Write): Promise<void> {
+  const shape = readClusterTopology(layout);
+  const { authorityPem, certificatePem, privateKeyPem } = readAdminCredentials(layout);
   const failures: string[] = [];
-  for (const node of await bestFirst(layout, shape)) {
+  for (const node of await nodesByReachability(layout, shape)) {
     const done = await new Promise<boolean>((answer, reject) => {
       let began = false;
       const failed = (why: string): void => {
@@ -161,18 +168,18 @@ async function saveOnline(layout: Layout, write: Write): Promise<void> {
         },
       );
       sent.on('timeout', () => sent.destroy(new Error(`no answer within ${SAVE_TIMEOUT_MS / 1000} s`)));
-      sent.on('error', (error) => failed(reasonOf(error)));
+      sent.on('error', (error) => failed(requestFailureReason(error)));
       sent.end();
     });
     if (done) return;
   }
-  const why = (await leaderlessIn(layout, shape)) ?? `no node returned a snapshot: ${failures.join('; ')}`;
+  const why = (await explainMissingLeader(layout, shape)) ?? `no node returned a snapshot: ${failures.join('; ')}`;
   throw new Fault('CLI_NO_ANSWER', `${why}. To save a stopped node's state, use '--from DIR'`, 'later');
 }
 
 /** Writes a backup from a stopped node's data directory, and returns the text of the backup's key file. */
 async function saveOffline(directory: string, write: Write): Promise<string> {
-  const opened = await openDirectory(directory);
+  const opened = await openStoppedNodeDirectory(directory);
   try {
     const found = await readLog(opened);
     checkWhole(opened.path, found);
@@ -205,7 +212,7 @@ async function saveOffline(directory: string, write: Write): Promise<string> {
 
 /** Refuses an incomplete log: a backup without acknowledged writes would seem good until it is needed. */
 function checkWhole(path: string, log: ReadLog): void {
-  if (log.repairTo !== undefined) throw notWhole(path, `${missingOf(log)} (${log.trouble})`);
+  if (log.repairTo !== undefined) throw notWhole(path, `${describeMissingEntries(log)} (${log.trouble})`);
   if (log.diverged !== undefined) throw notWhole(path, `its state has ${log.diverged}`);
 }
 
@@ -254,13 +261,13 @@ async function printSummary(file: string, isJson: boolean, name = file): Promise
 }
 
 async function verify(args: string[]): Promise<number> {
-  const flags = readFlags(args, VERIFY_FLAGS, 1);
+  const flags = readFlags(args, SNAPSHOT_VERIFY_FLAGS, 1);
   await printSummary(resolve(flags.positionals[0] ?? ''), flags.values['json'] === true);
   return 0;
 }
 
 async function rehearse(args: string[]): Promise<number> {
-  const flags = readFlags(args, REHEARSE_FLAGS, 1);
+  const flags = readFlags(args, SNAPSHOT_REHEARSE_FLAGS, 1);
   // Import lazily, because only this subcommand needs the simulator.
   const { rehearseBackup } = await import('./rehearse.ts');
   const isJson = flags.values['json'] === true;
@@ -272,7 +279,7 @@ async function rehearse(args: string[]): Promise<number> {
 }
 
 async function restore(args: string[]): Promise<number> {
-  const flags = readFlags(args, RESTORE_FLAGS, 1);
+  const flags = readFlags(args, SNAPSHOT_RESTORE_FLAGS, 1);
   const file = resolve(flags.positionals[0] ?? '');
   const to = textFlag(flags, 'to', '');
   const name = textFlag(flags, 'name', '');
@@ -304,18 +311,20 @@ async function restore(args: string[]): Promise<number> {
     console.log(
       `${directory}: node ${name} of a new cluster ${identity.clusterId}, with the state of ${header.clusterId}`,
     );
-    console.log(`start it with: ${KONTIKI} up --data ${shellWord(directory)}`);
+    console.log(`start it with: ${KONTIKI_INVOCATION} up --data ${quoteShellWord(directory)}`);
     console.log(
-      `or, under a supervisor: ${KONTIKI} server --data ${shellWord(directory)} --name ${name} --host ${host} --port ${port} --peer-port ${peerPort}`,
+      `or, under a supervisor: ${KONTIKI_INVOCATION} server --data ${quoteShellWord(directory)} --name ${name} --host ${host} --port ${port} --peer-port ${peerPort}`,
     );
     console.log(
       `to rejoin the old nodes with their volumes, run 'kontiki join TOKEN@${host}:${port} --anew' on each; the token is in ${directory}/join-token`,
     );
     console.log('agents reconnect automatically if this machine has the address of a former server');
     console.log(`${directory}/kubeconfig is for kubectl; the old kubeconfig also keeps working`);
-    console.log(PODS_OF_LOST);
+    console.log(LOST_NODES_ADVICE);
     console.log(
-      asTyped("the data of volumes is not restored; if all machines are lost, use 'kontiki restore --cluster' instead"),
+      withUserInvocation(
+        "the data of volumes is not restored; if all machines are lost, use 'kontiki restore --cluster' instead",
+      ),
     );
     return 0;
   });

@@ -2,8 +2,8 @@
 import { formatEvictedCount, groupEvictedPodsByCause, nodePressuresOf } from '#src/api/evictions.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { askNode, readCredentials } from '../local/admin.ts';
-import type { Layout, Shape } from '../local/layout.ts';
+import { readAdminCredentials, requestNode } from '../local/admin.ts';
+import type { ClusterFileLayout, ClusterTopology } from '../local/layout.ts';
 
 const ANSWER_MS_MAX = 3000;
 const PODS_MAX = 1000;
@@ -14,11 +14,15 @@ const FAILED = 'status.phase=Failed';
  * Queries the cluster and returns the lines about resource pressure and evictions. `node` is the node to query: the
  * leader, or another node that responds.
  */
-export async function evictionLines(layout: Layout, shape: Shape, node: string): Promise<string[]> {
+export async function evictionLines(
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
+  node: string,
+): Promise<string[]> {
   const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
   if (asked === undefined) return [];
   const list = async <T>(path: string) =>
-    (await askNode(readCredentials(layout), asked, { method: 'GET', path, timeoutMs: ANSWER_MS_MAX })) as
+    (await requestNode(readAdminCredentials(layout), asked, { method: 'GET', path, timeoutMs: ANSWER_MS_MAX })) as
       | { items: T[]; metadata?: { continue?: string } }
       | undefined;
   const [nodes, pods] = await Promise.all([

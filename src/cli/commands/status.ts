@@ -11,24 +11,30 @@ import { readProblemsFile } from '#src/host/problems-file.ts';
 import type { AgentView } from '#src/node/agents.ts';
 import { isStateOfMember } from '#src/node/health/health.ts';
 import type { NodeStatus } from '#src/node/node.ts';
-import { tableOf } from '../help.ts';
-import { askNode, noAnswer, readCredentials } from '../local/admin.ts';
-import { agentStatusIn, printAgentStatus } from '../local/agent-status.ts';
-import { describeBackups, scheduledBackups, settingsTwice } from '../local/backups.ts';
-import type { NodeHealth } from '../local/health-lines.ts';
-import { addressOf, type Layout, layoutOf, readCluster, type Shape } from '../local/layout.ts';
+import { formatTextTable } from '../help.ts';
+import { noNodeRespondsFault, readAdminCredentials, requestNode } from '../local/admin.ts';
+import { printAgentStatus, readAgentStatusFile } from '../local/agent-status.ts';
+import { describeBackups, duplicateSettingsLines, fetchBackupStatus } from '../local/backups.ts';
+import type { NamedHealthReport } from '../local/health-lines.ts';
+import {
+  type ClusterFileLayout,
+  clusterFileLayoutOf,
+  type ClusterTopology,
+  nodeApiUrl,
+  readClusterTopology,
+} from '../local/layout.ts';
 import { runningPid } from '../local/processes.ts';
-import { type View, viewOf } from '../local/view.ts';
+import { type ClusterStatusView, fetchClusterStatusView } from '../local/view.ts';
 import { startAdvice } from '../machine/machine.ts';
-import { asTyped } from '../self.ts';
+import { withUserInvocation } from '../self.ts';
 import { DATA_FLAG, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
 import { evictionLines } from './status-evictions.ts';
 import { tunnelLines } from './status-tunnels.ts';
-import { poorVolumes } from './volume.ts';
+import { degradedVolumeLines } from './volume.ts';
 
-export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
+export const STATUS_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
 
-export interface NodeLine {
+export interface NodeStatusRow {
   name: string;
   role: string;
   pid: number | null;
@@ -63,7 +69,7 @@ export interface ClusterStatus {
   /** Problems of single nodes: STATE_DIVERGED, DISK_FULL, CLOCK_APART, a damaged log that is being refilled. */
   alarms: string[];
   /** The problems and self-test results of each node that reports them. */
-  health: NodeHealth[];
+  health: NamedHealthReport[];
   /** Nodes with a slow disk. The cluster still works, but every write may have to wait for these nodes. */
   slowDisks: string[];
   /** Nodes whose links lose packets. */
@@ -71,9 +77,9 @@ export interface ClusterStatus {
   /** The version of the commands in the Raft log. Every member supports this version. */
   commandVersion: number | null;
   /** For a local cluster, the nodes that `kontiki up` created; for other clusters, all members. */
-  nodes: NodeLine[];
+  nodes: NodeStatusRow[];
   /** Members of a local cluster that `kontiki up` did not create. */
-  others: NodeLine[];
+  others: NodeStatusRow[];
 }
 
 const DECISIONS_SHOWN = 5;
@@ -83,8 +89,8 @@ const ALERTS_SHOWN = 10;
  * Collects the cluster's status. The leader is the node that is reported for the newest term and that confirms its
  * leadership. The leader's view of the cluster is shown, whichever node was queried.
  */
-export async function clusterStatus(layout: Layout, shape: Shape): Promise<ClusterStatus> {
-  const view = await viewOf(layout, shape);
+export async function clusterStatus(layout: ClusterFileLayout, shape: ClusterTopology): Promise<ClusterStatus> {
+  const view = await fetchClusterStatusView(layout, shape);
   const { answers, leader, voice } = view;
   const own = shape.nodes.map(({ name }) => name);
   const members = [...(voice?.replica.voters ?? []), ...(voice?.replica.learners ?? [])].map(nodeOf);
@@ -119,7 +125,11 @@ export async function clusterStatus(layout: Layout, shape: Shape): Promise<Clust
 }
 
 /** The other nodes see only that this machine's node is silent. Here it can be seen whether it runs. */
-async function withStoppedNode(lines: NodeLine[], { directory }: Layout, own: string | undefined): Promise<NodeLine[]> {
+async function withStoppedNode(
+  lines: NodeStatusRow[],
+  { directory }: ClusterFileLayout,
+  own: string | undefined,
+): Promise<NodeStatusRow[]> {
   const line = lines.find(({ name }) => name === own);
   if (line?.role !== 'unreachable' || line.removed || (await holderPidOf(directory)) !== undefined) return lines;
   return lines.with(lines.indexOf(line), { ...line, unready: `it is not running; ${startAdvice(directory)}` });
@@ -129,7 +139,7 @@ async function withStoppedNode(lines: NodeLine[], { directory }: Layout, own: st
  * Computes the cluster's fault tolerance from the responding members, for a leader of an older release that does not
  * report it.
  */
-function survivalFrom({ voice, silent, older }: View, leader: string): string | null {
+function survivalFrom({ voice, silent, older }: ClusterStatusView, leader: string): string | null {
   const voters = voice?.replica.voters ?? [];
   if (!older.some((id) => nodeOf(id) === leader)) return null;
   const gone = voters.filter((id) => id in silent && !older.includes(id));
@@ -138,9 +148,9 @@ function survivalFrom({ voice, silent, older }: View, leader: string): string | 
   return `${leader} leads with an older release, which does not report fault tolerance; ${seen}`;
 }
 
-function outageOf(shape: Shape, { answers, troubles }: View): string {
+function outageOf(shape: ClusterTopology, { answers, troubles }: ClusterStatusView): string {
   if (answers.size > 0) return 'no leader is known at the moment; ask again in a few seconds';
-  return noAnswer(
+  return noNodeRespondsFault(
     shape,
     [...troubles].map(([name, why]) => `${name}: ${why}`),
   ).message;
@@ -150,7 +160,7 @@ function outageOf(shape: Shape, { answers, troubles }: View): string {
  * Collects each node's health. For a local node that is running but unresponsive, the problems are read from the file
  * that it wrote.
  */
-function healthIn(layout: Layout, shape: Shape, view: View): NodeHealth[] {
+function healthIn(layout: ClusterFileLayout, shape: ClusterTopology, view: ClusterStatusView): NamedHealthReport[] {
   const silent = shape.nodes.filter(
     ({ name }) => !shape.partial && !view.answers.has(name) && runningPid(layout, name) !== undefined,
   );
@@ -162,7 +172,7 @@ function healthIn(layout: Layout, shape: Shape, view: View): NodeHealth[] {
 }
 
 /** Lists the agents. Each agent reports to one server, so that server's view of it is preferred. */
-function agentsIn({ answers, leader, voice }: View): AgentView[] {
+function agentsIn({ answers, leader, voice }: ClusterStatusView): AgentView[] {
   const reported = new Map(
     [...answers.values()].flatMap(({ agents = [] }) =>
       agents.filter(({ isReported }) => isReported === true).map((agent) => [agent.name, agent] as const),
@@ -172,7 +182,7 @@ function agentsIn({ answers, leader, voice }: View): AgentView[] {
 }
 
 /** Builds the status line of an agent, which has no Raft log and therefore no indexes. */
-const agentLine = ({ name, address, ready, unready, version }: AgentView): NodeLine => ({
+const agentLine = ({ name, address, ready, unready, version }: AgentView): NodeStatusRow => ({
   name,
   role: 'agent',
   pid: null,
@@ -187,7 +197,7 @@ const agentLine = ({ name, address, ready, unready, version }: AgentView): NodeL
 });
 
 /** The line of a member on any machine, from its own report or from the leader's view. */
-function lineOf(name: string, view: View): NodeLine {
+function lineOf(name: string, view: ClusterStatusView): NodeStatusRow {
   const { answers, leader, voice, silent, older, odd } = view;
   const answer = answers.get(name);
   const address = answer?.apis?.[name] ?? voice?.apis?.[name];
@@ -221,7 +231,12 @@ function lineOf(name: string, view: View): NodeLine {
 }
 
 /** Builds the status line of a node that `kontiki up` created, including its local process id. */
-function localLine(layout: Layout, shape: Shape, node: Shape['nodes'][number], view: View): NodeLine {
+function localLine(
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
+  node: ClusterTopology['nodes'][number],
+  view: ClusterStatusView,
+): NodeStatusRow {
   const { answers, troubles, leader } = view;
   const answer = answers.get(node.name);
   const pid = runningPid(layout, node.name) ?? answer?.pid ?? null;
@@ -232,10 +247,10 @@ function localLine(layout: Layout, shape: Shape, node: Shape['nodes'][number], v
     // Whether a node of another machine runs cannot be seen from here.
     role: roleOf(answer) ?? (pid === null && !shape.partial ? 'down' : 'unreachable'),
     pid,
-    address: addressOf(node),
+    address: nodeApiUrl(node),
     ...indexesOf(answer, leader),
     ready: !removed && (answer?.ready ?? false),
-    unready: removed ? removedText(node.name) : (said ?? troubles.get(node.name) ?? null),
+    unready: removed ? removedNodeMessage(node.name) : (said ?? troubles.get(node.name) ?? null),
     version: answer?.version ?? null,
     removed,
   };
@@ -246,7 +261,7 @@ const unreadyOf = ({ leaderless, unready }: NodeStatus): string | null => leader
 function indexesOf(
   answer: NodeStatus | undefined,
   leader: NodeStatus | undefined,
-): Pick<NodeLine, 'commitIndex' | 'appliedIndex' | 'lag'> {
+): Pick<NodeStatusRow, 'commitIndex' | 'appliedIndex' | 'lag'> {
   if (answer === undefined) return { commitIndex: null, appliedIndex: null, lag: null };
   const { commitIndex, appliedIndex } = answer.replica;
   const lag = leader === undefined ? null : Math.max(0, leader.replica.commitIndex - appliedIndex);
@@ -257,7 +272,7 @@ function isRemoved(replica: ReplicaStatus, name: string): boolean {
   return presentMember(replica, name) === undefined && lastRemoved(replica, name) !== undefined;
 }
 
-export function removedText(name: string): string {
+export function removedNodeMessage(name: string): string {
   return `it was removed from the cluster; to rejoin it with its volumes: 'kontiki start ${name} --anew'`;
 }
 
@@ -274,11 +289,11 @@ function roleOf(answer: NodeStatus | undefined): string | undefined {
 }
 
 export async function statusCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS);
-  const layout = layoutOf(textFlag(flags, 'data', '.kontiki'));
-  const agent = agentStatusIn(layout.directory);
+  const flags = readFlags(args, STATUS_FLAGS);
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
+  const agent = readAgentStatusFile(layout.directory);
   if (agent !== undefined) return printAgentStatus(agent, layout.directory, flags.values['json'] === true);
-  const shape = readCluster(layout);
+  const shape = readClusterTopology(layout);
   const status = await clusterStatus(layout, shape);
   const asked = informantOf(status);
   const [alerts, backups, volumes = [], settings = [], evictions = [], tunnels = []] =
@@ -286,9 +301,9 @@ export async function statusCommand(args: string[]): Promise<number> {
       ? []
       : await Promise.all([
           firingAlerts(layout, shape, asked),
-          scheduledBackups(layout, shape, asked),
-          poorVolumes(layout, shape, asked),
-          settingsTwice(layout, shape, asked),
+          fetchBackupStatus(layout, shape, asked),
+          degradedVolumeLines(layout, shape, asked),
+          duplicateSettingsLines(layout, shape, asked),
           evictionLines(layout, shape, asked),
           tunnelLines(layout, shape, asked),
         ]);
@@ -301,12 +316,12 @@ export async function statusCommand(args: string[]): Promise<number> {
       ),
     );
   } else {
-    const say = (sentence: string): void => console.log(asTyped(sentence));
-    say(status.leader === null ? `${status.outage}\n` : `leader ${status.leader}, term ${status.term}`);
+    const printLine = (sentence: string): void => console.log(withUserInvocation(sentence));
+    printLine(status.leader === null ? `${status.outage}\n` : `leader ${status.leader}, term ${status.term}`);
     const lines = [...status.nodes, ...status.others];
     const text = (value: number | null): string => (value === null ? '-' : String(value));
     console.log(
-      tableOf([
+      formatTextTable([
         ['NAME', 'ROLE', 'READY', 'PID', 'ADDRESS', 'COMMIT', 'APPLIED', 'LAG', 'VERSION'],
         ...lines.map((node) => [
           node.name,
@@ -321,25 +336,26 @@ export async function statusCommand(args: string[]): Promise<number> {
         ]),
       ]),
     );
-    if (status.survival !== null) say(`\n${status.survival}`);
-    for (const alarm of status.alarms) say(`ALARM ${alarm}`);
+    if (status.survival !== null) printLine(`\n${status.survival}`);
+    for (const alarm of status.alarms) printLine(`ALARM ${alarm}`);
     for (const { name, problems = [] } of status.health)
-      for (const problem of problems) if (!isStateOfMember(problem)) say(`PROBLEM ${name}: ${problemText(problem)}`);
-    for (const sentence of [...status.slowDisks, ...status.poorLinks]) say(sentence);
-    for (const alert of (alerts ?? []).slice(0, ALERTS_SHOWN)) say(`ALERT ${alert}`);
-    if ((alerts?.length ?? 0) > ALERTS_SHOWN) say(`ALERT and ${(alerts?.length ?? 0) - ALERTS_SHOWN} more`);
+      for (const problem of problems)
+        if (!isStateOfMember(problem)) printLine(`PROBLEM ${name}: ${problemText(problem)}`);
+    for (const sentence of [...status.slowDisks, ...status.poorLinks]) printLine(sentence);
+    for (const alert of (alerts ?? []).slice(0, ALERTS_SHOWN)) printLine(`ALERT ${alert}`);
+    if ((alerts?.length ?? 0) > ALERTS_SHOWN) printLine(`ALERT and ${(alerts?.length ?? 0) - ALERTS_SHOWN} more`);
     const isExplained = (why: string): boolean =>
       (status.outage !== null && why.startsWith(NO_LEADER)) || status.alarms.some((alarm) => alarm.endsWith(why));
     for (const { name, ready, unready } of lines) {
-      if (ready === null) say(`${name} runs an older release: run this command on its machine`);
-      else if (unready !== null && !isExplained(unready)) say(`${name} is not ready: ${unready}`);
+      if (ready === null) printLine(`${name} runs an older release: run this command on its machine`);
+      else if (unready !== null && !isExplained(unready)) printLine(`${name} is not ready: ${unready}`);
     }
-    for (const line of [...evictions, ...tunnels]) say(line);
+    for (const line of [...evictions, ...tunnels]) printLine(line);
     for (const line of volumes) console.log(line);
     for (const line of describeBackups(backups, Date.now())) console.log(line);
     for (const line of settings) console.log(`settings: ${line}`);
-    if (status.waiting !== null) say(`waiting: ${status.waiting}`);
-    for (const sentence of status.absent) say(sentence);
+    if (status.waiting !== null) printLine(`waiting: ${status.waiting}`);
+    for (const sentence of status.absent) printLine(sentence);
     const detour = detourOf(shape, status);
     if (detour !== undefined) console.log(detour);
     for (const { atMs, reason } of status.decisions.slice(-DECISIONS_SHOWN))
@@ -362,7 +378,7 @@ function informantOf({ leader, nodes }: ClusterStatus): string | undefined {
  * Returns a hint if the kubeconfig's own node is down and another is running, because kubectl contacts only the node
  * whose directory contains the kubeconfig.
  */
-function detourOf(shape: Shape, { nodes }: ClusterStatus): string | undefined {
+function detourOf(shape: ClusterTopology, { nodes }: ClusterStatus): string | undefined {
   const [own] = shape.nodes;
   const isOff = nodes.some(({ name, pid }) => name === own?.name && pid === null);
   const other = nodes.find(({ name, pid }) => pid !== null && shape.nodes.some((node) => node.name === name));
@@ -380,11 +396,15 @@ interface AlertsAnswer {
  * Fetches the firing alerts (docs/metrics.md) from `node`, which is the leader or another node that responds. Returns
  * undefined if that node stores no metrics or does not respond.
  */
-async function firingAlerts(layout: Layout, shape: Shape, node: string): Promise<string[] | undefined> {
+async function firingAlerts(
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
+  node: string,
+): Promise<string[] | undefined> {
   const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
   if (asked === undefined) return undefined;
   const request = { method: 'GET', path: '/prometheus/api/v1/alerts', timeoutMs: ANSWER_MS_MAX };
-  const answer = (await askNode(readCredentials(layout), asked, request)) as AlertsAnswer | undefined;
+  const answer = (await requestNode(readAdminCredentials(layout), asked, request)) as AlertsAnswer | undefined;
   const firing = answer?.data?.alerts?.filter(({ state }) => state === 'firing');
   return firing?.map(({ labels, annotations }) => {
     const { alertname = '', ...others } = labels;

@@ -9,11 +9,11 @@ import { createInterface } from 'node:readline';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
 import type { KeepCode } from '#src/host/compiled.ts';
-import { applyAll } from '../run/apply.ts';
+import { applyInitialManifests } from '../run/apply.ts';
 import { CommandProcesses } from '../run/command-processes.ts';
-import { startInMemory } from '../run/in-memory.ts';
+import { startInMemoryTestCluster } from '../run/in-memory.ts';
 import { DIRECTORY_PREFIX, type Reply, type Request } from '../run/launch.cjs';
-import { type Options, readOptions } from '../run/options.ts';
+import { parseTestClusterOptions, type TestClusterOptions } from '../run/options.ts';
 import type { StartedCluster } from '../run/started-cluster.ts';
 import { readFlags, UsageError } from '../usage.ts';
 
@@ -64,11 +64,11 @@ const internal = (): UsageError => new UsageError("this command is internal; use
 async function startAndReply(
   request: Extract<Request, { type: 'start' }>,
   signal: AbortSignal,
-): Promise<Options | undefined> {
+): Promise<TestClusterOptions | undefined> {
   const send = (reply: Reply): void => void process.stdout.write(`${JSON.stringify(reply)}\n`);
-  let options: Options | undefined;
+  let options: TestClusterOptions | undefined;
   try {
-    options = readOptions(request.options);
+    options = parseTestClusterOptions(request.options);
     send(await start(request.directory, options, signal));
   } catch (error) {
     send({ type: 'failed', message: errorMessageOf(error), code: isFault(error) ? error.code : 'TEST_CLUSTER_START' });
@@ -76,7 +76,7 @@ async function startAndReply(
   return options;
 }
 
-async function start(directory: string, options: Options, signal: AbortSignal): Promise<Reply> {
+async function start(directory: string, options: TestClusterOptions, signal: AbortSignal): Promise<Reply> {
   try {
     mkdirSync(directory, { mode: 0o700 });
   } catch (error) {
@@ -86,12 +86,12 @@ async function start(directory: string, options: Options, signal: AbortSignal): 
   const cluster =
     options.pods === 'real'
       ? await (await import('../run/real-nodes.ts')).startRealNodes(join(directory, NODES), options, signal)
-      : await startInMemory(options);
+      : await startInMemoryTestCluster(options);
   const server = `https://127.0.0.1:${cluster.port}`;
   const kubeconfig = join(directory, 'kubeconfig');
   await Promise.all([
     writeClusterFile(kubeconfig, kubeconfigOf(server, cluster.admin)),
-    applyAll(cluster.api, options.manifests),
+    applyInitialManifests(cluster.api, options.manifests),
   ]);
   const { authorityPem: ca, certificatePem: cert, privateKeyPem: key } = cluster.admin;
   return { type: 'ready', kubeconfig, server, tls: { ca, cert, key } };

@@ -1,9 +1,9 @@
 /** `kontiki token`: creates, lists and revokes the tokens with which other machines join the cluster. */
 import { Fault } from '#src/base/fault.ts';
-import { tableOf } from '../help.ts';
-import { askAny, bestFirst } from '../local/admin.ts';
-import { addressOf, layoutOf, readCluster } from '../local/layout.ts';
-import { choiceFlag, DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
+import { formatTextTable } from '../help.ts';
+import { nodesByReachability, requestWithFailover } from '../local/admin.ts';
+import { clusterFileLayoutOf, nodeApiUrl, readClusterTopology } from '../local/layout.ts';
+import { choiceFlag, DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand, textFlag, UsageError } from '../usage.ts';
 import type { TokenView } from '#src/cluster/tokens.ts';
 import { excludeStandardOutput } from '#src/host/git-ignore.ts';
 
@@ -12,9 +12,9 @@ const PATH = '/cluster/v1/join-tokens';
 const SECONDS = { s: 1, m: 60, h: 3600, d: 86_400 };
 const ROLES = ['server', 'agent'] as const;
 
-export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
-export const CREATE_FLAGS = {
-  ...FLAGS,
+export const TOKEN_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
+export const TOKEN_CREATE_FLAGS = {
+  ...TOKEN_FLAGS,
   for: {
     type: 'string',
     value: 'TIME',
@@ -33,36 +33,40 @@ export const CREATE_FLAGS = {
 
 export async function tokenCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
-  const task = taskOf(given, ['create', 'list', 'withdraw']);
-  const flags = readFlags(rest, task === 'create' ? CREATE_FLAGS : FLAGS, task === 'withdraw' ? 1 : 0);
-  const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
-  const shape = readCluster(layout);
-  const ask = (method: string, path: string, body: unknown = {}): Promise<unknown> =>
-    askAny(layout, shape, { method, path, body, timeoutMs: TIMEOUT_MS });
+  const task = requireSubcommand(given, ['create', 'list', 'withdraw']);
+  const flags = readFlags(rest, task === 'create' ? TOKEN_CREATE_FLAGS : TOKEN_FLAGS, task === 'withdraw' ? 1 : 0);
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const shape = readClusterTopology(layout);
+  const requestCluster = (method: string, path: string, body: unknown = {}): Promise<unknown> =>
+    requestWithFailover(layout, shape, { method, path, body, timeoutMs: TIMEOUT_MS });
   const isJson = flags.values['json'] === true;
 
   if (task === 'withdraw') {
     const [id = ''] = flags.positionals;
-    await ask('DELETE', `${PATH}/${encodeURIComponent(id)}`);
+    await requestCluster('DELETE', `${PATH}/${encodeURIComponent(id)}`);
     console.log(isJson ? JSON.stringify({ id }) : `${id} is withdrawn; existing members stay`);
   } else if (task === 'list') {
-    const { tokens } = (await ask('GET', PATH)) as { tokens: TokenView[] };
+    const { tokens } = (await requestCluster('GET', PATH)) as { tokens: TokenView[] };
     if (isJson) console.log(JSON.stringify(tokens, null, 2));
-    else console.log(tableOf([['ID', 'CREATED', 'EXPIRES', 'FOR', 'ROLE'], ...tokens.map(cellsOf)]));
+    else console.log(formatTextTable([['ID', 'CREATED', 'EXPIRES', 'FOR', 'ROLE'], ...tokens.map(cellsOf)]));
   } else {
-    const lifeSeconds = secondsOf(textFlag(flags, 'for', CREATE_FLAGS.for.default));
-    const role = choiceFlag(flags, 'role', CREATE_FLAGS.role.default, ROLES);
-    const made = (await ask('POST', PATH, { lifeSeconds, once: flags.values['once'] === true, role })) as TokenView & {
+    const lifeSeconds = parseValiditySeconds(textFlag(flags, 'for', TOKEN_CREATE_FLAGS.for.default));
+    const role = choiceFlag(flags, 'role', TOKEN_CREATE_FLAGS.role.default, ROLES);
+    const made = (await requestCluster('POST', PATH, {
+      lifeSeconds,
+      once: flags.values['once'] === true,
+      role,
+    })) as TokenView & {
       token: string;
     };
     if (role === 'agent' && made.role !== role) {
-      await ask('DELETE', `${PATH}/${made.id}`);
+      await requestCluster('DELETE', `${PATH}/${made.id}`);
       const message =
         'the responding node runs an earlier release, whose tokens admit servers, too; upgrade all servers first';
       throw new Fault('CLI_OLDER_NODE', message, 'later');
     }
-    const [node] = await bestFirst(layout, shape);
-    const server = node === undefined ? 'HOST:PORT' : addressOf(node).replace('https://', '');
+    const [node] = await nodesByReachability(layout, shape);
+    const server = node === undefined ? 'HOST:PORT' : nodeApiUrl(node).replace('https://', '');
     // Only the token goes to standard output, for `> FILE`.
     excludeStandardOutput();
     console.log(isJson ? JSON.stringify({ ...made, server }, null, 2) : made.token);
@@ -73,7 +77,7 @@ export async function tokenCommand(args: string[]): Promise<number> {
 }
 
 /** Parses the duration of the --for flag into seconds. Faults: UsageError. */
-export function secondsOf(text: string): number {
+export function parseValiditySeconds(text: string): number {
   const [, count = '', unit = ''] = /^(\d{1,6})([smhd])$/.exec(text) ?? [];
   if (text === '0') return 0;
   if (count === '' || Number(count) === 0)

@@ -8,8 +8,8 @@ import { pathToFileURL } from 'node:url';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
 import { Fault } from '#src/base/fault.ts';
-import { askAny, bestFirst } from '../local/admin.ts';
-import { addressOf, layoutOf, readCluster } from '../local/layout.ts';
+import { nodesByReachability, requestWithFailover } from '../local/admin.ts';
+import { clusterFileLayoutOf, nodeApiUrl, readClusterTopology } from '../local/layout.ts';
 import { openKubeconfig } from '../local/user-kubeconfig.ts';
 import { DATA_FLAG, readFlags, textFlag, type FlagTable } from '../usage.ts';
 
@@ -22,9 +22,9 @@ const OPENERS = ['xdg-open', 'open'];
  * The file that redirects the browser to the login URL. The URL is not passed on a command line, which any user of the
  * machine can read; only the owner can read this file.
  */
-const DOOR = 'ui-login.html';
+const LOGIN_REDIRECT_FILE = 'ui-login.html';
 
-export const FLAGS = {
+export const UI_FLAGS = {
   print: { type: 'boolean', meaning: 'print the URL instead of opening a browser' },
   'sign-out': { type: 'boolean', meaning: 'end all your dashboard sessions, on all nodes' },
   kubeconfig: { type: 'string', value: 'FILE', meaning: 'sign in as the user of this kubeconfig, by its certificate' },
@@ -32,7 +32,7 @@ export const FLAGS = {
 } as const satisfies FlagTable;
 
 export async function uiCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS);
+  const flags = readFlags(args, UI_FLAGS);
   const kubeconfig = flags.values['kubeconfig'];
   const data = textFlag(flags, 'data', '.kontiki');
   if (flags.values['sign-out'] === true) return await signOut(data, kubeconfig);
@@ -45,9 +45,9 @@ export async function uiCommand(args: string[]): Promise<number> {
 
 /** Ends all dashboard sessions of the user, for example after losing a browser or its session. */
 async function signOut(data: string, kubeconfig: unknown): Promise<number> {
-  const layout = layoutOf(data);
+  const layout = clusterFileLayoutOf(data);
   if (typeof kubeconfig === 'string') await openKubeconfig(kubeconfig).post(LOGOUT.path);
-  else await askAny(layout, readCluster(layout), LOGOUT);
+  else await requestWithFailover(layout, readClusterTopology(layout), LOGOUT);
   console.log('all your dashboard sessions have ended');
   return 0;
 }
@@ -59,13 +59,13 @@ interface Login {
 }
 
 async function loginTo(data: string): Promise<Login> {
-  const layout = layoutOf(data);
-  const shape = readCluster(layout);
-  const { token } = (await askAny(layout, shape, LOGIN)) as { token: string };
+  const layout = clusterFileLayoutOf(data);
+  const shape = readClusterTopology(layout);
+  const { token } = (await requestWithFailover(layout, shape, LOGIN)) as { token: string };
   // Prefer the port that all nodes of this machine share, because it keeps working when one node stops.
-  const [node] = shape.sharedPort === 0 ? await bestFirst(layout, shape) : [{ apiPort: shape.sharedPort }];
+  const [node] = shape.sharedPort === 0 ? await nodesByReachability(layout, shape) : [{ apiPort: shape.sharedPort }];
   if (node === undefined) throw new Fault('CLI_NO_ANSWER', 'no node answers', 'later');
-  return { server: addressOf({ name: '', peerPort: 0, ...node }), token };
+  return { server: nodeApiUrl({ name: '', peerPort: 0, ...node }), token };
 }
 
 async function loginAs(kubeconfig: string): Promise<Login> {
@@ -80,7 +80,7 @@ async function openBrowser(address: string, data: string): Promise<void> {
   const opener = OPENERS.map((name) => findProgram(name)).find((path) => path !== undefined);
   const hasDesktop = process.platform === 'darwin' || Boolean(process.env['DISPLAY'] ?? process.env['WAYLAND_DISPLAY']);
   if (opener === undefined || !hasDesktop) return;
-  const door = join(layoutOf(data).directory, DOOR);
+  const door = join(clusterFileLayoutOf(data).directory, LOGIN_REDIRECT_FILE);
   await writeClusterFile(door, `<!doctype html><meta http-equiv="refresh" content="0;url=${address}">\n`);
   spawn(opener, [pathToFileURL(door).href], { detached: true, stdio: 'ignore' }).unref();
 }

@@ -6,31 +6,31 @@
  */
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { isThere } from '#src/host/cluster-files.ts';
-import { tableOf } from '../help.ts';
-import { askAny } from '../local/admin.ts';
-import { type Layout, layoutOf, readCluster } from '../local/layout.ts';
+import { formatTextTable } from '../help.ts';
+import { requestWithFailover } from '../local/admin.ts';
+import { type ClusterFileLayout, clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { findSupervisor } from '../machine/supervisor.ts';
-import { INSTALLED_DATA } from '../machine/unit.ts';
-import { asTyped } from '../self.ts';
-import { findRemains } from '../uninstall/remains.ts';
-import { type Membership, standingOf } from '../uninstall/risks.ts';
+import { INSTALLED_DATA_DIRECTORY } from '../machine/unit.ts';
+import { withUserInvocation } from '../self.ts';
+import { findUninstallItems } from '../uninstall/remains.ts';
+import { assessUninstallRisks, type UninstallMembership } from '../uninstall/risks.ts';
 import { NODE_DATA_FLAG, readFlags, textFlag, UsageError } from '../usage.ts';
 import { stopNode } from './down.ts';
-import { confirm } from './restore-source.ts';
+import { promptForConfirmation } from './restore-source.ts';
 
 const TIMEOUT_MS = 20_000;
 
-export const FLAGS = {
-  data: { ...NODE_DATA_FLAG, default: INSTALLED_DATA },
+export const UNINSTALL_FLAGS = {
+  data: { ...NODE_DATA_FLAG, default: INSTALLED_DATA_DIRECTORY },
   'dry-run': { type: 'boolean', meaning: 'only show what would be removed' },
   yes: { type: 'boolean', meaning: 'do not ask for confirmation' },
   force: { type: 'boolean', meaning: 'even if data or the quorum is lost, as on the last machine of a cluster' },
 } as const;
 
 export async function uninstallCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS);
-  const isSet = (name: keyof typeof FLAGS): boolean => flags.values[name] === true;
-  const layout = layoutOf(textFlag(flags, 'data', ''));
+  const flags = readFlags(args, UNINSTALL_FLAGS);
+  const isSet = (name: keyof typeof UNINSTALL_FLAGS): boolean => flags.values[name] === true;
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', ''));
   const { directory } = layout;
   if (process.getuid?.() !== 0) throw new Fault('CLI_FORBIDDEN', 'only root can uninstall a node', 'never');
   if (isThere(layout.shapeFile) || isThere(layout.containerFile))
@@ -39,8 +39,8 @@ export async function uninstallCommand(args: string[]): Promise<number> {
   if (flags.values['data'] !== undefined && !isNode)
     throw new UsageError(`--data is ${directory}, which has no node; name the data directory of one, or leave it out`);
 
-  const { membership, risks } = await standingOf(layout);
-  const { parts, kept } = await findRemains(directory);
+  const { membership, risks } = await assessUninstallRisks(layout);
+  const { parts, kept } = await findUninstallItems(directory);
   const rows = [
     ...(membership?.canLeave
       ? [['member', `${membership.name} leaves its cluster, and its Pods start elsewhere`]]
@@ -52,13 +52,13 @@ export async function uninstallCommand(args: string[]): Promise<number> {
     console.log('Kontiki is not installed on this machine');
     return 0;
   }
-  console.log(`this removes:\n${tableOf(rows.map((row) => ['', ...row]))}`);
+  console.log(`this removes:\n${formatTextTable(rows.map((row) => ['', ...row]))}`);
   for (const one of kept) console.log(`it keeps ${one}`);
-  for (const risk of risks) console.log(asTyped(`LOSS ${risk}`));
+  for (const risk of risks) console.log(withUserInvocation(`LOSS ${risk}`));
   if (risks.length > 0 && !isSet('force'))
     throw new Fault('CLI_WOULD_LOSE', 'nothing was changed; to accept these losses, add --force', 'never');
   if (isSet('dry-run')) return 0;
-  if (!isSet('yes') && !(await confirm('remove all this?'))) {
+  if (!isSet('yes') && !(await promptForConfirmation('remove all this?'))) {
     console.error('nothing was changed; to do it, add --yes');
     return 1;
   }
@@ -82,16 +82,16 @@ export async function uninstallCommand(args: string[]): Promise<number> {
   return 0;
 }
 
-async function leave(layout: Layout, { name }: Membership, isForced: boolean): Promise<void> {
+async function leave(layout: ClusterFileLayout, { name }: UninstallMembership, isForced: boolean): Promise<void> {
   const body = { action: 'remove', name, force: true, leaveVolumes: isForced };
   const request = { method: 'POST', path: '/cluster/v1/members', body, timeoutMs: TIMEOUT_MS };
-  await askAny(layout, readCluster(layout), request);
+  await requestWithFailover(layout, readClusterTopology(layout), request);
   console.log(`  ${name} has left its cluster`);
 }
 
-async function deleteNode(layout: Layout, name: string): Promise<void> {
+async function deleteNode(layout: ClusterFileLayout, name: string): Promise<void> {
   const request = { method: 'DELETE', path: `/api/v1/nodes/${name}`, body: {}, timeoutMs: TIMEOUT_MS };
-  await askAny(layout, readCluster(layout), request).catch((error: unknown) => {
+  await requestWithFailover(layout, readClusterTopology(layout), request).catch((error: unknown) => {
     if (!errorMessageOf(error).includes('not found'))
       console.error(`  ! the Node was not deleted (${errorMessageOf(error)}); run 'kubectl delete node ${name}'`);
   });

@@ -7,22 +7,22 @@
 import { statSync } from 'node:fs';
 import { isThere } from '#src/host/cluster-files.ts';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
-import type { Form } from '../help.ts';
+import type { CommandUsageForm } from '../help.ts';
 import { reserveOutputForJson } from '../local/start-json.ts';
-import { untilEnded } from '../local/down-notice.ts';
-import { choiceFlag, type Flags, readFlags, textFlag, UsageError } from '../usage.ts';
-import { layoutOf, type Layout } from '../local/layout.ts';
+import { waitForClusterDown } from '../local/down-notice.ts';
+import { choiceFlag, type ParsedFlags, readFlags, textFlag, UsageError } from '../usage.ts';
+import { clusterFileLayoutOf, type ClusterFileLayout } from '../local/layout.ts';
 import { hasSupervisor } from '../machine/machine.ts';
 import { directoryOfUp, upMachine } from '../machine/up-machine.ts';
-import { asTyped } from '../self.ts';
-import { choosePlacement, PLACEMENTS, requireLinux } from '../container/placement.ts';
+import { withUserInvocation } from '../self.ts';
+import { chooseNodeHostingMode, NODE_HOSTING_MODES, requireLinux } from '../container/placement.ts';
 import { LOCAL_DEFAULTS_FILE, readLocalDefaults, upFlagsOf } from '../local/up-flags.ts';
 import { clusterPortsFrom, choosePort, shapeFromFlags, flagConflict, placementOf } from '../local/cluster-shape.ts';
 import { type RunningCluster, upInContainer, upOnMachine } from '../local/start-nodes.ts';
 import { requireReplaceable, deleteLocalCluster } from '../local/replace-cluster.ts';
 
 /** Returns the usage form of `kontiki up` for the help text. */
-export function upForm(): Form {
+export function upForm(): CommandUsageForm {
   const defaults = readLocalDefaults(LOCAL_DEFAULTS_FILE);
   const ports = clusterPortsFrom(defaults.port, defaults.nodes).map(({ port, use }) => `  ${port}  ${use}`);
   const ingress = localIngressPorts(defaults.port);
@@ -35,12 +35,12 @@ export async function upCommand(args: string[]): Promise<number> {
   const file = textFlag(readFlags(args, builtIn), 'config', '');
   const defaults = readLocalDefaults(file === '' ? LOCAL_DEFAULTS_FILE : file);
   const flags = readFlags(args, upFlagsOf(defaults));
-  const layout = layoutOf(directoryOfUp(flags));
+  const layout = clusterFileLayoutOf(directoryOfUp(flags));
   if (isThere(layout.directory) && !statSync(layout.directory).isDirectory())
     throw new UsageError(`--data is ${layout.directory}, which is a file; name a directory`);
   await choosePort(layout, flags, defaults);
   shapeFromFlags(flags, defaults);
-  const wanted = choiceFlag(flags, 'nodes-in', 'auto', PLACEMENTS);
+  const wanted = choiceFlag(flags, 'nodes-in', 'auto', NODE_HOSTING_MODES);
   if (flags.values['host'] !== undefined || hasSupervisor(layout.directory)) {
     if (wanted === 'container' || isThere(layout.containerFile))
       throw new UsageError('a node that other machines join runs on the machine, not in a container');
@@ -58,7 +58,7 @@ export async function upCommand(args: string[]): Promise<number> {
   if (existing !== undefined && wanted !== 'auto' && wanted !== existing)
     throw flagConflict(layout, [`--nodes-in ${wanted} (it uses ${existing})`]);
   // Choose the placement before --fresh deletes anything, because this step may find that no cluster can start.
-  const placement = existing ?? (await choosePlacement(wanted, shapeFromFlags(flags, defaults).runtime));
+  const placement = existing ?? (await chooseNodeHostingMode(wanted, shapeFromFlags(flags, defaults).runtime));
   if (isFresh && placementOf(layout) !== undefined)
     await requireReplaceable(layout, flags, { shape: shapeFromFlags(flags, defaults), placement });
   if (isFresh) await deleteLocalCluster(layout);
@@ -72,12 +72,16 @@ export async function upCommand(args: string[]): Promise<number> {
  * Unless --detach is set, stays in the foreground until Ctrl-C, which stops all nodes, or until another command has
  * stopped them.
  */
-async function stayUntilInterrupted(layout: Layout, flags: Flags, { signal, stop }: RunningCluster): Promise<number> {
+async function stayUntilInterrupted(
+  layout: ClusterFileLayout,
+  flags: ParsedFlags,
+  { signal, stop }: RunningCluster,
+): Promise<number> {
   if (flags.values['detach']) return 0;
   const keep = flags.values['keep'] === true;
   console.log(`\n  Ctrl-C stops all nodes${keep ? '' : ' and their containers'}`);
-  if (await untilEnded(layout, signal)) {
-    console.log(asTyped("  this cluster was stopped from another terminal ('kontiki down')"));
+  if (await waitForClusterDown(layout, signal)) {
+    console.log(withUserInvocation("  this cluster was stopped from another terminal ('kontiki down')"));
     return 0;
   }
   return await stop({ keep });

@@ -15,23 +15,23 @@ import { isThere } from '#src/host/cluster-files.ts';
 import { readUnlocked } from '#src/host/locked-keys.ts';
 import { restartUnit } from '#src/host/supervisor.ts';
 import type { NodeStatus } from '#src/node/node.ts';
-import { askAny, askNode, readCredentials } from '../local/admin.ts';
-import { agentStatusIn } from '../local/agent-status.ts';
-import { type Layout, layoutOf, readCluster } from '../local/layout.ts';
-import { startTimeOf, waitFor } from '../local/processes.ts';
+import { readAdminCredentials, requestNode, requestWithFailover } from '../local/admin.ts';
+import { readAgentStatusFile } from '../local/agent-status.ts';
+import { type ClusterFileLayout, clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
+import { processStartTimeOf, waitFor } from '../local/processes.ts';
 import { unitsOfDirectory } from '../machine/installed-units.ts';
-import { hasIdentity, isMachine, startAdvice } from '../machine/machine.ts';
+import { hasBackgroundNode, hasIdentity, startAdvice } from '../machine/machine.ts';
 import { findSupervisor } from '../machine/supervisor.ts';
-import { healthOf } from '../upgrade/health.ts';
-import { install, installedProgram } from '../upgrade/installed.ts';
-import { showPlan, wayDown } from '../upgrade/plan.ts';
-import { readRelease, type Release } from '../upgrade/release-file.ts';
+import { fetchRestartSafety } from '../upgrade/health.ts';
+import { installedProgram, installRelease } from '../upgrade/installed.ts';
+import { downgradeCommands, showUpgradePlan } from '../upgrade/plan.ts';
+import { readRelease, type ReleaseFile } from '../upgrade/release-file.ts';
 import { DATA_FLAG, integerFlag, JSON_FLAG, NODE_DATA_FLAG, readFlags, textFlag } from '../usage.ts';
 
 const COMMAND_MS = 300_000;
 const TRANSFER_MS = 20_000;
 
-export const FLAGS = {
+export const UPGRADE_FLAGS = {
   data: NODE_DATA_FLAG,
   wait: {
     type: 'string',
@@ -42,86 +42,89 @@ export const FLAGS = {
   force: { type: 'boolean', meaning: 'even if the cluster cannot survive another failure' },
 } as const;
 
-export const PLAN_FLAGS = {
+export const UPGRADE_PLAN_FLAGS = {
   plan: { type: 'boolean', meaning: 'only show what an upgrade of all machines would do' },
   data: DATA_FLAG,
   json: JSON_FLAG,
 } as const;
 
-const say = (mark: string, text: string): void => console.log(`  ${mark} ${text}`);
+const printStep = (mark: string, text: string): void => console.log(`  ${mark} ${text}`);
 
 export async function upgradeCommand(args: string[]): Promise<number> {
   if (args.includes('--plan')) return await plan(args);
-  const flags = readFlags(args, FLAGS, 1);
+  const flags = readFlags(args, UPGRADE_FLAGS, 1);
   const waitMs = integerFlag(flags, 'wait', 120, { min: 1, max: 3600 }) * 1000;
   const directory = textFlag(flags, 'data', DATA_FLAG.default);
   // The systemd unit may run a copy of the program rather than the one that the user invoked.
   const [program, ...others] = unitsOfDirectory(directory)[0]?.program ?? [];
   const installed = installedProgram(others.length === 0 ? program : undefined);
-  const layout = layoutOf(directoryIn(directory));
+  const layout = clusterFileLayoutOf(directoryIn(directory));
   const release = await readRelease(resolve(flags.positionals[0] ?? ''));
-  const isAgent = agentStatusIn(layout.directory) !== undefined;
+  const isAgent = readAgentStatusFile(layout.directory) !== undefined;
   const before = await runningNode(layout);
   const server = before?.role === 'server' ? before.status : undefined;
   // An agent has no Raft log, so its command version needs no check.
-  if (!isAgent) requireReadable(release, server);
+  if (!isAgent) requireReleaseCanReadLog(release, server);
   const restart = await restarterOf(layout, installed.file);
   const isForced = flags.values['force'] === true;
   const formerly = before?.status.version;
-  say('✔', `${release.version} is intact and runs here${formerly === undefined ? '' : `; the node has ${formerly}`}`);
+  printStep(
+    '✔',
+    `${release.version} is intact and runs here${formerly === undefined ? '' : `; the node has ${formerly}`}`,
+  );
 
   if (server !== undefined) {
     if (!isForced) await untilHealthy(layout, waitMs, 'nothing was changed');
     await handOver(layout, server).catch((error: unknown) => {
       if (!isForced) throw error;
-      say('!', errorMessageOf(error));
+      printStep('!', errorMessageOf(error));
     });
   }
-  const goBack = await install(installed, release);
+  const goBack = await installRelease(installed, release);
   const beganMs = performance.now();
   try {
     await restart();
     await untilReady(layout, release.version, waitMs);
   } catch (error) {
-    say('✘', `${release.version} did not become ready: ${errorMessageOf(error)}`);
+    printStep('✘', `${release.version} did not become ready: ${errorMessageOf(error)}`);
     goBack();
     await restart();
     await untilReady(layout, formerly, waitMs);
     throw new Fault('CLI_UPGRADE', `the node runs ${formerly ?? 'the old release'} again; its log says why`, 'never');
   }
   const awayMs = performance.now() - beganMs;
-  say(
+  printStep(
     '✔',
     `the node is ready with ${release.version} after ${(awayMs / 1000).toFixed(1)} s; the previous release is kept until the next upgrade`,
   );
   if (isAgent) {
     // Skip the health check: an agent may not query the cluster's health, and its restart does not affect the servers.
-    say('✔', 'a server answers this agent: continue with the next machine');
+    printStep('✔', 'a server answers this agent: continue with the next machine');
     return 0;
   }
   if (!isForced) await untilHealthy(layout, waitMs, 'leave the other machines as they are until that is fixed');
-  say('✔', 'the cluster is healthy: continue with the next machine');
+  printStep('✔', 'the cluster is healthy: continue with the next machine');
   return 0;
 }
 
 async function plan(args: string[]): Promise<number> {
-  const flags = readFlags(args, PLAN_FLAGS, 'optional');
+  const flags = readFlags(args, UPGRADE_PLAN_FLAGS, 'optional');
   const [file] = flags.positionals;
   const release = file === undefined ? undefined : await readRelease(resolve(file));
-  const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
-  return await showPlan(layout, readCluster(layout), { release, isJson: flags.values['json'] === true });
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  return await showUpgradePlan(layout, readClusterTopology(layout), { release, isJson: flags.values['json'] === true });
 }
 
 /**
  * Waits until the cluster is healthy. Faults: CLI_UNHEALTHY, which says what is wrong and what that means for the
  * upgrade.
  */
-async function untilHealthy(layout: Layout, waitMs: number, meaning: string): Promise<void> {
+async function untilHealthy(layout: ClusterFileLayout, waitMs: number, meaning: string): Promise<void> {
   let last: string | undefined;
   try {
     await waitFor('good health', waitMs, async () => {
-      const { trouble } = await healthOf(layout, readCluster(layout));
-      if (trouble !== undefined && trouble !== last) say('…', `waiting: ${trouble}`);
+      const { trouble } = await fetchRestartSafety(layout, readClusterTopology(layout));
+      if (trouble !== undefined && trouble !== last) printStep('…', `waiting: ${trouble}`);
       last = trouble;
       return trouble === undefined ? true : undefined;
     });
@@ -131,13 +134,15 @@ async function untilHealthy(layout: Layout, waitMs: number, meaning: string): Pr
 }
 
 /** Transfers leadership to another voter before this node stops, so that no write waits for an election. */
-async function handOver(layout: Layout, { replica, name }: NodeStatus): Promise<void> {
-  const shape = readCluster(layout);
-  const { leader, voters } = await healthOf(layout, shape);
+async function handOver(layout: ClusterFileLayout, { replica, name }: NodeStatus): Promise<void> {
+  const shape = readClusterTopology(layout);
+  const { leader, voters } = await fetchRestartSafety(layout, shape);
   if (leader !== replica.self || voters < 2) return;
   const request = { method: 'POST', path: '/cluster/v1/members', body: { action: 'transfer', name: '' } };
-  const { message } = (await askAny(layout, shape, { ...request, timeoutMs: TRANSFER_MS })) as { message: string };
-  say('✔', `${name} hands over leadership: ${message}`);
+  const { message } = (await requestWithFailover(layout, shape, { ...request, timeoutMs: TRANSFER_MS })) as {
+    message: string;
+  };
+  printStep('✔', `${name} hands over leadership: ${message}`);
 }
 
 function directoryIn(directory: string): string {
@@ -152,11 +157,11 @@ function directoryIn(directory: string): string {
  * Checks that the release can read all commands in the node's Raft log. An unresponsive node is assumed to have used
  * the highest command version of the current program. Faults: CLI_DATA_FORMAT.
  */
-export function requireReadable(release: Release, node: Pick<NodeStatus, 'replica'> | undefined): void {
+export function requireReleaseCanReadLog(release: ReleaseFile, node: Pick<NodeStatus, 'replica'> | undefined): void {
   const used = node?.replica.commandVersion ?? COMMAND_VERSIONS.max;
   if (release.commandVersionMax >= used) return;
   const message = `${release.version} reads command versions up to ${release.commandVersionMax}, and the data of this node has version ${used}`;
-  const remedy = `${wayDown(used, release.commandVersionMax)} first; see 'Downgrade' in docs/repair.md`;
+  const remedy = `${downgradeCommands(used, release.commandVersionMax)} first; see 'Downgrade' in docs/repair.md`;
   throw new Fault('CLI_DATA_FORMAT', `${message}; ${remedy}`, 'never');
 }
 
@@ -164,10 +169,10 @@ export function requireReadable(release: Release, node: Pick<NodeStatus, 'replic
  * Returns a function that restarts the node, through its systemd unit or in the way that `kontiki up --host` and
  * `kontiki join` started it. Faults: CLI_NO_RESTART, KEY_FILE.
  */
-async function restarterOf({ directory }: Layout, program: string): Promise<() => Promise<void>> {
+async function restarterOf({ directory }: ClusterFileLayout, program: string): Promise<() => Promise<void>> {
   const unit = (await findSupervisor(directory))?.unit;
   if (unit !== undefined) return async () => await restartUnit(unit);
-  if (!isMachine(directory)) {
+  if (!hasBackgroundNode(directory)) {
     const message = `the node in ${directory} was started by hand, or does not run: no systemd unit can restart it`;
     throw new Fault(
       'CLI_NO_RESTART',
@@ -194,7 +199,7 @@ async function call(program: string, args: string[]): Promise<void> {
   });
 }
 
-async function untilReady(layout: Layout, version: string | undefined, waitMs: number): Promise<void> {
+async function untilReady(layout: ClusterFileLayout, version: string | undefined, waitMs: number): Promise<void> {
   let last = 'it does not answer';
   try {
     await waitFor('the restart', waitMs, async () => {
@@ -217,11 +222,13 @@ type Running =
  * Returns the status of this machine's node, or undefined if it is not running or does not respond. A server is queried
  * through its API; an agent's status is read from a file, since an agent has no permission to query the cluster.
  */
-async function runningNode(layout: Layout): Promise<Running | undefined> {
-  const agent = agentStatusIn(layout.directory);
+async function runningNode(layout: ClusterFileLayout): Promise<Running | undefined> {
+  const agent = readAgentStatusFile(layout.directory);
   // The status file remains after the agent exits, so check that its process is still running.
-  if (agent !== undefined) return startTimeOf(agent.pid) === undefined ? undefined : { role: 'agent', status: agent };
-  const [own] = readCluster(layout).nodes;
-  const answer = own && (await askNode(readCredentials(layout), own, { method: 'GET', path: '/cluster/v1/status' }));
+  if (agent !== undefined)
+    return processStartTimeOf(agent.pid) === undefined ? undefined : { role: 'agent', status: agent };
+  const [own] = readClusterTopology(layout).nodes;
+  const answer =
+    own && (await requestNode(readAdminCredentials(layout), own, { method: 'GET', path: '/cluster/v1/status' }));
   return answer === undefined ? undefined : { role: 'server', status: answer as NodeStatus };
 }

@@ -4,10 +4,10 @@ import { COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
 import { versionInfo, versionOf } from '#src/node/version.ts';
 import { JSON_FLAG, readFlags } from '../usage.ts';
 
-export const FLAGS = { json: JSON_FLAG };
+export const VERSION_FLAGS = { json: JSON_FLAG };
 
 export function versionCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS);
+  const flags = readFlags(args, VERSION_FLAGS);
   const commit = commitOf();
   const { gitVersion } = versionInfo(commit);
   const { min, max } = COMMAND_VERSIONS;

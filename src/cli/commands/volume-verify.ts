@@ -4,7 +4,7 @@ import { Fault } from '#src/base/fault.ts';
 import type { VolumesView } from '#src/node/volumes.ts';
 import { uniqueName, volumeNamed } from '#src/volumes/names.ts';
 import { awaitsVerification, type Mismatch, type VolumeView } from '#src/volumes/record.ts';
-import { asTyped } from '../self.ts';
+import { withUserInvocation } from '../self.ts';
 
 type Ask = (body?: object) => Promise<VolumesView>;
 
@@ -15,7 +15,7 @@ const STALL_MS = 2 * 60_000;
 const listOf = (nodes: readonly string[]): string => new Intl.ListFormat('en-GB').format(nodes);
 const regionsText = (count: number): string => `${count} ${count === 1 ? 'region' : 'regions'} of 1 MiB`;
 
-export function mismatchNote(name: string, { nodes, regions, odd }: Mismatch): string {
+export function formatCopyMismatch(name: string, { nodes, regions, odd }: Mismatch): string {
   const agreement = odd === undefined ? '' : `; there ${listOf(nodes.filter((node) => node !== odd))} agree`;
   return (
     `${name}: the copies on ${listOf(nodes)} differ in at least ${regionsText(regions)}${agreement}. ` +
@@ -25,7 +25,10 @@ export function mismatchNote(name: string, { nodes, regions, odd }: Mismatch): s
 }
 
 /** Returns the exit code: 0 only if all copies were read and found equal. */
-export async function verifyCopies(claim: string, { ask, isJson }: { ask: Ask; isJson: boolean }): Promise<number> {
+export async function verifyVolumeCopies(
+  claim: string,
+  { ask, isJson }: { ask: Ask; isJson: boolean },
+): Promise<number> {
   await follow(claim, ask, fillingOf);
   await ask({ claim, verify: '' });
   const view = await follow(claim, ask, comparingOf);
@@ -38,7 +41,10 @@ export async function verifyCopies(claim: string, { ask, isJson }: { ask: Ask; i
       `${regionsText(repaired)} could not be read on one node, and came from another copy: check the disks`,
     );
   if (isJson) console.log(JSON.stringify(view, null, 2));
-  else console.log(asTyped(failure ?? `${name}: the copies on ${listOf(nodes)} are equal (${regions} MiB compared)`));
+  else
+    console.log(
+      withUserInvocation(failure ?? `${name}: the copies on ${listOf(nodes)} are equal (${regions} MiB compared)`),
+    );
   return failure === undefined ? 0 : 1;
 }
 
@@ -82,7 +88,7 @@ function comparingOf(volume: VolumeView): string | undefined {
 
 function failureOf(name: string, { verified, mismatch, copies }: VolumeView): string | undefined {
   const { nodes, unreadable } = verified!;
-  if (mismatch !== undefined) return mismatchNote(name, mismatch);
+  if (mismatch !== undefined) return formatCopyMismatch(name, mismatch);
   if (unreadable > 0)
     return `${name}: ${unreadable} MiB could not be compared, because a copy cannot read them and could not be repaired: check the disks of ${listOf(nodes)}`;
   const omitted = copies.flatMap(({ node }) => (nodes.includes(node) ? [] : [node]));

@@ -3,15 +3,20 @@
  * It also adds, moves and compares copies, and chooses between two diverged histories.
  */
 import type { VolumesView } from '#src/node/volumes.ts';
-import { tableOf } from '../help.ts';
-import { askNode, readCredentials, askNewer } from '../local/admin.ts';
-import { layoutOf, readCluster, type Layout, type Shape } from '../local/layout.ts';
-import { asTyped } from '../self.ts';
+import { formatTextTable } from '../help.ts';
+import { requestNode, readAdminCredentials, requestIfSupported } from '../local/admin.ts';
+import {
+  clusterFileLayoutOf,
+  readClusterTopology,
+  type ClusterFileLayout,
+  type ClusterTopology,
+} from '../local/layout.ts';
+import { withUserInvocation } from '../self.ts';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { Fault } from '#src/base/fault.ts';
-import { DATA_FLAG, JSON_FLAG, readFlags, taskOf, textFlag, UsageError } from '../usage.ts';
+import { DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand, textFlag, UsageError } from '../usage.ts';
 import { uniqueName, volumeNamed } from '#src/volumes/names.ts';
-import { mismatchNote, verifyCopies } from './volume-verify.ts';
+import { formatCopyMismatch, verifyVolumeCopies } from './volume-verify.ts';
 import type { CopyView, VolumeView } from '#src/volumes/record.ts';
 
 const TIMEOUT_MS = 15_000;
@@ -19,18 +24,18 @@ const STATUS_MS = 3000;
 const PATH = '/cluster/v1/volumes';
 const MEBIBYTE = 1024 ** 2;
 
-export const FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
+export const VOLUME_FLAGS = { data: DATA_FLAG, json: JSON_FLAG };
 const force = { type: 'boolean', meaning: 'even if snapshots that only this copy has are lost' } as const;
-const FORCE_FLAGS = { ...FLAGS, force };
+const FORCE_FLAGS = { ...VOLUME_FLAGS, force };
 
 /** The subcommands of `kontiki volume`. `nodes` is the minimum and maximum number of node arguments. */
-export const TASKS = {
-  add: { names: 'CLAIM [NODE]', nodes: [0, 1], flags: FLAGS },
+export const VOLUME_SUBCOMMANDS = {
+  add: { names: 'CLAIM [NODE]', nodes: [0, 1], flags: VOLUME_FLAGS },
   remove: { names: 'CLAIM NODE', nodes: [1, 1], flags: FORCE_FLAGS },
   move: { names: 'CLAIM FROM TO', nodes: [2, 2], flags: FORCE_FLAGS },
-  verify: { names: 'CLAIM', nodes: [0, 0], flags: FLAGS },
-  use: { names: 'CLAIM NODE', nodes: [1, 1], flags: FLAGS },
-  discard: { names: 'CLAIM [NODE]', nodes: [0, 1], flags: FLAGS },
+  verify: { names: 'CLAIM', nodes: [0, 0], flags: VOLUME_FLAGS },
+  use: { names: 'CLAIM NODE', nodes: [1, 1], flags: VOLUME_FLAGS },
+  discard: { names: 'CLAIM [NODE]', nodes: [0, 1], flags: VOLUME_FLAGS },
 } as const;
 
 /** The polling interval while a volume copy is being filled. */
@@ -41,10 +46,10 @@ const STILL_MS = 5 * 60_000;
 export async function volumeCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, FORCE_FLAGS, 'any');
   const [task, claim = '', ...nodes] = flags.positionals;
-  const layout = layoutOf(textFlag(flags, 'data', DATA_FLAG.default));
-  const shape = readCluster(layout);
+  const layout = clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default));
+  const shape = readClusterTopology(layout);
   const ask = async (body?: object): Promise<VolumesView> =>
-    (await askNewer(layout, shape, {
+    (await requestIfSupported(layout, shape, {
       method: body === undefined ? 'GET' : 'POST',
       path: PATH,
       timeoutMs: TIMEOUT_MS,
@@ -53,7 +58,7 @@ export async function volumeCommand(args: string[]): Promise<number> {
   const isForced = flags.values['force'] === true;
   const isJson = flags.values['json'] === true;
   const order = task === undefined ? undefined : readOrder({ task, claim, nodes });
-  if (order?.task === 'verify') return await verifyCopies(order.claim, { ask, isJson });
+  if (order?.task === 'verify') return await verifyVolumeCopies(order.claim, { ask, isJson });
   const view = order === undefined ? await ask() : await changeCopies({ ...order, isForced }, ask);
   if (isJson) {
     console.log(JSON.stringify(view, null, 2));
@@ -62,28 +67,28 @@ export async function volumeCommand(args: string[]): Promise<number> {
   if (view.volumes.length === 0) console.log('no replicated volumes; a claim with the class replicated creates one');
   else
     console.log(
-      tableOf([
+      formatTextTable([
         ['CLAIM', 'SIZE', 'WRITTEN ON', 'COPIES', 'IF A NODE IS LOST'],
         ...view.volumes.map((one) => cellsOf(one, view.volumes)),
       ]),
     );
-  for (const line of view.volumes.flatMap((one) => notesOf(one, view.volumes))) console.log(asTyped(line));
+  for (const line of view.volumes.flatMap((one) => notesOf(one, view.volumes))) console.log(withUserInvocation(line));
   for (const { node, missing } of view.unable) console.log(`${node} carries none: ${missing}`);
   return 0;
 }
 
 interface Order {
-  task: keyof typeof TASKS;
+  task: keyof typeof VOLUME_SUBCOMMANDS;
   /** The claim as `namespace/name`, or the id of a volume. */
   claim: string;
   nodes: string[];
 }
 
 function readOrder(given: { task: string; claim: string; nodes: string[] }): Order {
-  const task = taskOf(given.task, ['add', 'remove', 'move', 'verify', 'use', 'discard']);
-  const [least, most] = TASKS[task].nodes;
+  const task = requireSubcommand(given.task, ['add', 'remove', 'move', 'verify', 'use', 'discard']);
+  const [least, most] = VOLUME_SUBCOMMANDS[task].nodes;
   if (given.claim === '' || given.nodes.length < least || given.nodes.length > most)
-    throw new UsageError(`the usage is 'volume ${task} ${TASKS[task].names}'`);
+    throw new UsageError(`the usage is 'volume ${task} ${VOLUME_SUBCOMMANDS[task].names}'`);
   const claim = given.claim.includes('/') || given.claim.startsWith('pvc-') ? given.claim : `default/${given.claim}`;
   return { task, claim, nodes: given.nodes };
 }
@@ -177,7 +182,7 @@ function notesOf(volume: VolumeView, all: readonly VolumeView[]): string[] {
   const { id, claim, copies, setAside = [], lostSnapshots = [], isFound, mismatch } = volume;
   const name = uniqueName(volume, all);
   return [
-    ...(mismatch === undefined ? [] : [mismatchNote(name, mismatch)]),
+    ...(mismatch === undefined ? [] : [formatCopyMismatch(name, mismatch)]),
     ...setAside.map(
       ({ node, writtenAt, usedBytes }) =>
         `${name}: a copy on ${node} is set aside (${Math.ceil(usedBytes / MEBIBYTE)} MiB, last written ${writtenAt.slice(0, 19)}Z); it may have ` +
@@ -199,11 +204,15 @@ function notesOf(volume: VolumeView, all: readonly VolumeView[]): string[] {
  * Returns the lines of `kontiki status` about volumes that lack a copy or need a decision. `node` is the node to query:
  * the leader, or another node that responds.
  */
-export async function poorVolumes(layout: Layout, shape: Shape, node: string): Promise<string[]> {
+export async function degradedVolumeLines(
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
+  node: string,
+): Promise<string[]> {
   const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
   if (asked === undefined) return [];
   // A node of an earlier release has no replicated volumes.
-  const found = await askNode(readCredentials(layout), asked, {
+  const found = await requestNode(readAdminCredentials(layout), asked, {
     method: 'GET',
     path: PATH,
     timeoutMs: STATUS_MS,

@@ -33,7 +33,7 @@ export async function volumesCommand(args: string[]): Promise<number> {
   } catch {
     // Some containers do not allow raising the priority.
   }
-  const limit = neverWaitsForItself() ? undefined : oldMemoryLimit();
+  const limit = becomeIoFlusher() ? undefined : cgroupV1MemoryLimit();
   const finished = Promise.withResolvers<'stopped' | 'gone'>();
   const log = (message: string): void => console.error(message);
   const volumes: VolumesProcess = new VolumesProcess({
@@ -76,7 +76,7 @@ const PR_SET_IO_FLUSHER = 57;
  * its volumes; this happens when both are in one nearly full v1 cgroup (cgroup-v1/memory.rst). Returns false if the
  * exemption cannot be set, for example without the SYS_RESOURCE capability.
  */
-function neverWaitsForItself(): boolean {
+function becomeIoFlusher(): boolean {
   try {
     const about = { prctl: { arguments: ['int32', 'uint64', 'uint64', 'uint64', 'uint64'], return: 'int32' } };
     return loadFfi().dlopen(null, about).functions['prctl']!(PR_SET_IO_FLUSHER, 1n, 0n, 0n, 0n) === 0;
@@ -86,7 +86,7 @@ function neverWaitsForItself(): boolean {
 }
 
 /** Returns this process's cgroup v1 memory limit in bytes, or undefined if it has no such cgroup or no limit. */
-function oldMemoryLimit(): number | undefined {
+function cgroupV1MemoryLimit(): number | undefined {
   try {
     const group = /^\d+:(?:[^:]+,)?memory(?:,[^:]+)?:(.*)$/m.exec(readFileSync('/proc/self/cgroup', 'utf8'))?.[1];
     const bytes = Number(readFileSync(`/sys/fs/cgroup/memory${group}/memory.limit_in_bytes`, 'utf8'));

@@ -9,39 +9,47 @@ import type { StoreOperation, Transaction } from '#src/base/store/command.ts';
 import { segmentName } from '#src/consensus/wal/names.ts';
 import { verifySnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
 import { endOf, readLog, type ReadLog } from '#src/node/stopped-node-data.ts';
-import { tableOf } from '../help.ts';
-import { missingOf, openDirectory, type OpenDirectory } from '../local/data-directory.ts';
-import { asTyped } from '../self.ts';
-import { nodeData } from '../machine/default-data.ts';
-import { type Flags, integerFlag, JSON_FLAG, readFlags, shellWord, taskOf, UsageError } from '../usage.ts';
+import { formatTextTable } from '../help.ts';
+import { describeMissingEntries, type OpenedDataDirectory, openStoppedNodeDirectory } from '../local/data-directory.ts';
+import { withUserInvocation } from '../self.ts';
+import { findNodeDataDirectory } from '../machine/default-data.ts';
+import {
+  integerFlag,
+  JSON_FLAG,
+  type ParsedFlags,
+  quoteShellWord,
+  readFlags,
+  requireSubcommand,
+  UsageError,
+} from '../usage.ts';
 import type { Found } from '#src/consensus/wal/segments.ts';
 
 const SHOWN_DEFAULT = 100;
 
-export const DUMP_FLAGS = {
+export const WAL_DUMP_FLAGS = {
   from: { type: 'string', value: 'INDEX', default: '0', meaning: 'the first entry to show' },
   limit: { type: 'string', value: 'COUNT', default: String(SHOWN_DEFAULT), meaning: 'entries to show at most' },
   json: JSON_FLAG,
 } as const;
 
-export const VERIFY_FLAGS = { json: JSON_FLAG };
+export const WAL_VERIFY_FLAGS = { json: JSON_FLAG };
 
 export async function walCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
-  return await { dump, verify }[taskOf(given, ['dump', 'verify'])](rest);
+  return await { dump, verify }[requireSubcommand(given, ['dump', 'verify'])](rest);
 }
 
-function directoryIn({ positionals: [given] }: Flags): string {
-  const directory = given ?? nodeData();
+function directoryIn({ positionals: [given] }: ParsedFlags): string {
+  const directory = given ?? findNodeDataDirectory();
   if (directory === undefined) throw new UsageError('one name must be given: the data directory of a node');
   return directory;
 }
 
 async function dump(args: string[]): Promise<number> {
-  const flags = readFlags(args, DUMP_FLAGS, 'optional');
+  const flags = readFlags(args, WAL_DUMP_FLAGS, 'optional');
   const from = integerFlag(flags, 'from', 0, { min: 0, max: Number.MAX_SAFE_INTEGER });
   const limit = integerFlag(flags, 'limit', SHOWN_DEFAULT, { min: 1, max: Number.MAX_SAFE_INTEGER });
-  const opened = await openDirectory(directoryIn(flags));
+  const opened = await openStoppedNodeDirectory(directoryIn(flags));
   try {
     const log = await readLog(opened);
     const { entries, snapshot } = log;
@@ -136,9 +144,9 @@ function operationText(operation: StoreOperation): string {
 
 /** Exit code 0 when the log is intact, 1 when it is damaged. */
 async function verify(args: string[]): Promise<number> {
-  const flags = readFlags(args, VERIFY_FLAGS, 'optional');
+  const flags = readFlags(args, WAL_VERIFY_FLAGS, 'optional');
   const isJson = flags.values['json'] === true;
-  const opened = await openDirectory(directoryIn(flags));
+  const opened = await openStoppedNodeDirectory(directoryIn(flags));
   try {
     const log = await readLog(opened);
     if (log.sound !== undefined) await checkSnapshot(opened, log.sound);
@@ -156,12 +164,12 @@ async function verify(args: string[]): Promise<number> {
 }
 
 const remedyOf = (path: string): string =>
-  asTyped(
-    `keep the directory. While the others have a leader, start the node: it is refilled, or says what to do; otherwise 'kontiki recover ${shellWord(path)}' shows what is left`,
+  withUserInvocation(
+    `keep the directory. While the others have a leader, start the node: it is refilled, or says what to do; otherwise 'kontiki recover ${quoteShellWord(path)}' shows what is left`,
   );
 
 /** Prints any damage found in the log, and returns the exit code: 1 if the log is damaged. */
-function printDamage({ path }: OpenDirectory, log: ReadLog): number {
+function printDamage({ path }: OpenedDataDirectory, log: ReadLog): number {
   if (log.diverged !== undefined)
     console.error(
       `the state built from this log has ${log.diverged}; once started, the node fetches the state from its leader`,
@@ -169,12 +177,12 @@ function printDamage({ path }: OpenDirectory, log: ReadLog): number {
   if (log.repairTo === undefined) return 0;
   const { index } = endOf(log);
   console.error(
-    `damaged: ${log.trouble}\n${index === 0 ? 'none of it is readable' : `it can be read up to index ${index}`}; ${missingOf(log)}\n${remedyOf(path)}`,
+    `damaged: ${log.trouble}\n${index === 0 ? 'none of it is readable' : `it can be read up to index ${index}`}; ${describeMissingEntries(log)}\n${remedyOf(path)}`,
   );
   return 1;
 }
 
-async function checkSnapshot({ disk, place }: OpenDirectory, { snapshot }: Found): Promise<void> {
+async function checkSnapshot({ disk, place }: OpenedDataDirectory, { snapshot }: Found): Promise<void> {
   if (snapshot !== undefined) await verifySnapshotFile(disk, `${place.directory}/${snapshot.file}`, snapshot);
 }
 
@@ -196,7 +204,7 @@ function factsOf({ sound, repairTo, trouble }: ReadLog): unknown {
 function printLog({ hardState, snapshot, entries, segments, end, epoch }: Found): void {
   const { currentTerm, votedFor, commitIndex } = hardState;
   console.log(
-    tableOf([
+    formatTextTable([
       ['SEGMENT', 'BYTES', 'UP TO INDEX'],
       ...segments.map(({ id, bytes, maxIndex }) => [segmentName(id), String(bytes), String(maxIndex)]),
     ]),

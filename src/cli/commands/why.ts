@@ -4,14 +4,14 @@
  */
 import type { Explanation } from '#src/node/health/why/read-objects.ts';
 import { explanationText } from '#src/node/health/why/print.ts';
-import { askAny } from '../local/admin.ts';
-import { layoutOf, readCluster } from '../local/layout.ts';
+import { requestWithFailover } from '../local/admin.ts';
+import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { choiceFlag, DATA_FLAG, readFlags, textFlag, UsageError, type FlagTable } from '../usage.ts';
-import { askerOf } from '../local/user-kubeconfig.ts';
+import { resolveUserAndNamespace } from '../local/user-kubeconfig.ts';
 
 const TIMEOUT_MS = 10_000;
 
-export const FLAGS = {
+export const WHY_COMMAND_FLAGS = {
   namespace: { type: 'string', short: 'n', value: 'NAMESPACE', meaning: "the object's namespace (default: default)" },
   output: { type: 'string', short: 'o', value: 'json', meaning: 'print JSON' },
   kubeconfig: { type: 'string', value: 'FILE', meaning: 'use this kubeconfig and its permissions' },
@@ -19,21 +19,22 @@ export const FLAGS = {
 } as const satisfies FlagTable;
 
 export async function whyCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS, 'any');
+  const flags = readFlags(args, WHY_COMMAND_FLAGS, 'any');
   const { type, name } = targetOf(flags.positionals);
   const output = choiceFlag(flags, 'output', 'text', ['text', 'json']);
-  const { user, namespace } = askerOf(flags);
+  const { user, namespace } = resolveUserAndNamespace(flags);
   const path = `/cluster/v1/why?${new URLSearchParams({ type, name, namespace }).toString()}`;
-  const said = user === undefined ? await askCluster(textFlag(flags, 'data', '.kontiki'), path) : await user.get(path);
+  const said =
+    user === undefined ? await queryCluster(textFlag(flags, 'data', '.kontiki'), path) : await user.get(path);
   const explanation = said as Explanation;
   console.log(output === 'json' ? JSON.stringify(explanation, null, 2) : explanationText(explanation));
   return 0;
 }
 
-async function askCluster(directory: string, path: string): Promise<unknown> {
-  const layout = layoutOf(directory);
+async function queryCluster(directory: string, path: string): Promise<unknown> {
+  const layout = clusterFileLayoutOf(directory);
   const request = { method: 'GET', path, body: undefined, timeoutMs: TIMEOUT_MS };
-  return await askAny(layout, readCluster(layout), request);
+  return await requestWithFailover(layout, readClusterTopology(layout), request);
 }
 
 /** Reads `pod/web` or `pod web`, as kubectl does. */

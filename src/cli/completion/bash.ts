@@ -1,5 +1,13 @@
 /** Completion for bash. It works without the package bash-completion. */
-import { type CommandDescription, type Offer, quoted, tasksOf, valueOffer, type Way, waysOf } from './grammar.ts';
+import {
+  type CommandDescription,
+  type CompletionForm,
+  completionFormsOf,
+  type CompletionSource,
+  flagValueCompletion,
+  shellSingleQuote,
+  subcommandNamesOf,
+} from './grammar.ts';
 
 const BASH_HEAD = `# Completion of kontiki for bash, made by 'kontiki completion bash'.
 _kontiki_offer() {
@@ -46,11 +54,11 @@ export function bashCompletion(commands: readonly CommandDescription[]): string 
   const names = [...commands.map(({ name }) => name), 'help'];
   return [
     BASH_HEAD,
-    `  if [ "$COMP_CWORD" = 1 ]; then _kontiki_offer words ${quoted(names.join(' '))}; return; fi\n`,
+    `  if [ "$COMP_CWORD" = 1 ]; then _kontiki_offer words ${shellSingleQuote(names.join(' '))}; return; fi\n`,
     '  case "$command" in\n',
     ...commands.flatMap((one) => {
-      const tasks = tasksOf(waysOf(one));
-      return tasks.length === 0 ? [] : [`    ${one.name}) tasks=${quoted(tasks.join(' '))} ;;\n`];
+      const tasks = subcommandNamesOf(completionFormsOf(one));
+      return tasks.length === 0 ? [] : [`    ${one.name}) tasks=${shellSingleQuote(tasks.join(' '))} ;;\n`];
     }),
     '  esac\n',
     '  if [ -n "$tasks" ]; then\n',
@@ -58,29 +66,29 @@ export function bashCompletion(commands: readonly CommandDescription[]): string 
     '    task="${COMP_WORDS[2]}" from=3\n',
     '  fi\n',
     '  case "$command $task" in\n',
-    ...commands.flatMap((one) => waysOf(one).map(branchOf)),
+    ...commands.flatMap((one) => completionFormsOf(one).map(branchOf)),
     '  esac\n',
     TAIL,
   ].join('');
 }
 
-function branchOf({ command, task = '', flags, names, isRepeated }: Way): string {
+function branchOf({ command, task = '', flags, names, isRepeated }: CompletionForm): string {
   const all = Object.entries(flags);
   const valued = all.flatMap(([name, flag]) => {
-    const offer = valueOffer(name, flag);
+    const offer = flagValueCompletion(name, flag);
     return offer === undefined ? [] : [{ name: `--${name}`, offer }];
   });
   const lines = [
-    `flags=${quoted(all.map(([name]) => `--${name}`).join(' '))}`,
-    `valued=${quoted(valued.map(({ name }) => name).join(' '))}`,
+    `flags=${shellSingleQuote(all.map(([name]) => `--${name}`).join(' '))}`,
+    `valued=${shellSingleQuote(valued.map(({ name }) => name).join(' '))}`,
     `names=(${names.map(({ of }) => of).join(' ')})`,
     ...(isRepeated ? [`last=${names.at(-1)?.of ?? ''}`] : []),
     ...(valued.length === 0
       ? []
       : ['case "$before" in', ...valued.map(({ name, offer }) => `  ${name}) ${call(offer)}; return ;;`), 'esac']),
   ];
-  return `    ${quoted(`${command} ${task}`)})\n${lines.map((line) => `      ${line}\n`).join('')}      ;;\n`;
+  return `    ${shellSingleQuote(`${command} ${task}`)})\n${lines.map((line) => `      ${line}\n`).join('')}      ;;\n`;
 }
 
-const call = (offer: Offer): string =>
-  `_kontiki_offer ${offer.of}${offer.of === 'words' ? ` ${quoted(offer.words.join(' '))}` : ''}`;
+const call = (offer: CompletionSource): string =>
+  `_kontiki_offer ${offer.of}${offer.of === 'words' ? ` ${shellSingleQuote(offer.words.join(' '))}` : ''}`;

@@ -3,22 +3,24 @@
  * flags and print help. Pure.
  * Read next: zsh.ts and ../commands/completion.ts, each of which generates the script for one shell.
  */
-import type { Form } from '../help.ts';
-import type { Flag, FlagTable } from '../usage.ts';
+import type { CommandUsageForm } from '../help.ts';
+import type { FlagDefinition, FlagTable } from '../usage.ts';
 
 /**
  * The completions that a shell offers for one word. `node` means the node names in the cluster's kubeconfig, so no node
  * has to be running.
  */
-export type Offer = { of: 'directory' | 'file' | 'node' | 'nothing' } | { of: 'words'; words: readonly string[] };
+export type CompletionSource =
+  | { of: 'directory' | 'file' | 'node' | 'nothing' }
+  | { of: 'words'; words: readonly string[] };
 
 /** One usage form of a command, including its subcommand (`task`) if it has several, as in `token create`. */
-export interface Way {
+export interface CompletionForm {
   command: string;
   task?: string;
   flags: FlagTable;
   /** The completions for each positional argument after the command and subcommand. */
-  names: readonly Offer[];
+  names: readonly CompletionSource[];
   /** Whether the last positional argument may be repeated. */
   isRepeated: boolean;
 }
@@ -26,20 +28,20 @@ export interface Way {
 export interface CommandDescription {
   name: string;
   summary: string;
-  forms: readonly Form[];
+  forms: readonly CommandUsageForm[];
 }
 
 /** The completions for placeholders in a command's usage, such as `FILE` and `[NAME]`. */
-const OFFERS: Readonly<Record<string, Offer>> = {
+const OFFERS: Readonly<Record<string, CompletionSource>> = {
   DIR: { of: 'directory' },
   FILE: { of: 'file' },
   NAME: { of: 'node' },
 };
-const NOTHING: Offer = { of: 'nothing' };
+const NOTHING: CompletionSource = { of: 'nothing' };
 const TASKS = /^[a-z|]+$/;
 
-export function waysOf({ name: command, forms }: CommandDescription): Way[] {
-  const ways = new Map<string, Way>();
+export function completionFormsOf({ name: command, forms }: CommandDescription): CompletionForm[] {
+  const ways = new Map<string, CompletionForm>();
   for (const { names, flags } of forms) {
     const [first = '', ...rest] = names.split(' ');
     const isTasks = TASKS.test(first);
@@ -61,10 +63,13 @@ export function waysOf({ name: command, forms }: CommandDescription): Way[] {
   return [...ways.values()];
 }
 
-const offerFor = (place: string): Offer => OFFERS[place.replaceAll(/[[\]]/g, '')] ?? NOTHING;
+const offerFor = (place: string): CompletionSource => OFFERS[place.replaceAll(/[[\]]/g, '')] ?? NOTHING;
 
 /** Returns the completions for a flag's value, or undefined if the flag takes no value. */
-export function valueOffer(name: string, { type, value, choices }: Flag): Offer | undefined {
+export function flagValueCompletion(
+  name: string,
+  { type, value, choices }: FlagDefinition,
+): CompletionSource | undefined {
   if (type === 'boolean') return undefined;
   if (choices !== undefined) return { of: 'words', words: choices };
   if (name === 'node') return { of: 'node' };
@@ -72,7 +77,7 @@ export function valueOffer(name: string, { type, value, choices }: Flag): Offer 
   return value === 'NAME' ? NOTHING : (OFFERS[value ?? ''] ?? NOTHING);
 }
 
-export const tasksOf = (ways: readonly Way[]): string[] => ways.flatMap(({ task }) => task ?? []);
+export const subcommandNamesOf = (ways: readonly CompletionForm[]): string[] => ways.flatMap(({ task }) => task ?? []);
 
 /** Single-quotes a text for all three shells. The texts that are quoted contain no backslashes. */
-export const quoted = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`;
+export const shellSingleQuote = (text: string): string => `'${text.replaceAll("'", `'\\''`)}'`;

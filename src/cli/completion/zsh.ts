@@ -1,5 +1,13 @@
 /** Generates the zsh completion script, to be installed as `_kontiki` in `fpath` or loaded with `source`. */
-import { quoted, tasksOf, valueOffer, waysOf, type CommandDescription, type Offer, type Way } from './grammar.ts';
+import {
+  shellSingleQuote,
+  subcommandNamesOf,
+  flagValueCompletion,
+  completionFormsOf,
+  type CommandDescription,
+  type CompletionSource,
+  type CompletionForm,
+} from './grammar.ts';
 
 const ZSH_HEAD = `#compdef kontiki
 # Completion of kontiki for zsh, made by 'kontiki completion zsh'.
@@ -17,7 +25,9 @@ if [[ \${funcstack[1]} = _kontiki ]]; then _kontiki "$@"; else compdef _kontiki 
 const ACTIONS = { directory: '_files -/', file: '_files', node: '_kontiki_nodes', nothing: ' ' };
 
 export function zshCompletion(commands: readonly CommandDescription[]): string {
-  const entries = commands.map(({ name, summary }) => `    ${quoted(`${escaped(name)}:${summary}`)}\n`).join('');
+  const entries = commands
+    .map(({ name, summary }) => `    ${shellSingleQuote(`${escaped(name)}:${summary}`)}\n`)
+    .join('');
   return [
     ZSH_HEAD,
     '  local -a commands=(\n',
@@ -33,8 +43,8 @@ export function zshCompletion(commands: readonly CommandDescription[]): string {
 }
 
 function branchOf(command: CommandDescription): string {
-  const ways = waysOf(command);
-  const tasks = tasksOf(ways);
+  const ways = completionFormsOf(command);
+  const tasks = subcommandNamesOf(ways);
   if (tasks.length === 0) return `    ${command.name}) ${ways.map(argumentsOf).join('')} ;;\n`;
   return [
     `    ${command.name})\n`,
@@ -46,19 +56,20 @@ function branchOf(command: CommandDescription): string {
   ].join('');
 }
 
-function argumentsOf({ flags, names, isRepeated }: Way): string {
+function argumentsOf({ flags, names, isRepeated }: CompletionForm): string {
   const options = Object.entries(flags).map(([name, flag]) => {
-    const offer = valueOffer(name, flag);
+    const offer = flagValueCompletion(name, flag);
     const value = offer === undefined ? '' : `:${escaped(flag.value ?? 'VALUE')}:${actionOf(offer)}`;
-    return quoted(`--${name}${offer === undefined ? '' : '='}[${escaped(flag.meaning)}]${value}`);
+    return shellSingleQuote(`--${name}${offer === undefined ? '' : '='}[${escaped(flag.meaning)}]${value}`);
   });
   const places = names.map((offer, at) =>
-    quoted(`${isRepeated && at === names.length - 1 ? '*' : at + 1}:name:${actionOf(offer)}`),
+    shellSingleQuote(`${isRepeated && at === names.length - 1 ? '*' : at + 1}:name:${actionOf(offer)}`),
   );
-  return ['_arguments', ...options, quoted('--help[show the flags]'), ...places].join(' ');
+  return ['_arguments', ...options, shellSingleQuote('--help[show the flags]'), ...places].join(' ');
 }
 
-const actionOf = (offer: Offer): string => (offer.of === 'words' ? `(${offer.words.join(' ')})` : ACTIONS[offer.of]);
+const actionOf = (offer: CompletionSource): string =>
+  offer.of === 'words' ? `(${offer.words.join(' ')})` : ACTIONS[offer.of];
 
 /** Escapes brackets and colons, which would end a description in zsh's completion syntax. */
 const escaped = (text: string): string => text.replaceAll(/[[\]:]/g, String.raw`\$&`);

@@ -8,7 +8,7 @@ import { call, connectEngine, type Engine } from '#src/drivers/docker/engine.ts'
 
 const ARCHITECTURES: Readonly<Record<string, string>> = { x86_64: 'x64', amd64: 'x64', aarch64: 'arm64' };
 
-export interface EngineFacts {
+export interface EngineProperties {
   /** The engine runs on this machine's kernel, not in a virtual machine or on another host. */
   isLocal: boolean;
   isRootless: boolean;
@@ -18,7 +18,7 @@ export interface EngineFacts {
   socket: string;
 }
 
-export type KnownEngine = Engine & EngineFacts;
+export type InspectedEngine = Engine & EngineProperties;
 
 export interface EngineInfo {
   KernelVersion?: string;
@@ -28,14 +28,17 @@ export interface EngineInfo {
 }
 
 /** Connects to the container engine and detects its properties. Faults: RUNTIME_UNAVAILABLE, RUNTIME_PERMISSION. */
-export async function openEngine(): Promise<KnownEngine> {
+export async function openEngine(): Promise<InspectedEngine> {
   const address = engineAddress();
   const engine = { ...connectEngine(address), isRequired: true };
   const info = (await call(engine, 'info', engine.calls.info())) as EngineInfo;
-  return { ...engine, ...engineFacts(info, { kernel: release(), socketPath: address.socketPath }) };
+  return { ...engine, ...detectEngineProperties(info, { kernel: release(), socketPath: address.socketPath }) };
 }
 
-export function engineFacts(info: EngineInfo, here: { kernel: string; socketPath: string | undefined }): EngineFacts {
+export function detectEngineProperties(
+  info: EngineInfo,
+  here: { kernel: string; socketPath: string | undefined },
+): EngineProperties {
   // Under WSL 2, Docker Desktop has the same kernel as the user's distribution, and other files and processes.
   const isSameSystem = info.KernelVersion === here.kernel && info.OperatingSystem !== 'Docker Desktop';
   const socket = isSameSystem ? here.socketPath : undefined;

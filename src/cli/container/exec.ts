@@ -9,7 +9,7 @@ import { type TarEntry, tarStream } from '#src/drivers/engines/tar.ts';
 const PROXY_VARIABLE = /^(https?|no|all)_proxy$/i;
 const ERROR_LINES = 5;
 
-export interface Program {
+export interface ContainerExecOptions {
   command: string[];
   /** Environment variables as NAME=VALUE, added to those of the container. */
   env?: string[];
@@ -22,7 +22,11 @@ export const proxyEnvironment = (): string[] =>
   Object.entries(process.env).flatMap(([name, value]) => (PROXY_VARIABLE.test(name) ? `${name}=${value}` : []));
 
 /** Starts a program in a container. The session ends when the program exits or the container stops. */
-export async function startProgram(engine: Engine, container: string, program: Program): Promise<ExecSession> {
+export async function startProgramInContainer(
+  engine: Engine,
+  container: string,
+  program: ContainerExecOptions,
+): Promise<ExecSession> {
   const session = await startExec(engine, container, { stdin: false, ...program, tty: false, containerPid: 0 });
   // Docker 20.10 leaves the stream open if a container with the host's process ids is killed.
   const ended = new AbortController();
@@ -42,8 +46,12 @@ export async function startProgram(engine: Engine, container: string, program: P
  * Runs a program in a container and returns its standard output. Faults: CLI_CONTAINER with the last lines of its error
  * output, if the program fails.
  */
-export async function outputOf(engine: Engine, container: string, program: Program): Promise<Buffer> {
-  const session = await startProgram(engine, container, program);
+export async function execAndCaptureOutput(
+  engine: Engine,
+  container: string,
+  program: ContainerExecOptions,
+): Promise<Buffer> {
+  const session = await startProgramInContainer(engine, container, program);
   const output = { stdout: [] as Uint8Array[], stderr: [] as Uint8Array[] };
   await session.output.pump((chunk, stream) => void output[stream].push(Buffer.from(chunk)));
   const { exitCode } = await session.exited;
@@ -54,7 +62,7 @@ export async function outputOf(engine: Engine, container: string, program: Progr
 }
 
 /** Copies files into a container, which need not be running. The engine creates missing parent directories. */
-export async function putFiles(engine: Engine, container: string, entries: TarEntry[]): Promise<void> {
+export async function copyFilesToContainer(engine: Engine, container: string, entries: TarEntry[]): Promise<void> {
   const archive = Readable.from(tarStream(entries), { objectMode: false });
   await call(engine, 'copy files', engine.streams.getContainer(container).putArchive(archive, { path: '/' }));
 }

@@ -11,11 +11,11 @@ import { PassThrough, Writable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
-import { layoutOf, readContainerRecord } from '../local/layout.ts';
+import { clusterFileLayoutOf, readContainerRecord } from '../local/layout.ts';
 import { openEngine } from './engine.ts';
-import { startProgram } from './exec.ts';
+import { startProgramInContainer } from './exec.ts';
 import { updateKubeconfig } from './kubeconfig.ts';
-import { findContainer, type NodeContainer, runningImage, TUNNEL_COMMAND } from './node-container.ts';
+import { findNodeContainer, type NodeContainer, runningImage, TUNNEL_COMMAND } from './node-container.ts';
 import { openTunnel, type Tunnel } from './tunnel.ts';
 
 const CONNECTIONS_MAX = 4096;
@@ -23,7 +23,7 @@ const CHECK_MS = 1000;
 /** The maximum number of consecutive attempts to reopen the tunnel, one second apart. */
 const ATTEMPTS_MAX = 5;
 
-const layout = layoutOf(process.argv[2] ?? '');
+const layout = clusterFileLayoutOf(process.argv[2] ?? '');
 let tunnel: Tunnel | undefined;
 /** The latest kubeconfig write. Writes are chained on it so that they run in order. */
 let writing = Promise.resolve();
@@ -39,7 +39,7 @@ try {
 async function forward(): Promise<void> {
   const record = readContainerRecord(layout);
   const { sharedPort, nodes } = record.shape;
-  const container = await findContainer(await openEngine(), layout, record);
+  const container = await findNodeContainer(await openEngine(), layout, record);
   tunnel = await connect(container);
   for (const port of [...nodes.map(({ apiPort }) => apiPort), sharedPort]) await listen(serverFor(port), port);
   // Another program may be using these ports, so they are opened as soon as they are free. `kontiki up` warns if the
@@ -70,7 +70,7 @@ async function listen(server: Server, port: number): Promise<void> {
 
 async function connect({ engine, name, directory }: NodeContainer): Promise<Tunnel> {
   const command = [TUNNEL_COMMAND, posix.join(directory, 'kubeconfig')];
-  const session = await startProgram(engine, name, { command, stdin: true });
+  const session = await startProgramInContainer(engine, name, { command, stdin: true });
   const readable = new PassThrough();
   const writable = new Writable({
     write: (chunk: Buffer, _encoding, done) => void session.write(chunk).then(() => done(), done),

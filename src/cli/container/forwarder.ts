@@ -3,23 +3,23 @@ import { spawn } from 'node:child_process';
 import { closeSync, openSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { Fault } from '#src/base/fault.ts';
-import { type Layout, readContainerRecord } from '../local/layout.ts';
-import { answers } from '../local/preflight.ts';
-import { AGENT_FLAGS, COMPILE_CACHE, logTail, waitFor } from '../local/processes.ts';
+import { type ClusterFileLayout, readContainerRecord } from '../local/layout.ts';
+import { isPortListening } from '../local/preflight.ts';
+import { AGENT_V8_FLAGS, COMPILE_CACHE, logTail, waitFor } from '../local/processes.ts';
 
 const PROGRAM = fileURLToPath(new URL('./forwarder-process.ts', import.meta.url));
 const NAME = 'forwarder';
 const START_MS = 60_000;
 const END_MS = 10_000;
 
-const isForwarding = (layout: Layout): Promise<boolean> =>
-  answers('127.0.0.1', readContainerRecord(layout).shape.sharedPort);
+const isForwarding = (layout: ClusterFileLayout): Promise<boolean> =>
+  isPortListening('127.0.0.1', readContainerRecord(layout).shape.sharedPort);
 
 /** Starts the forwarder unless it is running. The container must be running. Faults: CLI_FORWARDER. */
-export async function ensureForwarder(layout: Layout): Promise<void> {
+export async function ensureForwarder(layout: ClusterFileLayout): Promise<void> {
   if (await isForwarding(layout)) return;
   const log = openSync(layout.log(NAME), 'w', 0o600);
-  const child = spawn(process.execPath, [...AGENT_FLAGS, PROGRAM, layout.directory], {
+  const child = spawn(process.execPath, [...AGENT_V8_FLAGS, PROGRAM, layout.directory], {
     detached: true,
     stdio: ['ignore', log, log, 'ipc'],
     env: { NODE_COMPILE_CACHE: COMPILE_CACHE, ...process.env },
@@ -39,6 +39,6 @@ export async function ensureForwarder(layout: Layout): Promise<void> {
 }
 
 /** Waits for the forwarder to exit, which it does by itself after the container stops. */
-export async function untilForwarderEnds(layout: Layout): Promise<void> {
+export async function untilForwarderEnds(layout: ClusterFileLayout): Promise<void> {
   await waitFor('the end of the port forwarder', END_MS, async () => ((await isForwarding(layout)) ? undefined : true));
 }

@@ -11,11 +11,11 @@ import { WORK_MS_MAX } from '#src/drivers/docker/engine-lock.ts';
 import { finishProgress, pullImage } from '#src/drivers/docker/pull.ts';
 import { type TarEntry, tarStream } from '#src/drivers/engines/tar.ts';
 import { commitOf } from '#src/host/commit.ts';
-import { joinedFolder, ROOT, seen } from '../joined.ts';
-import type { KnownEngine } from './engine.ts';
-import { outputOf, proxyEnvironment, putFiles } from './exec.ts';
-import { machinePrograms, missingPrograms, rootEntries } from './machine-programs.ts';
-import { builtEntries, programEntries } from './program-files.ts';
+import { currentBundleFolder, fileFingerprint, PROGRAM_ROOT } from '../joined.ts';
+import type { InspectedEngine } from './engine.ts';
+import { copyFilesToContainer, execAndCaptureOutput, proxyEnvironment } from './exec.ts';
+import { machinePrograms, missingPrograms, rootFilesystemEntries } from './machine-programs.ts';
+import { generatedFileEntries, programEntries } from './program-files.ts';
 
 const PUBLIC_BASE = `node:${process.versions.node}-slim`;
 const DEBIAN_PACKAGES = 'iproute2 nftables conntrack iputils-ping e2fsprogs xfsprogs busybox-static procps';
@@ -39,11 +39,11 @@ export interface NodesImage {
   ensure(say: (doing: string) => void): Promise<void>;
 }
 
-export function nodesImage(engine: KnownEngine): NodesImage {
+export function nodesImage(engine: InspectedEngine): NodesImage {
   const base = baseFor(engine);
   const entries = programEntries();
-  const sources = entries.map((entry) => (entry.type === 'copy' ? seen(entry.source) : entry));
-  const name = `kontiki/nodes:${tagOf([base.image, commitOf(), joinedFolder(), sources])}`;
+  const sources = entries.map((entry) => (entry.type === 'copy' ? fileFingerprint(entry.source) : entry));
+  const name = `kontiki/nodes:${tagOf([base.image, commitOf(), currentBundleFolder(), sources])}`;
   const has = async (image: string): Promise<boolean> =>
     (await callOr(engine, image, engine.calls.getImage(image).inspect(), undefined)) !== undefined;
   return {
@@ -52,8 +52,10 @@ export function nodesImage(engine: KnownEngine): NodesImage {
       if (await has(name)) return;
       const hasBase = await has(base.image);
       say(`making ${name} from ${hasBase ? 'this program' : base.doing}`);
-      const [built] = await Promise.all([builtEntries(), hasBase ? undefined : base.make()]);
-      await derive(engine, { from: base.image, image: name }, (id) => putFiles(engine, id, [...entries, ...built]));
+      const [built] = await Promise.all([generatedFileEntries(), hasBase ? undefined : base.make()]);
+      await derive(engine, { from: base.image, image: name }, (id) =>
+        copyFilesToContainer(engine, id, [...entries, ...built]),
+      );
       await removeOutdated(engine, [name, base.image]);
     },
   };
@@ -62,19 +64,23 @@ export function nodesImage(engine: KnownEngine): NodesImage {
 const tagOf = (contents: unknown): string =>
   createHash('sha256').update(JSON.stringify(contents)).digest('hex').slice(0, 12);
 
-function baseFor(engine: KnownEngine): Base {
+function baseFor(engine: InspectedEngine): Base {
   const missing = missingPrograms();
   if (missing.length > 0)
     return publicBase(engine, process.platform === 'linux' ? `lacks ${missing.join(', ')}` : 'is no Linux');
   if (engine.architecture !== process.arch) return publicBase(engine, 'has another processor than the engine');
   const programs = machinePrograms();
-  const image = `kontiki/base:${tagOf([...programs].map(([path, source]) => [path, seen(source)]))}`;
-  return { image, doing: "this machine's programs", make: () => importImage(engine, image, rootEntries(programs)) };
+  const image = `kontiki/base:${tagOf([...programs].map(([path, source]) => [path, fileFingerprint(source)]))}`;
+  return {
+    image,
+    doing: "this machine's programs",
+    make: () => importImage(engine, image, rootFilesystemEntries(programs)),
+  };
 }
 
-async function importImage(engine: KnownEngine, image: string, entries: TarEntry[]): Promise<void> {
+async function importImage(engine: InspectedEngine, image: string, entries: TarEntry[]): Promise<void> {
   const content = Readable.from(tarStream(entries), { objectMode: false });
-  const changes = [`LABEL ${MADE_BY}=${tagOf(ROOT)}`];
+  const changes = [`LABEL ${MADE_BY}=${tagOf(PROGRAM_ROOT)}`];
   const importing = engine.streams.importImage(content, { repo: image, changes });
   await finishProgress(await opened(engine, 'import', importing, WORK_MS_MAX), image);
 }
@@ -83,14 +89,14 @@ async function importImage(engine: KnownEngine, image: string, entries: TarEntry
  * Describes the base image built from the public Node.js image. `why` is the reason for using it, phrased to follow
  * "this machine".
  */
-function publicBase(engine: KnownEngine, why: string): Base {
+function publicBase(engine: InspectedEngine, why: string): Base {
   const image = `kontiki/base:${tagOf([PUBLIC_BASE, INSTALL])}`;
   async function install(id: string): Promise<void> {
     await call(engine, 'start', engine.calls.getContainer(id).start());
     // Pass the proxy settings only to this command. The container's settings become part of the image, and a proxy
     // address may contain a password.
     const env = [...proxyEnvironment(), 'DEBIAN_FRONTEND=noninteractive'];
-    await outputOf(engine, id, { command: ['sh', '-c', INSTALL], env });
+    await execAndCaptureOutput(engine, id, { command: ['sh', '-c', INSTALL], env });
   }
   async function make(): Promise<void> {
     try {
@@ -111,7 +117,7 @@ function publicBase(engine: KnownEngine, why: string): Base {
 
 /** Creates a container from the image `from`, applies `change` to it, and commits the result as `image`. */
 async function derive(
-  engine: KnownEngine,
+  engine: InspectedEngine,
   { from, image }: { from: string; image: string },
   change: (containerId: string) => Promise<void>,
 ): Promise<void> {
@@ -122,7 +128,7 @@ async function derive(
       Image: from,
       // The container exits by itself if this command is killed.
       Entrypoint: ['sleep', String(WORK_MS_MAX / 1000)],
-      Labels: { [MADE_BY]: tagOf(ROOT) },
+      Labels: { [MADE_BY]: tagOf(PROGRAM_ROOT) },
     }),
   );
   const container = engine.streams.getContainer(id);
@@ -136,8 +142,8 @@ async function derive(
 }
 
 /** Removes the images of this program's earlier sources. */
-async function removeOutdated(engine: KnownEngine, current: readonly string[]): Promise<void> {
-  const filters = { label: [`${MADE_BY}=${tagOf(ROOT)}`] };
+async function removeOutdated(engine: InspectedEngine, current: readonly string[]): Promise<void> {
+  const filters = { label: [`${MADE_BY}=${tagOf(PROGRAM_ROOT)}`] };
   const images = await call(engine, 'images', engine.calls.listImages({ filters }));
   // Compare by suffix, because Podman prefixes each image name with a registry.
   const outdated = images

@@ -9,7 +9,7 @@ import type { TarEntry } from '#src/drivers/engines/tar.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 
 /** The path of Node.js in the image. The public base image uses the same path. */
-export const NODE_IN_IMAGE = '/usr/local/bin/node';
+export const NODEJS_PATH_IN_IMAGE = '/usr/local/bin/node';
 
 /** The programs that the image requires. Nodes build the kontiki/demo image with ldd, which is a bash script. */
 const NEEDED = 'ip nft nsenter unshare mount umount flock sh bash ldd cat sleep ln rm mkdir tar'.split(' ');
@@ -34,7 +34,7 @@ export const missingPrograms = (): string[] => NEEDED.filter((name) => findProgr
 export function machinePrograms(): Map<string, string> {
   const found = [...NEEDED, ...USEFUL].flatMap((name) => findProgram(name) ?? []);
   return new Map([
-    [NODE_IN_IMAGE.slice(1), process.execPath],
+    [NODEJS_PATH_IN_IMAGE.slice(1), process.execPath],
     ...found.map((path) => [`usr/bin/${basename(path)}`, realpathSync(path)] as const),
   ]);
 }
@@ -43,7 +43,7 @@ export function machinePrograms(): Map<string, string> {
  * Builds the tar entries of a root file system with a merged /usr, in which each program finds its libraries at the
  * same paths as on this machine.
  */
-export function rootEntries(programs: ReadonlyMap<string, string>): TarEntry[] {
+export function rootFilesystemEntries(programs: ReadonlyMap<string, string>): TarEntry[] {
   const linked = [...new Set([...new Set(programs.values())].flatMap(librariesOf))];
   const resolvers = linked
     .filter((path) => basename(path) === 'libc.so.6')

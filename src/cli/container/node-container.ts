@@ -14,9 +14,9 @@ import { hasSysResource, LABEL } from '#src/drivers/engines/security.ts';
 import type { TarEntry } from '#src/drivers/engines/tar.ts';
 import { ENGINE_ROOT, NODE_CONTAINER } from '#src/drivers/system/node-container.ts';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
-import type { ContainerRecord, Layout, Shape } from '../local/layout.ts';
-import type { KnownEngine } from './engine.ts';
-import { outputOf, putFiles } from './exec.ts';
+import type { ClusterFileLayout, ClusterTopology, ContainerRecord } from '../local/layout.ts';
+import type { InspectedEngine } from './engine.ts';
+import { copyFilesToContainer, execAndCaptureOutput } from './exec.ts';
 
 /** The label on the container and the volume that records the user's data directory. */
 const DATA_LABEL = 'kontiki.data';
@@ -44,10 +44,10 @@ const PORT_MAX = 65_535;
 const VOLUME_DEVICES = ['c 10:229 rwm', 'c 10:237 rwm', 'b 7:* rwm'];
 
 export interface NodeContainer {
-  engine: KnownEngine;
+  engine: InspectedEngine;
   name: string;
   /** The user's data directory. */
-  layout: Layout;
+  layout: ClusterFileLayout;
   /** The path of the volume, which is the same for the engine and inside the container. */
   volume: string;
   /** The cluster's data directory in the container. */
@@ -67,15 +67,19 @@ interface Attempt {
   refusal: string | undefined;
 }
 
-export async function createVolume(engine: KnownEngine, name: string, layout: Layout): Promise<void> {
+export async function createClusterDataVolume(
+  engine: InspectedEngine,
+  name: string,
+  layout: ClusterFileLayout,
+): Promise<void> {
   const volume = { Name: name, Labels: { [DATA_LABEL]: layout.directory } };
   await call(engine, `volume ${name}`, engine.calls.createVolume(volume));
 }
 
 /** Looks up the cluster's volume and returns the description of its container. Faults: CLI_NO_VOLUME. */
-export async function findContainer(
-  engine: KnownEngine,
-  layout: Layout,
+export async function findNodeContainer(
+  engine: InspectedEngine,
+  layout: ClusterFileLayout,
   { name, shape, engine: firstEngine }: ContainerRecord,
 ): Promise<NodeContainer> {
   const found = await callOr(engine, `volume ${name}`, engine.calls.getVolume(name).inspect(), undefined);
@@ -91,7 +95,7 @@ export async function findContainer(
   throw new Fault('CLI_NO_VOLUME', `${message}: ${remedy}`, 'never');
 }
 
-function podPortsOf({ sharedPort }: Shape): number[] {
+function podPortsOf({ sharedPort }: ClusterTopology): number[] {
   const last = localIngressPorts(sharedPort)?.https;
   if (last === undefined) return [];
   return Array.from({ length: POD_PORTS }, (_, at) => last + 1 + at).filter((port) => port <= PORT_MAX);
@@ -110,7 +114,7 @@ export async function runningImage({
  * Starts the nodes' container with as many privileges as the engine allows, replacing a stopped container if there is
  * one.
  */
-export async function startContainer(container: NodeContainer, image: string): Promise<void> {
+export async function startNodeContainer(container: NodeContainer, image: string): Promise<void> {
   // Privileged Pods need SYS_RESOURCE. An engine that itself runs in a restricted container may be unable to grant it.
   const canRaiseLimits = !container.engine.isLocal || hasSysResource();
   try {
@@ -140,10 +144,10 @@ async function startWithMostRights(
     try {
       const options = containerOptions(container, { ...wanted, rights, refusal });
       const made = await call(engine, `create ${name}`, engine.calls.createContainer(options));
-      await putFiles(engine, made.id, [authoritiesOfMachine()]);
+      await copyFilesToContainer(engine, made.id, [authoritiesOfMachine()]);
       await call(engine, `start ${name}`, made.start());
       if (rights === 'none' || (await mountsReachEngine(container))) return;
-      await killContainer(container);
+      await killNodeContainer(container);
       refusal ??= "the engine does not see the container's mounts";
     } catch (error) {
       if (rights === 'none' || !isRefusal(error)) throw error;
@@ -163,7 +167,9 @@ async function mountsReachEngine({ engine, name, volume }: NodeContainer): Promi
     `mkdir -p "$0/mark"; [ ! -d "${ENGINE_ROOT}$0/mark" ] || echo seen`,
     'umount "$0"',
   ].join('\n');
-  const said = await outputOf(engine, name, { command: ['sh', '-c', script, posix.join(volume, 'mount-probe')] });
+  const said = await execAndCaptureOutput(engine, name, {
+    command: ['sh', '-c', script, posix.join(volume, 'mount-probe')],
+  });
   return said.includes('seen');
 }
 
@@ -224,7 +230,7 @@ function containerOptions(
 }
 
 /** Whether the engine has containers of this cluster's Pods. */
-export async function hasPods({ engine, directory }: NodeContainer): Promise<boolean> {
+export async function hasPodContainers({ engine, directory }: NodeContainer): Promise<boolean> {
   const all = await call(
     engine,
     'list',
@@ -234,13 +240,13 @@ export async function hasPods({ engine, directory }: NodeContainer): Promise<boo
 }
 
 /** Stops the nodes and removes their Pods, without output. The container must run. */
-export async function removePods({ engine, name, directory }: NodeContainer): Promise<void> {
+export async function stopNodesAndRemovePods({ engine, name, directory }: NodeContainer): Promise<void> {
   const command = ['sh', '-c', '[ ! -s "$1/cluster.json" ] || kontiki down --data "$1"', 'sh', directory];
-  await outputOf(engine, name, { command });
+  await execAndCaptureOutput(engine, name, { command });
 }
 
 /** Kills the container and all its processes. The container is not removed, so its volume remains in use. */
-export async function killContainer({ engine, name }: NodeContainer): Promise<void> {
+export async function killNodeContainer({ engine, name }: NodeContainer): Promise<void> {
   const container = engine.calls.getContainer(name);
   try {
     await call(engine, `kill ${name}`, container.kill());

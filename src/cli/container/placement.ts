@@ -1,17 +1,17 @@
 /** Decides whether the nodes of a new local cluster run on this machine or in a container. */
 import { Fault } from '#src/base/fault.ts';
-import type { Shape } from '../local/layout.ts';
+import type { ClusterTopology } from '../local/layout.ts';
 import { findEngine } from '../local/preflight.ts';
 import { UsageError } from '../usage.ts';
 
-export const PLACEMENTS = ['auto', 'machine', 'container'] as const;
-export type Placement = (typeof PLACEMENTS)[number];
+export const NODE_HOSTING_MODES = ['auto', 'machine', 'container'] as const;
+export type NodeHostingMode = (typeof NODE_HOSTING_MODES)[number];
 
 /**
  * The checks of this machine that decide where the nodes run. Each takes time, so it is called only when its result
  * matters.
  */
-export interface Machine {
+export interface HostCapabilityChecks {
   isLinux: boolean;
   engineAnswers(): Promise<boolean>;
   /**
@@ -21,7 +21,7 @@ export interface Machine {
   canConnectPods(): Promise<boolean>;
 }
 
-const THIS_MACHINE: Machine = {
+const THIS_MACHINE: HostCapabilityChecks = {
   isLinux: process.platform === 'linux',
   engineAnswers: async () => (await findEngine()).version !== undefined,
   async canConnectPods() {
@@ -34,10 +34,10 @@ const THIS_MACHINE: Machine = {
 };
 
 /** Decides whether the nodes run on the host or in a container. Faults: CLI_NO_ENGINE, UsageError. */
-export async function choosePlacement(
-  wanted: Placement,
-  runtime: Shape['runtime'],
-  machine: Machine = THIS_MACHINE,
+export async function chooseNodeHostingMode(
+  wanted: NodeHostingMode,
+  runtime: ClusterTopology['runtime'],
+  machine: HostCapabilityChecks = THIS_MACHINE,
 ): Promise<'machine' | 'container'> {
   if (wanted === 'machine') {
     requireLinux('--nodes-in machine', machine);
@@ -57,7 +57,7 @@ export async function choosePlacement(
 }
 
 /** Checks that this machine runs Linux. Faults: CLI_NOT_LINUX. */
-export function requireLinux(what: string, { isLinux }: Pick<Machine, 'isLinux'> = THIS_MACHINE): void {
+export function requireLinux(what: string, { isLinux }: Pick<HostCapabilityChecks, 'isLinux'> = THIS_MACHINE): void {
   if (isLinux) return;
   const remedy = "on this system 'kontiki up' runs a local cluster in a container";
   throw new Fault('CLI_NOT_LINUX', `${what} needs Linux; ${remedy}`, 'never');

@@ -9,12 +9,12 @@ import { fileURLToPath } from 'node:url';
 import type { TarEntry } from '#src/drivers/engines/tar.ts';
 import { commitOf } from '#src/host/commit.ts';
 import { dashboardOfCheckout } from '#src/host/dashboard-files.ts';
-import { JOINED, joinedFolder, RELEASED, ROOT } from '../joined.ts';
-import { shellWord } from '../usage.ts';
-import { NODE_IN_IMAGE } from './machine-programs.ts';
+import { BUNDLE_CACHE_DIRECTORY, currentBundleFolder, PROGRAM_ROOT, RELEASE_BUNDLE_FOLDER } from '../joined.ts';
+import { quoteShellWord } from '../usage.ts';
+import { NODEJS_PATH_IN_IMAGE } from './machine-programs.ts';
 import { TUNNEL_COMMAND } from './node-container.ts';
 
-const isCheckout = (): boolean => existsSync(join(ROOT, 'src/main.ts'));
+const isCheckout = (): boolean => existsSync(join(PROGRAM_ROOT, 'src/main.ts'));
 const OF_CHECKOUT = ['src', 'actors', 'cluster-config', 'package.json', '.cache/descriptions.json', '.cache/manifests'];
 /** Matches files that nodes never read: source maps, documentation, type declarations and editors' temporary files. */
 const UNREAD = /(\.(map|md|d\.[mc]?ts|sw[op])|~|\/\.#[^/]*)$/;
@@ -27,19 +27,19 @@ interface Manifest {
 
 /** The files whose change makes the image outdated. */
 export function programEntries(): TarEntry[] {
-  const own = isCheckout() ? OF_CHECKOUT.flatMap((name) => copies(join(ROOT, name))) : copies(ROOT);
+  const own = isCheckout() ? OF_CHECKOUT.flatMap((name) => copies(join(PROGRAM_ROOT, name))) : copies(PROGRAM_ROOT);
   // A release has its packages below its root. In an npm package the root is dist/, below the manifest.
-  const isRelease = !isCheckout() && existsSync(join(ROOT, 'node_modules'));
+  const isRelease = !isCheckout() && existsSync(join(PROGRAM_ROOT, 'node_modules'));
   return [
     ...own,
-    ...(isRelease ? [] : packageEntries(isCheckout() ? ROOT : dirname(ROOT))),
+    ...(isRelease ? [] : packageEntries(isCheckout() ? PROGRAM_ROOT : dirname(PROGRAM_ROOT))),
     command('kontiki', new URL('../../main.ts', import.meta.url)),
     command(TUNNEL_COMMAND, new URL('./tunnel-end.ts', import.meta.url)),
   ];
 }
 
 function command(name: string, module: URL): TarEntry {
-  const script = `#!/bin/sh\nexec ${NODE_IN_IMAGE} ${shellWord(fileURLToPath(module))} "$@"\n`;
+  const script = `#!/bin/sh\nexec ${NODEJS_PATH_IN_IMAGE} ${quoteShellWord(fileURLToPath(module))} "$@"\n`;
   return { path: `usr/local/bin/${name}`, type: 'file', content: Buffer.from(script) };
 }
 
@@ -47,14 +47,14 @@ function command(name: string, module: URL): TarEntry {
  * Builds the generated files that a package ships with but a checkout must produce from its sources. Faults:
  * DASHBOARD_UNBUILT.
  */
-export async function builtEntries(): Promise<TarEntry[]> {
+export async function generatedFileEntries(): Promise<TarEntry[]> {
   if (!isCheckout()) return [];
-  const joined = joinedFolder();
+  const joined = currentBundleFolder();
   const commit = Buffer.from(`${commitOf() ?? ''}\n`);
   return [
-    ...(joined === undefined ? [] : copies(joined, join(JOINED, RELEASED))),
-    ...copies(await dashboardOfCheckout(), join(ROOT, 'dashboard')),
-    { path: join(ROOT, 'src/commit.txt').slice(1), type: 'file', content: commit, mode: 0o644 },
+    ...(joined === undefined ? [] : copies(joined, join(BUNDLE_CACHE_DIRECTORY, RELEASE_BUNDLE_FOLDER))),
+    ...copies(await dashboardOfCheckout(), join(PROGRAM_ROOT, 'dashboard')),
+    { path: join(PROGRAM_ROOT, 'src/commit.txt').slice(1), type: 'file', content: commit, mode: 0o644 },
   ];
 }
 

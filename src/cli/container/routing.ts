@@ -31,7 +31,7 @@ const valueOf = (words: readonly string[], flag: string): string | undefined =>
   words.includes(flag) ? words[words.indexOf(flag) + 1] : undefined;
 
 /** Rewrites a command's arguments for the container, replacing the paths of the data directory and of its nodes. */
-export function argumentsInside(
+export function rewriteArgsForContainer(
   command: string,
   args: readonly string[],
   directory: { outside: string; inside: string },

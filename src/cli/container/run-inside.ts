@@ -1,8 +1,8 @@
 /** Runs `kontiki` in the nodes' container, so that its output looks as if it ran on the host. */
 import { randomUUID } from 'node:crypto';
 import { StringDecoder } from 'node:string_decoder';
-import { KONTIKI, START, TYPED_AS } from '../self.ts';
-import { outputOf, type Program, proxyEnvironment, startProgram } from './exec.ts';
+import { CLUSTER_START_INVOCATION, INVOCATION_VARIABLES, KONTIKI_INVOCATION } from '../self.ts';
+import { type ContainerExecOptions, execAndCaptureOutput, proxyEnvironment, startProgramInContainer } from './exec.ts';
 import type { NodeContainer } from './node-container.ts';
 
 /**
@@ -12,7 +12,7 @@ import type { NodeContainer } from './node-container.ts';
 const WITH_PID_FILE = 'echo $$ >"$0"; exec kontiki "$@"';
 const INTERRUPT = '[ -s "$0" ] || sleep 1; kill -INT "$(cat "$0")"';
 
-export interface InsideOptions extends Pick<Program, 'workingDir'> {
+export interface RunInContainerOptions extends Pick<ContainerExecOptions, 'workingDir'> {
   /** Maps additional container paths to the text that replaces them in the output. */
   paths?: Readonly<Record<string, string>>;
   /** Interrupts the command as Ctrl-C does. The command may take some time to exit. */
@@ -22,25 +22,30 @@ export interface InsideOptions extends Pick<Program, 'workingDir'> {
 }
 
 /** Runs `kontiki` in the container, prints its output, and returns its exit code. */
-export async function runInside(
+export async function runKontikiInContainer(
   container: NodeContainer,
   args: readonly string[],
-  { paths = {}, stdout = process.stdout, signal, ...options }: InsideOptions = {},
+  { paths = {}, stdout = process.stdout, signal, ...options }: RunInContainerOptions = {},
 ): Promise<number> {
   const debug = process.env['KONTIKI_DEBUG'] ? ['KONTIKI_DEBUG=1'] : [];
-  const env = [`${TYPED_AS.kontiki}=${KONTIKI}`, `${TYPED_AS.start}=${START}`, ...proxyEnvironment(), ...debug];
+  const env = [
+    `${INVOCATION_VARIABLES.kontiki}=${KONTIKI_INVOCATION}`,
+    `${INVOCATION_VARIABLES.start}=${CLUSTER_START_INVOCATION}`,
+    ...proxyEnvironment(),
+    ...debug,
+  ];
   const { engine, name } = container;
   const pidFile = `/tmp/${randomUUID()}.pid`;
   const command = signal === undefined ? ['kontiki', ...args] : ['sh', '-c', WITH_PID_FILE, pidFile, ...args];
-  const session = await startProgram(engine, name, { command, env, ...options });
+  const session = await startProgramInContainer(engine, name, { command, env, ...options });
   const interrupt = (): void =>
-    void outputOf(engine, name, { command: ['sh', '-c', INTERRUPT, pidFile] }).catch(() => undefined); // Ignore the error: the command has just exited.
+    void execAndCaptureOutput(engine, name, { command: ['sh', '-c', INTERRUPT, pidFile] }).catch(() => undefined); // Ignore the error: the command has just exited.
   if (signal?.aborted === true) interrupt();
   signal?.addEventListener('abort', interrupt);
   const shown = (text: string): string =>
     Object.entries(paths).reduce(
       (result, [inside, outside]) => result.replaceAll(inside, () => outside),
-      withOutsidePaths(text, container),
+      replaceWithHostPaths(text, container),
     );
   const outputs = { stdout: lineWriter(stdout, shown), stderr: lineWriter(process.stderr, shown) };
   try {
@@ -56,7 +61,7 @@ export async function runInside(
  * Replaces the container's data directory with the user's in a message, because that is the path that commands accept.
  * Log files cannot be read there, so their paths are shown in the form that `docker cp` accepts.
  */
-export function withOutsidePaths(
+export function replaceWithHostPaths(
   text: string,
   { name, directory, layout }: Pick<NodeContainer, 'name' | 'directory'> & { layout: { directory: string } },
 ): string {

@@ -29,7 +29,7 @@ const RESETS = { streamResetBurst: 1_000_000, streamResetRate: 1_000_000 };
 const KUBECONFIG_POLL_MS = 250;
 
 /** The two byte streams that connect one end of the tunnel to the other. */
-export interface Link {
+export interface TunnelStreams {
   readable: Readable;
   writable: Writable;
 }
@@ -41,7 +41,7 @@ export interface Tunnel {
 }
 
 /** Opens the host's end of the tunnel. Resolves when the container's end has responded. */
-export async function openTunnel(ends: Link, onKubeconfig: (text: string) => void): Promise<Tunnel> {
+export async function openTunnel(ends: TunnelStreams, onKubeconfig: (text: string) => void): Promise<Tunnel> {
   const link = duplexOf(ends);
   const session: ClientHttp2Session = connectHttp2(`http://${HOST}`, { ...OPTIONS, createConnection: () => link });
   session.once('connect', () => session.setLocalWindowSize(SESSION_WINDOW_BYTES));
@@ -63,7 +63,7 @@ export async function openTunnel(ends: Link, onKubeconfig: (text: string) => voi
 }
 
 /** Serves the container's end of the tunnel. Resolves when the link has closed. */
-export async function serveTunnel(ends: Link, kubeconfig: string): Promise<void> {
+export async function serveTunnel(ends: TunnelStreams, kubeconfig: string): Promise<void> {
   const link = duplexOf(ends);
   const session = performServerHandshake(link, { ...OPTIONS, ...RESETS });
   session.setLocalWindowSize(SESSION_WINDOW_BYTES);
@@ -80,7 +80,7 @@ export async function serveTunnel(ends: Link, kubeconfig: string): Promise<void>
  * The cast is needed because `Duplex.from` accepts a pair of Node.js streams, but its types allow only a pair of web
  * streams.
  */
-const duplexOf = (ends: Link): Duplex => Duplex.from(ends as unknown as Duplex);
+const duplexOf = (ends: TunnelStreams): Duplex => Duplex.from(ends as unknown as Duplex);
 
 function closeOf(session: Http2Session, link: Duplex): Promise<void> {
   // Each error closes the session, and the caller acts on that.

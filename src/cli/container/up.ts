@@ -5,43 +5,48 @@ import { posix } from 'node:path';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { callOr } from '#src/drivers/docker/engine.ts';
 import { isThere, isWritten, makeClusterDirectory, writeNewClusterFile } from '#src/host/cluster-files.ts';
-import { type ContainerRecord, type Layout, readContainerRecord, type Shape } from '../local/layout.ts';
-import { untilSignal } from '../local/interruption.ts';
-import { line } from '../local/start-lines.ts';
-import { asTyped } from '../self.ts';
-import type { Flags } from '../usage.ts';
-import { stopCluster } from '../commands/in-container.ts';
-import { type KnownEngine, openEngine } from './engine.ts';
-import { outputOf, putFiles } from './exec.ts';
+import {
+  type ClusterFileLayout,
+  type ClusterTopology,
+  type ContainerRecord,
+  readContainerRecord,
+} from '../local/layout.ts';
+import { abortOnInterrupt } from '../local/interruption.ts';
+import { printStatusLine } from '../local/start-lines.ts';
+import { withUserInvocation } from '../self.ts';
+import type { ParsedFlags } from '../usage.ts';
+import { stopContainerCluster } from '../commands/in-container.ts';
+import { type InspectedEngine, openEngine } from './engine.ts';
+import { copyFilesToContainer, execAndCaptureOutput } from './exec.ts';
 import { ensureForwarder } from './forwarder.ts';
 import { nodesImage } from './image.ts';
 import { updateKubeconfig } from './kubeconfig.ts';
 import {
-  createVolume,
-  findContainer,
-  hasPods,
-  killContainer,
+  createClusterDataVolume,
+  findNodeContainer,
+  hasPodContainers,
+  killNodeContainer,
   type NodeContainer,
   removeContainerAndVolume,
-  removePods,
   runningImage,
-  startContainer,
+  startNodeContainer,
+  stopNodesAndRemovePods,
 } from './node-container.ts';
-import { runInside } from './run-inside.ts';
+import { runKontikiInContainer } from './run-inside.ts';
 
 /** The flags that the outer command handles. All others are passed to `kontiki up` in the container. */
 const OWN_FLAGS = ['data', 'config', 'fresh', 'detach', 'keep', 'nodes-in', 'json'];
 const CONFIG_INSIDE = '/tmp/up.yaml';
 
 export interface ContainerStart {
-  layout: Layout;
-  shape: Shape;
-  flags: Flags;
+  layout: ClusterFileLayout;
+  shape: ClusterTopology;
+  flags: ParsedFlags;
   /** Throws if this machine cannot listen on the cluster's ports. */
   checkPorts(): Promise<void>;
 }
 
-export type Started =
+export type ContainerStartResult =
   /** The start failed, and `kontiki up` in the container has already printed the reason. */
   { exitCode: number } | { signal: AbortSignal; stop: (options: { keep: boolean }) => Promise<number> };
 
@@ -49,38 +54,42 @@ export type Started =
  * Starts the nodes' container and the cluster in it. Faults: CLI_STARTING, CLI_NO_IMAGE, CLI_NO_VOLUME, CLI_FORWARDER,
  * RUNTIME_*.
  */
-export async function startInContainer(start: ContainerStart): Promise<Started> {
+export async function startInContainer(start: ContainerStart): Promise<ContainerStartResult> {
   const { layout, flags } = start;
   const engine = await openEngine();
   const isNew = !isThere(layout.containerFile);
   const record = isNew ? newRecord(engine, start.shape) : readContainerRecord(layout);
   // A first start may have been killed before it made the volume.
   if (!isNew && !isWritten(layout.kubeconfig) && record.engine === engine.where)
-    await createVolume(engine, record.name, layout);
-  if (!isNew) await findContainer(engine, layout, record);
+    await createClusterDataVolume(engine, record.name, layout);
+  if (!isNew) await findNodeContainer(engine, layout, record);
   const running = await runningImage({ engine, name: record.name });
   const image = nodesImage(engine);
   if (running === undefined) {
     await start.checkPorts();
-    await image.ensure((doing) => line(' ', 'image', doing));
+    await image.ensure((doing) => printStatusLine(' ', 'image', doing));
   }
   // Handle Ctrl-C from here on. Before this point there is nothing to clean up.
-  const signal = untilSignal();
+  const signal = abortOnInterrupt();
   if (isNew) await createCluster(engine, layout, record);
-  const container = await findContainer(engine, layout, record);
+  const container = await findNodeContainer(engine, layout, record);
   let isStarted = false;
   try {
-    if (running === undefined) await startContainer(container, image.name);
+    if (running === undefined) await startNodeContainer(container, image.name);
     // The container was killed, and the Pods' network was lost with it, so remove those Pods.
-    if (running === undefined && !isNew && (await hasPods(container))) await removePods(container);
-    line('✔', 'container', `the nodes run in ${record.name} on the engine at ${engine.where}`);
+    if (running === undefined && !isNew && (await hasPodContainers(container))) await stopNodesAndRemovePods(container);
+    printStatusLine('✔', 'container', `the nodes run in ${record.name} on the engine at ${engine.where}`);
     if (running !== undefined && !running.endsWith(image.name))
-      line('!', 'container', asTyped("it has an earlier version of the program until you stop it ('kontiki down')"));
+      printStatusLine(
+        '!',
+        'container',
+        withUserInvocation("it has an earlier version of the program until you stop it ('kontiki down')"),
+      );
     const exitCode = await upInside(container, { shape: record.shape, flags, signal });
     if (exitCode !== 0) return { exitCode };
     await ensureForwarder(layout);
     isStarted = true;
-    return { signal, stop: (options) => stopCluster(container, options) };
+    return { signal, stop: (options) => stopContainerCluster(container, options) };
   } finally {
     if (!isStarted && running === undefined) await undoStart(container, isNew);
   }
@@ -91,43 +100,54 @@ export async function startInContainer(start: ContainerStart): Promise<Started> 
  * CLI_NO_IMAGE, RUNTIME_*.
  */
 export async function prepareImage(): Promise<void> {
-  await nodesImage(await openEngine()).ensure((doing) => line(' ', 'image', doing));
+  await nodesImage(await openEngine()).ensure((doing) => printStatusLine(' ', 'image', doing));
 }
 
-function newRecord({ where }: KnownEngine, shape: Shape): ContainerRecord {
+function newRecord({ where }: InspectedEngine, shape: ClusterTopology): ContainerRecord {
   return { version: 1, name: `kontiki-${randomBytes(4).toString('hex')}`, engine: where, shape };
 }
 
-async function createCluster(engine: KnownEngine, layout: Layout, record: ContainerRecord): Promise<void> {
+async function createCluster(
+  engine: InspectedEngine,
+  layout: ClusterFileLayout,
+  record: ContainerRecord,
+): Promise<void> {
   await makeClusterDirectory(layout.directory);
   if (!(await writeNewClusterFile(layout.containerFile, `${JSON.stringify(record, null, 2)}\n`))) {
     const message = `another 'kontiki up' has just started a cluster in ${layout.directory}; wait for that one`;
     throw new Fault('CLI_STARTING', message, 'later');
   }
-  await createVolume(engine, record.name, layout);
+  await createClusterDataVolume(engine, record.name, layout);
 }
 
 async function upInside(
   container: NodeContainer,
-  { shape, flags, signal }: { shape: Shape; flags: Flags; signal: AbortSignal },
+  { shape, flags, signal }: { shape: ClusterTopology; flags: ParsedFlags; signal: AbortSignal },
 ): Promise<number> {
   const { engine, name, directory, layout } = container;
   const { config } = flags.values;
-  const args = ['up', '--detach', '--nodes-in', 'machine', '--data', directory, ...flagsInside(shape, flags)];
+  const args = ['up', '--detach', '--nodes-in', 'machine', '--data', directory, ...upFlagsForContainer(shape, flags)];
   if (typeof config === 'string') {
-    await putFiles(engine, name, [{ path: CONFIG_INSIDE.slice(1), type: 'file', content: readFileSync(config) }]);
+    await copyFilesToContainer(engine, name, [
+      { path: CONFIG_INSIDE.slice(1), type: 'file', content: readFileSync(config) },
+    ]);
     args.push('--config', CONFIG_INSIDE);
   }
-  const exitCode = await runInside(container, args, { signal });
+  const exitCode = await runKontikiInContainer(container, args, { signal });
   if (exitCode !== 0) return exitCode;
-  const kubeconfig = await outputOf(engine, name, { command: ['cat', posix.join(directory, 'kubeconfig')] });
+  const kubeconfig = await execAndCaptureOutput(engine, name, {
+    command: ['cat', posix.join(directory, 'kubeconfig')],
+  });
   await updateKubeconfig(layout.kubeconfig, kubeconfig.toString());
   return 0;
 }
 
 /** Returns the flags for `kontiki up` in the container: the user's flags, with defaults from the recorded topology. */
-export function flagsInside({ nodes, sharedPort, runtime }: Shape, { values }: Flags): string[] {
-  const all: Flags['values'] = { nodes: String(nodes.length), port: String(sharedPort), runtime, ...values };
+export function upFlagsForContainer(
+  { nodes, sharedPort, runtime }: ClusterTopology,
+  { values }: ParsedFlags,
+): string[] {
+  const all: ParsedFlags['values'] = { nodes: String(nodes.length), port: String(sharedPort), runtime, ...values };
   // With `auto`, nodes that cannot reach the engine would silently run processes instead of images.
   if (all['runtime'] === 'auto') all['runtime'] = 'docker';
   return Object.entries(all)
@@ -142,8 +162,8 @@ export function flagsInside({ nodes, sharedPort, runtime }: Shape, { values }: F
 async function undoStart(container: NodeContainer, isNew: boolean): Promise<void> {
   if ((await runningImage(container)) !== undefined) {
     // Ignore cleanup errors: the start's own error matters more, and the next `up` or `down` removes any leftovers.
-    await removePods(container).catch(() => undefined);
-    await killContainer(container);
+    await stopNodesAndRemovePods(container).catch(() => undefined);
+    await killNodeContainer(container);
   }
   if (!isNew) return;
   await removeContainerAndVolume(container);
@@ -159,17 +179,17 @@ export async function subnetsOfEngine(): Promise<string[]> {
   return (network?.IPAM?.Config ?? []).flatMap(({ Subnet }) => (Subnet?.includes('.') === true ? [Subnet] : []));
 }
 
-export async function isContainerRunning(layout: Layout): Promise<boolean> {
+export async function isContainerRunning(layout: ClusterFileLayout): Promise<boolean> {
   return (await runningImage({ engine: await openEngine(), name: readContainerRecord(layout).name })) !== undefined;
 }
 
 /** For `up --fresh`: stops the cluster, and removes its container and its data from the engine. */
-export async function removeFromEngine(layout: Layout): Promise<void> {
+export async function removeFromEngine(layout: ClusterFileLayout): Promise<void> {
   const engine = await openEngine();
   const record = readContainerRecord(layout);
   try {
-    const container = await findContainer(engine, layout, record);
-    await stopCluster(container, { keep: false, isQuiet: true });
+    const container = await findNodeContainer(engine, layout, record);
+    await stopContainerCluster(container, { keep: false, isQuiet: true });
     await removeContainerAndVolume(container);
   } catch (error) {
     // If the engine has changed, the cluster may still run on the old one, and this directory is the only record of it.

@@ -17,10 +17,10 @@ import { outputTo } from '#src/host/output-file.ts';
 import { Campaign } from '#src/lab/campaign.ts';
 import type { Outcome } from '#src/lab/experiment.ts';
 import type { Origin, Results } from '#src/lab/results.ts';
-import { KONTIKI } from '../self.ts';
-import { integerFlag, readFlags, shellWord, textFlag, UsageError } from '../usage.ts';
-import { experimentFrom } from './file.ts';
-import { playAll } from './workers.ts';
+import { KONTIKI_INVOCATION } from '../self.ts';
+import { integerFlag, quoteShellWord, readFlags, textFlag, UsageError } from '../usage.ts';
+import { loadExperimentFile } from './file.ts';
+import { runCampaignOnWorkers } from './workers.ts';
 import { readTextFile } from '#src/host/user-files.ts';
 
 const ARCHIVE_BYTES_MAX = 1024 ** 3;
@@ -32,7 +32,7 @@ const FILES = 'files';
 /** All files that the experiment uses, itself included, and the modules that its modules import. */
 async function filesOf(path: string): Promise<string[]> {
   const found = new Set([resolve(path)]);
-  await experimentFrom(path, (used) => found.add(used));
+  await loadExperimentFile(path, (used) => found.add(used));
   for (const file of found) {
     if (!/\.[cm]?[jt]s$/.test(file)) continue;
     for (const [, imported = ''] of readFileSync(file, 'utf8').matchAll(
@@ -47,7 +47,7 @@ async function filesOf(path: string): Promise<string[]> {
 
 const hashOf = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
 
-export async function originOf(path: string, target: Origin['target']): Promise<Origin> {
+export async function recordExperimentOrigin(path: string, target: Origin['target']): Promise<Origin> {
   const files = await filesOf(path);
   const home = dirname(resolve(path));
   return {
@@ -66,20 +66,20 @@ export async function originOf(path: string, target: Origin['target']): Promise<
   };
 }
 
-export const PACK_FLAGS = {
+export const LAB_PACK_FLAGS = {
   output: {
     type: 'string',
     value: 'FILE',
     meaning: 'the archive (default: the name of the experiment’s file, with .tar.gz)',
   },
 } as const;
-export const VERIFY_FLAGS = {
+export const LAB_VERIFY_FLAGS = {
   workers: { type: 'string', value: 'COUNT', meaning: 'number of worker processes (default: one per core)' },
 } as const;
 
 /** `kontiki lab pack RESULTS`: builds the archive. RESULTS is the file that `lab run --json` wrote. */
-export async function packCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, PACK_FLAGS, 1);
+export async function labPackCommand(args: string[]): Promise<number> {
+  const flags = readFlags(args, LAB_PACK_FLAGS, 1);
   const [path = ''] = flags.positionals;
   const results = resultsIn(await readFile(path).catch((error: unknown) => cannotRead(path, error)), path);
   const { origin, experiment } = results;
@@ -122,7 +122,7 @@ export async function packCommand(args: string[]): Promise<number> {
   const output = textFlag(flags, 'output', `${name}.tar.gz`);
   await (await outputTo(output)).write(gzipSync(await tarBytes(entries)));
   console.log(
-    `${output} has ${files.length} files and ${results.outcomes.length} runs; elsewhere: ${KONTIKI} lab verify ${shellWord(basename(output))}`,
+    `${output} has ${files.length} files and ${results.outcomes.length} runs; elsewhere: ${KONTIKI_INVOCATION} lab verify ${quoteShellWord(basename(output))}`,
   );
   return 0;
 }
@@ -150,8 +150,8 @@ function resultsIn(bytes: Uint8Array, path: string): Results {
 /**
  * `kontiki lab verify ARCHIVE`: reruns the experiment, and exits with code 1 if a run differs from the recorded one.
  */
-export async function verifyCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, VERIFY_FLAGS, 1);
+export async function labVerifyCommand(args: string[]): Promise<number> {
+  const flags = readFlags(args, LAB_VERIFY_FLAGS, 1);
   const [path = ''] = flags.positionals;
   const count = integerFlag(flags, 'workers', 0, { min: 0, max: 256 });
   const directory = await mkdtemp(join(tmpdir(), 'kontiki-verify-'));
@@ -165,10 +165,10 @@ export async function verifyCommand(args: string[]): Promise<number> {
     if (recorded === undefined) throw new UsageError(`${path} has no ${RESULTS}; archives are written by lab pack`);
     const results = resultsIn(recorded[1], `${path}: ${RESULTS}`);
     const { origin } = results;
-    const experiment = await experimentFrom(join(directory, dirname(recorded[0]), origin?.file ?? ''));
+    const experiment = await loadExperimentFile(join(directory, dirname(recorded[0]), origin?.file ?? ''));
     const campaign = new Campaign({ ...experiment, seeds: results.experiment.seeds });
-    await playAll(campaign, count === 0 ? {} : { count });
-    return tellDifferences(results, campaign.sorted()) ? 0 : 1;
+    await runCampaignOnWorkers(campaign, count === 0 ? {} : { count });
+    return reportDifferences(results, campaign.sorted()) ? 0 : 1;
   } finally {
     await rm(directory, { recursive: true, force: true });
   }
@@ -198,7 +198,7 @@ async function unpacked(path: string): Promise<Map<string, Uint8Array>> {
 }
 
 /** Prints how the reruns differ from the recorded runs. Returns true if every run matches, down to the last event. */
-function tellDifferences({ outcomes, origin, version }: Results, played: readonly Outcome[]): boolean {
+function reportDifferences({ outcomes, origin, version }: Results, played: readonly Outcome[]): boolean {
   const here = commitOf();
   if (origin?.commit !== undefined && here !== undefined && origin.commit !== here)
     console.log(`! recorded with Kontiki ${version}, commit ${origin.commit}; this is commit ${here}`);

@@ -28,14 +28,14 @@ import {
 import { doubtsOf, type Outcome, outcomeOf, worstOf } from '#src/lab/controllers/verdict.ts';
 import { simulatedTarget } from '#src/lab/sim/controllers/controllers.ts';
 import { BUILT_INS, type ControllerModule, ownController } from '#src/lab/sim/controllers/programs.ts';
-import { tableOf } from '../help.ts';
-import { outputFlags, writeAll } from '../output-flags.ts';
-import { KONTIKI } from '../self.ts';
-import { withTurns } from '../sim/event-loop.ts';
-import { type Flags, integerFlag, shellWord, textFlag, UsageError } from '../usage.ts';
-import { fileBeside, namedText } from './file.ts';
-import { findingIn, type FindingFile, writeFinding } from './finding-files.ts';
-import { realTarget } from './real-controller/lanes.ts';
+import { formatTextTable } from '../help.ts';
+import { outputFlags, writeCommandOutputs } from '../output-flags.ts';
+import { KONTIKI_INVOCATION } from '../self.ts';
+import { runAsyncSimulation } from '../sim/event-loop.ts';
+import { integerFlag, type ParsedFlags, quoteShellWord, textFlag, UsageError } from '../usage.ts';
+import { readExperimentFileText, resolveExperimentFile } from './file.ts';
+import { readFindingFile, type FindingFile, writeFinding } from './finding-files.ts';
+import { createRealControllerTarget } from './real-controller/lanes.ts';
 
 /** Flags of `lab run` that do not apply to experiments on a controller. */
 const OTHER_FLAGS = ['precision', 'csv', 'samples', 'figures', 'html'];
@@ -50,28 +50,32 @@ const MARKS: Record<Outcome, string> = { passed: '✔', failed: '✘', 'not-judg
  * Runs a controller experiment or replays a finding. Returns exit code 1 if a variant does not have its expected
  * outcome or a replayed finding reproduces, and 3 if no verdict was reached.
  */
-export async function controllersCommand(path: string, flags: Flags, signal: AbortSignal): Promise<number> {
+export async function controllerExperimentCommand(
+  path: string,
+  flags: ParsedFlags,
+  signal: AbortSignal,
+): Promise<number> {
   for (const name of OTHER_FLAGS.filter((one) => flags.values[one] !== undefined))
     throw new UsageError(`--${name} is not for experiments on a controller; leave it out`);
-  const finding = findingIn(path);
+  const finding = readFindingFile(path);
   return EXIT_CODES[await (finding === undefined ? playAll(path, flags, signal) : replay(finding, flags, signal))];
 }
 
 /** Reads a controller experiment from its file. Faults: UsageError, LAB_FILE. */
-export function controllerExperimentFrom(path: string): ControllerExperiment {
-  return readControllerExperiment(path, namedText(path), {
+export function loadControllerExperiment(path: string): ControllerExperiment {
+  return readControllerExperiment(path, readExperimentFileText(path), {
     directory: resolve(dirname(path)),
     builtIns: BUILT_INS,
-    locate: (name) => fileBeside(path, name),
-    read: namedText,
+    locate: (name) => resolveExperimentFile(path, name),
+    read: readExperimentFileText,
     manifestsIn: manifestFilesIn,
   });
 }
 
 type Result = Suite & { seed: number };
 
-async function playAll(path: string, flags: Flags, signal: AbortSignal): Promise<Outcome> {
-  const experiment = controllerExperimentFrom(path);
+async function playAll(path: string, flags: ParsedFlags, signal: AbortSignal): Promise<Outcome> {
+  const experiment = loadControllerExperiment(path);
   const only = textFlag(flags, 'variant', '');
   const variants = only === '' ? experiment.variants : [variantOf(experiment, only)];
   const first = integerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
@@ -105,7 +109,7 @@ async function playAll(path: string, flags: Flags, signal: AbortSignal): Promise
   const judged = results.map(({ variant, seed, verdict }) => {
     return { variant: variant.name, seed, outcome: outcomeOf(variant, verdict, experiment.unjudgedMax), verdict };
   });
-  const isWritten = await writeAll(outputs, {
+  const isWritten = await writeCommandOutputs(outputs, {
     json: () => `${JSON.stringify({ name: experiment.name, results: judged })}\n`,
     junit: () => junitOf(results, experiment.unjudgedMax),
   });
@@ -116,7 +120,7 @@ async function playAll(path: string, flags: Flags, signal: AbortSignal): Promise
  * Divides the --minutes budget among the trials. Each call of the returned function gives the next trial its share of
  * the remaining time.
  */
-function timeShares(flags: Flags, trials: number): () => Pick<Trial, 'isTimeUp'> {
+function timeShares(flags: ParsedFlags, trials: number): () => Pick<Trial, 'isTimeUp'> {
   const given = textFlag(flags, 'minutes', '');
   if (given === '') return () => ({});
   if (!/^\d*\.?\d+$/.test(given) || Number(given) === 0)
@@ -148,7 +152,9 @@ function findingReporter({ folder, name, print }: { folder: string; name: string
     const file = await writeFinding(found, { folder, name, number: kinds.push(kind) });
     const lines = findingLines(found.finding, found.steps);
     print(
-      isFirst ? `${lines.join('\n')}\n  again: ${KONTIKI} lab run ${shellWord(file)}\n` : `${lines[0]} (${file})\n`,
+      isFirst
+        ? `${lines.join('\n')}\n  again: ${KONTIKI_INVOCATION} lab run ${quoteShellWord(file)}\n`
+        : `${lines[0]} (${file})\n`,
     );
   };
 }
@@ -161,7 +167,7 @@ function verdictLines(experiment: ControllerExperiment, variant: Variant, result
   const worst = worstOf(outcomes);
   return [
     summaryOf(title, results),
-    `\n${tableOf(faultRows(variant, verdicts))}\n`,
+    `\n${formatTextTable(faultRows(variant, verdicts))}\n`,
     ...timingLines(verdicts),
     ...allowanceLines(verdicts),
     ...doubtLines(verdicts, unjudgedMax),
@@ -181,12 +187,12 @@ function summaryOf(title: string, results: readonly Result[]): string {
 
 async function replay(
   { experiment: path, variant: name, seed, finding }: FindingFile,
-  flags: Flags,
+  flags: ParsedFlags,
   signal: AbortSignal,
 ): Promise<Outcome> {
   for (const flag of ['junit', 'minutes'].filter((one) => flags.values[one] !== undefined))
     throw new UsageError(`--${flag} is not for the replay of a finding; leave it out`);
-  const experiment = controllerExperimentFrom(path);
+  const experiment = loadControllerExperiment(path);
   const variant = variantOf(experiment, name);
   const faults = finding.fault === undefined ? [] : [finding.fault];
   const verdict = await withTargets(experiment, { flags, signal }, async (trialOf) =>
@@ -213,7 +219,7 @@ function variantOf({ name: title, variants }: ControllerExperiment, name: string
 /** Calls `play` with a function that prepares the trial of a variant on its target, and closes the targets afterwards. */
 async function withTargets<T>(
   experiment: ControllerExperiment,
-  { flags, signal }: { flags: Flags; signal: AbortSignal },
+  { flags, signal }: { flags: ParsedFlags; signal: AbortSignal },
   play: (trialOf: (variant: Variant, seed: number) => Promise<Trial>) => Promise<T>,
 ): Promise<T> {
   const { references, runsMax, quietMs, patienceMs } = experiment;
@@ -221,7 +227,7 @@ async function withTargets<T>(
   const excuse = excusesOf(experiment.ignore);
   const lanes = lanesOf(experiment, flags);
   const invariants = await invariantsOf(experiment.invariants);
-  let real: ReturnType<typeof realTarget> | undefined;
+  let real: ReturnType<typeof createRealControllerTarget> | undefined;
   const targetOf = async ({ controller }: Variant): Promise<Target> => {
     if (controller.type === 'builtIn') return simulator(controller.name, signal);
     if (controller.type === 'module')
@@ -229,7 +235,7 @@ async function withTargets<T>(
     const data = resolve(textFlag(flags, 'data', ''));
     const port = flags.values['port'] === undefined ? 0 : integerFlag(flags, 'port', 0, { min: 0, max: 64_000 });
     const note = (text: string): void => void (flags.values['quiet'] === true || console.error(text));
-    return (real ??= realTarget(experiment, { data, port, lanes, note, signal }));
+    return (real ??= createRealControllerTarget(experiment, { data, port, lanes, note, signal }));
   };
   const trialOf = async (variant: Variant, seed: number): Promise<Trial> => ({
     ...common,
@@ -252,7 +258,7 @@ async function withTargets<T>(
  * Returns how many runs execute in parallel. Each lane has its own cluster, so memory also limits their number. Real
  * Pods may need the machine's ports and all its cores.
  */
-function lanesOf({ pods, variants }: ControllerExperiment, flags: Flags): number {
+function lanesOf({ pods, variants }: ControllerExperiment, flags: ParsedFlags): number {
   if (flags.values['workers'] !== undefined && variants.every(({ controller }) => isSimulated(controller)))
     throw new UsageError(
       '--workers is not for a controller in the simulator, which plays one run at a time; leave it out',
@@ -262,7 +268,7 @@ function lanesOf({ pods, variants }: ControllerExperiment, flags: Flags): number
 }
 
 function simulator(subject: Parameters<typeof simulatedTarget>[0]['subject'], signal: AbortSignal): Target {
-  return simulatedTarget({ subject, withTurns, signal });
+  return simulatedTarget({ subject, withTurns: runAsyncSimulation, signal });
 }
 
 async function moduleOf(path: string): Promise<ControllerModule> {

@@ -4,11 +4,11 @@ import { readdir } from 'node:fs/promises';
 import { basename, extname, join } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { outputTo } from '#src/host/output-file.ts';
-import { tableOf } from '../help.ts';
-import { outputFlags, writeAll } from '../output-flags.ts';
-import { integerFlag, readFlags, shellWord, textFlag, UsageError } from '../usage.ts';
-import { KONTIKI } from '../self.ts';
-import { EXERCISES, type Exercise, type Finding } from './exercises.ts';
+import { formatTextTable } from '../help.ts';
+import { outputFlags, writeCommandOutputs } from '../output-flags.ts';
+import { integerFlag, quoteShellWord, readFlags, textFlag, UsageError } from '../usage.ts';
+import { KONTIKI_INVOCATION } from '../self.ts';
+import { EXERCISES, type Exercise, type ExerciseCheckResult } from './exercises.ts';
 
 export const COURSE_FLAGS = {
   seed: {
@@ -42,7 +42,7 @@ export async function courseCommand(args: string[]): Promise<number> {
   if (folder !== '') return graded(exercise, folder, seed, await outputFlags(flags, ['csv']));
   if (handIn === undefined) return begun(exercise, seed);
   if (!existsSync(handIn))
-    throw new UsageError(`${handIn} does not exist; ${KONTIKI} lab course ${name} writes a starter file`);
+    throw new UsageError(`${handIn} does not exist; ${KONTIKI_INVOCATION} lab course ${name} writes a starter file`);
   const findings = await exercise.judge(handIn, seed);
   for (const { passed, text } of findings) console.log(`${passed ? '✔' : '✘'} ${text}`);
   const points = pointsOf(findings);
@@ -50,11 +50,11 @@ export async function courseCommand(args: string[]): Promise<number> {
   return points === findings.length ? 0 : 1;
 }
 
-const pointsOf = (findings: readonly Finding[]): number => findings.filter(({ passed }) => passed).length;
+const pointsOf = (findings: readonly ExerciseCheckResult[]): number => findings.filter(({ passed }) => passed).length;
 
 function listed(): number {
-  console.log(tableOf([['EXERCISE', 'WHAT'], ...EXERCISES.map(({ name, title }) => [name, title])]));
-  console.log(`\nbegin with: ${KONTIKI} lab course ${EXERCISES[0]?.name}`);
+  console.log(formatTextTable([['EXERCISE', 'WHAT'], ...EXERCISES.map(({ name, title }) => [name, title])]));
+  console.log(`\nbegin with: ${KONTIKI_INVOCATION} lab course ${EXERCISES[0]?.name}`);
   return 0;
 }
 
@@ -68,7 +68,7 @@ async function begun({ name, title, file, task, starter }: Exercise, seed: numbe
       console.log(`${path} is written`);
     }
   }
-  console.log(`when you are done: ${KONTIKI} lab course ${name} ${shellWord(file)}`);
+  console.log(`when you are done: ${KONTIKI_INVOCATION} lab course ${name} ${quoteShellWord(file)}`);
   return 0;
 }
 
@@ -99,7 +99,7 @@ async function graded(
     .sort((a, b) => (a.name < b.name ? -1 : 1));
   if (handIns.length === 0)
     throw new UsageError(`--grade ${folder} has no submissions: neither NAME${ending} nor NAME/${exercise.file}`);
-  const rows: { name: string; findings: readonly Finding[] }[] = [];
+  const rows: { name: string; findings: readonly ExerciseCheckResult[] }[] = [];
   for (const { name, path } of handIns) {
     process.stderr.write(`${name} is judged\n`);
     // An error in one student's submission must not stop the grading of the others.
@@ -109,12 +109,13 @@ async function graded(
     rows.push({ name, findings });
   }
   const most = Math.max(...rows.map(({ findings }) => findings.length));
-  const first = (findings: readonly Finding[]): string => findings.find(({ passed }) => !passed)?.text ?? '';
+  const first = (findings: readonly ExerciseCheckResult[]): string =>
+    findings.find(({ passed }) => !passed)?.text ?? '';
   const table = [
     ['NAME', 'POINTS', 'WHAT IS MISSING'],
     ...rows.map(({ name, findings }) => [name, `${pointsOf(findings)} of ${most}`, first(findings)]),
   ];
-  if (!outputs.some(({ isStdout }) => isStdout)) console.log(tableOf(table));
+  if (!outputs.some(({ isStdout }) => isStdout)) console.log(formatTextTable(table));
   const quoted = (text: string): string => `"${text.replaceAll('"', '""')}"`;
   const csv = [
     'name,points,of,seed,findings',
@@ -123,5 +124,5 @@ async function graded(
       return [quoted(name), pointsOf(findings), most, seed, quoted(told)].join(',');
     }),
   ];
-  return (await writeAll(outputs, { csv: () => `${csv.join('\r\n')}\r\n` })) ? 0 : 1;
+  return (await writeCommandOutputs(outputs, { csv: () => `${csv.join('\r\n')}\r\n` })) ? 0 : 1;
 }

@@ -8,11 +8,11 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { Campaign } from '#src/lab/campaign.ts';
 import { intervalOf, outcomesOf, pairedDifference, tell, verdictOf, verdictOn } from '#src/lab/results.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
-import { experimentIn } from './file.ts';
-import { LETTERS, programName, PROGRAMS, programOf } from './programs.ts';
-import { playAll } from './workers.ts';
+import { parseExperimentText } from './file.ts';
+import { COURSE_PROGRAM_LETTERS, courseProgramName, COURSE_PROGRAMS, plantedBugIndexOf } from './programs.ts';
+import { runCampaignOnWorkers } from './workers.ts';
 
-export interface Finding {
+export interface ExerciseCheckResult {
   passed: boolean;
   /** One or two sentences of feedback for the student. */
   text: string;
@@ -28,7 +28,7 @@ export interface Exercise {
   task: string;
   /** Returns the initial content of `file` and of any supporting files, by path. */
   starter: (seed: number) => Record<string, string>;
-  judge: (path: string, seed: number) => Promise<Finding[]>;
+  judge: (path: string, seed: number) => Promise<ExerciseCheckResult[]>;
 }
 
 const elections: Exercise = {
@@ -99,8 +99,8 @@ variants: [{ name: given }, { name: yours, rules: ${JSON.stringify(resolve(path)
 };
 
 async function played(text: string): Promise<Campaign> {
-  const campaign = new Campaign(experimentIn('course.yaml', text));
-  await playAll(campaign);
+  const campaign = new Campaign(parseExperimentText('course.yaml', text));
+  await runCampaignOnWorkers(campaign);
   return campaign;
 }
 
@@ -108,13 +108,13 @@ const programs: Exercise = {
   name: 'programs',
   title: 'which program is wrong, and why',
   file: 'programs.yaml',
-  task: `Programs A to ${LETTERS.at(-1)} are copies of one store that is replicated with Raft. Some have a mistake. Find out which, and what is wrong:
+  task: `Programs A to ${COURSE_PROGRAM_LETTERS.at(-1)} are copies of one store that is replicated with Raft. Some have a mistake. Find out which, and what is wrong:
 'kontiki lab run try-programs.yaml' plays them under the faults that you plan there, and
 'kontiki lab trace try-programs.yaml --variant B --seed 3' shows each message of a run. Write the number of the mistake beside each
 program in programs.yaml, 0 for none:
-${PROGRAMS.map(({ text }, i) => `  ${i}  ${text}`).join('\n')}`,
+${COURSE_PROGRAMS.map(({ text }, i) => `  ${i}  ${text}`).join('\n')}`,
   starter: (seed) => ({
-    'programs.yaml': `# 0: it is correct; else the number of its mistake.\n${LETTERS.map((letter) => `${letter}: \n`).join('')}`,
+    'programs.yaml': `# 0: it is correct; else the number of its mistake.\n${COURSE_PROGRAM_LETTERS.map((letter) => `${letter}: \n`).join('')}`,
     'try-programs.yaml': `# What happens to the programs is yours to plan: 'kontiki lab init' lists all faults.
 members: 3
 load: { writesPerSecond: 50, readsPerSecond: 50, keys: 2 }
@@ -122,7 +122,7 @@ duration: 5s
 faults:
   - { every: 2s, isolate: leader, for: 1s }
 variants:
-${LETTERS.map((letter) => `  - { name: ${letter}, mutations: [${programName(seed, letter)}] }`).join('\n')}
+${COURSE_PROGRAM_LETTERS.map((letter) => `  - { name: ${letter}, mutations: [${courseProgramName(seed, letter)}] }`).join('\n')}
 seeds: 10
 # Random faults come first. More seeds find more.
 safety: { profile: hostile, seeds: 20 }
@@ -133,16 +133,16 @@ safety: { profile: hostile, seeds: 20 }
     try {
       given = (readYamlFile(path).document.toJS() ?? {}) as Record<string, unknown>;
     } catch (error) {
-      return LETTERS.map(() => ({
+      return COURSE_PROGRAM_LETTERS.map(() => ({
         passed: false,
         text: `The file cannot be read: ${errorMessageOf(error).split('\n')[0]}`,
       }));
     }
-    return LETTERS.map((letter): Finding => {
+    return COURSE_PROGRAM_LETTERS.map((letter): ExerciseCheckResult => {
       const answer = given[letter];
-      const right = programOf(seed, letter);
-      if (typeof answer !== 'number' || PROGRAMS[answer] === undefined)
-        return { passed: false, text: `${letter}: no answer; write a number from 0 to ${PROGRAMS.length - 1}.` };
+      const right = plantedBugIndexOf(seed, letter);
+      if (typeof answer !== 'number' || COURSE_PROGRAMS[answer] === undefined)
+        return { passed: false, text: `${letter}: no answer; write a number from 0 to ${COURSE_PROGRAMS.length - 1}.` };
       if (answer === right) return { passed: true, text: `${letter}: right.` };
       if (answer === 0)
         return { passed: false, text: `${letter}: it has a mistake. More seeds, or other faults, show it.` };
@@ -220,7 +220,7 @@ measures: [unansweredMs, writes, writeMs]
   async judge(path, seed) {
     const file = resolve(path);
     const core = JSON.stringify(file.endsWith('.py') ? { run: ['python3', file] } : file);
-    const findings: Finding[] = [];
+    const findings: ExerciseCheckResult[] = [];
     for (const { what, world, isUnder } of TRIALS) {
       const seeds =
         isUnder === undefined

@@ -15,7 +15,7 @@ import { LAB_SETTINGS } from '#src/lab/sim/lab/load.ts';
 import { SITE_FAULTS } from '#src/lab/sim/sites/site-faults.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
-import { isProgram } from './programs.ts';
+import { isCourseProgramName } from './programs.ts';
 import { decodeText } from '#src/base/text.ts';
 import { readTextFile } from '#src/host/user-files.ts';
 
@@ -32,7 +32,7 @@ const WORKLOAD_SETTINGS = {
  * Reads and validates an experiment file. `onFile` is called for each file that the experiment refers to. Faults:
  * UsageError if the file cannot be read; LAB_FILE, listing all errors in it.
  */
-export async function experimentFrom(path: string, onFile?: (path: string) => void): Promise<Experiment> {
+export async function loadExperimentFile(path: string, onFile?: (path: string) => void): Promise<Experiment> {
   let text: string;
   try {
     text = decodeText(await readFile(path));
@@ -42,7 +42,7 @@ export async function experimentFrom(path: string, onFile?: (path: string) => vo
   // Reject an empty file. Every field has a default, so the result of a failed download or template would otherwise be
   // a valid experiment.
   if (isEmpty(text)) throw new UsageError(`${path} is empty; 'kontiki lab init' writes an experiment to begin with`);
-  return experimentIn(path, text, onFile);
+  return parseExperimentText(path, text, onFile);
 }
 
 function isEmpty(text: string): boolean {
@@ -65,38 +65,38 @@ export function experimentPath(given: string): string {
 }
 
 /** Parses an experiment from text; paths in it are relative to `path`. Faults: LAB_FILE. */
-export function experimentIn(path: string, text: string, onFile?: (path: string) => void): Experiment {
+export function parseExperimentText(path: string, text: string, onFile?: (path: string) => void): Experiment {
   if (isAboutController(text))
     throw new UsageError(`${path} is an experiment on a controller; only 'lab run' plays it`);
   const locate = (module: string): string | undefined => {
-    const there = fileBeside(path, module);
+    const there = resolveExperimentFile(path, module);
     if (there !== undefined) onFile?.(there);
     return there;
   };
   return readExperiment(path, text, {
     settings: { ...LAB_SETTINGS, ...WORKLOAD_SETTINGS },
     mutations: REPLICA_MUTATIONS,
-    isProgram,
+    isProgram: isCourseProgramName,
     // The partition faults `split` and `bridge` are built from link cuts.
     nodeFaults: [...NODE_FAULTS, 'split', 'bridge'],
     siteFaults: [...SITE_FAULTS, 'split', 'bridge'],
     locate,
-    read: namedText,
+    read: readExperimentFileText,
   });
 }
 
 /** Whether a file is a controller experiment or one of its findings. Faults: UsageError. */
-export const isControllerFile = (path: string): boolean => isAboutController(namedText(path));
+export const isControllerFile = (path: string): boolean => isAboutController(readExperimentFileText(path));
 
 /** The absolute path of a file that the experiment at `path` names; undefined if there is none. */
-export function fileBeside(path: string, name: string): string | undefined {
+export function resolveExperimentFile(path: string, name: string): string | undefined {
   const found = resolve(dirname(path), name);
   // An installed package contains JavaScript instead of TypeScript.
   return [found, found.replace(/\.ts$/, '.js')].find((one) => existsSync(one));
 }
 
 /** The text of a file that an experiment names. Faults: UsageError. */
-export function namedText(path: string): string {
+export function readExperimentFileText(path: string): string {
   try {
     return readTextFile(path);
   } catch (error) {

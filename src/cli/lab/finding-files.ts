@@ -9,7 +9,7 @@ import { writeOutput } from '#src/host/output-file.ts';
 import type { Finding } from '#src/lab/controllers/controllers.ts';
 import { FAULT_KINDS } from '#src/lab/controllers/experiment.ts';
 import { UsageError } from '../usage.ts';
-import { namedText } from './file.ts';
+import { readExperimentFileText } from './file.ts';
 
 export interface FindingFile {
   /** The path of the experiment. On disk it is stored relative to the finding file. */
@@ -40,8 +40,8 @@ export async function writeFinding(
 }
 
 /** Reads a finding file, or returns undefined if the file is not a finding. Faults: UsageError. */
-export function findingIn(path: string): FindingFile | undefined {
-  const file = jsonOf(namedText(path)) as Partial<FindingFile> | null | undefined;
+export function readFindingFile(path: string): FindingFile | undefined {
+  const file = jsonOf(readExperimentFileText(path)) as Partial<FindingFile> | null | undefined;
   if (file?.finding === undefined) return undefined;
   const fault = file.finding?.fault;
   const checks = {

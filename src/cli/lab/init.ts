@@ -3,21 +3,21 @@ import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { outputTo } from '#src/host/output-file.ts';
 import { STARTER_RULES, starterFile } from '#src/lab/starter.ts';
-import { KONTIKI } from '../self.ts';
-import { readFlags, shellWord, UsageError } from '../usage.ts';
+import { KONTIKI_INVOCATION } from '../self.ts';
+import { quoteShellWord, readFlags, UsageError } from '../usage.ts';
 
 const OPERATOR = new URL('../../../cluster-config/experiments/first-operator/', import.meta.url);
 const OPERATOR_FILES = ['operator.mjs', 'crd.yaml', 'database.yaml'];
 
-export const INIT_FLAGS = {
+export const LAB_INIT_FLAGS = {
   operator: {
     type: 'boolean',
     meaning: 'write a small operator and an experiment on it, by default into my-operator/',
   },
 } as const;
 
-export async function initCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, INIT_FLAGS, 'optional');
+export async function labInitCommand(args: string[]): Promise<number> {
+  const flags = readFlags(args, LAB_INIT_FLAGS, 'optional');
   const isOperator = flags.values['operator'] === true;
   const [path = isOperator ? 'my-operator/experiment.yaml' : 'experiment.yaml'] = flags.positionals;
   if (!/\.ya?ml$/.test(path)) throw new UsageError(`'${path}' must end with .yaml`);
@@ -29,8 +29,10 @@ export async function initCommand(args: string[]): Promise<number> {
   // Check that every file is writable before writing the first one.
   const outputs = await Promise.all([...files].map(async ([file, text]) => ({ output: await outputTo(file), text })));
   for (const { output, text } of outputs) await output.write(text);
-  const next = isOperator ? `run ${shellWord(path)}` : `compare ${shellWord(path)} --html report.html`;
-  console.log(`${new Intl.ListFormat('en-GB').format(files.keys())} are written; now: ${KONTIKI} lab ${next}`);
+  const next = isOperator ? `run ${quoteShellWord(path)}` : `compare ${quoteShellWord(path)} --html report.html`;
+  console.log(
+    `${new Intl.ListFormat('en-GB').format(files.keys())} are written; now: ${KONTIKI_INVOCATION} lab ${next}`,
+  );
   return 0;
 }
 

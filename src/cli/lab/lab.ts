@@ -23,18 +23,33 @@ import {
   verdictLines,
 } from '#src/lab/text.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { type Form, tableOf } from '../help.ts';
-import { type Output, outputFlags, writeAll } from '../output-flags.ts';
-import { choiceFlag, type Flags, integerFlag, readFlags, shellWord, taskOf, textFlag, UsageError } from '../usage.ts';
-import { originOf, PACK_FLAGS, packCommand, VERIFY_FLAGS, verifyCommand } from './archive.ts';
+import { type CommandUsageForm, formatTextTable } from '../help.ts';
+import { type CommandOutput, outputFlags, writeCommandOutputs } from '../output-flags.ts';
+import {
+  choiceFlag,
+  integerFlag,
+  type ParsedFlags,
+  quoteShellWord,
+  readFlags,
+  requireSubcommand,
+  textFlag,
+  UsageError,
+} from '../usage.ts';
+import {
+  LAB_PACK_FLAGS,
+  LAB_VERIFY_FLAGS,
+  labPackCommand,
+  labVerifyCommand,
+  recordExperimentOrigin,
+} from './archive.ts';
 import { COURSE_FLAGS, courseCommand } from './course.ts';
-import { experimentFrom, experimentPath, isControllerFile } from './file.ts';
-import { playLocally } from './local.ts';
+import { experimentPath, isControllerFile, loadExperimentFile } from './file.ts';
+import { runExperimentLocally } from './local.ts';
 import { stopExperiment, stopLanes } from './local-cluster.ts';
 import { TRACE_FLAGS, traceCommand } from './trace.ts';
-import { playAll, shrinkApart } from './workers.ts';
-import { KONTIKI } from '../self.ts';
-import { INIT_FLAGS, initCommand } from './init.ts';
+import { runCampaignOnWorkers, shrinkInWorker } from './workers.ts';
+import { KONTIKI_INVOCATION } from '../self.ts';
+import { LAB_INIT_FLAGS, labInitCommand } from './init.ts';
 import { outputTo } from '#src/host/output-file.ts';
 import { readTextFile } from '#src/host/user-files.ts';
 import { VERSION } from '#src/node/version.ts';
@@ -93,7 +108,7 @@ const CONTROLLER_FLAGS = {
   junit: { type: 'string', value: 'FILE', meaning: 'with a controller: write a JUnit report (- for stdout)' },
 } as const;
 
-export const FORMS: readonly Form[] = [
+export const LAB_COMMAND_FORMS: readonly CommandUsageForm[] = [
   {
     names: 'run FILE',
     flags: { ...RUN_FLAGS, ...CONTROLLER_FLAGS },
@@ -109,14 +124,18 @@ export const FORMS: readonly Form[] = [
   },
   { names: 'stop', flags: { data: LAB_DATA }, notes: ['stops an experiment on real processes, and all its faults'] },
   { names: 'trace FILE', flags: TRACE_FLAGS },
-  { names: 'pack RESULTS', flags: PACK_FLAGS, notes: ['RESULTS: what run --json wrote'] },
-  { names: 'verify ARCHIVE', flags: VERIFY_FLAGS, notes: ['reruns an archive from lab pack and compares the results'] },
+  { names: 'pack RESULTS', flags: LAB_PACK_FLAGS, notes: ['RESULTS: what run --json wrote'] },
+  {
+    names: 'verify ARCHIVE',
+    flags: LAB_VERIFY_FLAGS,
+    notes: ['reruns an archive from lab pack and compares the results'],
+  },
   {
     names: 'course [EXERCISE [HAND-IN]]',
     flags: COURSE_FLAGS,
     notes: ['Raft exercises: lists them without EXERCISE, and grades the file HAND-IN if it is given'],
   },
-  { names: 'init [FILE]', flags: INIT_FLAGS },
+  { names: 'init [FILE]', flags: LAB_INIT_FLAGS },
 ];
 
 const TASKS = {
@@ -124,10 +143,10 @@ const TASKS = {
   compare: compareCommand,
   stop: stopCommand,
   trace: traceCommand,
-  pack: packCommand,
-  verify: verifyCommand,
+  pack: labPackCommand,
+  verify: labVerifyCommand,
   course: courseCommand,
-  init: initCommand,
+  init: labInitCommand,
 };
 
 const OUTPUTS = ['csv', 'samples', 'html', 'json'];
@@ -135,7 +154,7 @@ const OUTPUTS = ['csv', 'samples', 'html', 'json'];
 /** Exit code 1 when a variant could not be measured or an expectation does not hold. */
 export async function labCommand(args: string[]): Promise<number> {
   const [given, ...rest] = args;
-  return TASKS[taskOf(given, Object.keys(TASKS) as (keyof typeof TASKS)[])](rest);
+  return TASKS[requireSubcommand(given, Object.keys(TASKS) as (keyof typeof TASKS)[])](rest);
 }
 
 async function stopCommand(args: string[]): Promise<number> {
@@ -160,8 +179,8 @@ async function compareCommand(args: string[]): Promise<number> {
     paths.map(async (path) => ({ name: basename(path, '.json'), results: await resultsFrom(path) })),
   );
   const results = merged(all);
-  const again = `${KONTIKI} lab compare ${paths.map(shellWord).join(' ')}`;
-  return (await answer(results, outputs, { again, source: '', compares: true })) ? 0 : 1;
+  const again = `${KONTIKI_INVOCATION} lab compare ${paths.map(quoteShellWord).join(' ')}`;
+  return (await outputResults(results, outputs, { again, source: '', compares: true })) ? 0 : 1;
 }
 
 async function resultsFrom(path: string): Promise<Results> {
@@ -181,16 +200,16 @@ async function runCommand(args: string[], { compares }: { compares: boolean }): 
   if (!compares && isControllerFile(path)) return runOnController(path, flags);
   for (const name of ['variant', 'minutes', 'junit'].filter((one) => flags.values[one] !== undefined))
     throw new UsageError(`--${name} is for experiments on a controller, and ${path} has no field 'controller'`);
-  const experiment = withSeeds(await experimentFrom(path), flags);
+  const experiment = withSeeds(await loadExperimentFile(path), flags);
   const source = readTextFile(path);
   const outputs = await outputFlags(flags, OUTPUTS);
   const figures = await figureFolder(flags);
   const target = choiceFlag(flags, 'target', 'simulator', ['simulator', 'local']);
-  const origin = await originOf(path, target);
+  const origin = await recordExperimentOrigin(path, target);
   const end = new EarlyEnd();
   const results = { ...(await play(experiment, flags, end)), origin };
-  const again = `${KONTIKI} lab ${compares ? 'compare' : 'run'} ${shellWord(path)}${seedsOf(results)}`;
-  const isWritten = await answer(results, outputs, { again, source, compares });
+  const again = `${KONTIKI_INVOCATION} lab ${compares ? 'compare' : 'run'} ${quoteShellWord(path)}${seedsOf(results)}`;
+  const isWritten = await outputResults(results, outputs, { again, source, compares });
   await writeFigures(results, figures);
   end.forget();
   // Exit explicitly, because pending requests to stopped nodes would keep the process alive.
@@ -198,14 +217,14 @@ async function runCommand(args: string[], { compares }: { compares: boolean }): 
   return isWritten && isAsExpected(results) ? 0 : 1;
 }
 
-async function runOnController(path: string, flags: Flags): Promise<number> {
+async function runOnController(path: string, flags: ParsedFlags): Promise<number> {
   // Imported on demand: it loads the API server and all controllers.
-  const { controllersCommand } = await import('./controllers.ts');
+  const { controllerExperimentCommand } = await import('./controllers.ts');
   const end = new EarlyEnd();
   const stop = new AbortController();
   end.onEnd = () => stop.abort();
   end.isPatient = true;
-  const code = await controllersCommand(path, flags, stop.signal);
+  const code = await controllerExperimentCommand(path, flags, stop.signal);
   end.forget();
   if (end.signal !== undefined) process.exit(SIGNALLED + end.signal);
   return code;
@@ -250,7 +269,7 @@ class EarlyEnd {
   }
 }
 
-async function figureFolder(flags: Flags): Promise<string | undefined> {
+async function figureFolder(flags: ParsedFlags): Promise<string | undefined> {
   const folder = textFlag(flags, 'figures', '');
   if (folder === '') return undefined;
   await mkdir(folder, { recursive: true }).catch((error: unknown) => {
@@ -269,7 +288,7 @@ async function writeFigures(results: Results, folder: string | undefined): Promi
   console.error(`${figures.length} figures are in ${folder}, each as SVG and PDF`);
 }
 
-function withSeeds(experiment: Experiment, flags: Flags): Experiment {
+function withSeeds(experiment: Experiment, flags: ParsedFlags): Experiment {
   const { first, count } = experiment.seeds;
   return {
     ...experiment,
@@ -280,7 +299,7 @@ function withSeeds(experiment: Experiment, flags: Flags): Experiment {
   };
 }
 
-async function play(experiment: Experiment, flags: Flags, end: EarlyEnd): Promise<Results> {
+async function play(experiment: Experiment, flags: ParsedFlags, end: EarlyEnd): Promise<Results> {
   if (choiceFlag(flags, 'target', 'simulator', ['simulator', 'local']) === 'local')
     return playOnMachine(experiment, flags, end);
   const percent = integerFlag(flags, 'precision', 0, { min: 0, max: 100 });
@@ -293,7 +312,10 @@ async function play(experiment: Experiment, flags: Flags, end: EarlyEnd): Promis
   };
   const startedMs = performance.now();
   const progress = flags.values['quiet'] === true ? undefined : progressOf(campaign, startedMs);
-  await playAll(campaign, { ...(count === 0 ? {} : { count }), ...(progress === undefined ? {} : { progress }) });
+  await runCampaignOnWorkers(campaign, {
+    ...(count === 0 ? {} : { count }),
+    ...(progress === undefined ? {} : { progress }),
+  });
   if (progress !== undefined && process.stderr.isTTY) process.stderr.write('\r\x1b[K');
   const tookMs = Math.round(performance.now() - startedMs);
   const outcomes = campaign.sorted();
@@ -302,12 +324,12 @@ async function play(experiment: Experiment, flags: Flags, end: EarlyEnd): Promis
   return { experiment, outcomes, version: VERSION, tookMs, cases, ...(isEarly ? { planned: campaign.total } : {}) };
 }
 
-async function playOnMachine(experiment: Experiment, flags: Flags, end: EarlyEnd): Promise<Results> {
+async function playOnMachine(experiment: Experiment, flags: ParsedFlags, end: EarlyEnd): Promise<Results> {
   const startedMs = performance.now();
   const data = resolve(textFlag(flags, 'data', ''));
   const port = integerFlag(flags, 'port', 0, { min: 1, max: 64_000 });
   const note = (text: string): void => void (flags.values['quiet'] === true || process.stderr.write(`${text}\n`));
-  const outcomes = await playLocally(experiment, {
+  const outcomes = await runExperimentLocally(experiment, {
     data,
     port,
     note,
@@ -330,7 +352,7 @@ async function casesOf({ experiment, outcomes }: Pick<Results, 'experiment' | 'o
     if (found?.ending !== 'unsafe' && found?.ending !== 'stuck') continue;
     const { tier, profile } = experiment.safety;
     const hunt = found.isHunt === true ? { hunt: { tier, profile } } : {};
-    const shrunk = await shrinkApart({ ...playedBy(experiment, variant), seed: found.seed, ...hunt });
+    const shrunk = await shrinkInWorker({ ...playedBy(experiment, variant), seed: found.seed, ...hunt });
     if (shrunk !== undefined) cases[variant.name] = shrunk;
   }
   return cases;
@@ -358,13 +380,13 @@ const seedsOf = ({ experiment: { seeds } }: Results): string => ` --seed ${seeds
  * Prints the results before writing the output files, so that a full disk loses only the files. Returns false if a file
  * could not be written.
  */
-async function answer(
+async function outputResults(
   results: Results,
-  outputs: readonly Output[],
+  outputs: readonly CommandOutput[],
   { again, source, compares }: { again: string; source: string; compares: boolean },
 ): Promise<boolean> {
-  if (!outputs.some(({ isStdout }) => isStdout)) tell(results, compares);
-  return writeAll(outputs, {
+  if (!outputs.some(({ isStdout }) => isStdout)) printResults(results, compares);
+  return writeCommandOutputs(outputs, {
     csv: () => csvOf(results),
     samples: () => samplesOf(results),
     html: () => reportOf(results, { again, source }),
@@ -372,7 +394,7 @@ async function answer(
   });
 }
 
-function tell(results: Results, compares: boolean): void {
+function printResults(results: Results, compares: boolean): void {
   const { experiment, outcomes, tookMs } = results;
   const virtualMs = outcomes.reduce((sum, one) => sum + one.virtualMs, 0);
   if (experiment.question !== '') console.log(experiment.question);
@@ -383,7 +405,7 @@ function tell(results: Results, compares: boolean): void {
       : `, ${(virtualMs / 1000 / seconds).toFixed(0)} s of virtual time a second`;
   console.log(`${experiment.name}: ${outcomes.length} runs in ${seconds.toFixed(1)} s${pace}\n`);
   const tables = [rowsOf(results), ...(compares ? [differenceRows(results)] : []), leaderRows(results)];
-  for (const rows of tables) if (rows.length > 1) console.log(`${tableOf(rows)}\n`);
+  for (const rows of tables) if (rows.length > 1) console.log(`${formatTextTable(rows)}\n`);
   if (compares && isUnpaired(results)) console.log('! no differences: no seed was played with two variants');
   for (const line of verdictLines(results)) console.log(line);
 }

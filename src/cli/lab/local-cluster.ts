@@ -15,8 +15,13 @@ import type { Variant } from '#src/lab/experiment.ts';
 import type { FaultKind } from '#src/lab/faults.ts';
 import { Fault } from '#src/base/fault.ts';
 import { makeClusterDirectory, writeClusterFile } from '#src/host/cluster-files.ts';
-import { restartsEnded } from './restarts.ts';
-import { layoutOf, readShape, type Layout, type Shape } from '../local/layout.ts';
+import { waitForPendingRestarts } from './restarts.ts';
+import {
+  clusterFileLayoutOf,
+  readLocalTopology,
+  type ClusterFileLayout,
+  type ClusterTopology,
+} from '../local/layout.ts';
 import { runningPid, waitFor } from '../local/processes.ts';
 import { clusterStatus } from '../commands/status.ts';
 
@@ -50,7 +55,7 @@ export const LOCAL_FAULTS: readonly FaultKind[] = [
 ];
 
 export class LocalCluster {
-  readonly layout: Layout;
+  readonly layout: ClusterFileLayout;
   readonly #tried: string;
   readonly #environment: NodeJS.ProcessEnv;
   /** The leases of the injected faults, keyed by node name. */
@@ -67,14 +72,14 @@ export class LocalCluster {
   #ended: Promise<boolean> | undefined;
 
   constructor(data: string, { settings, rules }: Pick<Variant, 'settings' | 'rules'>) {
-    this.layout = layoutOf(data);
+    this.layout = clusterFileLayoutOf(data);
     const tried: Tried = { settings, rules };
     this.#tried = JSON.stringify(tried);
     this.#environment = { ...process.env, [EXPERIMENT]: this.#tried };
   }
 
-  get shape(): Shape {
-    return readShape(this.layout);
+  get shape(): ClusterTopology {
+    return readLocalTopology(this.layout);
   }
 
   /**
@@ -290,9 +295,9 @@ export async function stopExperiment(directory: string): Promise<boolean> {
   }
   // Rename the owner file to prevent restarts: a killed node is restarted only while this file exists.
   if (existsSync(owner)) renameSync(owner, ending);
-  await restartsEnded(directory);
+  await waitForPendingRestarts(directory);
   // After an interrupted start, there may be no cluster to stop.
-  if (existsSync(layoutOf(directory).shapeFile)) await begin(['down', '--data', directory]).done;
+  if (existsSync(clusterFileLayoutOf(directory).shapeFile)) await begin(['down', '--data', directory]).done;
   // Retry the removal, because a restart that has just begun may still write and remove its marker file.
   rmSync(directory, { recursive: true, force: true, maxRetries: 5, retryDelay: 50 });
   return true;

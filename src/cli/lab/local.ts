@@ -12,19 +12,19 @@ import { worldOf, type Experiment, type Outcome, type Run, type Variant } from '
 import { endingFor, whyOf } from '#src/lab/sim/lab/load.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { LOCAL_FAULTS, LocalCluster } from './local-cluster.ts';
-import { failed } from './player.ts';
+import { failedRunOutcome } from './player.ts';
 import { rulesFrom } from '#src/host/rules-module.ts';
-import { readShape, addressOf, type Layout, type Shape } from '../local/layout.ts';
+import { readLocalTopology, nodeApiUrl, type ClusterFileLayout, type ClusterTopology } from '../local/layout.ts';
 import { UsageError } from '../usage.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import type { FinalState, Violation } from '#src/lab/sim/history.ts';
 import { ApiLoad, finalOf, type ApiHost } from '#src/lab/sim/lab/api-load.ts';
-import { readCredentials } from '../local/admin.ts';
+import { readAdminCredentials } from '../local/admin.ts';
 
 const DAY_MS = 24 * 3_600_000;
 
 /** Refuses options that have no effect on real processes. */
-export function requireLocal(experiment: Experiment): void {
+export function requireLocalTargetSupport(experiment: Experiment): void {
   const { world, variants, seeds } = experiment;
   const faults = variants.flatMap((variant) => worldOf(experiment, variant).faults);
   const kind = faults.flatMap(({ kinds }) => kinds).find((one) => !LOCAL_FAULTS.includes(one));
@@ -54,7 +54,7 @@ const STARTS_FAILED_MAX = 2;
  * so that a busy period on the machine affects all of them. `onEarlyEnd` receives a function that stops the nodes,
  * after which the outcomes so far are returned.
  */
-export async function playLocally(
+export async function runExperimentLocally(
   experiment: Experiment,
   {
     data,
@@ -63,7 +63,7 @@ export async function playLocally(
     onEarlyEnd = () => undefined,
   }: { data: string; port: number; note: (text: string) => void; onEarlyEnd?: (end: () => void) => void },
 ): Promise<Outcome[]> {
-  requireLocal(experiment);
+  requireLocalTargetSupport(experiment);
   const { variants, seeds } = experiment;
   const outcomes: Outcome[] = [];
   const given = new Set<string>();
@@ -105,7 +105,7 @@ export async function playLocally(
       note(`${variant.name}: seed ${seed}`);
       const outcome = await playOnce(cluster, run);
       const broken = brokenRuleIn(cluster);
-      outcomes.push(broken === undefined ? outcome : failed(variant.name, seed, 'broken-rule', broken));
+      outcomes.push(broken === undefined ? outcome : failedRunOutcome(variant.name, seed, 'broken-rule', broken));
       if (broken !== undefined || outcome.ending !== 'measured') given.add(variant.name);
     }
   };
@@ -140,12 +140,12 @@ async function startFor(
       const broken = isFault(error, 'LAB_RULES')
         ? error.message
         : (brokenRuleOf(errorMessageOf(error)) ?? brokenRuleIn(cluster));
-      if (broken !== undefined) return failed(variant.name, seed, 'broken-rule', broken);
+      if (broken !== undefined) return failedRunOutcome(variant.name, seed, 'broken-rule', broken);
       why = errorMessageOf(error);
       await cluster.down();
     }
   }
-  return failed(variant.name, seed, 'not-started', why);
+  return failedRunOutcome(variant.name, seed, 'not-started', why);
 }
 
 async function playOnce(cluster: LocalCluster, { world, variant, seed }: Run): Promise<Outcome> {
@@ -242,7 +242,7 @@ const brokenRuleOf = (told: string): string | undefined => /\bn\d+: the rule \w+
 function brokenRuleIn({ layout }: LocalCluster): string | undefined {
   // A failed first start has removed its cluster.
   if (!existsSync(layout.shapeFile)) return undefined;
-  const logs = readShape(layout).nodes.map(({ name }) => layout.log(name));
+  const logs = readLocalTopology(layout).nodes.map(({ name }) => layout.log(name));
   return brokenRuleOf(logs.map((log) => (existsSync(log) ? readFileSync(log, 'utf8') : '')).join('\n'));
 }
 
@@ -275,11 +275,11 @@ class LocalLoad {
   readonly load: ApiLoad;
   /** Every write attempt, timed with the wall clock as the nodes' logs are. */
   readonly writes: { askedMs: number; ackedMs?: number }[] = [];
-  readonly #shape: Shape;
+  readonly #shape: ClusterTopology;
   readonly #host: ApiHost;
   readonly #prefix: string;
 
-  constructor(layout: Layout, shape: Shape, seed: number) {
+  constructor(layout: ClusterFileLayout, shape: ClusterTopology, seed: number) {
     this.#shape = shape;
     this.#host = hostOf(layout, shape, this.writes);
     this.#prefix = `lab-${seed}-${Date.now()}`;
@@ -309,9 +309,9 @@ class LocalLoad {
   }
 }
 
-function hostOf(layout: Layout, { nodes }: Shape, writes: LocalLoad['writes']): ApiHost {
+function hostOf(layout: ClusterFileLayout, { nodes }: ClusterTopology, writes: LocalLoad['writes']): ApiHost {
   const http = createHttp();
-  const credentials = readCredentials(layout);
+  const credentials = readAdminCredentials(layout);
   return {
     nowMs: () => performance.now(),
     wait: (ms) => sleep(ms),
@@ -323,7 +323,7 @@ function hostOf(layout: Layout, { nodes }: Shape, writes: LocalLoad['writes']): 
       try {
         const answer = await http.fetch({
           method,
-          url: addressOf(node) + path,
+          url: nodeApiUrl(node) + path,
           isInCluster: true,
           headers: { accept: 'application/json', 'content-type': 'application/json' },
           ...(body === undefined ? {} : { body: new TextEncoder().encode(JSON.stringify(body)) }),

@@ -9,19 +9,19 @@ import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import { ownCode } from '#src/lab/sim/lab/own-code.ts';
 import { paceOf, playInGroup, type LabHost } from '#src/lab/sim/lab/run.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { withMistakes } from './programs.ts';
-import { hunt, shrinkHunt, SHRINK_MS_MAX } from './safety.ts';
+import { resolvePlantedBugs } from './programs.ts';
+import { runWithRandomFaults, shrinkRandomFaultRun, SHRINK_MS_MAX } from './safety.ts';
 import { exportOf, rulesFrom } from '#src/host/rules-module.ts';
-import { coreFrom } from '../sim/cores.ts';
-import { createSimHost, withTurns } from '../sim/event-loop.ts';
+import { loadConsensusCore } from '../sim/cores.ts';
+import { createSimHost, runAsyncSimulation } from '../sim/event-loop.ts';
 import { decodeText } from '#src/base/text.ts';
 
-export class Player {
+export class ExperimentRunner {
   /** The smallest case that fails in the same way as the run. */
   async shrink(given: Run): Promise<ShrunkCase | undefined> {
-    const run = withMistakes(given);
+    const run = resolvePlantedBugs(given);
     if (run.hunt?.tier === 'nodes' || run.world.tier !== 'consensus') return undefined;
-    if (run.hunt !== undefined) return shrinkHunt(run);
+    if (run.hunt !== undefined) return shrinkRandomFaultRun(run);
     const untilMs = performance.now() + SHRINK_MS_MAX;
     return shrinkRun(
       run,
@@ -31,21 +31,21 @@ export class Player {
   }
 
   async play(given: Run, watch?: LabHost['watch']): Promise<Outcome> {
-    const run = withMistakes(given);
+    const run = resolvePlantedBugs(given);
     const { variant, seed } = run;
     let rules: Partial<RaftRules> | undefined;
     try {
-      if (run.hunt !== undefined) return await hunt(run);
+      if (run.hunt !== undefined) return await runWithRandomFaults(run);
       rules = await rulesFrom(variant.rules);
       if (run.world.tier === 'nodes') return await withNodes(run);
       if (run.world.tier === 'federation') return await withSites(run);
       if (run.world.tier === 'scheduler') return await withWorkload(run, await exportOf(variant.policy));
     } catch (error) {
-      return failed(variant.name, seed, 'broken-rule', errorMessageOf(error));
+      return failedRunOutcome(variant.name, seed, 'broken-rule', errorMessageOf(error));
     }
     const host = createSimHost();
     try {
-      const core = await coreFrom(variant.core, { pace: paceOf(variant.settings), rules });
+      const core = await loadConsensusCore(variant.core, { pace: paceOf(variant.settings), rules });
       const { leader } = run.world;
       if (watch === undefined && leader === undefined) return await playInGroup(run, rules, host, core);
       const seen: LabHost['watch'] = (group, faults) => {
@@ -54,7 +54,7 @@ export class Player {
       };
       return await playInGroup(run, rules, { ...host, watch: seen }, core);
     } catch (error) {
-      return failed(
+      return failedRunOutcome(
         variant.name,
         seed,
         'broken-rule',
@@ -87,7 +87,7 @@ async function withNodes(run: Run): Promise<Outcome> {
   const lifecycle = await exportOf(run.variant.lifecycle);
   // Imported on demand: this is most of the program, and runs of the consensus tier do not need it.
   const { playWithNodes } = await import('#src/lab/sim/lab/nodes-run.ts');
-  return await withTurns((settle) => playWithNodes(run, policy, settle, lifecycle));
+  return await runAsyncSimulation((settle) => playWithNodes(run, policy, settle, lifecycle));
 }
 
 async function withWorkload(run: Run, policy: unknown): Promise<Outcome> {
@@ -113,11 +113,11 @@ async function withWorkload(run: Run, policy: unknown): Promise<Outcome> {
 async function withSites(run: Run): Promise<Outcome> {
   const { playWithSites } = await import('#src/lab/sim/lab/sites-run.ts');
   const federationKinds = await readFederationKinds();
-  return await withTurns((settle) => playWithSites(run, { federationKinds, settle }));
+  return await runAsyncSimulation((settle) => playWithSites(run, { federationKinds, settle }));
 }
 
 /** Builds the outcome of a run that could not be executed. */
-export function failed(variant: string, seed: number, ending: Outcome['ending'], why: string): Outcome {
+export function failedRunOutcome(variant: string, seed: number, ending: Outcome['ending'], why: string): Outcome {
   return {
     variant,
     seed,

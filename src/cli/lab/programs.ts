@@ -7,7 +7,7 @@ import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 
 /** The planted bugs, each of which a few dozen seeds are enough to find. The first entry is a correct program. */
-export const PROGRAMS: readonly { text: string; mutation?: ReplicaMutation }[] = [
+export const COURSE_PROGRAMS: readonly { text: string; mutation?: ReplicaMutation }[] = [
   { text: 'none: the program is correct' },
   { text: 'a vote is sent before it is on disk', mutation: 'vote-not-durable' },
   { text: 'a candidate gets votes although its log is shorter', mutation: 'vote-for-shorter-log' },
@@ -17,33 +17,36 @@ export const PROGRAMS: readonly { text: string; mutation?: ReplicaMutation }[] =
   { text: 'a heartbeat commits entries that the member does not have', mutation: 'unclamped-heartbeat-commit' },
 ];
 
-export const LETTERS = ['A', 'B', 'C', 'D', 'E'] as const;
+export const COURSE_PROGRAM_LETTERS = ['A', 'B', 'C', 'D', 'E'] as const;
 const NAME = /^program-(\d+)-([A-E])$/;
 
-export const programName = (seed: number, letter: string): string => `program-${seed}-${letter}`;
-export const isProgram = (name: string): boolean => NAME.test(name);
+export const courseProgramName = (seed: number, letter: string): string => `program-${seed}-${letter}`;
+export const isCourseProgramName = (name: string): boolean => NAME.test(name);
 
 /**
  * Returns the index in PROGRAMS of a program's planted bug. One or two programs of each seed are correct, and no two
  * have the same bug.
  */
-export function programOf(seed: number, letter: string): number {
+export function plantedBugIndexOf(seed: number, letter: string): number {
   const prng = createPrng(seed, 'course/programs');
-  const wrong = PROGRAMS.map((_, i) => i).slice(1);
-  const chosen = Array.from({ length: LETTERS.length - 1 }, () => wrong.splice(prng.below(wrong.length), 1)[0] ?? 0);
+  const wrong = COURSE_PROGRAMS.map((_, i) => i).slice(1);
+  const chosen = Array.from(
+    { length: COURSE_PROGRAM_LETTERS.length - 1 },
+    () => wrong.splice(prng.below(wrong.length), 1)[0] ?? 0,
+  );
   const programs = prng.chance(0.5) ? [0, ...chosen] : [0, 0, ...chosen.slice(1)];
-  const order = LETTERS.map(() => programs.splice(prng.below(programs.length), 1)[0] ?? 0);
-  return order[LETTERS.findIndex((one) => one === letter)] ?? 0;
+  const order = COURSE_PROGRAM_LETTERS.map(() => programs.splice(prng.below(programs.length), 1)[0] ?? 0);
+  return order[COURSE_PROGRAM_LETTERS.findIndex((one) => one === letter)] ?? 0;
 }
 
 /** Returns the run with each anonymous program replaced by its planted bug. */
-export function withMistakes(run: Run): Run {
+export function resolvePlantedBugs(run: Run): Run {
   const { variant } = run;
-  if (!variant.mutations.some(isProgram)) return run;
+  if (!variant.mutations.some(isCourseProgramName)) return run;
   const mutations = variant.mutations.flatMap((name) => {
     const [, seed, letter = ''] = NAME.exec(name) ?? [];
     if (seed === undefined) return [name];
-    return PROGRAMS[programOf(Number(seed), letter)]?.mutation ?? [];
+    return COURSE_PROGRAMS[plantedBugIndexOf(Number(seed), letter)]?.mutation ?? [];
   });
   return { ...run, variant: { ...variant, mutations } };
 }

@@ -4,8 +4,8 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { EXPERIMENT, isTriedIn } from '#src/host/experiment.ts';
-import { restartIn } from './restarts.ts';
-import { layoutOf } from '../local/layout.ts';
+import { restartUnlessStopped } from './restarts.ts';
+import { clusterFileLayoutOf } from '../local/layout.ts';
 import { spawnServer } from '../local/processes.ts';
 
 const LOOK_MS = 500;
@@ -17,4 +17,4 @@ for (let leftMs = Infinity; leftMs > 0 && isOn();) {
   leftMs = Number(afterMs) - performance.now();
   await sleep(Math.max(0, Math.min(leftMs, LOOK_MS)));
 }
-await restartIn(directory, { isOn, start: () => spawnServer(layoutOf(directory), node) });
+await restartUnlessStopped(directory, { isOn, start: () => spawnServer(clusterFileLayoutOf(directory), node) });

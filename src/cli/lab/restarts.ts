@@ -6,7 +6,7 @@
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
-import { startTimeOf, waitFor } from '../local/processes.ts';
+import { processStartTimeOf, waitFor } from '../local/processes.ts';
 
 /** The name prefix of a marker file; the restart process's pid follows it. */
 const MARK = '.restart-';
@@ -14,7 +14,7 @@ const MARK = '.restart-';
 const RESTART_MS_MAX = 10_000;
 
 /** Calls `start` while holding a marker file, but only if the experiment is still running. */
-export async function restartIn(
+export async function restartUnlessStopped(
   directory: string,
   { isOn, start }: { isOn: () => boolean; start: () => Promise<unknown> },
 ): Promise<void> {
@@ -22,7 +22,7 @@ export async function restartIn(
   if (!isOn()) return;
   const mark = join(directory, `${MARK}${process.pid}`);
   try {
-    await writeClusterFile(mark, startTimeOf(process.pid) ?? '');
+    await writeClusterFile(mark, processStartTimeOf(process.pid) ?? '');
   } catch {
     return; // The experiment and its directory are gone.
   }
@@ -36,7 +36,7 @@ export async function restartIn(
 /**
  * Resolves when no restart is in progress. Call it only after new restarts have been prevented. Faults: CLI_TIMEOUT.
  */
-export async function restartsEnded(directory: string): Promise<void> {
+export async function waitForPendingRestarts(directory: string): Promise<void> {
   await waitFor('the end of a restart that is under way', RESTART_MS_MAX, async () =>
     marksIn(directory).some((name) => isUnderWay(directory, name)) ? undefined : true,
   );
@@ -48,7 +48,7 @@ function marksIn(directory: string): string[] {
 }
 
 function isUnderWay(directory: string, name: string): boolean {
-  const started = startTimeOf(Number(name.slice(MARK.length)));
+  const started = processStartTimeOf(Number(name.slice(MARK.length)));
   if (started === undefined) return false;
   try {
     return readFileSync(join(directory, name), 'utf8') === started;

@@ -5,16 +5,16 @@ import type { ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/re
 import { type ConsensusCase, type ConsensusResult, drawCase } from '#src/lab/sim/consensus/run.ts';
 import { shrink } from '#src/lab/sim/consensus/shrink.ts';
 import { endingFor, whyOf } from '#src/lab/sim/lab/load.ts';
-import { played } from '../sim/consensus.ts';
+import { runConsensusCase } from '../sim/consensus.ts';
 import { runNodesSeed } from '../sim/event-loop.ts';
 
 const SHRINK_RUNS_MAX = 120;
 /** The real-time limit for shrinking a failing case. */
 export const SHRINK_MS_MAX = 60_000;
 
-export async function hunt(run: Run): Promise<Outcome> {
+export async function runWithRandomFaults(run: Run): Promise<Outcome> {
   if (run.hunt?.tier === 'nodes') return huntNodes(run);
-  const { violations, virtualMs, counts, traceHash } = await played(caseOf(run));
+  const { violations, virtualMs, counts, traceHash } = await runConsensusCase(caseOf(run));
   return outcomeOf(run, { violations, virtualMs, traceHash, counts: { ...counts } });
 }
 
@@ -52,13 +52,14 @@ function outcomeOf(
  * Shrinks a failing run with random faults to the smallest case. Returns undefined if the recorded case does not fail
  * again.
  */
-export async function shrinkHunt(run: Run): Promise<ShrunkCase | undefined> {
+export async function shrinkRandomFaultRun(run: Run): Promise<ShrunkCase | undefined> {
   const untilMs = performance.now() + SHRINK_MS_MAX;
-  const failed = await played(caseOf(run));
+  const failed = await runConsensusCase(caseOf(run));
   const found = await shrink({
     failed,
     // After the time limit every smaller case counts as passed.
-    run: (smaller) => (performance.now() < untilMs ? played(smaller) : Promise.resolve({ ...failed, violations: [] })),
+    run: (smaller) =>
+      performance.now() < untilMs ? runConsensusCase(smaller) : Promise.resolve({ ...failed, violations: [] }),
     runsMax: SHRINK_RUNS_MAX,
   });
   if (found === undefined) return undefined;

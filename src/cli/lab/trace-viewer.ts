@@ -13,9 +13,9 @@ const REST_OF_LINE = '\x1b[K';
 const REST_OF_SCREEN = '\x1b[J';
 
 /** Returns true if input and output are a terminal. */
-export const isWalkable = (): boolean => process.stdin.isTTY && process.stdout.isTTY;
+export const canViewTraceInteractively = (): boolean => process.stdin.isTTY && process.stdout.isTTY;
 
-export async function walk(trace: RunTrace): Promise<void> {
+export async function viewTraceInteractively(trace: RunTrace): Promise<void> {
   const { stdin, stdout } = process;
   const way = new TraceWalk(trace);
   const draw = (): void => {

@@ -10,12 +10,12 @@ import type { ConsensusCase } from '#src/lab/sim/consensus/run.ts';
 import { Recorder, type Window } from '#src/lab/sim/lab/recorder.ts';
 import { tracePage } from '#src/lab/trace-page.ts';
 import { type RunTrace, traceText } from '#src/lab/trace.ts';
-import { outputFlags, writeAll } from '../output-flags.ts';
-import { caseIn, playedWith } from '../sim/consensus.ts';
-import { type Flags, integerFlag, readFlags, textFlag, UsageError } from '../usage.ts';
-import { experimentFrom, experimentPath } from './file.ts';
-import { Player } from './player.ts';
-import { isWalkable, walk } from './trace-viewer.ts';
+import { outputFlags, writeCommandOutputs } from '../output-flags.ts';
+import { parseConsensusCase, runConsensusCaseWithRules } from '../sim/consensus.ts';
+import { integerFlag, type ParsedFlags, readFlags, textFlag, UsageError } from '../usage.ts';
+import { experimentPath, loadExperimentFile } from './file.ts';
+import { ExperimentRunner } from './player.ts';
+import { canViewTraceInteractively, viewTraceInteractively } from './trace-viewer.ts';
 
 const DAY_MS = 24 * 3_600_000;
 
@@ -44,12 +44,12 @@ export async function traceCommand(args: string[]): Promise<number> {
   const outputs = await outputFlags(flags, ['html', 'json']);
   const trace = path.endsWith('.json')
     ? await fromFile(path, flags)
-    : await ofExperiment(path, await experimentFrom(path), flags);
+    : await ofExperiment(path, await loadExperimentFile(path), flags);
   if (outputs.length > 0) {
     const texts = { html: () => tracePage(trace), json: () => `${JSON.stringify(trace)}\n` };
-    return (await writeAll(outputs, texts)) ? 0 : 1;
+    return (await writeCommandOutputs(outputs, texts)) ? 0 : 1;
   }
-  if (isWalkable()) await walk(trace);
+  if (canViewTraceInteractively()) await viewTraceInteractively(trace);
   else console.log(traceText(trace));
   return 0;
 }
@@ -64,7 +64,7 @@ interface Recorded {
  * Returns the trace for the requested time window. If none is requested and the run failed, the run is replayed to show
  * the time just before the failure.
  */
-async function shown(flags: Flags, play: (window: Window) => Promise<Recorded>): Promise<RunTrace> {
+async function shown(flags: ParsedFlags, play: (window: Window) => Promise<Recorded>): Promise<RunTrace> {
   const fromMs = integerFlag(flags, 'from', 0, { min: -DAY_MS, max: DAY_MS });
   const toMs = integerFlag(flags, 'to', fromMs + SHOWN_MS, { min: fromMs, max: DAY_MS });
   const { trace, failedMs } = await play({ fromMs, toMs });
@@ -74,7 +74,7 @@ async function shown(flags: Flags, play: (window: Window) => Promise<Recorded>):
 }
 
 /** Reads a recorded trace, the results of an experiment, or a case from those results or from `sim --shrink`. */
-async function fromFile(path: string, flags: Flags): Promise<RunTrace> {
+async function fromFile(path: string, flags: ParsedFlags): Promise<RunTrace> {
   let found: (Partial<RunTrace> & Partial<Results>) | null;
   try {
     found = JSON.parse(await readFile(path, 'utf8')) as typeof found;
@@ -90,19 +90,19 @@ async function fromFile(path: string, flags: Flags): Promise<RunTrace> {
 }
 
 /** The trace of a recorded case: a measured run, or a run with random faults. */
-async function ofCase(path: string, found: unknown, flags: Flags): Promise<RunTrace> {
+async function ofCase(path: string, found: unknown, flags: ParsedFlags): Promise<RunTrace> {
   const { world, variant, seed } = (found ?? {}) as Partial<Run>;
   if (world !== undefined && variant !== undefined && seed !== undefined)
     return ofRun(`${path}, ${variant.name}, seed ${seed}`, { world, variant, seed }, flags);
-  return ofHunt(path, caseIn(found, path), flags);
+  return ofHunt(path, parseConsensusCase(found, path), flags);
 }
 
-async function ofHunt(path: string, played: ConsensusCase, flags: Flags): Promise<RunTrace> {
+async function ofHunt(path: string, played: ConsensusCase, flags: ParsedFlags): Promise<RunTrace> {
   return shown(flags, async (window) => {
     const rules = await rulesFrom(played.rules);
     let recorder: Recorder | undefined;
     let nowMs = 0;
-    const { violations } = await playedWith(played, rules, (group) => {
+    const { violations } = await runConsensusCaseWithRules(played, rules, (group) => {
       recorder = new Recorder(group, { window, zeroMs: 0 });
       return () => {
         nowMs = group.world.nowMs();
@@ -116,7 +116,7 @@ async function ofHunt(path: string, played: ConsensusCase, flags: Flags): Promis
   });
 }
 
-async function ofExperiment(path: string, experiment: Experiment, flags: Flags): Promise<RunTrace> {
+async function ofExperiment(path: string, experiment: Experiment, flags: ParsedFlags): Promise<RunTrace> {
   const { variants, seeds, name } = experiment;
   const wanted = textFlag(flags, 'variant', variants[0]?.name ?? '');
   const variant = variants.find((one) => one.name === wanted);
@@ -128,9 +128,9 @@ async function ofExperiment(path: string, experiment: Experiment, flags: Flags):
   return ofRun(`${name}, ${variant.name}, seed ${seed}`, { world, variant, seed }, flags);
 }
 
-async function ofRun(title: string, run: Run, flags: Flags): Promise<RunTrace> {
+async function ofRun(title: string, run: Run, flags: ParsedFlags): Promise<RunTrace> {
   const { world } = run;
-  const player = new Player();
+  const player = new ExperimentRunner();
   return shown(flags, async (window) => {
     let recorder: Recorder | undefined;
     let nowMs = 0;

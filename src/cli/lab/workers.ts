@@ -9,7 +9,7 @@ import { fileURLToPath } from 'node:url';
 import type { Campaign } from '#src/lab/campaign.ts';
 import type { Outcome, Run } from '#src/lab/experiment.ts';
 import type { ShrunkCase } from '#src/lab/results.ts';
-import { failed } from './player.ts';
+import { failedRunOutcome } from './player.ts';
 import { COMPILE_CACHE } from '../local/processes.ts';
 
 /**
@@ -112,20 +112,20 @@ class Worker {
     clearTimeout(this.#timer);
     if (this.#waiting === undefined) return;
     const untilMs = cpuMsOf(this.#child.pid) + this.#silenceMs;
-    const look = (): void => {
+    const checkHeartbeat = (): void => {
       const leftMs = untilMs - cpuMsOf(this.#child.pid);
-      if (leftMs > 0) this.#timer = setTimeout(look, Math.max(LOOK_MS, leftMs));
+      if (leftMs > 0) this.#timer = setTimeout(checkHeartbeat, Math.max(LOOK_MS, leftMs));
       else {
         this.#isSilent = true;
         this.#child.kill('SIGKILL');
       }
     };
-    this.#timer = setTimeout(look, this.#silenceMs);
+    this.#timer = setTimeout(checkHeartbeat, this.#silenceMs);
   }
 }
 
 /** Executes all runs of a campaign on worker processes, and resolves when none is left. */
-export async function playAll(campaign: Campaign, options: WorkersOptions = {}): Promise<void> {
+export async function runCampaignOnWorkers(campaign: Campaign, options: WorkersOptions = {}): Promise<void> {
   const { silenceMs = SILENCE_MS_MAX, progress = () => undefined } = options;
   const count = Math.min(options.count ?? availableParallelism(), Math.max(1, campaign.total));
   const work = async (): Promise<void> => {
@@ -141,7 +141,7 @@ export async function playAll(campaign: Campaign, options: WorkersOptions = {}):
       worker ??= new Worker(silenceMs);
       const answer = await worker.ask(run, false).catch((error: Error) => {
         worker = undefined;
-        return { outcome: { ...failed(run.variant.name, run.seed, 'hung', error.message), ...huntOf(run) } };
+        return { outcome: { ...failedRunOutcome(run.variant.name, run.seed, 'hung', error.message), ...huntOf(run) } };
       });
       if (answer.outcome !== undefined) campaign.done(answer.outcome);
       progress();
@@ -159,7 +159,7 @@ const huntOf = ({ hunt }: Run): Pick<Outcome, 'isHunt'> => (hunt === undefined ?
  * Searches in a worker process for the smallest case with the same outcome as this run. Returns undefined if there is
  * none.
  */
-export async function shrinkApart(run: Run): Promise<ShrunkCase | undefined> {
+export async function shrinkInWorker(run: Run): Promise<ShrunkCase | undefined> {
   const worker = new Worker(SILENCE_MS_MAX);
   try {
     return (await worker.ask(run, true)).shrunk;

@@ -5,8 +5,14 @@ import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { fetchOnce, openOnce } from '#src/drivers/http/client.ts';
 import type { NodeStatus } from '#src/node/node.ts';
-import { START } from '../self.ts';
-import { addressOf, type Layout, requireServer, type Shape, type ShapeNode } from './layout.ts';
+import { CLUSTER_START_INVOCATION } from '../self.ts';
+import {
+  type ClusterFileLayout,
+  type ClusterTopology,
+  nodeApiUrl,
+  requireServer,
+  type TopologyNode,
+} from './layout.ts';
 
 interface Credentials {
   authorityPem: string;
@@ -22,7 +28,7 @@ interface KubeconfigFile {
 const decode = (base64: string): string => Buffer.from(base64, 'base64').toString('utf8');
 
 /** Reads the administrator's credentials from the cluster's kubeconfig. Faults: CLI_NO_KUBECONFIG. */
-export function readCredentials(layout: Layout): Credentials {
+export function readAdminCredentials(layout: ClusterFileLayout): Credentials {
   if (!existsSync(layout.kubeconfig)) {
     requireServer(layout);
     throw new Fault('CLI_NO_KUBECONFIG', `${layout.kubeconfig} is missing; 'kontiki up' writes it again`, 'never');
@@ -94,7 +100,11 @@ interface NodeRequest {
 }
 
 /** Sends one request to one node. Returns undefined if the node does not respond. */
-export async function askNode(credentials: Credentials, node: ShapeNode, request: NodeRequest): Promise<unknown> {
+export async function requestNode(
+  credentials: Credentials,
+  node: TopologyNode,
+  request: NodeRequest,
+): Promise<unknown> {
   // A response that cannot be decoded counts as no response.
   return await request200(credentials, node, request).catch(() => undefined);
 }
@@ -102,12 +112,12 @@ export async function askNode(credentials: Credentials, node: ShapeNode, request
 /** Sends a request to a node and returns the body of a 200 response. Faults: HTTP_*, CLI_REFUSED. */
 async function request200(
   credentials: Credentials,
-  node: ShapeNode,
+  node: TopologyNode,
   { method, path, body, timeoutMs = 1500 }: NodeRequest,
 ): Promise<unknown> {
   const asked = {
     method,
-    url: addressOf(node) + path,
+    url: nodeApiUrl(node) + path,
     isInCluster: true,
     headers: { accept: 'application/json', 'content-type': 'application/json' },
     ...(body === undefined ? {} : { body: new TextEncoder().encode(JSON.stringify(body)) }),
@@ -121,7 +131,7 @@ async function request200(
   throw new Fault('CLI_REFUSED', `the request was refused: ${said.message ?? `status ${answer.status}`}`, 'never');
 }
 
-export interface Asked {
+export interface NodeStatusResponses {
   /** The status of each node that responded, keyed by node name. */
   answers: Map<string, NodeStatus>;
   /** The reason why each running node did not respond, keyed by node name. Stopped nodes are omitted. */
@@ -141,37 +151,40 @@ const OTHER_TIME = "it rejects a certificate that other nodes accept: compare 'd
  */
 const PATIENT_MS = 10_000;
 
-export async function askAll(layout: Layout, shape: Shape): Promise<Asked> {
-  const asked = await askOnce(layout, shape);
+export async function fetchAllNodeStatuses(
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
+): Promise<NodeStatusResponses> {
+  const asked = await fetchStatusesOnce(layout, shape);
   const isSlow = asked.answers.size === 0 && asked.late.size > 0;
-  return isSlow ? await askOnce(layout, shape, PATIENT_MS) : asked;
+  return isSlow ? await fetchStatusesOnce(layout, shape, PATIENT_MS) : asked;
 }
 
-async function askOnce(
-  layout: Layout,
-  shape: Shape,
+async function fetchStatusesOnce(
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
   timeoutMs?: number,
-): Promise<Asked & { /** Nodes that did not answer in time. */ late: ReadonlySet<string> }> {
-  const credentials = readCredentials(layout);
+): Promise<NodeStatusResponses & { /** Nodes that did not answer in time. */ late: ReadonlySet<string> }> {
+  const credentials = readAdminCredentials(layout);
   const odd = new Map<string, string>();
-  const asked: Asked = { answers: new Map(), troubles: new Map(), odd };
+  const asked: NodeStatusResponses = { answers: new Map(), troubles: new Map(), odd };
   const late = new Set<string>();
   const wait = timeoutMs === undefined ? {} : { timeoutMs };
-  const ask = async (node: ShapeNode): Promise<void> => {
+  const fetchStatus = async (node: TopologyNode): Promise<void> => {
     try {
       const answer = await request200(credentials, node, { method: 'GET', path: '/cluster/v1/status', ...wait });
       asked.answers.set(node.name, answer as NodeStatus);
     } catch (error) {
       if (isFault(error, 'HTTP_UNREACHABLE')) return;
       if (isFault(error, 'HTTP_TIMEOUT')) late.add(node.name);
-      const why = reasonOf(error);
+      const why = requestFailureReason(error);
       if (isFault(error, 'HTTP_CERTIFICATE') && !/altnames|expired|not yet valid/.test(why))
         odd.set(node.name, STRANGER);
       if (isFault(error, 'CLI_REFUSED') && why.includes('is for administrators')) odd.set(node.name, OTHER_TIME);
       asked.troubles.set(node.name, isFault(error, 'HTTP_CERTIFICATE') ? why + causeOf(why, layout) : why);
     }
   };
-  await Promise.all(shape.nodes.map(ask));
+  await Promise.all(shape.nodes.map(fetchStatus));
   // If no node accepts this certificate, the kubeconfig is wrong, not a node.
   if (asked.answers.size === 0) odd.clear();
   for (const [name, why] of odd) asked.troubles.set(name, why);
@@ -182,7 +195,7 @@ async function askOnce(
 }
 
 /** Explains why a certificate was rejected. */
-function causeOf(why: string, { kubeconfig }: Layout): string {
+function causeOf(why: string, { kubeconfig }: ClusterFileLayout): string {
   // The certificate belongs to this cluster but does not list this address.
   if (why.includes('altnames')) return '';
   if (why.includes('not yet valid'))
@@ -193,13 +206,13 @@ function causeOf(why: string, { kubeconfig }: Layout): string {
 }
 
 /** Creates the fault for when no node responds, with advice. `why` lists the error seen at each node, if known. */
-export function noAnswer(shape: Shape, why: readonly string[] = []): Fault {
+export function noNodeRespondsFault(shape: ClusterTopology, why: readonly string[] = []): Fault {
   const names = shape.nodes.map(({ name }) => name).join(', ');
   const seen = why.length === 0 ? '' : ` (${why.join('; ')})`;
   const isOne = shape.nodes.length === 1;
   const remedy = shape.partial
     ? `start ${isOne ? 'it' : 'one of them'} again ('kontiki up' on its machine), or name another in the kubeconfig`
-    : `'kontiki start ${isOne ? names : 'NAME'}' starts ${isOne ? 'it' : `one, '${START}' all of them`}`;
+    : `'kontiki start ${isOne ? names : 'NAME'}' starts ${isOne ? 'it' : `one, '${CLUSTER_START_INVOCATION}' all of them`}`;
   const who = isOne ? `${names} does not answer` : `none of ${names} answers`;
   return new Fault('CLI_NO_ANSWER', `${who}${seen}; ${remedy}`, 'later');
 }
@@ -208,8 +221,11 @@ export function noAnswer(shape: Shape, why: readonly string[] = []): Fault {
  * Returns why the cluster has no leader, worded as in `kontiki status` and including alarms. Returns undefined if there
  * is a leader or no node responds.
  */
-export async function leaderlessIn(layout: Layout, shape: Shape): Promise<string | undefined> {
-  const said = [...(await askAll(layout, shape)).answers.values()];
+export async function explainMissingLeader(
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
+): Promise<string | undefined> {
+  const said = [...(await fetchAllNodeStatuses(layout, shape)).answers.values()];
   if (said.some(({ replica }) => replica.leader !== undefined)) return undefined;
   const why = said.find(({ leaderless }) => leaderless !== undefined)?.leaderless;
   if (why === undefined) return undefined;
@@ -224,11 +240,11 @@ export async function leaderlessIn(layout: Layout, shape: Shape): Promise<string
  * can only reject requests. Unresponsive nodes are omitted if others respond, since a request to a powered-off machine
  * would wait for its timeout.
  */
-export async function bestFirst(layout: Layout, shape: Shape): Promise<ShapeNode[]> {
+export async function nodesByReachability(layout: ClusterFileLayout, shape: ClusterTopology): Promise<TopologyNode[]> {
   if (shape.nodes.length === 1) return shape.nodes;
-  const { answers } = await askAll(layout, shape);
+  const { answers } = await fetchAllNodeStatuses(layout, shape);
   const there = answers.size === 0 ? shape.nodes : shape.nodes.filter(({ name }) => answers.has(name));
-  const rankOf = ({ name }: ShapeNode): number => {
+  const rankOf = ({ name }: TopologyNode): number => {
     const answer = answers.get(name);
     return answer?.replica.leader === undefined ? 1 : 0;
   };
@@ -239,34 +255,34 @@ export async function bestFirst(layout: Layout, shape: Shape): Promise<ShapeNode
  * The timeout for probing the first node. If it responds more slowly, it is busy or far away, and all nodes are
  * compared.
  */
-export const NEAR_MS = 300;
+export const FIRST_NODE_PROBE_TIMEOUT_MS = 300;
 
 /**
- * Like `bestFirst`, but lazy, for requests that try the next node only after a failure. If the first node knows a
+ * Like `nodesByReachability`, but lazy, for requests that try the next node only after a failure. If the first node knows a
  * leader, the others are not contacted: each handshake takes as long as the rest of a request, or times out if that
  * machine is off.
  */
-async function* oneByOne(layout: Layout, shape: Shape): AsyncGenerator<ShapeNode> {
+async function* oneByOne(layout: ClusterFileLayout, shape: ClusterTopology): AsyncGenerator<TopologyNode> {
   const [first] = shape.nodes;
-  let asked: ShapeNode | undefined;
+  let asked: TopologyNode | undefined;
   if (first !== undefined && shape.nodes.length > 1) {
-    const question = { method: 'GET', path: '/cluster/v1/status', timeoutMs: NEAR_MS };
-    const said = (await askNode(readCredentials(layout), first, question)) as NodeStatus | undefined;
+    const question = { method: 'GET', path: '/cluster/v1/status', timeoutMs: FIRST_NODE_PROBE_TIMEOUT_MS };
+    const said = (await requestNode(readAdminCredentials(layout), first, question)) as NodeStatus | undefined;
     if (said?.replica.leader !== undefined) yield (asked = first);
   }
-  for (const node of await bestFirst(layout, shape)) if (node !== asked) yield node;
+  for (const node of await nodesByReachability(layout, shape)) if (node !== asked) yield node;
 }
 
 /**
  * Tries the nodes one after another until one responds; a rejection counts as a response. Faults: CLI_NO_ANSWER,
  * CLI_REFUSED.
  */
-export async function askAny(
-  layout: Layout,
-  shape: Shape,
+export async function requestWithFailover(
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
   request: { method: string; path: string; body: unknown; timeoutMs: number },
 ): Promise<unknown> {
-  const credentials = readCredentials(layout);
+  const credentials = readAdminCredentials(layout);
   const failures: string[] = [];
   /**
    * The error from a node that responded but cannot act right now. It is more informative than a failure to reach
@@ -277,7 +293,7 @@ export async function askAny(
     try {
       const asked = {
         method: request.method,
-        url: addressOf(node) + request.path,
+        url: nodeApiUrl(node) + request.path,
         isInCluster: true,
         headers: { accept: 'application/json', 'content-type': 'application/json' },
         body: new TextEncoder().encode(JSON.stringify(request.body)),
@@ -295,60 +311,60 @@ export async function askAny(
       refusal ??= `${node.name} cannot now: ${body.message ?? 'status 503'}`;
     } catch (error) {
       if (isFault(error, 'CLI_REFUSED')) throw error;
-      failures.push(`${node.name}: ${reasonOf(error)}`);
+      failures.push(`${node.name}: ${requestFailureReason(error)}`);
     }
   }
   if (refusal !== undefined) {
-    const outage = await leaderlessIn(layout, shape);
+    const outage = await explainMissingLeader(layout, shape);
     throw new Fault('CLI_NO_ANSWER', outage ?? [refusal, ...failures].join('; '), 'later');
   }
-  throw noAnswer(shape, failures);
+  throw noNodeRespondsFault(shape, failures);
 }
 
 /** Opens a streaming response from the first node that provides one. Faults: CLI_NO_ANSWER. */
-export async function openAny(
-  layout: Layout,
-  shape: Shape,
+export async function openStreamWithFailover(
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
   path: string,
   timeoutMs: number,
 ): Promise<HttpStreamingResponse> {
-  const credentials = readCredentials(layout);
+  const credentials = readAdminCredentials(layout);
   const failures: string[] = [];
   for await (const node of oneByOne(layout, shape)) {
     try {
       const headers = { accept: 'application/json' };
       return await openOnce({
         method: 'GET',
-        url: addressOf(node) + path,
+        url: nodeApiUrl(node) + path,
         isInCluster: true,
         headers,
         ...credentials,
         timeoutMs,
       });
     } catch (error) {
-      failures.push(`${node.name}: ${reasonOf(error)}`);
+      failures.push(`${node.name}: ${requestFailureReason(error)}`);
     }
   }
-  throw noAnswer(shape, failures);
+  throw noNodeRespondsFault(shape, failures);
 }
 
 /**
  * Returns why a request failed, without the URL, which the operator did not type, and without Node.js's advice for
  * developers.
  */
-export function reasonOf(error: unknown): string {
+export function requestFailureReason(error: unknown): string {
   return errorMessageOf(error)
     .replace(/^https:\/\/\S+: /, '')
     .replace(/; if the root CA is installed locally[^)]*/, '');
 }
 
 /**
- * Like `askAny`, for requests that nodes of earlier releases do not support. Faults: CLI_OLDER_NODE if the responding
+ * Like `requestWithFailover`, for requests that nodes of earlier releases do not support. Faults: CLI_OLDER_NODE if the responding
  * node runs an earlier release.
  */
-export async function askNewer(...asked: Parameters<typeof askAny>): Promise<unknown> {
+export async function requestIfSupported(...asked: Parameters<typeof requestWithFailover>): Promise<unknown> {
   try {
-    return await askAny(...asked);
+    return await requestWithFailover(...asked);
   } catch (error) {
     if (!isFault(error, 'CLI_REFUSED') || !/^there is no [A-Z]+ /.test(error.message)) throw error;
     const message = 'the responding node runs an earlier release, which does not support this; upgrade all nodes first';

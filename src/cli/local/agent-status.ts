@@ -9,27 +9,28 @@ import { nodeOf } from '#src/cluster/member-names.ts';
 import { AGENT_STATUS } from '#src/host/last-addresses.ts';
 import type { AgentStatus } from '#src/node/agent/agent.ts';
 import { startAdvice } from '../machine/machine.ts';
-import { asTyped } from '../self.ts';
-import { startTimeOf } from './processes.ts';
+import { withUserInvocation } from '../self.ts';
+import { processStartTimeOf } from './processes.ts';
 
-export interface WrittenStatus extends AgentStatus {
+export interface AgentStatusFile extends AgentStatus {
   pid: number;
 }
 
 /** Reads the agent's status file, or returns undefined if no agent has run in this directory. */
-export function agentStatusIn(directory: string): WrittenStatus | undefined {
+export function readAgentStatusFile(directory: string): AgentStatusFile | undefined {
   const file = join(directory, AGENT_STATUS);
-  return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as WrittenStatus) : undefined;
+  return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as AgentStatusFile) : undefined;
 }
 
 /**
  * Implements `kontiki status` on an agent's machine. The exit code is 0 only while a server is responding to the agent.
  */
-export function printAgentStatus(agent: WrittenStatus, directory: string, isJson: boolean): number {
-  const isRunning = startTimeOf(agent.pid) !== undefined;
+export function printAgentStatus(agent: AgentStatusFile, directory: string, isJson: boolean): number {
+  const isRunning = processStartTimeOf(agent.pid) !== undefined;
   const { name, server, apis } = agent;
   if (isJson) console.log(JSON.stringify({ ...agent, running: isRunning }, null, 2));
-  else if (!isRunning) console.log(asTyped(`${name} is an agent, and is not running; ${startAdvice(directory)}`));
+  else if (!isRunning)
+    console.log(withUserInvocation(`${name} is an agent, and is not running; ${startAdvice(directory)}`));
   else {
     const how = agent.ready ? 'runs Pods' : `is not ready: ${agent.unready ?? 'it has just started'}`;
     console.log(`${name} is an agent, and ${how}${server === undefined ? '' : `; it is connected to ${server}`}`);

@@ -11,19 +11,23 @@ import {
 } from '#src/client/cluster-settings.ts';
 import { BACKUP_STATUS_CONFIG_MAP, type BackupRecord } from '#src/backups/record.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
-import { asTyped } from '../self.ts';
-import { askNode, readCredentials } from './admin.ts';
-import type { Layout, Shape } from './layout.ts';
+import { withUserInvocation } from '../self.ts';
+import { readAdminCredentials, requestNode } from './admin.ts';
+import type { ClusterFileLayout, ClusterTopology } from './layout.ts';
 
 const ANSWER_MS_MAX = 3000;
 
-export type Backups = Omit<BackupRecord, 'settings' | 'bytes'> & { bytes?: number };
+export type ScheduledBackupStatus = Omit<BackupRecord, 'settings' | 'bytes'> & { bytes?: number };
 
 /**
  * Fetches the status of scheduled backups from `node`, which is the leader or another node that responds. Returns
  * undefined if there is no schedule or the node does not respond.
  */
-export async function scheduledBackups(layout: Layout, shape: Shape, node: string): Promise<Backups | undefined> {
+export async function fetchBackupStatus(
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
+  node: string,
+): Promise<ScheduledBackupStatus | undefined> {
   const data = await readBackupRecord(layout, shape, node);
   if (data === undefined || (data.triedAt ?? data.asked) === undefined) return undefined;
   const { settings: _, bytes, ...fields } = data;
@@ -31,11 +35,19 @@ export async function scheduledBackups(layout: Layout, shape: Shape, node: strin
 }
 
 /** Undefined if there is none, or the node does not answer. `node`: as above. */
-export async function readBackupRecord(layout: Layout, shape: Shape, node: string): Promise<BackupRecord | undefined> {
+export async function readBackupRecord(
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
+  node: string,
+): Promise<BackupRecord | undefined> {
   const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
   if (asked === undefined) return undefined;
   const path = `/api/v1/namespaces/${SETTINGS_NAMESPACE}/configmaps/${BACKUP_STATUS_CONFIG_MAP}`;
-  const found = await askNode(readCredentials(layout), asked, { method: 'GET', path, timeoutMs: ANSWER_MS_MAX });
+  const found = await requestNode(readAdminCredentials(layout), asked, {
+    method: 'GET',
+    path,
+    timeoutMs: ANSWER_MS_MAX,
+  });
   return (found as { data?: BackupRecord } | undefined)?.data;
 }
 
@@ -43,11 +55,15 @@ export async function readBackupRecord(layout: Layout, shape: Shape, node: strin
  * Returns a line for each section of the cluster's settings that is set in two places, saying which one takes effect.
  * `node` is the node to query.
  */
-export async function settingsTwice(layout: Layout, shape: Shape, node: string): Promise<string[]> {
+export async function duplicateSettingsLines(
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
+  node: string,
+): Promise<string[]> {
   const asked = shape.nodes.find(({ name }) => name === node) ?? shape.nodes[0];
   if (asked === undefined) return [];
   const get = async (path: string): Promise<unknown> =>
-    await askNode(readCredentials(layout), asked, { method: 'GET', path, timeoutMs: ANSWER_MS_MAX });
+    await requestNode(readAdminCredentials(layout), asked, { method: 'GET', path, timeoutMs: ANSWER_MS_MAX });
   const { group, version, resource } = SETTINGS;
   const own = (await get(`/apis/${group}/${version}/${resource}/${SETTINGS_NAME}`)) as ClusterSettings | undefined;
   // The object also has fields that are no section, and one of a later release may have more.
@@ -59,7 +75,7 @@ export async function settingsTwice(layout: Layout, shape: Shape, node: string):
   return (await Promise.all(lines)).flat();
 }
 
-export function describeBackups(backups: Backups | undefined, nowMs: number): string[] {
+export function describeBackups(backups: ScheduledBackupStatus | undefined, nowMs: number): string[] {
   if (backups === undefined) return [];
   const { goodAt, place, bytes, error, trouble, triedAt, next, disk } = backups;
   const age = (time: string): string => formatHumanDuration(Math.max(0, nowMs - Date.parse(time)));
@@ -73,7 +89,11 @@ export function describeBackups(backups: Backups | undefined, nowMs: number): st
     // Always remind the user of the key, because nothing else mentions it before a backup is needed.
     ...(goodAt === undefined
       ? []
-      : [asTyped("backup: a restore also needs the cluster's key; keep it elsewhere ('kontiki secrets key FILE')")]),
+      : [
+          withUserInvocation(
+            "backup: a restore also needs the cluster's key; keep it elsewhere ('kontiki secrets key FILE')",
+          ),
+        ]),
     ...(goodAt !== undefined && disk === 'data'
       ? [
           'BACKUP is on the same disk as the data, and would be lost with it: mount another disk or a share there, or use S3',
@@ -89,7 +109,7 @@ export function describeBackups(backups: Backups | undefined, nowMs: number): st
 
 const mebibytes = (bytes = '0'): string => `${(Number(bytes) / 1024 ** 2).toFixed(1)} MiB`;
 
-function volumesOf({ volumes, volumeBytes, newBytes, missing }: Backups): string[] {
+function volumesOf({ volumes, volumeBytes, newBytes, missing }: ScheduledBackupStatus): string[] {
   const written = `${volumes} ${volumes === '1' ? 'volume' : 'volumes'}, ${mebibytes(volumeBytes)}; ${mebibytes(newBytes)} of it was new`;
   return [
     ...(volumes === undefined || volumes === '0' ? [] : [`backup: it has ${written}`]),
@@ -97,7 +117,7 @@ function volumesOf({ volumes, volumeBytes, newBytes, missing }: Backups): string
   ];
 }
 
-function uncoveredOf({ uncovered, uncoveredClaims = '' }: Backups): string[] {
+function uncoveredOf({ uncovered, uncoveredClaims = '' }: ScheduledBackupStatus): string[] {
   if (uncovered === undefined) return [];
   const more = Number(uncovered) - uncoveredClaims.split(', ').length;
   return [
@@ -107,7 +127,7 @@ function uncoveredOf({ uncovered, uncoveredClaims = '' }: Backups): string[] {
 }
 
 function rehearsalOf(
-  { rehearsedAt, rehearsed, rehearsalSeconds, rehearsalError }: Backups,
+  { rehearsedAt, rehearsed, rehearsalSeconds, rehearsalError }: ScheduledBackupStatus,
   age: (time: string) => string,
 ): string[] {
   if (rehearsedAt === undefined) return [];

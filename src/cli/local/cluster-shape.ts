@@ -4,11 +4,17 @@ import { TEMP_FILE_SUFFIX } from '#src/base/ports/whole-file.ts';
 import { Fault } from '#src/base/fault.ts';
 import { isThere, isWritten, writeClusterFile, writeNewClusterFile } from '#src/host/cluster-files.ts';
 import { rangeSettings } from './range-flags.ts';
-import { choiceFlag, type Flags, integerFlag, PEER_PORT_OFFSET, RUNTIMES, UsageError } from '../usage.ts';
-import { readCluster, readContainerRecord, readShape, type Layout, type Shape } from './layout.ts';
+import { choiceFlag, integerFlag, type ParsedFlags, PEER_PORT_OFFSET, RUNTIMES, UsageError } from '../usage.ts';
+import {
+  readClusterTopology,
+  readContainerRecord,
+  readLocalTopology,
+  type ClusterFileLayout,
+  type ClusterTopology,
+} from './layout.ts';
 import { anyFreePort } from './preflight.ts';
 import { hasSupervisor } from '../machine/machine.ts';
-import type { Placement } from '../container/placement.ts';
+import type { NodeHostingMode } from '../container/placement.ts';
 import { type LocalDefaults, NODE_COUNT_RANGE, FIRST_PORT_RANGE } from './up-flags.ts';
 
 /** Lists the ports that a cluster of `count` nodes uses, starting at `port`. */
@@ -23,19 +29,23 @@ export const clusterPortsFrom = (port: number, count: number): { port: number; u
 /**
  * Replaces `--port 0` with the port of the existing cluster, or with a base port for which all needed ports are free.
  */
-export async function choosePort(layout: Layout, flags: Flags, defaults: LocalDefaults): Promise<void> {
+export async function choosePort(
+  layout: ClusterFileLayout,
+  flags: ParsedFlags,
+  defaults: LocalDefaults,
+): Promise<void> {
   if (flags.values['port'] !== '0') return;
   if (flags.values['host'] !== undefined || hasSupervisor(layout.directory))
     throw new UsageError('--port 0 is for a local cluster; other machines need a fixed port to join');
   const isResumed = flags.values['fresh'] !== true && [layout.shapeFile, layout.containerFile].some(isWritten);
   const count = integerFlag(flags, 'nodes', defaults.nodes, NODE_COUNT_RANGE);
   const port = isResumed
-    ? readCluster(layout).sharedPort
+    ? readClusterTopology(layout).sharedPort
     : await anyFreePort((first) => clusterPortsFrom(first, count));
   flags.values['port'] = String(port);
 }
 
-export function shapeFromFlags(flags: Flags, defaults: LocalDefaults): Shape {
+export function shapeFromFlags(flags: ParsedFlags, defaults: LocalDefaults): ClusterTopology {
   const count = integerFlag(flags, 'nodes', defaults.nodes, NODE_COUNT_RANGE);
   const port = integerFlag(flags, 'port', defaults.port, FIRST_PORT_RANGE);
   // Validate the address ranges with the other flags, before --fresh deletes anything.
@@ -56,7 +66,7 @@ export function shapeFromFlags(flags: Flags, defaults: LocalDefaults): Shape {
  * Lists the files in the data directory that belong to a cluster, ignoring logs and the incomplete files of a failed
  * start.
  */
-export function clusterFilesIn({ directory }: Layout): string[] {
+export function clusterFilesIn({ directory }: ClusterFileLayout): string[] {
   return readdirSync(directory).filter(
     (name) => !name.startsWith('.') && !/\.log(\.1)?$/.test(name) && !name.endsWith(TEMP_FILE_SUFFIX),
   );
@@ -66,7 +76,11 @@ export function clusterFilesIn({ directory }: Layout): string[] {
  * Determines the cluster's topology. A topology stored on disk takes precedence, and a flag that contradicts it is
  * rejected rather than ignored.
  */
-export function settleShape(layout: Layout, flags: Flags, defaults: LocalDefaults): { shape: Shape; isNew: boolean } {
+export function settleShape(
+  layout: ClusterFileLayout,
+  flags: ParsedFlags,
+  defaults: LocalDefaults,
+): { shape: ClusterTopology; isNew: boolean } {
   const wanted = shapeFromFlags(flags, defaults);
   const isInContainer = placementOf(layout) === 'container';
   if (placementOf(layout) === undefined) {
@@ -83,7 +97,7 @@ export function settleShape(layout: Layout, flags: Flags, defaults: LocalDefault
     console.log(`  ! ${layout.shapeFile} was empty, probably after a power cut, and has been recreated; ${note}`);
     return { shape: wanted, isNew: false };
   }
-  const shape = isInContainer ? readContainerRecord(layout).shape : readShape(layout);
+  const shape = isInContainer ? readContainerRecord(layout).shape : readLocalTopology(layout);
   const conflicts = [
     flags.values['nodes'] !== undefined &&
       wanted.nodes.length !== shape.nodes.length &&
@@ -99,7 +113,7 @@ export function settleShape(layout: Layout, flags: Flags, defaults: LocalDefault
   return { shape, isNew: false };
 }
 
-export const flagConflict = ({ directory }: Layout, flags: readonly string[]): UsageError =>
+export const flagConflict = ({ directory }: ClusterFileLayout, flags: readonly string[]): UsageError =>
   new UsageError(
     `the cluster in ${directory} was created with other flags: ${flags.join('; ')}; leave the flag out; --fresh removes this cluster with all its data, and creates a new one`,
   );
@@ -108,13 +122,13 @@ export const flagConflict = ({ directory }: Layout, flags: readonly string[]): U
  * Returns whether the directory's nodes run on the host or in a container, or undefined if the directory has no
  * cluster.
  */
-export function placementOf(layout: Layout): Placement | undefined {
+export function placementOf(layout: ClusterFileLayout): NodeHostingMode | undefined {
   if (isThere(layout.shapeFile)) return 'machine';
   return isThere(layout.containerFile) ? 'container' : undefined;
 }
 
 /** Writes the cluster's topology file. Faults: CLI_STARTING if another command has written it in the meantime. */
-export async function writeShape(layout: Layout, shape: Shape): Promise<void> {
+export async function writeShape(layout: ClusterFileLayout, shape: ClusterTopology): Promise<void> {
   const text = `${JSON.stringify(shape, null, 2)}\n`;
   // An empty file is left from a power cut, not from another command that has just begun.
   if (isThere(layout.shapeFile) && !isWritten(layout.shapeFile)) await writeClusterFile(layout.shapeFile, text);

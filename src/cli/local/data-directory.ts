@@ -31,10 +31,10 @@ const OF_CONTAINERS = ['runtime', 'volumes', 'kubelet', 'logs'];
  * The advice printed whenever a cluster restarts with fewer machines. While most nodes are unreachable, Pods are not
  * evicted from any node automatically.
  */
-export const PODS_OF_LOST =
+export const LOST_NODES_ADVICE =
   "run 'kubectl delete node NAME' for each machine that will not return, so that its Pods start elsewhere";
 
-export interface OpenDirectory extends Leftover {
+export interface OpenedDataDirectory extends Leftover {
   disk: DataDirectory;
 }
 
@@ -44,7 +44,7 @@ export const quietLog = (): Log => createLog({ level: 'error' }, 'tool');
  * Opens and locks a data directory. Faults: CLI_NO_DIRECTORY, DISK_LOCKED if the node is running,
  * CLUSTER_IDENTITY_BROKEN.
  */
-export async function openDirectory(given: string): Promise<OpenDirectory> {
+export async function openStoppedNodeDirectory(given: string): Promise<OpenedDataDirectory> {
   const path = resolve(given);
   if (!isThere(path) || !statSync(path).isDirectory())
     throw new Fault('CLI_NO_DIRECTORY', `${path} is not a directory; name the data directory of a node`, 'never');
@@ -97,7 +97,7 @@ export async function openDirectory(given: string): Promise<OpenDirectory> {
 }
 
 /** Describes which entries may be missing from a damaged log. */
-export function missingOf(log: ReadLog): string {
+export function describeMissingEntries(log: ReadLog): string {
   const { index } = endOf(log);
   const { repairTo = 0 } = log;
   if (repairTo === Infinity) return `entries after ${index} may be missing`;

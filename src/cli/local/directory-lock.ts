@@ -11,7 +11,7 @@ const LOCK_GONE_MS = 10_000;
 const POLL_MS = 50;
 
 /** Acquires the lock and returns a function that releases it. Faults: DISK_LOCKED, and those of the Disk port. */
-export async function takeLock(directory: string): Promise<() => Promise<void>> {
+export async function acquireDirectoryLock(directory: string): Promise<() => Promise<void>> {
   const disk = createDisk(directory);
   for (const endMs = performance.now() + LOCK_GONE_MS; ; await sleep(POLL_MS)) {
     try {

@@ -3,13 +3,13 @@ import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
-import type { Layout } from './layout.ts';
+import type { ClusterFileLayout } from './layout.ts';
 
 /** The file that every `kontiki down` writes. It is hidden because it is not part of the cluster's data. */
 const NOTE = '.down';
 const LOOK_MS = 500;
 
-export async function noteDown({ directory }: Layout): Promise<void> {
+export async function writeDownNotice({ directory }: ClusterFileLayout): Promise<void> {
   try {
     await writeClusterFile(join(directory, NOTE), `${new Date().toISOString()}\n`);
   } catch {
@@ -18,7 +18,7 @@ export async function noteDown({ directory }: Layout): Promise<void> {
 }
 
 /** Returns a fingerprint that changes with every `down`, with `up --fresh`, and when the directory is removed. */
-function lifeOf({ directory, shapeFile, containerFile }: Layout): string {
+function lifeOf({ directory, shapeFile, containerFile }: ClusterFileLayout): string {
   return [join(directory, NOTE), shapeFile, containerFile]
     .map((path) => statSync(path, { throwIfNoEntry: false }))
     .map((found) => (found === undefined ? '-' : `${found.ino} ${found.mtimeMs}`))
@@ -28,7 +28,7 @@ function lifeOf({ directory, shapeFile, containerFile }: Layout): string {
 /**
  * Resolves with true when another command has stopped the current cluster, or with false if `signal` is aborted first.
  */
-export async function untilEnded(layout: Layout, signal: AbortSignal): Promise<boolean> {
+export async function waitForClusterDown(layout: ClusterFileLayout, signal: AbortSignal): Promise<boolean> {
   const life = lifeOf(layout);
   while (!signal.aborted) {
     if (lifeOf(layout) !== life) return true;

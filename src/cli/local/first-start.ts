@@ -11,9 +11,9 @@ import { isWritten } from '#src/host/cluster-files.ts';
 import { writeOutput } from '#src/host/output-file.ts';
 import type { NodeConfig, NodeTimes } from '#src/node/config.ts';
 import type { TelemetrySettings } from '#src/telemetry/settings.ts';
-import type { Layout, Shape, ShapeNode } from './layout.ts';
+import type { ClusterFileLayout, ClusterTopology, TopologyNode } from './layout.ts';
 import { logTail, runningPid, spawnServer, waitFor } from './processes.ts';
-import { hasData } from './rejoin.ts';
+import { nodeHasData } from './rejoin.ts';
 
 /**
  * How long to wait for nodes to become ready. It is long enough for a small, busy machine; a node that exits is noticed
@@ -32,9 +32,9 @@ export interface CommonSettings {
 }
 
 async function writeSettings(
-  layout: Layout,
-  shape: Shape,
-  node: ShapeNode,
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
+  node: TopologyNode,
   common: CommonSettings,
   join?: { server: string; token: string },
 ): Promise<void> {
@@ -58,7 +58,7 @@ interface AdminFile {
   privateKeyPem: string;
 }
 
-async function waitForFile(layout: Layout, node: string, file: string): Promise<string> {
+async function waitForFile(layout: ClusterFileLayout, node: string, file: string): Promise<string> {
   return await waitFor(`the first start of ${node}`, READY_DEADLINE_MS, async () => {
     const path = `${layout.data(node)}/${file}`;
     if (existsSync(path)) {
@@ -70,7 +70,7 @@ async function waitForFile(layout: Layout, node: string, file: string): Promise<
   });
 }
 
-export function requireAlive(layout: Layout, node: string): void {
+export function requireAlive(layout: ClusterFileLayout, node: string): void {
   if (runningPid(layout, node) === undefined) {
     throw new Fault(
       'CLI_NODE_DIED',
@@ -84,10 +84,14 @@ export function requireAlive(layout: Layout, node: string): void {
  * Starts the first node and writes the kubeconfig. After an interrupted start, it resumes and keeps the files already
  * written.
  */
-export async function startFirst(layout: Layout, shape: Shape, common: CommonSettings): Promise<void> {
-  const first = shape.nodes[0] as ShapeNode;
+export async function startFirstNode(
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
+  common: CommonSettings,
+): Promise<void> {
+  const first = shape.nodes[0] as TopologyNode;
   const has = (file: string): boolean => existsSync(join(layout.data(first.name), file));
-  if (hasData(layout, first) && !has('birth.json') && !has('admin.json')) {
+  if (nodeHasData(layout, first) && !has('birth.json') && !has('admin.json')) {
     const remedy = `copy it back; if it is lost, 'kontiki snapshot save FILE --from ${layout.data(first.name)}' and a restore create a new one`;
     throw new Fault('CLI_NO_KUBECONFIG', `${layout.kubeconfig} is missing; ${remedy}`, 'never');
   }
@@ -103,8 +107,12 @@ export async function startFirst(layout: Layout, shape: Shape, common: CommonSet
 }
 
 /** Writes settings for nodes without any. All nodes but the first join through the first. Faults: CLI_NO_SETTINGS. */
-export async function writeMissingSettings(layout: Layout, shape: Shape, common: CommonSettings): Promise<void> {
-  const [first, ...others] = shape.nodes as [ShapeNode, ...ShapeNode[]];
+export async function writeMissingSettings(
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
+  common: CommonSettings,
+): Promise<void> {
+  const [first, ...others] = shape.nodes as [TopologyNode, ...TopologyNode[]];
   if (!isWritten(layout.settings(first.name))) await writeSettings(layout, shape, first, common);
   const missing = others.filter(({ name }) => !isWritten(layout.settings(name)));
   const tokenFile = join(layout.data(first.name), 'join-token');

@@ -2,7 +2,7 @@
 import { problemText } from '#src/base/problems.ts';
 import { isStateOfMember, type HealthReport } from '#src/node/health/health.ts';
 import type { SelfTest } from '#src/node/health/self-tests.ts';
-import { asTyped } from '../self.ts';
+import { withUserInvocation } from '../self.ts';
 
 /**
  * How long to wait for the self-tests. A failing test is reported as a problem after 8 s, and an agent whose servers
@@ -21,20 +21,23 @@ const NAMES: Readonly<Record<string, string>> = { services: 'Services', dns: 'DN
 const OTHER_NAMES: Readonly<Record<string, string>> = { container: 'container', machines: 'other machines' };
 
 /** A node's name with its health report. Nodes of earlier releases send no report. */
-export type NodeHealth = { name: string } & Partial<HealthReport>;
+export type NamedHealthReport = { name: string } & Partial<HealthReport>;
 
 type Line = [mark: string, name: string, text: string];
 
-const isSettled = ({ selfTests = [], problems = [] }: NodeHealth): boolean =>
+const isSettled = ({ selfTests = [], problems = [] }: NamedHealthReport): boolean =>
   selfTests.every(({ result, part }) =>
     result === 'failed' ? problems.some((problem) => problem.part === part) : result !== 'pending',
   );
 
-const reachesServices = ({ selfTests = [] }: NodeHealth): boolean =>
+const reachesServices = ({ selfTests = [] }: NamedHealthReport): boolean =>
   selfTests.some(({ name, result }) => name === 'services' && result === 'passed');
 
 /** Waits until every self-test has passed or been reported as a problem, then prints the nodes' health. */
-export async function printHealth(ask: () => Promise<NodeHealth[]>, line: (...line: Line) => void): Promise<void> {
+export async function printHealth(
+  ask: () => Promise<NamedHealthReport[]>,
+  line: (...line: Line) => void,
+): Promise<void> {
   const beganMs = performance.now();
   let nodes = await ask();
   const limitMs = (): number => (nodes.every(reachesServices) ? LATER_TESTS_MS : SETTLE_MS);
@@ -45,7 +48,7 @@ export async function printHealth(ask: () => Promise<NodeHealth[]>, line: (...li
   for (const one of healthLines(nodes)) line(...one);
 }
 
-export function healthLines(nodes: readonly NodeHealth[]): Line[] {
+export function healthLines(nodes: readonly NamedHealthReport[]): Line[] {
   const resultsOf = (test: string) => nodes.map(({ selfTests }) => selfTests?.find(({ name }) => name === test));
   const worstOf = (test: string): SelfTest | undefined =>
     ['failed', 'pending', 'not measured']
@@ -75,6 +78,6 @@ export function healthLines(nodes: readonly NodeHealth[]): Line[] {
   }
   for (const { name, problems = [] } of nodes)
     for (const problem of problems)
-      if (!isStateOfMember(problem)) lines.push(['!', name, asTyped(problemText(problem))]);
+      if (!isStateOfMember(problem)) lines.push(['!', name, withUserInvocation(problemText(problem))]);
   return lines;
 }

@@ -6,7 +6,7 @@ import { Fault } from '#src/base/fault.ts';
  * and npm may forward a signal that the terminal has already sent. The nodes are detached from the terminal, so they
  * would keep running if this process exited before stopping them.
  */
-export function untilSignal(): AbortSignal {
+export function abortOnInterrupt(): AbortSignal {
   const controller = new AbortController();
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => controller.abort());
   return controller.signal;

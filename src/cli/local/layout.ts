@@ -25,7 +25,7 @@ import { type Server, serversIn } from '#src/host/kubeconfig-file.ts';
 import { AGENT_STATUS, API_ADDRESS } from '#src/host/last-addresses.ts';
 import { hasSystemd } from '#src/host/supervisor.ts';
 import { isSystemdOff, unitsOfDirectory } from '../machine/installed-units.ts';
-import { START } from '../self.ts';
+import { CLUSTER_START_INVOCATION } from '../self.ts';
 
 /** The file that exists in a node's data directory once the node belongs to a cluster. */
 const IDENTITY = 'identity.json';
@@ -34,7 +34,7 @@ const LOCK = 'lock';
 
 export const CONTAINER_FILE = 'container.json';
 
-export interface ShapeNode {
+export interface TopologyNode {
   name: string;
   /** The node's host. If absent, the node runs on this machine. */
   host?: string;
@@ -42,11 +42,11 @@ export interface ShapeNode {
   peerPort: number;
 }
 
-export interface Shape {
+export interface ClusterTopology {
   version: 1;
   sharedPort: number;
   runtime: 'auto' | 'docker' | 'containerd' | 'process';
-  nodes: ShapeNode[];
+  nodes: TopologyNode[];
   /**
    * Set for a multi-machine cluster, where local files describe only one node and the others are learned from its
    * reports.
@@ -60,13 +60,13 @@ export interface ContainerRecord {
   name: string;
   /** The address of the engine at the first start. */
   engine: string;
-  shape: Shape;
+  shape: ClusterTopology;
 }
 
 /** Returns the URL of a node's API, as https://HOST:PORT. */
-export const addressOf = ({ host = '127.0.0.1', apiPort }: ShapeNode): string => `https://${host}:${apiPort}`;
+export const nodeApiUrl = ({ host = '127.0.0.1', apiPort }: TopologyNode): string => `https://${host}:${apiPort}`;
 
-export interface Layout {
+export interface ClusterFileLayout {
   directory: string;
   shapeFile: string;
   containerFile: string;
@@ -77,7 +77,7 @@ export interface Layout {
   pid: (node: string) => string;
 }
 
-export function layoutOf(directory: string): Layout {
+export function clusterFileLayoutOf(directory: string): ClusterFileLayout {
   const root = resolve(directory);
   return {
     directory: root,
@@ -95,7 +95,7 @@ export function layoutOf(directory: string): Layout {
  * Reads the topology of a local cluster, for commands that need the nodes' processes or files. Faults: CLI_NO_CLUSTER
  * if nothing was started in the directory, CLI_IN_CONTAINER, CLI_FORBIDDEN, CLI_SHAPE_BROKEN.
  */
-export function readShape(layout: Layout): Shape {
+export function readLocalTopology(layout: ClusterFileLayout): ClusterTopology {
   if (!isThere(layout.shapeFile)) {
     if (isThere(layout.containerFile)) {
       const message = `the nodes of the cluster in ${layout.directory} run in a container, and this command needs them on the machine`;
@@ -118,7 +118,7 @@ export function readShape(layout: Layout): Shape {
   }
 }
 
-function insteadOfCluster({ directory }: Layout): string {
+function insteadOfCluster({ directory }: ClusterFileLayout): string {
   const isInstalled = unitsOfDirectory(directory).length > 0;
   if (isThere(join(directory, IDENTITY)))
     return `, but the data of one node; 'kontiki ${isInstalled ? 'up' : 'server'}' starts it, 'kontiki down' stops it`;
@@ -126,20 +126,20 @@ function insteadOfCluster({ directory }: Layout): string {
   if (isThere(join(directory, LOCK))) return ' yet: its node has neither created nor joined one; see its log';
   if (process.getuid?.() === 0 && hasSystemd() && !isSystemdOff())
     return "; 'kontiki up --host ADDRESS' creates one with this machine, 'kontiki join' joins one, and --data names the directory of another";
-  return `; start one with ${START}, or name its directory with --data`;
+  return `; start one with ${CLUSTER_START_INVOCATION}, or name its directory with --data`;
 }
 
-function checkedShape(shape: unknown): Shape {
-  const isNode = (node: Partial<ShapeNode> | null): boolean =>
+function checkedShape(shape: unknown): ClusterTopology {
+  const isNode = (node: Partial<TopologyNode> | null): boolean =>
     typeof node?.name === 'string' && Number.isInteger(node.apiPort) && Number.isInteger(node.peerPort);
-  const { nodes } = (shape ?? {}) as Partial<Shape>;
+  const { nodes } = (shape ?? {}) as Partial<ClusterTopology>;
   if (!Array.isArray(nodes) || nodes.length === 0 || !nodes.every(isNode))
     throw new Error("'nodes' must be a list of name, apiPort and peerPort");
-  return shape as Shape;
+  return shape as ClusterTopology;
 }
 
 /** Reads container.json. Faults: CLI_SHAPE_BROKEN. */
-export function readContainerRecord({ containerFile }: Layout): ContainerRecord {
+export function readContainerRecord({ containerFile }: ClusterFileLayout): ContainerRecord {
   try {
     const record = JSON.parse(readFileSync(containerFile, 'utf8')) as Partial<ContainerRecord> | null;
     if (typeof record?.name !== 'string' || !/^kontiki-[0-9a-f]+$/.test(record.name))
@@ -155,12 +155,12 @@ export function readContainerRecord({ containerFile }: Layout): ContainerRecord 
 /**
  * Reads a cluster's topology, for commands that only send requests. The directory may hold a local cluster, or one node
  * of a multi-machine cluster; in that case commands contact that node and all others in its kubeconfig. Faults:
- * CLI_NO_KUBECONFIG, CLUSTER_IDENTITY_BROKEN, and those of `readShape`.
+ * CLI_NO_KUBECONFIG, CLUSTER_IDENTITY_BROKEN, and those of `readLocalTopology`.
  */
-export function readCluster(layout: Layout): Shape {
+export function readClusterTopology(layout: ClusterFileLayout): ClusterTopology {
   if (isThere(layout.containerFile)) return readContainerRecord(layout).shape;
   const identity = join(layout.directory, IDENTITY);
-  if (isThere(layout.shapeFile) || !isThere(identity)) return readShape(layout);
+  if (isThere(layout.shapeFile) || !isThere(identity)) return readLocalTopology(layout);
   if (!isThere(layout.kubeconfig)) {
     requireServer(layout);
     const message = `${layout.directory} is the data directory of a node, and has no kubeconfig`;
@@ -179,7 +179,7 @@ export function readCluster(layout: Layout): Shape {
 }
 
 /** Rejects an agent's data directory, which contains no administrator credentials. Faults: CLI_AGENT. */
-export function requireServer({ directory }: Layout): void {
+export function requireServer({ directory }: ClusterFileLayout): void {
   if (!isThere(join(directory, AGENT_STATUS))) return;
   const remedy = "run this command on a server, whose address 'kontiki status' names here";
   throw new Fault(
@@ -198,7 +198,7 @@ function serversOf(kubeconfig: string): Server[] {
   }
 }
 
-function nodeAt(name: string, address: string): ShapeNode {
+function nodeAt(name: string, address: string): TopologyNode {
   const { hostname, port } = new URL(`https://${address}`);
   return { name, host: hostname, apiPort: Number(port || 443), peerPort: 0 };
 }
@@ -212,7 +212,7 @@ function nameIn(identity: string): string {
 }
 
 /** Finds a node by name. Faults: CLI_NO_NODE, whose message lists the existing names. */
-export function nodeOf(shape: Shape, name: string): ShapeNode {
+export function requireTopologyNode(shape: ClusterTopology, name: string): TopologyNode {
   const node = shape.nodes.find((candidate) => candidate.name === name);
   if (!node) {
     throw new Fault(

@@ -20,21 +20,21 @@ import { dismissProxy } from '#src/host/waiting-proxy.ts';
 import { endVolumeProcess } from '#src/drivers/volume-process.ts';
 import { cleanUp } from '#src/volumes/process/device.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
-import { takeLock } from './directory-lock.ts';
-import type { Shape } from './layout.ts';
+import { acquireDirectoryLock } from './directory-lock.ts';
+import type { ClusterTopology } from './layout.ts';
 
-export interface EndedNode {
+export interface StoppedNode {
   /** The node's data directory, from which its name is read. */
   directory: string;
   /** The runtime in the node's settings. With `auto`, the node may have used any runtime. */
-  runtime: Shape['runtime'];
+  runtime: ClusterTopology['runtime'];
 }
 
 /**
  * Removes everything that can be removed, and prints an error for the rest. Returns true if nothing is left. `isHeld`
  * means that the node is paused and still holds its lock.
  */
-export async function removeRemains(nodes: readonly EndedNode[], { isHeld = false } = {}): Promise<boolean> {
+export async function removeNodeLeftovers(nodes: readonly StoppedNode[], { isHeld = false } = {}): Promise<boolean> {
   /** The network leftovers to remove, keyed by cluster id. */
   const remains = new Map<string, NodeRemains>();
   let isClean = true;
@@ -42,14 +42,14 @@ export async function removeRemains(nodes: readonly EndedNode[], { isHeld = fals
     isClean = false;
     console.error(`  ! ${what}: ${errorMessageOf(error)}`);
   };
-  const endVolumes = async ({ directory }: EndedNode): Promise<void> => {
+  const endVolumes = async ({ directory }: StoppedNode): Promise<void> => {
     if (!existsSync(join(directory, 'volumes'))) return;
     const failed = (error: unknown): void => warn(`replicated volumes below ${directory} are still mounted`, error);
     await endVolumeProcess(resolve(directory)).catch(failed);
     // A killed volume process leaves its mounts and loop devices behind.
     await cleanUp(resolve(directory, 'volumes/files')).catch(failed);
   };
-  const clean = async (node: EndedNode): Promise<void> => {
+  const clean = async (node: StoppedNode): Promise<void> => {
     const identity = identityIn(node.directory);
     // The node belongs to no cluster, but it may have belonged to one and be about to rejoin.
     if (identity === undefined) return await endVolumes(node);
@@ -117,7 +117,7 @@ function identityIn(directory: string): Identity | undefined {
 
 /** Runs `work` while holding the node's lock, because a supervisor may restart the node at any moment. */
 async function whileLocked(directory: string, work: () => Promise<void>): Promise<void> {
-  const release = await takeLock(directory).catch((error: unknown) => {
+  const release = await acquireDirectoryLock(directory).catch((error: unknown) => {
     if (isFault(error, 'DISK_LOCKED')) throw error;
     return undefined; // Continue without the lock if the disk is full, because the containers must still be stopped.
   });
@@ -133,7 +133,7 @@ const holds = (path: string): boolean => existsSync(path) && readdirSync(path).l
 type Used = 'docker' | 'containerd' | 'process';
 
 /** Removes the containers in every runtime that the node may have used. Returns the ids of their Pods. */
-async function removeContainers({ directory, runtime }: EndedNode, name: string): Promise<string[]> {
+async function removeContainers({ directory, runtime }: StoppedNode, name: string): Promise<string[]> {
   const files = join(directory, 'runtime');
   const podUids = new Set<string>();
   const used: Used[] = [

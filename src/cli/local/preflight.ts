@@ -99,7 +99,7 @@ export function diskSyncP99(directory: string, rounds = 32): number {
 }
 
 /** Whether a TCP connection to this host and port succeeds. */
-export function answers(host: string, port: number): Promise<boolean> {
+export function isPortListening(host: string, port: number): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect({ host, port, timeout: 500 });
     const finish = (result: boolean): void => {
@@ -113,7 +113,7 @@ export function answers(host: string, port: number): Promise<boolean> {
 }
 
 async function isFree(port: number): Promise<boolean> {
-  return (await troubleAt('127.0.0.1', port)) === undefined && !(await answers('127.0.0.1', port));
+  return (await troubleAt('127.0.0.1', port)) === undefined && !(await isPortListening('127.0.0.1', port));
 }
 
 /** The spacing between the base ports of two clusters. The largest cluster uses ten consecutive ports. */
@@ -166,7 +166,7 @@ export async function requireFreePorts(
       const message = `port ${port} (${use}) needs privileges; choose ports of 1024 or above with --port`;
       throw new Fault('CLI_PORT_FORBIDDEN', message, 'never');
     }
-    if (trouble !== undefined || (await answers('127.0.0.1', port))) {
+    if (trouble !== undefined || (await isPortListening('127.0.0.1', port))) {
       throw new Fault(
         'CLI_PORT_TAKEN',
         `port ${port} (${use}) is in use by another process; stop it, ${await instead()}`,

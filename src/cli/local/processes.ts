@@ -12,11 +12,11 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { makeSpaceToStart } from '#src/drivers/disk/start-reserve.ts';
 import { signalUnlessGone } from '#src/drivers/system/process-identity.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
-import { isAgentSettings, joinedFolder, OF_NODE } from '../joined.ts';
-import type { Layout } from './layout.ts';
+import { BUNDLE_PATH_VARIABLE, currentBundleFolder, isAgentSettings } from '../joined.ts';
+import type { ClusterFileLayout } from './layout.ts';
 
 /** The path of this program's entry module. */
-export const MAIN = fileURLToPath(new URL('../../main.ts', import.meta.url));
+export const PROGRAM_ENTRY_PATH = fileURLToPath(new URL('../../main.ts', import.meta.url));
 
 const POLL_MS = 30;
 /** How long to wait for a killed process to exit. A low-priority process on a busy machine takes a while. */
@@ -40,12 +40,12 @@ const TAIL_BYTES = 64 * 1024;
  * and a sixth more for the first writes. Startup takes as long without the optimizing compilers or without Sparkplug:
  * the main thread uses up what their threads save.
  */
-export const NODE_FLAGS = ['--min-semi-space-size=8', '--max-semi-space-size=8', '--initial-old-space-size=96'];
+export const SERVER_V8_FLAGS = ['--min-semi-space-size=8', '--max-semi-space-size=8', '--initial-old-space-size=96'];
 /**
  * glibc malloc settings that return freed log entry buffers to the system and avoid per-thread arenas. Other C
  * libraries ignore them.
  */
-export const MEMORY_SETTINGS = {
+export const GLIBC_MALLOC_SETTINGS = {
   MALLOC_MMAP_THRESHOLD_: '131072',
   MALLOC_TRIM_THRESHOLD_: '262144',
   MALLOC_ARENA_MAX: '2',
@@ -69,7 +69,7 @@ interface PidRecord {
  * Returns a process's start time, which distinguishes it from a later process with the same pid, or undefined if it has
  * exited.
  */
-export function startTimeOf(pid: number): string | undefined {
+export function processStartTimeOf(pid: number): string | undefined {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
@@ -87,7 +87,7 @@ export function startTimeOf(pid: number): string | undefined {
 }
 
 /** Returns the pid of a node's process, or undefined if it is not running. */
-export function runningPid(layout: Layout, node: string): number | undefined {
+export function runningPid(layout: ClusterFileLayout, node: string): number | undefined {
   const file = layout.pid(node);
   if (!existsSync(file)) return undefined;
   let record: PidRecord;
@@ -104,20 +104,20 @@ export function runningPid(layout: Layout, node: string): number | undefined {
       error,
     );
   }
-  return startTimeOf(record.pid) === record.started ? record.pid : undefined;
+  return processStartTimeOf(record.pid) === record.started ? record.pid : undefined;
 }
 
 /**
  * V8 flags for an agent. An agent retains little data, so a small young generation returns temporary memory to the
  * machine.
  */
-export const AGENT_FLAGS = ['--min-semi-space-size=1', '--max-semi-space-size=2', '--v8-pool-size=1'];
+export const AGENT_V8_FLAGS = ['--min-semi-space-size=1', '--max-semi-space-size=2', '--v8-pool-size=1'];
 
 /**
  * Starts `kontiki server` as a detached process, with its output appended to the node's log. A running node is left
  * alone, because another command may have just started it. Faults: CLI_SPAWN.
  */
-export async function spawnServer(layout: Layout, node: string): Promise<number> {
+export async function spawnServer(layout: ClusterFileLayout, node: string): Promise<number> {
   const running = runningPid(layout, node);
   if (running !== undefined) return running;
   makeSpaceToStart(layout.data(node));
@@ -126,8 +126,8 @@ export async function spawnServer(layout: Layout, node: string): Promise<number>
   const child = spawn(
     process.execPath,
     [
-      ...(isAgent ? AGENT_FLAGS : NODE_FLAGS),
-      MAIN,
+      ...(isAgent ? AGENT_V8_FLAGS : SERVER_V8_FLAGS),
+      PROGRAM_ENTRY_PATH,
       isAgent ? 'agent' : 'server',
       '--config',
       layout.settings(node),
@@ -140,10 +140,10 @@ export async function spawnServer(layout: Layout, node: string): Promise<number>
       detached: true,
       stdio: ['ignore', log, log],
       env: {
-        ...MEMORY_SETTINGS,
+        ...GLIBC_MALLOC_SETTINGS,
         NODE_COMPILE_CACHE: COMPILE_CACHE,
         // Pass the bundle's location, because finding it would cost an agent a tenth of its memory.
-        ...(isAgent ? { [OF_NODE]: joinedFolder() } : {}),
+        ...(isAgent ? { [BUNDLE_PATH_VARIABLE]: currentBundleFolder() } : {}),
         ...process.env,
       },
     },
@@ -151,7 +151,7 @@ export async function spawnServer(layout: Layout, node: string): Promise<number>
   closeSync(log);
   if (child.pid === undefined) throw new Fault('CLI_SPAWN', `could not start node ${node}`, 'never');
   child.unref();
-  const record: PidRecord = { pid: child.pid, started: startTimeOf(child.pid) ?? '' };
+  const record: PidRecord = { pid: child.pid, started: processStartTimeOf(child.pid) ?? '' };
   try {
     await writeClusterFile(layout.pid(node), JSON.stringify(record));
   } catch (error) {
@@ -182,7 +182,7 @@ export async function waitFor<T>(what: string, deadlineMs: number, check: () => 
 }
 
 /** Returns the last lines of a node's log, for the message that reports its exit. */
-export function logTail(layout: Layout, node: string, lines = 5): string {
+export function logTail(layout: ClusterFileLayout, node: string, lines = 5): string {
   if (!existsSync(layout.log(node))) return '';
   const file = openSync(layout.log(node), 'r');
   try {
@@ -200,8 +200,8 @@ export function logTail(layout: Layout, node: string, lines = 5): string {
  * Stops a node's process: signals it, waits, and then sends SIGKILL. The pid file is removed once the process has
  * exited.
  */
-export async function endProcess(
-  layout: Layout,
+export async function stopNodeProcess(
+  layout: ClusterFileLayout,
   node: string,
   graceMs: number,
   signal: NodeJS.Signals = 'SIGTERM',

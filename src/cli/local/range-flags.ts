@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { formatRange, nodeRangeCount, overlaps, parseRange } from '#src/cluster/address-ranges.ts';
 import type { Identity } from '#src/cluster/identity.ts';
-import { type Flags, type FlagTable, textFlag, UsageError } from '../usage.ts';
+import { type FlagTable, type ParsedFlags, textFlag, UsageError } from '../usage.ts';
 
 export const RANGE_FLAGS = {
   'pod-range': {
@@ -32,7 +32,7 @@ export type GivenRanges = Partial<Identity['ranges']>;
  * Faults: UsageError.
  */
 export function rangeSettings(
-  flags: Flags,
+  flags: ParsedFlags,
   { nodes, data }: { nodes: number; data?: string },
 ): { ranges?: GivenRanges } {
   const ranges: GivenRanges = {};
@@ -52,7 +52,7 @@ export function rangeSettings(
  * Checks that the ranges suit the network mode. Without a routed network, Pods and the Service proxy listen on the
  * machine's loopback addresses. Faults: UsageError.
  */
-export function requireUsable(ranges: GivenRanges, { isRouted }: { isRouted: boolean }): void {
+export function requireUsableRanges(ranges: GivenRanges, { isRouted }: { isRouted: boolean }): void {
   for (const name of NAMES) {
     const range = ranges[name];
     if (range === undefined || range.startsWith('127.') !== isRouted) continue;
@@ -67,7 +67,7 @@ export function requireUsable(ranges: GivenRanges, { isRouted }: { isRouted: boo
  * Checks that the ranges do not overlap the nodes' subnets, because the first node rejects a range that contains its
  * own address. Each subnet is written with that address. Faults: UsageError.
  */
-export function requireApart(ranges: GivenRanges, subnets: readonly string[]): void {
+export function requireNoSubnetOverlap(ranges: GivenRanges, subnets: readonly string[]): void {
   for (const name of NAMES) {
     const range = ranges[name];
     if (range === undefined) continue;
@@ -80,15 +80,17 @@ export function requireApart(ranges: GivenRanges, subnets: readonly string[]): v
 }
 
 /** Like `rangeSettings`, with additional checks for nodes that run directly on this machine. */
-export async function rangeSettingsHere(...args: Parameters<typeof rangeSettings>): Promise<{ ranges?: GivenRanges }> {
+export async function rangeSettingsOnHost(
+  ...args: Parameters<typeof rangeSettings>
+): Promise<{ ranges?: GivenRanges }> {
   const settings = rangeSettings(...args);
   if (settings.ranges === undefined) return settings;
   const { whyNotRouted } = await import('#src/drivers/dataplane/dataplane.ts');
-  requireUsable(settings.ranges, { isRouted: (await whyNotRouted()) === '' });
+  requireUsableRanges(settings.ranges, { isRouted: (await whyNotRouted()) === '' });
   return settings;
 }
 
-function rangeFlag(flags: Flags, flag: string): string {
+function rangeFlag(flags: ParsedFlags, flag: string): string {
   const text = textFlag(flags, flag, '');
   if (!RANGE.test(text))
     throw new UsageError(`--${flag} is '${text}'; it must be an IPv4 range from /8 to /24, such as 10.64.0.0/16`);

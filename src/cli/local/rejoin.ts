@@ -9,7 +9,7 @@ import { isWritten } from '#src/host/cluster-files.ts';
 import { writeOutput } from '#src/host/output-file.ts';
 import { readSettings } from '#src/host/user-files.ts';
 import { type NodeTimes, parseTimes } from '#src/node/config.ts';
-import type { Layout, Shape, ShapeNode } from './layout.ts';
+import type { ClusterFileLayout, ClusterTopology, TopologyNode } from './layout.ts';
 import { runningPid } from './processes.ts';
 
 interface Settings {
@@ -17,29 +17,38 @@ interface Settings {
   times?: unknown;
 }
 
-const settingsOf = (layout: Layout, name: string): Settings => readSettings(layout.settings(name)) as Settings;
+const settingsOf = (layout: ClusterFileLayout, name: string): Settings =>
+  readSettings(layout.settings(name)) as Settings;
 
 /**
  * Returns the timing settings of the leader, which applies them to the other nodes. If the leader is on another
  * machine, the first node's settings are used.
  */
-export function timesOf(layout: Layout, { nodes }: Shape, leader: string | null): NodeTimes {
-  const { name } = nodes.find((node) => node.name === leader) ?? (nodes[0] as ShapeNode);
+export function readLeaderTimings(
+  layout: ClusterFileLayout,
+  { nodes }: ClusterTopology,
+  leader: string | null,
+): NodeTimes {
+  const { name } = nodes.find((node) => node.name === leader) ?? (nodes[0] as TopologyNode);
   return parseTimes(settingsOf(layout, name).times);
 }
 
-export const hasData = (layout: Layout, { name }: ShapeNode): boolean =>
+export const nodeHasData = (layout: ClusterFileLayout, { name }: TopologyNode): boolean =>
   existsSync(`${layout.data(name)}/identity.json`);
 
 /**
  * Configures a node without data to join through a running node; does nothing for a node with data. Faults:
  * CLI_EMPTY_NODE if no running node can admit it.
  */
-export async function prepareToJoin(layout: Layout, shape: Shape, node: ShapeNode): Promise<void> {
+export async function prepareToJoin(
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
+  node: TopologyNode,
+): Promise<void> {
   const others = shape.nodes.filter((one) => one !== node);
   // Only a cluster that has run before can have lost data.
-  if (others.length === 0 || !isWritten(layout.kubeconfig) || hasData(layout, node)) return;
-  if (!others.some((one) => hasData(layout, one))) {
+  if (others.length === 0 || !isWritten(layout.kubeconfig) || nodeHasData(layout, node)) return;
+  if (!others.some((one) => nodeHasData(layout, one))) {
     throw new Fault(
       'CLI_EMPTY_NODE',
       `no node of the cluster in ${layout.directory} has its data any more; create a new one with 'kontiki up --fresh'`,

@@ -3,36 +3,36 @@ import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join, resolve, sep } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
 import { isWritten } from '#src/host/cluster-files.ts';
-import { rangeSettings, rangeSettingsHere, requireApart, requireUsable } from './range-flags.ts';
-import { stopAll } from '../commands/down.ts';
+import { rangeSettings, rangeSettingsOnHost, requireNoSubnetOverlap, requireUsableRanges } from './range-flags.ts';
+import { stopAllNodes } from '../commands/down.ts';
 import { runningPid } from './processes.ts';
-import { type Flags, UsageError } from '../usage.ts';
-import { readContainerRecord, readShape, type Layout, type Shape } from './layout.ts';
+import { type ParsedFlags, UsageError } from '../usage.ts';
+import { readContainerRecord, readLocalTopology, type ClusterFileLayout, type ClusterTopology } from './layout.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
-import type { Placement } from '../container/placement.ts';
+import type { NodeHostingMode } from '../container/placement.ts';
 import { subnetsOfHost } from '#src/drivers/dataplane/routed.ts';
 import { clusterPortsFrom, placementOf } from './cluster-shape.ts';
 import { engineFor, requirePorts } from './start-checks.ts';
 
 /** Runs the checks of the new cluster's first start while the old cluster is still untouched. */
 export async function requireReplaceable(
-  layout: Layout,
-  flags: Flags,
-  { shape, placement }: { shape: Shape; placement: Placement },
+  layout: ClusterFileLayout,
+  flags: ParsedFlags,
+  { shape, placement }: { shape: ClusterTopology; placement: NodeHostingMode },
 ): Promise<void> {
   const nodes = shape.nodes.length;
   if (placement === 'container') {
     const { ranges } = rangeSettings(flags, { nodes });
     if (ranges !== undefined) {
-      requireUsable(ranges, { isRouted: true });
-      requireApart(ranges, await (await import('../container/up.ts')).subnetsOfEngine());
+      requireUsableRanges(ranges, { isRouted: true });
+      requireNoSubnetOverlap(ranges, await (await import('../container/up.ts')).subnetsOfEngine());
     }
     const { config } = flags.values;
     if (typeof config === 'string' && resolve(config).startsWith(layout.directory + sep))
       throw new UsageError(`--config is ${config}, which --fresh would delete; move it out of ${layout.directory}`);
   } else {
-    const { ranges = {} } = await rangeSettingsHere(flags, { nodes });
-    requireApart(ranges, subnetsOfHost(undefined));
+    const { ranges = {} } = await rangeSettingsOnHost(flags, { nodes });
+    requireNoSubnetOverlap(ranges, subnetsOfHost(undefined));
     if (shape.runtime === 'containerd') await requireContainerd();
     await engineFor(shape, true);
   }
@@ -55,8 +55,8 @@ async function requireContainerd(): Promise<void> {
 }
 
 /** The ports that become free when the cluster in the directory stops. */
-async function heldPorts(layout: Layout): Promise<number[]> {
-  const portsOf = ({ sharedPort }: Shape, nodes: Shape['nodes']): number[] =>
+async function heldPorts(layout: ClusterFileLayout): Promise<number[]> {
+  const portsOf = ({ sharedPort }: ClusterTopology, nodes: ClusterTopology['nodes']): number[] =>
     nodes.length === 0 ? [] : [sharedPort, ...nodes.flatMap(({ apiPort, peerPort }) => [apiPort, peerPort])];
   if (placementOf(layout) === 'container') {
     const { shape } = readContainerRecord(layout);
@@ -64,14 +64,14 @@ async function heldPorts(layout: Layout): Promise<number[]> {
     return portsOf(shape, (await isContainerRunning(layout)) ? shape.nodes : []);
   }
   if (!isWritten(layout.shapeFile)) return [];
-  const shape = readShape(layout);
+  const shape = readLocalTopology(layout);
   return portsOf(
     shape,
     shape.nodes.filter(({ name }) => runningPid(layout, name) !== undefined),
   );
 }
 
-export async function deleteLocalCluster(layout: Layout): Promise<void> {
+export async function deleteLocalCluster(layout: ClusterFileLayout): Promise<void> {
   if (!existsSync(layout.directory)) return;
   const placement = placementOf(layout);
   if (placement === undefined && readdirSync(layout.directory).some((name) => name !== GIT_IGNORE)) {
@@ -79,7 +79,7 @@ export async function deleteLocalCluster(layout: Layout): Promise<void> {
       `--fresh would remove ${layout.directory}, which holds no cluster; remove it by hand if you are sure`,
     );
   }
-  if (isWritten(layout.shapeFile)) await stopAll(layout, { keep: false, isQuiet: true });
+  if (isWritten(layout.shapeFile)) await stopAllNodes(layout, { keep: false, isQuiet: true });
   if (placement === 'container') await (await import('../container/up.ts')).removeFromEngine(layout);
   // Removes the content and keeps the directory, which may be a link or a mount point.
   for (const name of readdirSync(layout.directory))

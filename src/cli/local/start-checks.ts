@@ -1,14 +1,14 @@
 /** What a local cluster needs before its nodes start: an engine that answers, and free ports. */
 import { Fault } from '#src/base/fault.ts';
 import { runningPid } from './processes.ts';
-import type { Layout, Shape } from './layout.ts';
+import type { ClusterFileLayout, ClusterTopology } from './layout.ts';
 import { diskSyncP99, type EngineFinding, findEngine, freePortFrom, requireFreePorts } from './preflight.ts';
-import { line } from './start-lines.ts';
+import { printStatusLine } from './start-lines.ts';
 import { FIRST_PORT_RANGE } from './up-flags.ts';
 import { clusterPortsFrom } from './cluster-shape.ts';
 
 /** Finds the container engine and checks that it suits the cluster's runtime. Faults: CLI_NO_ENGINE. */
-export async function engineFor(shape: Shape, isNew: boolean): Promise<EngineFinding> {
+export async function engineFor(shape: ClusterTopology, isNew: boolean): Promise<EngineFinding> {
   const engine = await findEngine();
   if (shape.runtime === 'docker' && engine.version === undefined) {
     const why = engine.forbidden
@@ -20,7 +20,11 @@ export async function engineFor(shape: Shape, isNew: boolean): Promise<EngineFin
   return engine;
 }
 
-export async function checkEngineAndDisk(layout: Layout, shape: Shape, isNew: boolean): Promise<void> {
+export async function checkEngineAndDisk(
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
+  isNew: boolean,
+): Promise<void> {
   const engine = await engineFor(shape, isNew);
   const runtime =
     shape.runtime === 'containerd'
@@ -29,12 +33,12 @@ export async function checkEngineAndDisk(layout: Layout, shape: Shape, isNew: bo
         ? `${shape.runtime === 'process' ? 'processes' : engine.text}, using the process runtime`
         : engine.text;
   if (engine.forbidden && shape.runtime === 'auto')
-    line('!', 'docker', 'this user cannot open its socket (add the user to the group docker to use it)');
+    printStatusLine('!', 'docker', 'this user cannot open its socket (add the user to the group docker to use it)');
   const sync = diskSyncP99(layout.directory);
-  line('✔', 'preflight', `node ${process.versions.node} · ${runtime} · disk sync p99 ${sync.toFixed(1)} ms`);
+  printStatusLine('✔', 'preflight', `node ${process.versions.node} · ${runtime} · disk sync p99 ${sync.toFixed(1)} ms`);
 }
 
-export function portsOfIdleNodes(layout: Layout, shape: Shape): { port: number; use: string }[] {
+export function portsOfIdleNodes(layout: ClusterFileLayout, shape: ClusterTopology): { port: number; use: string }[] {
   const idle = shape.nodes.filter((node) => runningPid(layout, node.name) === undefined);
   const own = idle.flatMap((node) => [
     { port: node.apiPort, use: `API of ${node.name}` },
@@ -47,7 +51,7 @@ export function portsOfIdleNodes(layout: Layout, shape: Shape): { port: number; 
 
 export async function requirePorts(
   ports: { port: number; use: string }[],
-  { shape, isNew }: { shape: Shape; isNew: boolean },
+  { shape, isNew }: { shape: ClusterTopology; isNew: boolean },
 ): Promise<void> {
   const instead = async (): Promise<string> => {
     if (!isNew) return 'since a cluster keeps the ports of its first start';

@@ -3,24 +3,24 @@ import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { NodeTimes } from '#src/node/config.ts';
 import { isThere, isWritten, makeClusterDirectory } from '#src/host/cluster-files.ts';
-import { rangeSettingsHere } from './range-flags.ts';
-import { hasData, prepareToJoin, timesOf } from './rejoin.ts';
-import { STOP_GRACE_MS, stopAll } from '../commands/down.ts';
-import { endProcess, logTail, runningPid, spawnServer, waitFor } from './processes.ts';
+import { rangeSettingsOnHost } from './range-flags.ts';
+import { nodeHasData, prepareToJoin, readLeaderTimings } from './rejoin.ts';
+import { NODE_STOP_GRACE_MS, stopAllNodes } from '../commands/down.ts';
+import { logTail, runningPid, spawnServer, stopNodeProcess, waitFor } from './processes.ts';
 import {
   type CommonSettings,
   READY_DEADLINE_MS,
   requireAlive,
-  startFirst,
+  startFirstNode,
   writeMissingSettings,
 } from './first-start.ts';
-import type { Flags } from '../usage.ts';
-import type { Layout, Shape } from './layout.ts';
-import { asTyped, ownFile } from '../self.ts';
-import { clusterStatus, removedText, type ClusterStatus } from '../commands/status.ts';
+import type { ParsedFlags } from '../usage.ts';
+import type { ClusterFileLayout, ClusterTopology } from './layout.ts';
+import { programFilePath, withUserInvocation } from '../self.ts';
+import { clusterStatus, removedNodeMessage, type ClusterStatus } from '../commands/status.ts';
 import { printHealth } from './health-lines.ts';
-import { unlessInterrupted, untilSignal } from './interruption.ts';
-import { line, printIngressPorts, printNextSteps, takenIngressPorts } from './start-lines.ts';
+import { abortOnInterrupt, unlessInterrupted } from './interruption.ts';
+import { printIngressPorts, printNextSteps, printStatusLine, takenIngressPorts } from './start-lines.ts';
 import { findTools } from '#src/drivers/dataplane/routed.ts';
 import { nodeContainerName } from '#src/drivers/system/node-container.ts';
 import type { LocalDefaults } from './up-flags.ts';
@@ -39,8 +39,8 @@ interface Started {
 }
 
 export async function upInContainer(
-  layout: Layout,
-  flags: Flags,
+  layout: ClusterFileLayout,
+  flags: ParsedFlags,
   defaults: LocalDefaults,
 ): Promise<RunningCluster | { exitCode: number }> {
   const settled = settleShape(layout, flags, defaults);
@@ -62,16 +62,20 @@ export async function upInContainer(
   return started;
 }
 
-export async function upOnMachine(layout: Layout, flags: Flags, defaults: LocalDefaults): Promise<RunningCluster> {
+export async function upOnMachine(
+  layout: ClusterFileLayout,
+  flags: ParsedFlags,
+  defaults: LocalDefaults,
+): Promise<RunningCluster> {
   const { shape, isNew } = settleShape(layout, flags, defaults);
   const first = { nodes: shape.nodes.length, data: layout.data(shape.nodes[0]?.name ?? '') };
-  const common = { ...defaults.common, ...(await rangeSettingsHere(flags, first)) };
+  const common = { ...defaults.common, ...(await rangeSettingsOnHost(flags, first)) };
   await checkEngineAndDisk(layout, shape, isNew);
   await requirePorts(portsOfIdleNodes(layout, shape), { shape, isNew });
   await makeClusterDirectory(layout.directory);
   const started = performance.now();
   if (isNew || !isWritten(layout.shapeFile)) await writeShape(layout, shape);
-  const signal = untilSignal();
+  const signal = abortOnInterrupt();
   const before = shape.nodes.map(({ name }) => name).filter((name) => runningPid(layout, name) !== undefined);
   const taken = before.length === 0 ? await takenIngressPorts(shape) : [];
   let outcome: Started;
@@ -79,7 +83,7 @@ export async function upOnMachine(layout: Layout, flags: Flags, defaults: LocalD
     outcome = await unlessInterrupted(signal, () => startAll(layout, shape, { isNew, common, signal }));
   } catch (error) {
     // Stop only what this command started: nodes that were already running and existing containers keep running.
-    await stopAll(layout, { keep: !isNew, except: before, isQuiet: true });
+    await stopAllNodes(layout, { keep: !isNew, except: before, isQuiet: true });
     // A failed first start removes its directory, which would otherwise make the next start fail.
     if (isNew && !isWritten(layout.kubeconfig))
       for (const name of clusterFilesIn(layout)) rmSync(join(layout.directory, name), { recursive: true, force: true });
@@ -88,7 +92,7 @@ export async function upOnMachine(layout: Layout, flags: Flags, defaults: LocalD
   await printSummary(
     layout,
     shape,
-    timesOf(layout, shape, outcome.status.leader),
+    readLeaderTimings(layout, shape, outcome.status.leader),
     outcome,
     performance.now() - started,
   );
@@ -98,21 +102,21 @@ export async function upOnMachine(layout: Layout, flags: Flags, defaults: LocalD
     printIngressPorts(shape, taken);
     printNextSteps(layout, shape.nodes.length - outcome.missing.size);
   }
-  return { signal, stop: (options) => stopAll(layout, options) };
+  return { signal, stop: (options) => stopAllNodes(layout, options) };
 }
 
 async function startAll(
-  layout: Layout,
-  shape: Shape,
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
   { isNew, common, signal }: { isNew: boolean; common: CommonSettings; signal: AbortSignal },
 ): Promise<Started> {
   // The kubeconfig is the last file that a first start writes.
-  if (!isWritten(layout.kubeconfig)) await startFirst(layout, shape, common);
+  if (!isWritten(layout.kubeconfig)) await startFirstNode(layout, shape, common);
   signal.throwIfAborted();
   await writeMissingSettings(layout, shape, common);
   // Nodes with data start first, because a node without data joins through them.
   const idle = shape.nodes.filter(({ name }) => runningPid(layout, name) === undefined);
-  const known = shape.nodes.filter((node) => hasData(layout, node)).map(({ name }) => name);
+  const known = shape.nodes.filter((node) => nodeHasData(layout, node)).map(({ name }) => name);
   for (const node of idle.toSorted((a, b) => Number(known.includes(b.name)) - Number(known.includes(a.name)))) {
     await prepareToJoin(layout, shape, node);
     // Abort here if interrupted; an interrupted start stops the nodes that it has started.
@@ -132,17 +136,17 @@ async function startAll(
       ]),
     );
     for (const { name, removed } of status.nodes)
-      if (removed && known.includes(name)) missing.set(name, removedText(name));
+      if (removed && known.includes(name)) missing.set(name, removedNodeMessage(name));
     if (status.leader === null || !status.nodes.every(({ name, ready }) => ready || missing.has(name)))
       return undefined;
-    for (const name of missing.keys()) await endProcess(layout, name, STOP_GRACE_MS);
+    for (const name of missing.keys()) await stopNodeProcess(layout, name, NODE_STOP_GRACE_MS);
     return { status, missing };
   });
 }
 
 async function printSummary(
-  layout: Layout,
-  shape: Shape,
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
   times: NodeTimes,
   { status, missing }: Started,
   elapsedMs: number,
@@ -152,17 +156,21 @@ async function printSummary(
   const pids = running.map((node) => node.pid).join(' ');
   const ports = shape.nodes.map((node) => `:${node.apiPort} ${node.name}`).join(' ');
   const seconds = (ms: number): number => Math.round(ms / 100) / 10;
-  line(
+  printStatusLine(
     '✔',
     `${running.length} node${running.length === 1 ? '' : 's'}`,
     `${names} (pids ${pids}) · leader ${status.leader}, term ${status.term}   ${seconds(elapsedMs)} s`,
   );
-  for (const [name, why] of missing) line('!', name, asTyped(why));
-  line('✔', 'api', `https://127.0.0.1:${shape.sharedPort} (any node) · ${ports}`);
+  for (const [name, why] of missing) printStatusLine('!', name, withUserInvocation(why));
+  printStatusLine('✔', 'api', `https://127.0.0.1:${shape.sharedPort} (any node) · ${ports}`);
   const isRunning = ({ name }: { name: string }): boolean => running.some((node) => node.name === name);
-  await printHealth(async () => (await clusterStatus(layout, shape)).health.filter(isRunning), line);
-  line(' ', 'reached by', "this machine only, including Ingresses; use '--host ADDRESS' to serve other machines");
-  line(
+  await printHealth(async () => (await clusterStatus(layout, shape)).health.filter(isRunning), printStatusLine);
+  printStatusLine(
+    ' ',
+    'reached by',
+    "this machine only, including Ingresses; use '--host ADDRESS' to serve other machines",
+  );
+  printStatusLine(
     '✔',
     'node grace',
     `${seconds(times.nodeGraceMs)} s + ${seconds(times.podEvictionMs)} s in a local cluster (Kubernetes: 40 s + 300 s)`,
@@ -170,18 +178,18 @@ async function printSummary(
 }
 
 /** Prints the limitations that follow from where the nodes run. */
-async function printLimits(layout: Layout, shape: Shape): Promise<void> {
+async function printLimits(layout: ClusterFileLayout, shape: ClusterTopology): Promise<void> {
   if (nodeContainerName() !== undefined) {
     const { missingHere } = await import('#src/volumes/process/device.ts');
     const missing = missingHere();
-    if (missing !== undefined) line('!', 'volumes', `only local volumes work: ${missing}`);
+    if (missing !== undefined) printStatusLine('!', 'volumes', `only local volumes work: ${missing}`);
     return;
   }
   const chosen = join(layout.data(shape.nodes[0]?.name ?? ''), 'runtime/chosen');
   const usesDocker = isThere(chosen) && readFileSync(chosen, 'utf8').trim() === 'docker';
   if (!usesDocker || (process.getuid?.() === 0 && findTools().tools !== undefined)) return;
   const limit = 'Pods reach no Service, DNS or API, since the nodes run on this machine without root or network tools';
-  line('!', 'limited', limit);
-  const move = `'kontiki up --fresh' deletes this cluster and creates a complete one in a container; to keep its objects, see 'Moving to a container' in ${ownFile('docs/local-cluster.md')}`;
-  line(' ', '', asTyped(move));
+  printStatusLine('!', 'limited', limit);
+  const move = `'kontiki up --fresh' deletes this cluster and creates a complete one in a container; to keep its objects, see 'Moving to a container' in ${programFilePath('docs/local-cluster.md')}`;
+  printStatusLine(' ', '', withUserInvocation(move));
 }

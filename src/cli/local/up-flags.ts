@@ -8,18 +8,18 @@ import type { CommonSettings } from './first-start.ts';
 import {
   choiceFlag,
   DATA_FLAG,
-  type Flags,
   type FlagTable,
   integerFlag,
+  type ParsedFlags,
   PEER_PORT_OFFSET,
   RUNTIMES,
   UsageError,
 } from '../usage.ts';
 import { NEW_NODE_FLAGS } from '../machine/node-flags.ts';
-import { INSTALLED_DATA } from '../machine/unit.ts';
-import { PLAIN_FLAGS } from '../commands/node-settings.ts';
+import { INSTALLED_DATA_DIRECTORY } from '../machine/unit.ts';
+import { NODE_INLINE_FLAGS } from '../commands/node-settings.ts';
 import { readSettings } from '#src/host/user-files.ts';
-import { PLACEMENTS } from '../container/placement.ts';
+import { NODE_HOSTING_MODES } from '../container/placement.ts';
 
 export interface LocalDefaults {
   nodes: number;
@@ -51,7 +51,7 @@ export function readLocalDefaults(path: string): LocalDefaults {
         `'${unknown}' is not a setting; the settings are nodes, port, runtime, times, telemetry, controllers`,
       );
     const isPart = typeof times === 'object' && !Array.isArray(times);
-    const given: Flags = {
+    const given: ParsedFlags = {
       values: { nodes: String(nodes), port: String(port), runtime: String(runtime) },
       positionals: [],
     };
@@ -74,7 +74,7 @@ export const upFlagsOf = ({ nodes, port, runtime }: LocalDefaults): FlagTable =>
   nodes: { type: 'string', value: 'COUNT', default: String(nodes), meaning: 'how many nodes, from 1 to 9' },
   data: {
     ...DATA_FLAG,
-    meaning: `the data directory, which is resumed; ${INSTALLED_DATA} for a node that systemd runs`,
+    meaning: `the data directory, which is resumed; ${INSTALLED_DATA_DIRECTORY} for a node that systemd runs`,
   },
   port: {
     type: 'string',
@@ -93,7 +93,7 @@ export const upFlagsOf = ({ nodes, port, runtime }: LocalDefaults): FlagTable =>
     type: 'string',
     value: 'PLACE',
     default: 'auto',
-    choices: PLACEMENTS,
+    choices: NODE_HOSTING_MODES,
     meaning: 'where the nodes run: machine, container, or auto (a container if Docker answers and you are not root)',
   },
   config: {
@@ -113,7 +113,7 @@ export const upFlagsOf = ({ nodes, port, runtime }: LocalDefaults): FlagTable =>
     meaning: 'start one node that other machines can join at this address; as root, systemd runs it',
   },
   peers: {
-    ...PLAIN_FLAGS.peers,
+    ...NODE_INLINE_FLAGS.peers,
     meaning: "with --host: the other nodes' peer addresses, after all addresses have changed",
   },
   'address-for-clients': {

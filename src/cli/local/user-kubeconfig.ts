@@ -6,8 +6,8 @@ import { readTextFile, readYamlFile } from '#src/host/user-files.ts';
 import { fetchOnce, openOnce } from '#src/drivers/http/client.ts';
 import type { HttpOpenOptions, HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { DATA_FLAG, textFlag, type Flags } from '../usage.ts';
-import { layoutOf } from './layout.ts';
+import { DATA_FLAG, textFlag, type ParsedFlags } from '../usage.ts';
+import { clusterFileLayoutOf } from './layout.ts';
 
 const TIMEOUT_MS = 10_000;
 const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
@@ -35,7 +35,7 @@ export interface UserApi {
   post(path: string, body?: object, headers?: Record<string, string | string[]>): Promise<unknown>;
 }
 
-export interface Credentials {
+export interface KubeconfigCredentials {
   server: string;
   namespace: string | undefined;
   token: string | undefined;
@@ -48,24 +48,24 @@ export interface Credentials {
  * Returns the kubeconfig files that a command reads, following kubectl's rules: `--kubeconfig`, else KUBECONFIG, else
  * `~/.kube/config`. Undefined means that the command uses the cluster in `--data` or the local cluster.
  */
-export function kubeconfigsOf({ values }: Pick<Flags, 'values'>): string[] | undefined {
+export function kubeconfigPathsOf({ values }: Pick<ParsedFlags, 'values'>): string[] | undefined {
   const { kubeconfig, data } = values;
   if (typeof kubeconfig === 'string') return [kubeconfig];
   if (data !== undefined) return undefined;
   const named = (process.env['KUBECONFIG'] ?? '').split(delimiter).filter((path) => path !== '');
   if (named.length > 0) return named;
   const usual = join(homedir(), '.kube/config');
-  return !existsSync(layoutOf(DATA_FLAG.default).directory) && existsSync(usual) ? [usual] : undefined;
+  return !existsSync(clusterFileLayoutOf(DATA_FLAG.default).directory) && existsSync(usual) ? [usual] : undefined;
 }
 
 /**
  * Returns the user and namespace for a command's requests. An undefined `user` means the administrator of a cluster on
  * this machine, who can contact each of its nodes.
  */
-export function askerOf(flags: Flags): { user: UserApi | undefined; namespace: string } {
-  const paths = kubeconfigsOf(flags);
+export function resolveUserAndNamespace(flags: ParsedFlags): { user: UserApi | undefined; namespace: string } {
+  const paths = kubeconfigPathsOf(flags);
   const user = paths && openKubeconfig(...paths);
-  const isOwn = paths?.length === 1 && resolve(paths[0]!) === layoutOf(DATA_FLAG.find()).kubeconfig;
+  const isOwn = paths?.length === 1 && resolve(paths[0]!) === clusterFileLayoutOf(DATA_FLAG.find()).kubeconfig;
   return {
     user: isOwn && flags.values['kubeconfig'] === undefined ? undefined : user,
     namespace: textFlag(flags, 'namespace', user?.namespace ?? 'default'),
@@ -76,7 +76,7 @@ export function askerOf(flags: Flags): { user: UserApi | undefined; namespace: s
  * Returns the server and credentials of the current context, including the contents of the files that they refer to.
  * Faults: CLI_NO_KUBECONFIG.
  */
-export function credentialsIn(...paths: string[]): Credentials {
+export function readKubeconfigCredentials(...paths: string[]): KubeconfigCredentials {
   const { cluster, user, namespace } = readContext(paths);
   /** Reads a PEM value, which is either inline in the kubeconfig or in a file that it refers to. */
   const pemOf = ({ fields, folder }: Found, name: string): string | undefined => {
@@ -98,7 +98,7 @@ export function credentialsIn(...paths: string[]): Credentials {
 
 /** Opens the API with the cluster and user of the current context. Faults: CLI_NO_KUBECONFIG. */
 export function openKubeconfig(...paths: string[]): UserApi {
-  const { server, namespace, token, ...credentials } = credentialsIn(...paths);
+  const { server, namespace, token, ...credentials } = readKubeconfigCredentials(...paths);
   if (token === undefined && credentials.certificatePem === undefined)
     throw broken(paths.join(delimiter), 'its user has neither a token nor a client certificate');
   const known = Object.fromEntries(Object.entries(credentials).filter(([, value]) => value !== undefined));

@@ -5,10 +5,10 @@
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { NodeStatus } from '#src/node/node.ts';
 import type { Overview } from '#src/node/overview.ts';
-import { askAll, askNode, readCredentials } from './admin.ts';
-import type { Layout, Shape } from './layout.ts';
+import { fetchAllNodeStatuses, readAdminCredentials, requestNode } from './admin.ts';
+import type { ClusterFileLayout, ClusterTopology } from './layout.ts';
 
-export interface View {
+export interface ClusterStatusView {
   /** The status of each node that responded, keyed by node name. */
   answers: Map<string, NodeStatus>;
   /** The reason why each running node did not respond, keyed by its name in the topology. */
@@ -29,15 +29,18 @@ export interface View {
   survival: string | null;
 }
 
-export async function viewOf(layout: Layout, shape: Shape): Promise<View> {
-  const asked = await askAll(layout, shape);
+export async function fetchClusterStatusView(
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
+): Promise<ClusterStatusView> {
+  const asked = await fetchAllNodeStatuses(layout, shape);
   const answers = new Map([...asked.answers].map(([name, answer]) => [shape.partial ? answer.name : name, answer]));
-  const credentials = readCredentials(layout);
+  const credentials = readAdminCredentials(layout);
   let overview: Overview | undefined;
   // Asks the best informed nodes first, because an isolated node knows less than the others.
   for (const [name] of [...asked.answers].toSorted(([, a], [, b]) => byKnowledge(a, b))) {
     const node = shape.nodes.find((one) => one.name === name);
-    const said = node && (await askNode(credentials, node, { method: 'GET', path: '/cluster/v1/overview' }));
+    const said = node && (await requestNode(credentials, node, { method: 'GET', path: '/cluster/v1/overview' }));
     // Older releases do not have this endpoint.
     if (said === undefined) continue;
     overview = said as Overview;

@@ -10,9 +10,9 @@ import type { Identity } from '#src/cluster/identity.ts';
 import { isThere, writeClusterFile } from '#src/host/cluster-files.ts';
 import { AGENT_STATUS } from '#src/host/last-addresses.ts';
 import { AWAITS_JOIN, MAY_FOUND } from '#src/node/founding.ts';
-import type { Layout } from '../local/layout.ts';
-import { shellWord } from '../usage.ts';
-import { IDENTITY } from './machine.ts';
+import type { ClusterFileLayout } from '../local/layout.ts';
+import { quoteShellWord } from '../usage.ts';
+import { NODE_IDENTITY_FILE } from './machine.ts';
 import { editSettings, forgetToken } from './settings-file.ts';
 import { startNode } from './start.ts';
 import { findSupervisor, settingsFileOf, whileStopped } from './supervisor.ts';
@@ -21,17 +21,27 @@ import { findSupervisor, settingsFileOf, whileStopped } from './supervisor.ts';
  * The entries of a data directory that belong to the node's cluster membership. The identity file is moved last, so
  * that an interrupted command can be repeated.
  */
-export const OF_MEMBERSHIP = [
+export const MEMBERSHIP_FILES = [
   ...['consensus', 'cleaned', 'federation', 'telemetry'],
   ...['lists', AGENT_STATUS, MAY_FOUND],
-  ...['boots', 'copy', 'birth.json', 'joining', 'join-token', 'admin.json', 'kubeconfig', 'pki.json', IDENTITY],
+  ...[
+    'boots',
+    'copy',
+    'birth.json',
+    'joining',
+    'join-token',
+    'admin.json',
+    'kubeconfig',
+    'pki.json',
+    NODE_IDENTITY_FILE,
+  ],
 ];
 
-export type Joining = { server: string; token: string };
+export type JoinTarget = { server: string; token: string };
 
 /** Reads the node's identity file from a data directory. Faults: CLI_NO_NODE. */
-export function identityIn({ directory, shapeFile }: Layout): Identity {
-  const file = join(directory, IDENTITY);
+export function readNodeIdentityFile({ directory, shapeFile }: ClusterFileLayout): Identity {
+  const file = join(directory, NODE_IDENTITY_FILE);
   if (isThere(file)) return JSON.parse(readFileSync(file, 'utf8')) as Identity;
   const what = isThere(shapeFile) ? 'is a local cluster, whose nodes are servers' : 'has no node';
   throw new Fault('CLI_NO_NODE', `${directory} ${what}; name the data directory of a node with --data`, 'never');
@@ -45,7 +55,7 @@ export function identityIn({ directory, shapeFile }: Layout): Identity {
 export async function prepareJoin(
   { directory, file }: { directory: string; file: string },
   role: 'server' | 'agent',
-  joining: Joining,
+  joining: JoinTarget,
 ): Promise<() => Promise<void>> {
   const restoreSettings = await editSettings(file, (settings) => {
     if (role === 'agent') settings.set('role', role);
@@ -60,29 +70,29 @@ export async function prepareJoin(
 }
 
 /** Moves the membership files into a new subdirectory, and returns its path. */
-export function putAside(directory: string, now = new Date()): string {
+export function moveMembershipAside(directory: string, now = new Date()): string {
   const aside = join(directory, `before-join-${now.toISOString().slice(0, 19).replaceAll(':', '')}`);
   mkdirSync(aside, { mode: 0o700 });
-  for (const name of OF_MEMBERSHIP)
+  for (const name of MEMBERSHIP_FILES)
     if (isThere(join(directory, name))) renameSync(join(directory, name), join(aside, name));
   return aside;
 }
 
 function putBack(directory: string, aside: string): void {
-  for (const name of OF_MEMBERSHIP) rmSync(join(directory, name), { recursive: true, force: true });
+  for (const name of MEMBERSHIP_FILES) rmSync(join(directory, name), { recursive: true, force: true });
   for (const name of readdirSync(aside)) renameSync(join(aside, name), join(directory, name));
   rmSync(aside, { recursive: true });
 }
 
-export async function joinAnew(layout: Layout, joining: Joining, asAgent: boolean): Promise<number> {
+export async function rejoinCluster(layout: ClusterFileLayout, joining: JoinTarget, asAgent: boolean): Promise<number> {
   const { directory } = layout;
-  const { nodeName, role } = identityIn(layout);
+  const { nodeName, role } = readNodeIdentityFile(layout);
   const supervisor = await findSupervisor(directory);
   if (supervisor === undefined) throw startedByHand(directory);
   const file = settingsFileOf(supervisor);
   const { undo, aside } = await whileStopped(supervisor, async () => ({
     undo: await prepareJoin({ directory, file }, asAgent ? 'agent' : (role ?? 'server'), joining),
-    aside: putAside(directory),
+    aside: moveMembershipAside(directory),
   }));
   try {
     await startNode(supervisor);
@@ -98,7 +108,7 @@ export async function joinAnew(layout: Layout, joining: Joining, asAgent: boolea
   }
   await forgetToken(file);
   console.log(`  ${nodeName} has rejoined with its volumes; its old membership data is in`);
-  console.log(`  ${shellWord(aside)}: delete it once you have checked that nothing is missing`);
+  console.log(`  ${quoteShellWord(aside)}: delete it once you have checked that nothing is missing`);
   return 0;
 }
 

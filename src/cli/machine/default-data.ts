@@ -4,25 +4,27 @@
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { hasNode, installedUnits, isSystemdOff } from './installed-units.ts';
-import { INSTALLED_DATA } from './unit.ts';
+import { installedUnits, isSystemdOff, unitHasConfiguredNode } from './installed-units.ts';
+import { INSTALLED_DATA_DIRECTORY } from './unit.ts';
 
-export const LOCAL_DATA = '.kontiki';
+export const LOCAL_CLUSTER_DIRECTORY = '.kontiki';
 
 const holdsAny = (directory: string, names: readonly string[]): boolean =>
   names.some((name) => existsSync(join(directory, name)));
 const holdsNode = (directory: string): boolean => holdsAny(directory, ['identity.json', 'settings.yaml']);
 
-export function defaultData(): string {
-  return holdsAny(LOCAL_DATA, ['cluster.json', 'container.json']) ? LOCAL_DATA : (nodeData() ?? LOCAL_DATA);
+export function defaultDataDirectory(): string {
+  return holdsAny(LOCAL_CLUSTER_DIRECTORY, ['cluster.json', 'container.json'])
+    ? LOCAL_CLUSTER_DIRECTORY
+    : (findNodeDataDirectory() ?? LOCAL_CLUSTER_DIRECTORY);
 }
 
 /**
  * Returns the data directory of this machine's node, or undefined if there is none. It is the default for commands that
  * do not apply to a local cluster.
  */
-export function nodeData(): string | undefined {
-  if (holdsNode(LOCAL_DATA)) return LOCAL_DATA;
+export function findNodeDataDirectory(): string | undefined {
+  if (holdsNode(LOCAL_CLUSTER_DIRECTORY)) return LOCAL_CLUSTER_DIRECTORY;
   if (isSystemdOff()) return undefined;
-  return installedUnits().find(hasNode)?.data ?? [INSTALLED_DATA].find(holdsNode);
+  return installedUnits().find(unitHasConfiguredNode)?.data ?? [INSTALLED_DATA_DIRECTORY].find(holdsNode);
 }

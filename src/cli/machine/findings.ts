@@ -1,17 +1,17 @@
 /** Formats diagnostic findings for users: what was measured, what it means, and how to fix it. */
 import type { Finding } from '#src/cluster/findings.ts';
 import { listOf } from '#src/cluster/voters.ts';
-import { asTyped } from '../self.ts';
+import { withUserInvocation } from '../self.ts';
 
 const MARKS = { ok: '✔', warning: '!', error: '✘', unknown: '?' };
 
 /** Formats one finding. `width` is the width of the name column, so that the lines of several nodes align. */
-export function findingLines({ check, level, measured, effect, remedy }: Finding, width: number): string[] {
+export function formatDiagnosticLines({ check, level, measured, effect, remedy }: Finding, width: number): string[] {
   const indent = ' '.repeat(width + 5);
   return [
     `  ${MARKS[level]} ${check.padEnd(width)} ${measured}`,
     ...(effect === undefined ? [] : [`${indent}${effect}`]),
-    ...(remedy === undefined ? [] : [`${indent}→ ${asTyped(remedy)}`]),
+    ...(remedy === undefined ? [] : [`${indent}→ ${withUserInvocation(remedy)}`]),
   ];
 }
 
@@ -21,7 +21,7 @@ export const hasErrors = (findings: readonly Finding[]): boolean => findings.som
  * Groups findings by machine name. A finding that several machines share is listed once, after each machine's own
  * findings; passed checks stay with each machine.
  */
-export function gathered(nodes: Readonly<Record<string, readonly Finding[]>>): Map<string, Finding[]> {
+export function groupSharedFindings(nodes: Readonly<Record<string, readonly Finding[]>>): Map<string, Finding[]> {
   const names = Object.keys(nodes).toSorted();
   const holders = new Map<string, string[]>();
   const keyOf = (finding: Finding): string => JSON.stringify(finding);

@@ -4,14 +4,14 @@ import { join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
 import { isThere, makeClusterDirectory, writeClusterFile } from '#src/host/cluster-files.ts';
 import { MAY_FOUND } from '#src/node/founding.ts';
-import { askAny } from '../local/admin.ts';
-import { layoutOf, readCluster } from '../local/layout.ts';
-import { dataWords, shellWord } from '../usage.ts';
-import { chooseSupervisor, type Wish } from './install.ts';
+import { requestWithFailover } from '../local/admin.ts';
+import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
+import { dataFlagSuffix, quoteShellWord } from '../usage.ts';
+import { chooseSupervisor, type SupervisorPreferences } from './install.ts';
 import { hasIdentity } from './machine.ts';
-import type { Settings } from './preflight.ts';
+import type { NodeSettingsFile } from './preflight.ts';
 import { applyFirstSettings, editSettings, forgetToken } from './settings-file.ts';
-import { checkMachine, createStartLines, runNode } from './start.ts';
+import { checkMachine, createStartLines, startNodeAndWait } from './start.ts';
 import { findSupervisor, settingsFileOf, whileStopped } from './supervisor.ts';
 
 const TOKEN_SECONDS = 3600;
@@ -21,7 +21,11 @@ const TIMEOUT_MS = 15_000;
  * Sets up and starts a new node. If the start fails before the node is a member, neither settings nor a systemd unit
  * remain. Faults: CLI_NODE_THERE, CLI_PREFLIGHT.
  */
-export async function startNewNode(directory: string, settings: Settings, wish: Wish): Promise<number> {
+export async function startNewNode(
+  directory: string,
+  settings: NodeSettingsFile,
+  wish: SupervisorPreferences,
+): Promise<number> {
   await requireEmpty(directory);
   const line = createStartLines();
   const choice = await chooseSupervisor(directory, wish);
@@ -42,7 +46,7 @@ export async function startNewNode(directory: string, settings: Settings, wish: 
       if (settings.join === undefined) await writeClusterFile(permit, '');
       else rmSync(permit, { force: true });
     });
-    address = await runNode(supervisor, { line, why: choice.why, joinedThrough: settings.join?.server });
+    address = await startNodeAndWait(supervisor, { line, why: choice.why, joinedThrough: settings.join?.server });
   } catch (error) {
     if (hasIdentity(directory)) throw error;
     await supervisor.stop().catch(() => undefined); // The unit may not exist yet.
@@ -52,8 +56,8 @@ export async function startNewNode(directory: string, settings: Settings, wish: 
   }
   await forgetToken(file);
   if (address === undefined) return 0;
-  const layout = layoutOf(directory);
-  const { token } = (await askAny(layout, readCluster(layout), {
+  const layout = clusterFileLayoutOf(directory);
+  const { token } = (await requestWithFailover(layout, readClusterTopology(layout), {
     method: 'POST',
     path: '/cluster/v1/join-tokens',
     body: { lifeSeconds: TOKEN_SECONDS },
@@ -67,11 +71,12 @@ export async function startNewNode(directory: string, settings: Settings, wish: 
 /** Checks that the directory holds no cluster or node yet. Faults: CLI_NODE_THERE. */
 async function requireEmpty(directory: string): Promise<void> {
   const there = (what: string): Fault => new Fault('CLI_NODE_THERE', `${directory} has ${what}`, 'never');
-  if (isThere(layoutOf(directory).shapeFile)) throw there('a local cluster; name another directory with --data');
+  if (isThere(clusterFileLayoutOf(directory).shapeFile))
+    throw there('a local cluster; name another directory with --data');
   if (!hasIdentity(directory)) return;
   if ((await findSupervisor(directory)) === undefined)
-    throw there(`the data of a node; 'kontiki server --data ${shellWord(directory)} --name NAME' starts it again`);
+    throw there(`the data of a node; 'kontiki server --data ${quoteShellWord(directory)} --name NAME' starts it again`);
   throw there(
-    `a node already; 'kontiki up${dataWords(directory)}' starts it again, and --anew rejoins it with its volumes`,
+    `a node already; 'kontiki up${dataFlagSuffix(directory)}' starts it again, and --anew rejoins it with its volumes`,
   );
 }

@@ -8,18 +8,24 @@ import { isLoopbackAddress } from '#src/cluster/reach.ts';
 import { holderPidOf } from '#src/drivers/disk/lock.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
 import { hasSystemd, orderUnit, reloadUnits, stateOf } from '#src/host/supervisor.ts';
-import { ROOT } from '../joined.ts';
-import { MAIN, MEMORY_SETTINGS, NODE_FLAGS } from '../local/processes.ts';
-import { ADMIN_UNITS, installedUnits, isSamePath, isSystemdOff, unitsOfDirectory } from './installed-units.ts';
+import { PROGRAM_ROOT } from '../joined.ts';
+import { GLIBC_MALLOC_SETTINGS, PROGRAM_ENTRY_PATH, SERVER_V8_FLAGS } from '../local/processes.ts';
+import {
+  installedUnits,
+  isSamePath,
+  isSystemdOff,
+  SYSTEMD_ADMIN_UNIT_FOLDER,
+  unitsOfDirectory,
+} from './installed-units.ts';
 import { hasIdentity } from './machine.ts';
 import { backgroundSupervisor, findSupervisor, type Supervisor, unitSupervisor } from './supervisor.ts';
 import {
   dataDropIn,
-  INSTALLED_DATA,
+  DEBIAN_PROGRAM_DIRECTORY,
+  INSTALLED_DATA_DIRECTORY,
   INSTALLED_ENVIRONMENT,
   INSTALLED_SETTINGS,
   PACKAGE_COMMAND,
-  PACKAGE_HOME,
   UNIT_HEADER,
   UNIT_NAME,
   type UnitOptions,
@@ -27,8 +33,8 @@ import {
 } from './unit.ts';
 
 export const INSTALLED_COMMAND = '/usr/local/bin/kontiki';
-const UNIT_FILE = join(ADMIN_UNITS, UNIT_NAME);
-const DATA_DROP_IN = join(ADMIN_UNITS, `${UNIT_NAME}.d/data.conf`);
+const UNIT_FILE = join(SYSTEMD_ADMIN_UNIT_FOLDER, UNIT_NAME);
+const DATA_DROP_IN = join(SYSTEMD_ADMIN_UNIT_FOLDER, `${UNIT_NAME}.d/data.conf`);
 /**
  * Matches permanent program locations. An executable anywhere else, such as in a home directory or /tmp, is copied to
  * INSTALLED_COMMAND.
@@ -42,7 +48,7 @@ const CHECKOUT_LINK = '/opt/kontiki';
 const INHERITED =
   /^((https?|no)_proxy|(HTTPS?|NO)_PROXY|DOCKER_(HOST|CONTEXT|CONFIG|CERT_PATH|TLS_VERIFY)|CONTAINER_RUNTIME_ENDPOINT|KONTIKI_(KEY_FILE|PROGRAM)|NODE_EXTRA_CA_CERTS|SSL_CERT_(FILE|DIR))$/;
 
-export interface Wish {
+export interface SupervisorPreferences {
   /** The address at which other machines reach the node. */
   host: string;
   /** Whether `--background` was given. */
@@ -50,7 +56,7 @@ export interface Wish {
 }
 
 /** The supervisor that a node will have. Nothing is changed until `install`. */
-export interface Choice {
+export interface SupervisorChoice {
   supervisor: Supervisor;
   /** The reason why the node gets no systemd unit. */
   why?: string;
@@ -59,7 +65,7 @@ export interface Choice {
 }
 
 /** Returns the reason why this command cannot install a systemd unit, or undefined if it can. */
-export function whyNoUnit({ host, isBackground }: Wish): string | undefined {
+export function whyNoUnit({ host, isBackground }: SupervisorPreferences): string | undefined {
   if (isBackground) return '--background was given';
   if (isSystemdOff()) return 'KONTIKI_SYSTEMD is off';
   if (!hasSystemd()) return 'systemd does not run this machine';
@@ -81,7 +87,7 @@ function sharesWithInit(entry: string): boolean {
 }
 
 /** Chooses between a systemd unit and a background process for a node. A node that already has a unit keeps it. */
-export async function chooseSupervisor(directory: string, wish: Wish): Promise<Choice> {
+export async function chooseSupervisor(directory: string, wish: SupervisorPreferences): Promise<SupervisorChoice> {
   const present = await findSupervisor(directory);
   const why = whyNoUnit(wish) ?? (await whyTaken(directory));
   // Keep a member's working unit as it is. Only `kontiki upgrade` may change its program, whichever executable the user
@@ -124,10 +130,10 @@ async function installUnit(supervisor: Supervisor): Promise<() => Promise<void>>
   const data = supervisor.directory;
   const program = placeProgram();
   const wanted = new Map<string, string | undefined>();
-  const isPackage = program.program[0] === PACKAGE_COMMAND && existsSync(PACKAGE_HOME);
+  const isPackage = program.program[0] === PACKAGE_COMMAND && existsSync(DEBIAN_PROGRAM_DIRECTORY);
   wanted.set(UNIT_FILE, isPackage ? undefined : unitText({ ...program, data }));
-  wanted.set(DATA_DROP_IN, isPackage && data !== INSTALLED_DATA ? dataDropIn(data) : undefined);
-  const environment = withVariables(textOf(INSTALLED_ENVIRONMENT) ?? '', process.env);
+  wanted.set(DATA_DROP_IN, isPackage && data !== INSTALLED_DATA_DIRECTORY ? dataDropIn(data) : undefined);
+  const environment = updateEnvironmentFile(textOf(INSTALLED_ENVIRONMENT) ?? '', process.env);
   wanted.set(INSTALLED_ENVIRONMENT, environment === '' ? undefined : environment);
   const before = new Map([...wanted.keys()].map((path) => [path, textOf(path)]));
   await putFiles(wanted);
@@ -156,7 +162,7 @@ async function putFiles(files: ReadonlyMap<string, string | undefined>): Promise
 }
 
 /** Updates the text of an `EnvironmentFile` with this command's environment variables, keeping its other lines. */
-export function withVariables(text: string, environment: NodeJS.ProcessEnv): string {
+export function updateEnvironmentFile(text: string, environment: NodeJS.ProcessEnv): string {
   const given = Object.entries(environment).filter(([name, value]) => INHERITED.test(name) && value);
   const kept = text.split('\n').filter((line) => line !== '' && !given.some(([name]) => line.startsWith(`${name}=`)));
   const added = given.map(([name, value = '']) => `${name}="${value.replaceAll(/["\\$`]/g, '\\$&')}"`);
@@ -185,12 +191,14 @@ function placeProgram(): Omit<UnitOptions, 'data'> {
  * `kontiki.js`.
  */
 function programOfCheckout(): Omit<UnitOptions, 'data'> {
-  const root = [CHECKOUT_LINK, process.env['PWD'] ?? ROOT].find((path) => isSamePath(path, ROOT)) ?? ROOT;
-  const throughLink = (path: string): string => (path.startsWith(ROOT) ? join(root, relative(ROOT, path)) : path);
+  const root =
+    [CHECKOUT_LINK, process.env['PWD'] ?? PROGRAM_ROOT].find((path) => isSamePath(path, PROGRAM_ROOT)) ?? PROGRAM_ROOT;
+  const throughLink = (path: string): string =>
+    path.startsWith(PROGRAM_ROOT) ? join(root, relative(PROGRAM_ROOT, path)) : path;
   // On a machine without libatomic, Node.js finds the checkout's copy through LD_LIBRARY_PATH.
   const libraries = process.env['LD_LIBRARY_PATH'];
   return {
-    program: [throughLink(process.execPath), ...NODE_FLAGS, throughLink(MAIN)],
-    environment: { ...MEMORY_SETTINGS, ...(libraries ? { LD_LIBRARY_PATH: throughLink(libraries) } : {}) },
+    program: [throughLink(process.execPath), ...SERVER_V8_FLAGS, throughLink(PROGRAM_ENTRY_PATH)],
+    environment: { ...GLIBC_MALLOC_SETTINGS, ...(libraries ? { LD_LIBRARY_PATH: throughLink(libraries) } : {}) },
   };
 }

@@ -8,9 +8,14 @@ import { hasSystemd } from '#src/host/supervisor.ts';
 import { UNIT_NAME } from './unit.ts';
 
 /** The folder for the administrator's units. */
-export const ADMIN_UNITS = '/etc/systemd/system';
+export const SYSTEMD_ADMIN_UNIT_FOLDER = '/etc/systemd/system';
 /** The systemd unit directories, in order of precedence. */
-const UNIT_FOLDERS = [ADMIN_UNITS, '/run/systemd/system', '/usr/lib/systemd/system', '/lib/systemd/system'];
+const UNIT_FOLDERS = [
+  SYSTEMD_ADMIN_UNIT_FOLDER,
+  '/run/systemd/system',
+  '/usr/lib/systemd/system',
+  '/lib/systemd/system',
+];
 
 export interface InstalledUnit {
   name: string;
@@ -31,18 +36,18 @@ export const isSystemdOff = (): boolean => process.env['KONTIKI_SYSTEMD'] === 'o
 
 /** The units that start a node, `kontiki.service` first. */
 export function installedUnits(): InstalledUnit[] {
-  return isSystemdOff() || !hasSystemd() ? [] : unitsIn(UNIT_FOLDERS);
+  return isSystemdOff() || !hasSystemd() ? [] : findNodeUnits(UNIT_FOLDERS);
 }
 
 /** The units that run a node in this data directory. */
 export const unitsOfDirectory = (directory: string): InstalledUnit[] =>
-  installedUnits().filter((unit) => isSamePath(unit.data, directory) && hasNode(unit));
+  installedUnits().filter((unit) => isSamePath(unit.data, directory) && unitHasConfiguredNode(unit));
 
 /**
  * Finds the units that start a node in these directories. Units with other names than `kontiki.service` are searched
  * for only in the first one.
  */
-export function unitsIn(folders: readonly string[]): InstalledUnit[] {
+export function findNodeUnits(folders: readonly string[]): InstalledUnit[] {
   const others = namesIn(folders[0] ?? '').filter((name) => name.endsWith('.service'));
   return [...new Set([UNIT_NAME, ...others])].flatMap((name) => {
     const file = folders.map((folder) => join(folder, name)).find((path) => existsSync(path));
@@ -62,7 +67,7 @@ export function unitsIn(folders: readonly string[]): InstalledUnit[] {
  * Whether a unit has a configured node. False for the Debian package's unit before the first `up` or `join`, when its
  * settings file has only comments.
  */
-export function hasNode({ settings }: InstalledUnit): boolean {
+export function unitHasConfiguredNode({ settings }: InstalledUnit): boolean {
   if (settings === undefined) return true;
   // An unreadable file counts as configured, because other users cannot read a node's settings.
   return existsSync(settings) && /^\s*[^#\s]/m.test(textOf(settings) ?? 'unreadable');
@@ -71,7 +76,7 @@ export function hasNode({ settings }: InstalledUnit): boolean {
 export const isSamePath = (a: string, b: string): boolean => realPathOf(a) === realPathOf(b);
 
 /** The value of a flag in a command line. */
-export function flagIn(words: readonly string[], flag: string): string | undefined {
+export function findFlagValue(words: readonly string[], flag: string): string | undefined {
   const at = words.indexOf(flag);
   return at === -1 ? words.find((word) => word.startsWith(`${flag}=`))?.slice(flag.length + 1) : words[at + 1];
 }
@@ -93,8 +98,8 @@ function nodeIn(name: string, unit: string): Omit<InstalledUnit, 'name' | 'files
   const folder = last('WorkingDirectory').trim().replace(/^-/, '') || '/';
   // A checkout may be in any directory, so the unit's name is checked too.
   if (![name, ...program, folder].some((word) => word.includes('kontiki'))) return undefined;
-  const data = flagIn(words, '--data');
-  const settings = flagIn(words, '--config');
+  const data = findFlagValue(words, '--data');
+  const settings = findFlagValue(words, '--config');
   if (
     at === -1 ||
     data === undefined ||

@@ -9,17 +9,17 @@ import { join } from 'node:path';
 import { isThere } from '#src/host/cluster-files.ts';
 import { AGENT_STATUS } from '#src/host/last-addresses.ts';
 import type { NodeConfig } from '#src/node/config.ts';
-import { layoutOf, type Layout } from '../local/layout.ts';
-import { dataWords, shellWord } from '../usage.ts';
+import { clusterFileLayoutOf, type ClusterFileLayout } from '../local/layout.ts';
+import { dataFlagSuffix, quoteShellWord } from '../usage.ts';
 import { unitsOfDirectory } from './installed-units.ts';
-import type { Settings } from './preflight.ts';
+import type { NodeSettingsFile } from './preflight.ts';
 
-export const STOP_GRACE_MS = 20_000;
-export const IDENTITY = 'identity.json';
+export const SUPERVISOR_STOP_GRACE_MS = 20_000;
+export const NODE_IDENTITY_FILE = 'identity.json';
 
 /** Returns the file layout of a node that runs as a background process in this data directory. */
-export function layoutOfMachine(directory: string): Layout {
-  const layout = layoutOf(directory);
+export function backgroundNodeLayout(directory: string): ClusterFileLayout {
+  const layout = clusterFileLayoutOf(directory);
   const within = (name: string) => () => join(layout.directory, name);
   const [settings, log, pid] = ['settings.yaml', 'node.log', 'node.pid'].map(within) as [
     () => string,
@@ -30,23 +30,23 @@ export function layoutOfMachine(directory: string): Layout {
 }
 
 /** Whether a node has been started as a background process in this directory. */
-export const isMachine = (directory: string): boolean => isThere(layoutOfMachine(directory).settings(''));
+export const hasBackgroundNode = (directory: string): boolean => isThere(backgroundNodeLayout(directory).settings(''));
 
 /** Whether the directory belongs to a background node or to a systemd unit, running or not. */
 export const hasSupervisor = (directory: string): boolean =>
-  unitsOfDirectory(directory).length > 0 || isMachine(directory);
+  unitsOfDirectory(directory).length > 0 || hasBackgroundNode(directory);
 
 /** Names the command that starts the stopped node of this directory. */
 export function startAdvice(directory: string): string {
-  if (hasSupervisor(directory)) return `'kontiki up${dataWords(directory)}' starts it`;
+  if (hasSupervisor(directory)) return `'kontiki up${dataFlagSuffix(directory)}' starts it`;
   const command = isThere(join(directory, AGENT_STATUS)) ? 'agent' : 'server';
-  return `'kontiki ${command} --data ${shellWord(directory)}' starts it, with the other flags of its last start`;
+  return `'kontiki ${command} --data ${quoteShellWord(directory)}' starts it, with the other flags of its last start`;
 }
 
 /** Whether the node of the directory belongs to a cluster. */
-export const hasIdentity = (directory: string): boolean => isThere(join(directory, IDENTITY));
+export const hasIdentity = (directory: string): boolean => isThere(join(directory, NODE_IDENTITY_FILE));
 
-export function settingsFor(options: {
+export function buildFirstNodeSettings(options: {
   name: string;
   host: string;
   port: number;
@@ -56,7 +56,7 @@ export function settingsFor(options: {
   isAgent?: boolean;
   /** The address that clients use; '' means the servers' own addresses. */
   clientAddress?: string;
-}): Settings {
+}): NodeSettingsFile {
   const { name, host, port, peerPort, runtime, join: joining, isAgent = false, clientAddress = '' } = options;
   return {
     name,

@@ -8,8 +8,8 @@ import { troubleAt } from '#src/host/own-addresses.ts';
 import { readTextFile } from '#src/host/user-files.ts';
 import { ALL_ADDRESSES } from '#src/node/addresses.ts';
 import { UsageError } from '../usage.ts';
-import { chooseSupervisor, type Wish } from './install.ts';
-import { editSettings, settingsIn, writeSettings } from './settings-file.ts';
+import { chooseSupervisor, type SupervisorPreferences } from './install.ts';
+import { editSettings, readNodeSettingsFile, writeSettings } from './settings-file.ts';
 import { startNode } from './start.ts';
 import { settingsFileOf, type Supervisor, whileStopped } from './supervisor.ts';
 
@@ -17,10 +17,14 @@ import { settingsFileOf, type Supervisor, whileStopped } from './supervisor.ts';
  * Starts an existing node at the given address. `peers` gives the other nodes' new addresses if all of them have moved.
  * Faults: UsageError, and those of `startNode`.
  */
-export async function startAt(present: Supervisor, wish: Wish, peers: Record<string, string> = {}): Promise<void> {
+export async function startNodeAtAddress(
+  present: Supervisor,
+  wish: SupervisorPreferences,
+  peers: Record<string, string> = {},
+): Promise<void> {
   const { host } = wish;
   const presentFile = settingsFileOf(present);
-  const { api, peer } = settingsIn(presentFile);
+  const { api, peer } = readNodeSettingsFile(presentFile);
   const isMoved = (api?.host === ALL_ADDRESSES ? peer?.advertise?.replace(/:\d+$/, '') : api?.host) !== host;
   // Validate the address first, so that a typo does not stop a running node.
   if (isMoved && api?.host !== ALL_ADDRESSES && (await troubleAt(host, 0)) !== undefined)
@@ -33,7 +37,7 @@ export async function startAt(present: Supervisor, wish: Wish, peers: Record<str
     await whileStopped(present, async () => {
       if (file !== presentFile) await writeSettings(file, readTextFile(presentFile));
       await editSettings(file, (settings) => {
-        if (isMoved) moveTo(settings, host);
+        if (isMoved) setNodeAddress(settings, host);
         if (hasPeers) settings.set('peers', peers);
       });
     });
@@ -45,7 +49,7 @@ export async function startAt(present: Supervisor, wish: Wish, peers: Record<str
 }
 
 /** Changes the node's address in its settings. The ports are kept, and so is a listener on all addresses. */
-export function moveTo(settings: Document, host: string): void {
+export function setNodeAddress(settings: Document, host: string): void {
   for (const part of ['api', 'peer'])
     if (settings.getIn([part, 'host']) !== ALL_ADDRESSES) settings.setIn([part, 'host'], host);
   settings.setIn(['peer', 'advertise'], `${host}:${Number(settings.getIn(['peer', 'port']))}`);

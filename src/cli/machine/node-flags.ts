@@ -1,33 +1,36 @@
 /** The flags that describe a new node, for `up --host`, `join` and `restore --cluster`. */
 import { resolve } from 'node:path';
 import type { NodeConfig } from '#src/node/config.ts';
-import { ownName } from '../commands/own-address.ts';
+import { defaultNodeName } from '../commands/own-address.ts';
 import {
   ADDRESS_FLAGS,
   choiceFlag,
-  type Flags,
   type FlagTable,
   NODE_DATA_FLAG,
+  type ParsedFlags,
   portFlags,
   RUNTIME_FLAG,
   RUNTIMES,
   textFlag,
   UsageError,
 } from '../usage.ts';
-import { LOCAL_DATA, nodeData } from './default-data.ts';
-import { whyNoUnit, type Wish } from './install.ts';
-import type { Settings } from './preflight.ts';
-import { INSTALLED_DATA } from './unit.ts';
+import { findNodeDataDirectory, LOCAL_CLUSTER_DIRECTORY } from './default-data.ts';
+import { type SupervisorPreferences, whyNoUnit } from './install.ts';
+import type { NodeSettingsFile } from './preflight.ts';
+import { INSTALLED_DATA_DIRECTORY } from './unit.ts';
 
 export const NEW_NODE_FLAGS = {
-  data: { ...NODE_DATA_FLAG, meaning: `the node's data directory; ${INSTALLED_DATA} for a node that systemd runs` },
+  data: {
+    ...NODE_DATA_FLAG,
+    meaning: `the node's data directory; ${INSTALLED_DATA_DIRECTORY} for a node that systemd runs`,
+  },
   port: ADDRESS_FLAGS.port,
   'peer-port': ADDRESS_FLAGS['peer-port'],
   runtime: RUNTIME_FLAG,
   background: { type: 'boolean', meaning: 'run the node as a background process, and install no systemd unit' },
 } as const satisfies FlagTable;
 
-export const wishOf = (flags: Flags, host: string): Wish => ({
+export const supervisorPreferencesOf = (flags: ParsedFlags, host: string): SupervisorPreferences => ({
   host,
   isBackground: flags.values['background'] === true,
 });
@@ -36,10 +39,12 @@ export const wishOf = (flags: Flags, host: string): Wish => ({
  * Returns the data directory to use: `--data`, else that of this machine's existing node, else the default for a new
  * node.
  */
-export function directoryFor({ values }: Flags, wish: Wish): string {
+export function chooseNodeDataDirectory({ values }: ParsedFlags, wish: SupervisorPreferences): string {
   const given = values['data'];
   if (typeof given === 'string') return resolve(given);
-  return resolve(nodeData() ?? (whyNoUnit(wish) === undefined ? INSTALLED_DATA : LOCAL_DATA));
+  return resolve(
+    findNodeDataDirectory() ?? (whyNoUnit(wish) === undefined ? INSTALLED_DATA_DIRECTORY : LOCAL_CLUSTER_DIRECTORY),
+  );
 }
 
 /**
@@ -47,8 +52,8 @@ export function directoryFor({ values }: Flags, wish: Wish): string {
  * before it lost its data.
  */
 export function portsAndRuntime(
-  flags: Flags,
-  earlier: Partial<Settings> = {},
+  flags: ParsedFlags,
+  earlier: Partial<NodeSettingsFile> = {},
 ): { port: number; peerPort: number; runtime: NodeConfig['runtime'] } {
   const kept = { port: earlier.api?.port, 'peer-port': earlier.peer?.port, runtime: earlier.runtime };
   if (flags.values['port'] !== undefined) kept['peer-port'] = undefined;
@@ -58,8 +63,8 @@ export function portsAndRuntime(
 }
 
 /** Returns the node's name from --name, the earlier settings, or the host name. Faults: UsageError. */
-export function nameFlag(flags: Flags, earlier: Partial<Settings>): string {
-  const name = textFlag(flags, 'name', earlier.name ?? ownName());
+export function nameFlag(flags: ParsedFlags, earlier: Partial<NodeSettingsFile>): string {
+  const name = textFlag(flags, 'name', earlier.name ?? defaultNodeName());
   if (name === '') throw new UsageError("this machine's host name is not a valid node name; give one with --name");
   return name;
 }

@@ -18,13 +18,13 @@ import { API_ADDRESS } from '#src/host/last-addresses.ts';
 import { troubleAt } from '#src/host/own-addresses.ts';
 import { readSettings, readTextFile } from '#src/host/user-files.ts';
 import { KUBERNETES_TIMES, type NodeConfig } from '#src/node/config.ts';
-import { dataWords } from '../usage.ts';
-import { findingLines, hasErrors } from './findings.ts';
+import { dataFlagSuffix } from '../usage.ts';
+import { formatDiagnosticLines, hasErrors } from './findings.ts';
 
 const NAME_WIDTH = 11;
 
 /** The settings file of a node, as its first start writes it. */
-export interface Settings {
+export interface NodeSettingsFile {
   name: string;
   role?: 'agent';
   api: { host: string; port: number };
@@ -36,7 +36,7 @@ export interface Settings {
 }
 
 /** Examines a machine that has no running node. */
-export async function examineHere(data: string, runtime: NodeConfig['runtime'] = 'auto'): Promise<Finding[]> {
+export async function examineThisMachine(data: string, runtime: NodeConfig['runtime'] = 'auto'): Promise<Finding[]> {
   const config = { runtime, tunnel: 'auto', electionMs: KUBERNETES_TIMES.electionMinMs };
   return await examineMachine({ data, config, limited: await whyNotRouted() });
 }
@@ -45,13 +45,17 @@ export async function examineHere(data: string, runtime: NodeConfig['runtime'] =
  * Runs the preflight checks and prints warnings. `file` is the settings file of an existing node; `settings` are those
  * of a first start. Faults: CLI_PREFLIGHT, and the faults of a join that would be rejected.
  */
-export async function preflightMachine(data: string, file: string | undefined, settings?: Settings): Promise<void> {
+export async function preflightMachine(
+  data: string,
+  file: string | undefined,
+  settings?: NodeSettingsFile,
+): Promise<void> {
   const findings = [
-    ...(await examineHere(data, settings?.runtime)),
-    ...(settings === undefined ? await movedFindings(data, file) : await portFindings(settings)),
+    ...(await examineThisMachine(data, settings?.runtime)),
+    ...(settings === undefined ? await changedAddressFindings(data, file) : await portFindings(settings)),
   ];
   for (const finding of findings)
-    if (finding.level === 'warning') for (const line of findingLines(finding, NAME_WIDTH)) console.log(line);
+    if (finding.level === 'warning') for (const line of formatDiagnosticLines(finding, NAME_WIDTH)) console.log(line);
   if (!hasErrors(findings)) return;
   const errors = findings.filter(({ level }) => level === 'error');
   const lines = errors.map(({ measured, effect, remedy }) => [measured, effect, remedy].filter(Boolean).join('; '));
@@ -59,9 +63,9 @@ export async function preflightMachine(data: string, file: string | undefined, s
 }
 
 /** Reports a finding if the machine no longer has the address that its node used at the last start. */
-export async function movedFindings(data: string, file: string | undefined): Promise<Finding[]> {
+export async function changedAddressFindings(data: string, file: string | undefined): Promise<Finding[]> {
   // A hand-written unit may have no settings file, and its flags are not known here.
-  const given = file === undefined ? undefined : (readSettings(file) as Partial<Settings> | null)?.api?.host;
+  const given = file === undefined ? undefined : (readSettings(file) as Partial<NodeSettingsFile> | null)?.api?.host;
   const host = given ?? lastHostOf(data);
   if (host === undefined || (await troubleAt(host, 0)) !== 'EADDRNOTAVAIL') return [];
   return [
@@ -69,7 +73,7 @@ export async function movedFindings(data: string, file: string | undefined): Pro
       check: 'address',
       level: 'error',
       measured: `this machine no longer has the address ${host} of its node`,
-      remedy: `'ip address' lists this machine's addresses: 'kontiki up --host ADDRESS${dataWords(data)}'; when all machines have new ones, see 'New addresses' in docs/repair.md`,
+      remedy: `'ip address' lists this machine's addresses: 'kontiki up --host ADDRESS${dataFlagSuffix(data)}'; when all machines have new ones, see 'New addresses' in docs/repair.md`,
     },
   ];
 }
@@ -80,7 +84,7 @@ export function lastHostOf(data: string): string | undefined {
   return isThere(file) ? readTextFile(file).trim().replace(/:\d+$/, '') : undefined;
 }
 
-async function portFindings({ api, peer, join: joining }: Settings): Promise<Finding[]> {
+async function portFindings({ api, peer, join: joining }: NodeSettingsFile): Promise<Finding[]> {
   const places = [
     { ...api, use: 'the API', flag: '--port' },
     { ...peer, use: 'links between nodes', flag: '--peer-port' },
@@ -113,8 +117,8 @@ async function ownPortFinding(place: { host: string; port: number; use: string; 
  * node connect to it.
  */
 async function reachedFinding(
-  { server, token }: NonNullable<Settings['join']>,
-  peer: Settings['peer'],
+  { server, token }: NonNullable<NodeSettingsFile['join']>,
+  peer: NodeSettingsFile['peer'],
 ): Promise<Finding[]> {
   const listener = createServer((socket) => socket.destroy());
   await new Promise<void>((resolve) => listener.listen(peer.port, peer.host, resolve));

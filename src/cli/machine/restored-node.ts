@@ -11,7 +11,7 @@ import { lockedKeys } from '#src/host/locked-keys.ts';
 import type { NodeConfig } from '#src/node/config.ts';
 import { rebuild } from '#src/node/rebuild.ts';
 import { quietLog } from '../local/data-directory.ts';
-import { layoutOfMachine, settingsFor } from './machine.ts';
+import { backgroundNodeLayout, buildFirstNodeSettings } from './machine.ts';
 import { applyFirstSettings, editSettings } from './settings-file.ts';
 import { findSupervisor } from './supervisor.ts';
 
@@ -52,8 +52,8 @@ export async function buildRestoredNode(
       knownRevision,
     });
     // Write the settings as `up --host` does, so that `kontiki up` can start this node too.
-    const file = supervisor?.settings ?? layoutOfMachine(directory).settings('');
-    await editSettings(file, (settings) => applyFirstSettings(settings, settingsFor(node)));
+    const file = supervisor?.settings ?? backgroundNodeLayout(directory).settings('');
+    await editSettings(file, (settings) => applyFirstSettings(settings, buildFirstNodeSettings(node)));
     return identity;
   } finally {
     await disk.unlock();

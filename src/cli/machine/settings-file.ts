@@ -6,7 +6,7 @@ import { USED_TOKEN } from '#src/cluster/join.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { writeOutput } from '#src/host/output-file.ts';
 import { readSettingsDocument, readTextFile } from '#src/host/user-files.ts';
-import type { Settings } from './preflight.ts';
+import type { NodeSettingsFile } from './preflight.ts';
 
 /**
  * Applies `change` to a settings file, and returns a function that undoes it. Faults: CONFIG_INVALID, CLI_CANNOT_WRITE.
@@ -29,7 +29,7 @@ export async function writeSettings(file: string, text: string): Promise<void> {
 }
 
 /** Applies the settings of a first start to a settings file that an earlier node on this machine may have left. */
-export function applyFirstSettings(file: Document, settings: Settings): void {
+export function applyFirstSettings(file: Document, settings: NodeSettingsFile): void {
   for (const key of ['role', 'join', 'peers']) file.delete(key);
   for (const [key, value] of Object.entries(settings) as [string, unknown][])
     if (typeof value === 'object' && value !== null && file.has(key))
@@ -42,13 +42,13 @@ export function applyFirstSettings(file: Document, settings: Settings): void {
  * only from a file in its data directory, since any other file may be the operator's, with a permanent token.
  */
 export async function forgetToken(file: string): Promise<void> {
-  const token = settingsIn(file).join?.token;
+  const token = readNodeSettingsFile(file).join?.token;
   if (token !== undefined && token !== USED_TOKEN)
     await editSettings(file, (settings) => settings.setIn(['join', 'token'], USED_TOKEN));
 }
 
 /** Reads a settings file; the result is empty if the file does not exist. Faults: CONFIG_INVALID. */
-export function settingsIn(file: string | undefined): Partial<Settings> {
+export function readNodeSettingsFile(file: string | undefined): Partial<NodeSettingsFile> {
   if (file === undefined || !isThere(file)) return {};
-  return (readSettingsDocument(file).document.toJS() as Partial<Settings> | null) ?? {};
+  return (readSettingsDocument(file).document.toJS() as Partial<NodeSettingsFile> | null) ?? {};
 }

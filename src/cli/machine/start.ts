@@ -7,19 +7,19 @@ import { isThere } from '#src/host/cluster-files.ts';
 import { stateOf } from '#src/host/supervisor.ts';
 import { MAY_FOUND } from '#src/node/founding.ts';
 import type { NodeStatus } from '#src/node/node.ts';
-import { askAll } from '../local/admin.ts';
-import { agentStatusIn } from '../local/agent-status.ts';
+import { fetchAllNodeStatuses } from '../local/admin.ts';
+import { readAgentStatusFile } from '../local/agent-status.ts';
 import { READY_DEADLINE_MS } from '../local/first-start.ts';
 import { printHealth } from '../local/health-lines.ts';
-import { layoutOf, readCluster } from '../local/layout.ts';
+import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { diskSyncP99, findEngine } from '../local/preflight.ts';
 import { waitFor } from '../local/processes.ts';
-import { asTyped, KONTIKI } from '../self.ts';
-import { dataWords, shellWord } from '../usage.ts';
+import { KONTIKI_INVOCATION, withUserInvocation } from '../self.ts';
+import { dataFlagSuffix, quoteShellWord } from '../usage.ts';
 import { whyNoUnit } from './install.ts';
 import { hasIdentity } from './machine.ts';
-import type { Settings } from './preflight.ts';
-import { settingsIn } from './settings-file.ts';
+import type { NodeSettingsFile } from './preflight.ts';
+import { readNodeSettingsFile } from './settings-file.ts';
 import type { Supervisor } from './supervisor.ts';
 
 type Line = (mark: string, name: string, text: string) => void;
@@ -39,18 +39,18 @@ export function createStartLines(): Line {
  * Faults: CLI_EMPTY_NODE, CLI_PREFLIGHT, CLI_NODE_DIED, CLI_TIMEOUT.
  */
 export async function startNode(supervisor: Supervisor, why?: string): Promise<void> {
-  requireData(supervisor);
+  requireDataOrJoinToken(supervisor);
   const line = createStartLines();
   await checkMachine(supervisor.directory, { file: supervisor.settings }, line);
-  await runNode(supervisor, { line, why });
+  await startNodeAndWait(supervisor, { line, why });
 }
 
 /** Checks that the node can start. Faults: CLI_EMPTY_NODE if it has lost its data and has no way to join. */
-export function requireData({ directory, settings }: Supervisor): void {
+export function requireDataOrJoinToken({ directory, settings }: Supervisor): void {
   if (hasIdentity(directory) || isThere(join(directory, MAY_FOUND))) return;
-  const joining = settingsIn(settings).join;
+  const joining = readNodeSettingsFile(settings).join;
   if (joining !== undefined && joining.token !== USED_TOKEN) return;
-  const data = dataWords(directory);
+  const data = dataFlagSuffix(directory);
   throw new Fault(
     'CLI_EMPTY_NODE',
     `this machine has a node, but ${directory} has none of its data. If its disk is not mounted, mount it; ` +
@@ -66,7 +66,7 @@ export function requireData({ directory, settings }: Supervisor): void {
  */
 export async function checkMachine(
   directory: string,
-  { first, file }: { first?: Settings; file?: string | undefined },
+  { first, file }: { first?: NodeSettingsFile; file?: string | undefined },
   line: Line,
 ): Promise<void> {
   const { text: engine } = await findEngine();
@@ -77,20 +77,20 @@ export async function checkMachine(
 }
 
 /** Starts the node and waits until it is ready. Returns the address of its API, or undefined for an agent. */
-export async function runNode(
+export async function startNodeAndWait(
   supervisor: Supervisor,
   { line, why, joinedThrough }: { line: Line; why?: string | undefined; joinedThrough?: string | undefined },
 ): Promise<string | undefined> {
   const { directory, settings } = supervisor;
   const isFirst = !hasIdentity(directory);
-  const isAgent = settingsIn(settings).role === 'agent' || agentStatusIn(directory) !== undefined;
+  const isAgent = readNodeSettingsFile(settings).role === 'agent' || readAgentStatusFile(directory) !== undefined;
   const pid = await supervisor.start();
   let address: string | undefined;
   if (isAgent) {
     await untilAgentRuns(supervisor, { pid, isFirst });
     printAgent(directory, pid, line);
     await printSupervisor(supervisor, why, line);
-    await printHealth(() => Promise.resolve([agentStatusIn(directory) ?? []].flat()), line);
+    await printHealth(() => Promise.resolve([readAgentStatusFile(directory) ?? []].flat()), line);
   } else {
     const status = await untilReady(supervisor);
     address = status.apis?.[status.name] ?? '';
@@ -101,8 +101,8 @@ export async function runNode(
     await printHealth(async () => [await untilReady(supervisor)], line);
   }
   if (isAgent) return undefined;
-  line(' ', 'kubeconfig', `export KUBECONFIG=${shellWord(layoutOf(directory).kubeconfig)}`);
-  line(' ', 'try', `${KONTIKI} status${dataWords(directory)}`);
+  line(' ', 'kubeconfig', `export KUBECONFIG=${quoteShellWord(clusterFileLayoutOf(directory).kubeconfig)}`);
+  line(' ', 'try', `${KONTIKI_INVOCATION} status${dataFlagSuffix(directory)}`);
   return address;
 }
 
@@ -114,14 +114,14 @@ async function printSupervisor(supervisor: Supervisor, why: string | undefined, 
     else line('!', 'systemd', `${unit.name} does not start at boot; 'systemctl enable ${unit.name}' changes that`);
     return;
   }
-  const host = settingsIn(settings).api?.host ?? '127.0.0.1';
+  const host = readNodeSettingsFile(settings).api?.host ?? '127.0.0.1';
   const reason = why ?? whyNoUnit({ host, isBackground: false });
-  const data = ` --data ${shellWord(directory)}`;
+  const data = ` --data ${quoteShellWord(directory)}`;
   const text =
     reason === undefined
       ? `the node does not start at boot; 'kontiki up --host ${host}${data}' gives it to systemd`
       : `run 'kontiki up${data}' after a reboot: the node has no unit, since ${reason}`;
-  line(' ', 'reboot', asTyped(text));
+  line(' ', 'reboot', withUserInvocation(text));
 }
 
 /** Waits until an agent is running. An agent that has joined before runs its Pods even while no server responds. */
@@ -131,7 +131,7 @@ async function untilAgentRuns(
 ): Promise<void> {
   await waitFor('the start of this agent', READY_DEADLINE_MS, async () => {
     await supervisor.requireAlive();
-    const status = agentStatusIn(supervisor.directory);
+    const status = readAgentStatusFile(supervisor.directory);
     // If the unit starts `kontiki.js`, its main process is not the node process, so the lock holder's pid is accepted
     // too.
     const isOfNow = status !== undefined && [pid, await holderPidOf(supervisor.directory)].includes(status.pid);
@@ -140,7 +140,7 @@ async function untilAgentRuns(
 }
 
 function printAgent(directory: string, pid: number, line: Line): void {
-  const { name, server, apis } = agentStatusIn(directory) ?? { name: '', server: undefined, apis: {} };
+  const { name, server, apis } = readAgentStatusFile(directory) ?? { name: '', server: undefined, apis: {} };
   line('✔', 'agent', `${name} runs Pods (pid ${pid}), connected to ${server ?? 'no server yet'}`);
   const [first] = Object.values(apis);
   line(
@@ -157,13 +157,13 @@ function sharesOf({ replica }: NodeStatus): string {
 }
 
 async function untilReady(supervisor: Supervisor): Promise<NodeStatus> {
-  const layout = layoutOf(supervisor.directory);
+  const layout = clusterFileLayoutOf(supervisor.directory);
   return await waitFor('the start of this node', READY_DEADLINE_MS, async () => {
     await supervisor.requireAlive();
     if (!isThere(layout.kubeconfig) || !hasIdentity(layout.directory)) return undefined;
-    const shape = readCluster(layout);
+    const shape = readClusterTopology(layout);
     const [own] = shape.nodes;
-    const { answers } = await askAll(layout, { ...shape, nodes: own === undefined ? [] : [own] });
+    const { answers } = await fetchAllNodeStatuses(layout, { ...shape, nodes: own === undefined ? [] : [own] });
     // A first node may be ready a moment before the cluster knows its address, which the next machine needs.
     return [...answers.values()].find(({ ready, name, apis }) => ready && apis?.[name] !== undefined);
   });

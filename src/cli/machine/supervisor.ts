@@ -8,11 +8,11 @@ import { resolve } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
 import { holderPidOf } from '#src/drivers/disk/lock.ts';
 import { lastLinesOf, orderUnit, stateOf, type Unit, unitOf } from '#src/host/supervisor.ts';
-import { takeLock } from '../local/directory-lock.ts';
+import { acquireDirectoryLock } from '../local/directory-lock.ts';
 import { requireAlive } from '../local/first-start.ts';
-import { endProcess, logTail, spawnServer, startTimeOf } from '../local/processes.ts';
-import { flagIn, unitsOfDirectory } from './installed-units.ts';
-import { isMachine, layoutOfMachine, STOP_GRACE_MS } from './machine.ts';
+import { logTail, processStartTimeOf, spawnServer, stopNodeProcess } from '../local/processes.ts';
+import { findFlagValue, unitsOfDirectory } from './installed-units.ts';
+import { backgroundNodeLayout, hasBackgroundNode, SUPERVISOR_STOP_GRACE_MS } from './machine.ts';
 
 const LOG_LINES = 5;
 
@@ -48,9 +48,9 @@ export async function findSupervisor(given: string): Promise<Supervisor | undefi
     const unit = { name, isOfUser: false };
     // If the operator has disabled the unit, the node is supervised as a background process again.
     const { isActive, isEnabled } = await stateOf(unit);
-    if (isActive || isEnabled || !isMachine(directory)) return unitSupervisor(directory, unit, settings);
+    if (isActive || isEnabled || !hasBackgroundNode(directory)) return unitSupervisor(directory, unit, settings);
   }
-  return isMachine(directory) ? backgroundSupervisor(directory) : undefined;
+  return hasBackgroundNode(directory) ? backgroundSupervisor(directory) : undefined;
 }
 
 /** Like `findSupervisor`, but requires a result. Faults: CLI_NO_RESTART. */
@@ -75,7 +75,7 @@ export function settingsFileOf({ settings, unit }: Supervisor): string {
 /** Stops the node, and holds the lock of its directory during `change`. Faults: DISK_LOCKED if another process keeps it. */
 export async function whileStopped<T>(supervisor: Supervisor, change: () => Promise<T> | T): Promise<T> {
   await supervisor.stop();
-  const release = await takeLock(supervisor.directory);
+  const release = await acquireDirectoryLock(supervisor.directory);
   try {
     return await change();
   } finally {
@@ -84,14 +84,14 @@ export async function whileStopped<T>(supervisor: Supervisor, change: () => Prom
 }
 
 export function backgroundSupervisor(directory: string): Supervisor {
-  const layout = layoutOfMachine(directory);
+  const layout = backgroundNodeLayout(directory);
   const node = 'of this machine';
   return {
     directory: layout.directory,
     unit: undefined,
     settings: layout.settings(node),
     start: async () => await spawnServer(layout, node),
-    stop: async () => void (await endProcess(layout, node, STOP_GRACE_MS)),
+    stop: async () => void (await stopNodeProcess(layout, node, SUPERVISOR_STOP_GRACE_MS)),
     requireAlive: async () => await Promise.resolve(requireAlive(layout, node)),
     lastLogLines: async (count) => await Promise.resolve(logTail(layout, node, count)),
   };
@@ -118,7 +118,7 @@ export function unitSupervisor(directory: string, unit: Unit, settings: string |
       await stray.stop();
     },
     async requireAlive() {
-      if (pid !== 0 && startTimeOf(pid) !== undefined) return;
+      if (pid !== 0 && processStartTimeOf(pid) !== undefined) return;
       const lines = await lastLinesOf(unit, LOG_LINES);
       const message = `the node exited while starting; last log lines (journalctl -u ${unit.name}):\n${lines}`;
       throw new Fault('CLI_NODE_DIED', message, 'never');
@@ -128,6 +128,6 @@ export function unitSupervisor(directory: string, unit: Unit, settings: string |
 }
 
 function settingsOfProcess(pid: number): string | undefined {
-  const given = flagIn(readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0'), '--config');
+  const given = findFlagValue(readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0'), '--config');
   return given && resolve(readlinkSync(`/proc/${pid}/cwd`), given);
 }

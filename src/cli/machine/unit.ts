@@ -2,13 +2,13 @@
 import { INSTALLED_VARIABLE } from '#src/host/supervisor.ts';
 
 export const UNIT_NAME = 'kontiki.service';
-export const INSTALLED_DATA = '/var/lib/kontiki';
+export const INSTALLED_DATA_DIRECTORY = '/var/lib/kontiki';
 export const INSTALLED_SETTINGS = '/etc/kontiki/node.yaml';
 /** The unit's environment file. Only root can read it, because a proxy address may contain a password. */
 export const INSTALLED_ENVIRONMENT = '/etc/kontiki/environment';
 export const PACKAGE_COMMAND = '/usr/bin/kontiki';
 /** The directory in which the Debian package installs the program. */
-export const PACKAGE_HOME = '/usr/lib/kontiki';
+export const DEBIAN_PROGRAM_DIRECTORY = '/usr/lib/kontiki';
 
 /** The first line of each unit file that Kontiki may overwrite. */
 export const UNIT_HEADER = "# Written by Kontiki. To change it, use 'systemctl edit kontiki'.";
@@ -48,7 +48,7 @@ WantedBy=multi-user.target
 `;
 }
 
-export const PACKAGE_UNIT = unitText({ program: [PACKAGE_COMMAND], data: INSTALLED_DATA });
+export const PACKAGE_UNIT = unitText({ program: [PACKAGE_COMMAND], data: INSTALLED_DATA_DIRECTORY });
 
 /** A drop-in that gives the package's unit another data directory, so that the package can still update the rest. */
 export const dataDropIn = (data: string): string => `${UNIT_HEADER}

@@ -11,7 +11,7 @@ import { isThere } from '#src/host/cluster-files.ts';
 import { writeOutput } from '#src/host/output-file.ts';
 import { readSettingsDocument } from '#src/host/user-files.ts';
 
-export interface TokenPlaces {
+export interface JoinTokenLocations {
   data: string;
   isAgent: boolean;
   /** The paths given with `--config` and `--join-token-file`; '' if the flag was not given. */
@@ -24,7 +24,7 @@ export interface TokenPlaces {
  * directory are changed: a token file elsewhere belongs to the operator, and other nodes may need it. Never rejects.
  */
 export async function removeUsedToken(
-  { data, isAgent, settingsFile, tokenFile }: TokenPlaces,
+  { data, isAgent, settingsFile, tokenFile }: JoinTokenLocations,
   log: Log,
 ): Promise<void> {
   const isOwn = (file: string): boolean => resolve(file).startsWith(resolve(data) + sep);

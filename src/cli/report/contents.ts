@@ -16,14 +16,14 @@ import { findProgram } from '#src/drivers/system/commands.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { PROBLEMS_FILE } from '#src/host/problems-file.ts';
 import { readSettings } from '#src/host/user-files.ts';
-import { askAny } from '../local/admin.ts';
-import { readCluster, type Layout } from '../local/layout.ts';
+import { requestWithFailover } from '../local/admin.ts';
+import { readClusterTopology, type ClusterFileLayout } from '../local/layout.ts';
 import { findEngine } from '../local/preflight.ts';
-import { flagIn } from '../machine/installed-units.ts';
-import { layoutOfMachine } from '../machine/machine.ts';
+import { findFlagValue } from '../machine/installed-units.ts';
+import { backgroundNodeLayout } from '../machine/machine.ts';
 import { findSupervisor } from '../machine/supervisor.ts';
 import { createRedactor, withoutSecretFields } from './redact.ts';
-import { keysIn, valuesOfSecrets } from './secret-values.ts';
+import { readKeyFileSecrets, valuesOfSecrets } from './secret-values.ts';
 
 const MAIN = fileURLToPath(new URL('../../main.ts', import.meta.url));
 const LOG_BYTES = 2 * 1024 * 1024;
@@ -55,7 +55,7 @@ interface LocalNode {
   log: string;
 }
 
-export interface Contents {
+export interface BugReportContents {
   /** The texts by their path in the archive. */
   files: Map<string, string>;
   /** The parts that are missing from the report, each with the cause. */
@@ -66,9 +66,12 @@ export interface Contents {
  * Collects the report's files. `given` has the settings and log paths of a node that a supervisor starts; '' selects
  * the usual location. Faults: CLI_FORBIDDEN.
  */
-export async function contentsOf(layout: Layout, given: { settings: string; log: string }): Promise<Contents> {
+export async function collectBugReport(
+  layout: ClusterFileLayout,
+  given: { settings: string; log: string },
+): Promise<BugReportContents> {
   const nodes = await localNodes(layout, given);
-  const secrets = [layout.directory, ...nodes.map(({ data }) => data)].flatMap(keysIn);
+  const secrets = [layout.directory, ...nodes.map(({ data }) => data)].flatMap(readKeyFileSecrets);
   const files = new Map<string, string>();
   const missing: string[] = [];
   const add = async (path: string, read: () => string | Promise<string>): Promise<void> => {
@@ -78,13 +81,13 @@ export async function contentsOf(layout: Layout, given: { settings: string; log:
       missing.push(`${path}: ${errorMessageOf(error)}`);
     }
   };
-  const ask = (command: string) =>
+  const runJsonCommand = (command: string) =>
     outputOf(process.execPath, [MAIN, command, '--json', '--data', layout.directory], COMMAND_TIMEOUT_MS);
 
   await Promise.all([
     add('versions.txt', versions),
-    add('status.json', () => ask('status')),
-    add('doctor.json', () => ask('doctor')),
+    add('status.json', () => runJsonCommand('status')),
+    add('doctor.json', () => runJsonCommand('doctor')),
     add('nodes.json', () => nodeObjects(layout)),
     valuesOfSecrets(layout).then(
       (values) => values.forEach((value) => secrets.push(value)),
@@ -124,7 +127,7 @@ function readme(missing: readonly string[]): string {
 }
 
 /** The nodes of a local cluster are found by their settings, so that a damaged cluster.json does not hide them. */
-async function localNodes(layout: Layout, given: { settings: string; log: string }): Promise<LocalNode[]> {
+async function localNodes(layout: ClusterFileLayout, given: { settings: string; log: string }): Promise<LocalNode[]> {
   const { directory } = layout;
   if (isThere(layout.shapeFile))
     return readdirSync(directory)
@@ -136,8 +139,8 @@ async function localNodes(layout: Layout, given: { settings: string; log: string
         log: layout.log(name),
       }));
   if (!isThere(directory)) return [];
-  const own = layoutOfMachine(directory);
-  const running = flagIn((await commandLineOf(directory).catch(() => undefined)) ?? [], '--config');
+  const own = backgroundNodeLayout(directory);
+  const running = findFlagValue((await commandLineOf(directory).catch(() => undefined)) ?? [], '--config');
   const supervised = (await findSupervisor(directory).catch(() => undefined))?.settings;
   const settings = given.settings || (running ?? supervised ?? own.settings(''));
   return [{ folder: 'node', data: directory, settings, log: given.log || own.log('') }];
@@ -168,9 +171,9 @@ async function versions(): Promise<string> {
 }
 
 /** Returns the Node objects of the whole cluster, which show each node's kernel, runtime, conditions and problems. */
-async function nodeObjects(layout: Layout): Promise<string> {
+async function nodeObjects(layout: ClusterFileLayout): Promise<string> {
   const request = { method: 'GET', path: '/api/v1/nodes', body: undefined, timeoutMs: TOOL_TIMEOUT_MS };
-  const { items } = (await askAny(layout, readCluster(layout), request)) as { items: Node[] };
+  const { items } = (await requestWithFailover(layout, readClusterTopology(layout), request)) as { items: Node[] };
   const nodes = items.map(({ metadata: { name, labels, annotations = {} }, spec, status }) => ({
     name,
     labels,

@@ -3,7 +3,7 @@
  * pattern and field name. Pure.
  */
 
-export const REMOVED = '[removed]';
+export const REDACTED_PLACEHOLDER = '[removed]';
 /**
  * The minimum length of a secret that is removed by value. A shorter one, such as `true` or `admin`, would match
  * everywhere.
@@ -15,18 +15,18 @@ const SECRET_FIELD = new RegExp(`(?:${SECRET_WORD})s?$|key(?:-data|Pem)$`, 'i');
 /** Matches a PEM private key, even one with escaped line breaks or without its END line. */
 const PRIVATE_KEY = /-----BEGIN [A-Z ]*PRIVATE KEY-----(?:[A-Za-z0-9+/=\s]|\\[nr])*(?:-----END [A-Z ]*-----)?/g;
 const FORMS: readonly [RegExp, string][] = [
-  [/kontiki\d\.[\w.-]{16,}/g, REMOVED],
+  [/kontiki\d\.[\w.-]{16,}/g, REDACTED_PLACEHOLDER],
   // JSON Web Tokens, such as those of ServiceAccounts.
-  [/\beyJ[\w-]{8,}(?:\.[\w-]*){0,2}/g, REMOVED],
-  [/\b(Bearer|Basic) [\w.~+/=-]{8,}/g, `$1 ${REMOVED}`],
-  [/(:\/\/)[^/\s"]{1,500}@/g, `$1${REMOVED}@`],
+  [/\beyJ[\w-]{8,}(?:\.[\w-]*){0,2}/g, REDACTED_PLACEHOLDER],
+  [/\b(Bearer|Basic) [\w.~+/=-]{8,}/g, `$1 ${REDACTED_PLACEHOLDER}`],
+  [/(:\/\/)[^/\s"]{1,500}@/g, `$1${REDACTED_PLACEHOLDER}@`],
   // Webhooks of chat services have their key in the path, others in the query.
-  [/(:\/\/[^/\s"]{1,300}\/)(?=[^\s"]{0,500}(?:hook|services\/T|bot\d))[^\s"\\]+/gi, `$1${REMOVED}`],
-  [/(:\/\/hooks\.[^/\s"]{1,300}\/)[^\s"\\]+/g, `$1${REMOVED}`],
-  [/(:\/\/[^?\s"]{1,500}\?)[^\s"\\]+/g, `$1${REMOVED}`],
-  [new RegExp(`((?:${SECRET_WORD})=)(?:"(?:[^"\\\\\\n]|\\\\.)*"|[^\\s"\\\\]+)`, 'gi'), `$1${REMOVED}`],
-  [new RegExp(`((?:${SECRET_WORD})\\\\?": ?\\\\?")[^"\\\\\\n]+`, 'gi'), `$1${REMOVED}`],
-  [new RegExp(`(--[\\w-]{0,40}(?:${SECRET_WORD}) )\\S+`, 'gi'), `$1${REMOVED}`],
+  [/(:\/\/[^/\s"]{1,300}\/)(?=[^\s"]{0,500}(?:hook|services\/T|bot\d))[^\s"\\]+/gi, `$1${REDACTED_PLACEHOLDER}`],
+  [/(:\/\/hooks\.[^/\s"]{1,300}\/)[^\s"\\]+/g, `$1${REDACTED_PLACEHOLDER}`],
+  [/(:\/\/[^?\s"]{1,500}\?)[^\s"\\]+/g, `$1${REDACTED_PLACEHOLDER}`],
+  [new RegExp(`((?:${SECRET_WORD})=)(?:"(?:[^"\\\\\\n]|\\\\.)*"|[^\\s"\\\\]+)`, 'gi'), `$1${REDACTED_PLACEHOLDER}`],
+  [new RegExp(`((?:${SECRET_WORD})\\\\?": ?\\\\?")[^"\\\\\\n]+`, 'gi'), `$1${REDACTED_PLACEHOLDER}`],
+  [new RegExp(`(--[\\w-]{0,40}(?:${SECRET_WORD}) )\\S+`, 'gi'), `$1${REDACTED_PLACEHOLDER}`],
 ];
 
 /**
@@ -42,7 +42,10 @@ export function createRedactor(values: Iterable<string>): (text: string) => stri
   return (text) => {
     // Remove private keys first, because removing a known line from the middle of a key would hide the rest from the
     // pattern.
-    const plain = known.reduce((rest, value) => rest.replaceAll(value, REMOVED), text.replaceAll(PRIVATE_KEY, REMOVED));
+    const plain = known.reduce(
+      (rest, value) => rest.replaceAll(value, REDACTED_PLACEHOLDER),
+      text.replaceAll(PRIVATE_KEY, REDACTED_PLACEHOLDER),
+    );
     return FORMS.reduce((rest, [form, by]) => rest.replaceAll(form, by), plain);
   };
 }
@@ -58,7 +61,7 @@ export function withoutSecretFields(settings: unknown, found: string[]): unknown
     Object.entries(settings).map(([field, value]) => {
       if (!SECRET_FIELD.test(field)) return [field, withoutSecretFields(value, found)];
       if (typeof value === 'string') found.push(value);
-      return [field, REMOVED];
+      return [field, REDACTED_PLACEHOLDER];
     }),
   );
 }

@@ -3,8 +3,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Secret } from '#src/api/objects/namespace.ts';
 import { ACCOUNT_TOKEN_TYPE } from '#src/api/well-known.ts';
-import { askAny } from '../local/admin.ts';
-import { readCluster, type Layout } from '../local/layout.ts';
+import { requestWithFailover } from '../local/admin.ts';
+import { readClusterTopology, type ClusterFileLayout } from '../local/layout.ts';
 
 const KEY_FILES = ['pki.json', 'admin.json', 'birth.json', 'join-token', 'kubeconfig'];
 /** Matches keys and tokens in hex or base64, and the lines of PEM blocks. */
@@ -14,7 +14,7 @@ const PAGES_MAX = 500;
 const TIMEOUT_MS = 10_000;
 
 /** Returns the keys and tokens found in the key files of a data directory. */
-export function keysIn(directory: string): string[] {
+export function readKeyFileSecrets(directory: string): string[] {
   return KEY_FILES.flatMap((name) => {
     try {
       return readFileSync(join(directory, name), 'utf8').replaceAll('\\n', '\n').match(KEY) ?? [];
@@ -24,14 +24,19 @@ export function keysIn(directory: string): string[] {
   });
 }
 
-/** Fetches the values of all Secrets, both plain and base64-encoded. Faults: those of `askAny`. */
-export async function valuesOfSecrets(layout: Layout): Promise<string[]> {
-  const shape = readCluster(layout);
+/** Fetches the values of all Secrets, both plain and base64-encoded. Faults: those of `requestWithFailover`. */
+export async function valuesOfSecrets(layout: ClusterFileLayout): Promise<string[]> {
+  const shape = readClusterTopology(layout);
   const values: string[] = [];
   let next = '';
   for (let page = 0; page < PAGES_MAX; page += 1) {
     const path = `/api/v1/secrets?limit=${PAGE}&continue=${encodeURIComponent(next)}`;
-    const list = (await askAny(layout, shape, { method: 'GET', path, body: undefined, timeoutMs: TIMEOUT_MS })) as {
+    const list = (await requestWithFailover(layout, shape, {
+      method: 'GET',
+      path,
+      body: undefined,
+      timeoutMs: TIMEOUT_MS,
+    })) as {
       items: Secret[];
       metadata: { continue?: string };
     };

@@ -2,7 +2,7 @@
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { Discovery } from '#src/lab/controllers/discovery.ts';
 import { applyRequest } from '#src/lab/controllers/manifests.ts';
-import type { Manifest } from './options.ts';
+import type { TestClusterManifest } from './options.ts';
 import type { StartedCluster } from './started-cluster.ts';
 
 /**
@@ -16,10 +16,13 @@ const RANKS: Record<string, number> = {
   ValidatingWebhookConfiguration: 1,
 };
 
-const rankOf = ({ object }: Manifest): number => RANKS[object.kind ?? ''] ?? 0;
+const rankOf = ({ object }: TestClusterManifest): number => RANKS[object.kind ?? ''] ?? 0;
 
 /** Applies the manifests in dependency order. Faults: TEST_CLUSTER_MANIFEST, which names the file and the object. */
-export async function applyAll(api: StartedCluster['api'], manifests: readonly Manifest[]): Promise<void> {
+export async function applyInitialManifests(
+  api: StartedCluster['api'],
+  manifests: readonly TestClusterManifest[],
+): Promise<void> {
   const discovery = new Discovery({ remedy: 'check the name, or apply its definition too' });
   for (const { object, origin } of manifests.toSorted((a, b) => rankOf(a) - rankOf(b))) {
     try {

@@ -6,7 +6,7 @@
  */
 import { readdirSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { startTimeOf } from '../local/processes.ts';
+import { processStartTimeOf } from '../local/processes.ts';
 import { MARK } from './launch.cjs';
 import { procFile, sessionOf } from './proc-files.ts';
 
@@ -30,7 +30,7 @@ export class CommandProcesses {
 
   /** Records the command's pid; undefined means that the command has exited. */
   setCommand(pid: number | undefined): void {
-    this.#command = pid === undefined ? undefined : { pid, started: startTimeOf(pid) };
+    this.#command = pid === undefined ? undefined : { pid, started: processStartTimeOf(pid) };
   }
 
   async end(): Promise<void> {
@@ -50,7 +50,7 @@ export class CommandProcesses {
 
   #find(): number[] {
     const { pid = 0, started } = this.#command ?? {};
-    const own = started !== undefined && startTimeOf(pid) === started ? [pid] : [];
+    const own = started !== undefined && processStartTimeOf(pid) === started ? [pid] : [];
     if (this.#session === undefined) return own;
     const marked = readdirSync('/proc')
       .filter((name) => /^\d+$/.test(name))

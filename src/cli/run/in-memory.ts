@@ -15,10 +15,14 @@ import { explainTexts } from '#src/host/explain-texts.ts';
 import { readManifests } from '#src/host/manifests.ts';
 import { type Listener, PretendedNodes, type Seen } from '#src/lab/controllers/pretended-nodes.ts';
 import { startMemoryCluster } from '#src/node/memory-cluster/memory-cluster.ts';
-import type { Options } from './options.ts';
-import { connectTo, type StartedCluster } from './started-cluster.ts';
+import type { TestClusterOptions } from './options.ts';
+import { connectToTestCluster, type StartedCluster } from './started-cluster.ts';
 
-export async function startInMemory({ controllers, nodes, log: file }: Options): Promise<StartedCluster> {
+export async function startInMemoryTestCluster({
+  controllers,
+  nodes,
+  log: file,
+}: TestClusterOptions): Promise<StartedCluster> {
   const clock = createClock();
   // Without a log file, only warnings are logged to stderr, whose last lines are used in the message about a crash.
   const log = createLog(file === undefined ? { level: 'warn' } : { write: (line) => appendFileSync(file, line) });
@@ -29,7 +33,7 @@ export async function startInMemory({ controllers, nodes, log: file }: Options):
     manifests: readManifests,
     describe: explainTexts(),
   });
-  const cluster = connectTo(port, admin, clock);
+  const cluster = connectToTestCluster(port, admin, clock);
   if (nodes > 0) await pretendNodes(cluster.api, { count: nodes, cache, log });
   return cluster;
 }

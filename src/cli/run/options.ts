@@ -13,8 +13,8 @@ import { SWITCHABLE } from '#src/node/memory-cluster/memory-cluster.ts';
 const NAMES = ['apply', 'nodes', 'pods', 'without', 'only', 'log'];
 const NODES = { pretended: { min: 0, max: 100 }, real: { min: 1, max: 9 } };
 
-export interface Options {
-  manifests: Manifest[];
+export interface TestClusterOptions {
+  manifests: TestClusterManifest[];
   nodes: number;
   pods: 'pretended' | 'real';
   /** The names of the controllers that run. */
@@ -22,14 +22,14 @@ export interface Options {
   log: string | undefined;
 }
 
-export interface Manifest {
+export interface TestClusterManifest {
   object: KubeObject;
   /** The file that the object came from, for error messages. */
   origin: string;
 }
 
 /** Validates the options and applies their defaults. Faults: TEST_CLUSTER_OPTION. */
-export function readOptions(given: unknown): Options {
+export function parseTestClusterOptions(given: unknown): TestClusterOptions {
   if (!isRecord(given))
     throw wrong(`options are ${inspect(given)}; they must be an object such as { apply: ['crds'] }`);
   const { apply = [], nodes = 1, pods = 'pretended', without, only, log } = given;
@@ -69,7 +69,7 @@ function namesOf(option: string, given: unknown): readonly string[] {
   });
 }
 
-function manifestsOf(item: unknown, at: number): Manifest[] {
+function manifestsOf(item: unknown, at: number): TestClusterManifest[] {
   if (typeof item !== 'string') return checked([item], `item ${at + 1}`);
   const files = reading(item, () => manifestFilesIn(item) ?? [item]);
   const manifests = files.flatMap((file) =>
@@ -84,7 +84,7 @@ function manifestsOf(item: unknown, at: number): Manifest[] {
   );
 }
 
-function checked(documents: readonly unknown[], origin: string): Manifest[] {
+function checked(documents: readonly unknown[], origin: string): TestClusterManifest[] {
   return objectsIn(documents).map((object, at) => {
     if (/(^|\/)kustomization\.ya?ml$/.test(origin))
       throw wrong(

@@ -7,10 +7,10 @@ import { fileURLToPath } from 'node:url';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
-import { readCredentials } from '../local/admin.ts';
-import { layoutOf, readCluster, readShape } from '../local/layout.ts';
-import type { Options } from './options.ts';
-import { connectTo, type StartedCluster } from './started-cluster.ts';
+import { readAdminCredentials } from '../local/admin.ts';
+import { clusterFileLayoutOf, readClusterTopology, readLocalTopology } from '../local/layout.ts';
+import type { TestClusterOptions } from './options.ts';
+import { connectToTestCluster, type StartedCluster } from './started-cluster.ts';
 
 const MAIN = fileURLToPath(new URL('../../main.ts', import.meta.url));
 /** The number of start attempts. Another process may take a port between its selection and the node's start. */
@@ -25,7 +25,11 @@ const CONFIG = { telemetry: false, times: { nodeGraceMs: 40_000, podEvictionMs: 
  * Starts the cluster. If the start is interrupted, its nodes have been stopped by the time this rejects. Faults:
  * TEST_CLUSTER_NODES.
  */
-export async function startRealNodes(data: string, { nodes }: Options, signal: AbortSignal): Promise<StartedCluster> {
+export async function startRealNodes(
+  data: string,
+  { nodes }: TestClusterOptions,
+  signal: AbortSignal,
+): Promise<StartedCluster> {
   const config = `${data}.json`;
   await writeClusterFile(config, JSON.stringify({ ...CONFIG, nodes }));
   for (let attempt = 1; ; attempt += 1) {
@@ -36,20 +40,20 @@ export async function startRealNodes(data: string, { nodes }: Options, signal: A
       if (attempt === START_ATTEMPTS_MAX || signal.aborted || !PORT_TAKEN.test(errorMessageOf(error))) throw error;
     }
   }
-  const layout = layoutOf(data);
-  return connectTo(readCluster(layout).sharedPort, readCredentials(layout), createClock());
+  const layout = clusterFileLayoutOf(data);
+  return connectToTestCluster(readClusterTopology(layout).sharedPort, readAdminCredentials(layout), createClock());
 }
 
 /**
  * Stops the nodes and their containers, and appends the nodes' logs to `log`. Faults: TEST_CLUSTER_NODES, RUNTIME_*.
  */
 export async function removeRealNodes(data: string, log: string | undefined): Promise<void> {
-  const layout = layoutOf(data);
+  const layout = clusterFileLayoutOf(data);
   if (existsSync(layout.containerFile)) return await (await import('../container/up.ts')).removeFromEngine(layout);
   if (!existsSync(layout.shapeFile)) return;
   await kontiki(['down', '--data', data]);
   if (log === undefined) return;
-  for (const { name } of readShape(layout).nodes)
+  for (const { name } of readLocalTopology(layout).nodes)
     if (existsSync(layout.log(name))) appendFileSync(log, readFileSync(layout.log(name)));
 }
 

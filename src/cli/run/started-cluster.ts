@@ -11,7 +11,7 @@ export interface StartedCluster {
   api: Api & { time: Time };
 }
 
-export function connectTo(port: number, admin: StartedCluster['admin'], clock: Clock): StartedCluster {
+export function connectToTestCluster(port: number, admin: StartedCluster['admin'], clock: Clock): StartedCluster {
   const connection = new ApiConnection(port, admin);
   const api: StartedCluster['api'] = {
     send: (...request) => connection.send(...request),

@@ -12,8 +12,8 @@ import { withPresentNames } from '#src/lab/sim/consensus/faults.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { rulesFrom } from '#src/host/rules-module.ts';
 import { shrink } from '#src/lab/sim/consensus/shrink.ts';
-import { KONTIKI } from '../self.ts';
-import { coreFrom } from './cores.ts';
+import { KONTIKI_INVOCATION } from '../self.ts';
+import { loadConsensusCore } from './cores.ts';
 import { createSimHost } from './event-loop.ts';
 import { UsageError } from '../usage.ts';
 import type { SimOptions } from './options.ts';
@@ -23,7 +23,7 @@ const shrinkRunsMax = 400;
 
 export async function runConsensusSeed(seed: number, wanted: SimOptions): Promise<SeedOutcome> {
   const startedMs = performance.now();
-  const result = await played(caseOf(seed, wanted));
+  const result = await runConsensusCase(caseOf(seed, wanted));
   const tookMs = performance.now() - startedMs;
   return {
     failed: result.violations.length > 0,
@@ -34,17 +34,19 @@ export async function runConsensusSeed(seed: number, wanted: SimOptions): Promis
     violations: result.violations,
     traceHash: result.traceHash,
     lines: linesOf(result, tookMs, [
-      `again: ${KONTIKI} sim --seed ${seed} ${optionsOf(wanted)}`,
-      `shrink: ${KONTIKI} sim --shrink --seed ${seed} ${optionsOf(wanted)} --json seed-${seed}.json`,
+      `again: ${KONTIKI_INVOCATION} sim --seed ${seed} ${optionsOf(wanted)}`,
+      `shrink: ${KONTIKI_INVOCATION} sim --shrink --seed ${seed} ${optionsOf(wanted)} --json seed-${seed}.json`,
     ]),
   };
 }
 
 /** Replays a recorded case from a file. */
-export async function playFile(path: string, write: (value: unknown) => Promise<void>): Promise<number> {
+export async function replayConsensusCaseFile(path: string, write: (value: unknown) => Promise<void>): Promise<number> {
   const startedMs = performance.now();
-  const result = await played(await caseFrom(path));
-  console.log(linesOf(result, performance.now() - startedMs, [`again: ${KONTIKI} sim --faults ${path}`]).join('\n'));
+  const result = await runConsensusCase(await caseFrom(path));
+  console.log(
+    linesOf(result, performance.now() - startedMs, [`again: ${KONTIKI_INVOCATION} sim --faults ${path}`]).join('\n'),
+  );
   await write(result);
   return result.violations.length > 0 ? 1 : 0;
 }
@@ -56,8 +58,9 @@ export async function shrinkSeed(
   write: (value: unknown) => Promise<void>,
 ): Promise<number> {
   let seed = first;
-  let failed = await played(caseOf(seed, wanted));
-  while (failed.violations.length === 0 && seed + 1 < first + count) failed = await played(caseOf((seed += 1), wanted));
+  let failed = await runConsensusCase(caseOf(seed, wanted));
+  while (failed.violations.length === 0 && seed + 1 < first + count)
+    failed = await runConsensusCase(caseOf((seed += 1), wanted));
   if (failed.violations.length === 0) {
     const which = count === 1 ? `seed ${first} passes` : `seeds ${first} to ${seed} pass`;
     console.log(`${which} with ${optionsOf(wanted)}; there is nothing to shrink`);
@@ -67,7 +70,7 @@ export async function shrinkSeed(
   console.log(`seed ${seed}: ${failed.violations[0]?.kind}`);
   const found = await shrink({
     failed,
-    run: played,
+    run: runConsensusCase,
     runsMax: shrinkRunsMax,
     note: ({ runs, faults, clients, voters }) =>
       console.log(`  run ${runs}: ${faults} faults, ${clients} clients, ${voters} voters`),
@@ -84,18 +87,18 @@ export async function shrinkSeed(
   return 1;
 }
 
-export async function played(run: ConsensusCase): Promise<ConsensusResult> {
-  return playedWith(run, await rulesFrom(run.rules));
+export async function runConsensusCase(run: ConsensusCase): Promise<ConsensusResult> {
+  return runConsensusCaseWithRules(run, await rulesFrom(run.rules));
 }
 
-export async function playedWith(
+export async function runConsensusCaseWithRules(
   run: ConsensusCase,
   rules: Partial<RaftRules> | undefined,
   watch?: Watcher,
 ): Promise<ConsensusResult> {
   const host = createSimHost();
   try {
-    return await runConsensus(run, host, { rules, core: await coreFrom(run.core, { rules }), watch });
+    return await runConsensus(run, host, { rules, core: await loadConsensusCore(run.core, { rules }), watch });
   } finally {
     host.close();
   }
@@ -129,11 +132,11 @@ async function caseFrom(path: string): Promise<ConsensusCase> {
   } catch (error) {
     throw new UsageError(`--faults ${path} cannot be read: ${errorMessageOf(error)}`);
   }
-  return caseIn(read, `--faults ${path}`);
+  return parseConsensusCase(read, `--faults ${path}`);
 }
 
 /** Validates a parsed case. `name` is what error messages call it. Faults: UsageError if it is not a case. */
-export function caseIn(read: unknown, name: string): ConsensusCase {
+export function parseConsensusCase(read: unknown, name: string): ConsensusCase {
   const found = (read as { case?: unknown } | null)?.case ?? read ?? {};
   const { seed, knobs, faults, mutations } = found as Partial<ConsensusCase>;
   if (typeof seed !== 'number' || !isObject(knobs) || !Array.isArray(faults) || !Array.isArray(mutations))

@@ -17,16 +17,16 @@ import type { Core, CoreMaker, Start, Work } from '#src/lab/sim/cores/core.ts';
 import { kontikiCore, type Pace } from '#src/lab/sim/cores/kontiki.ts';
 import { UsageError } from '../usage.ts';
 
-export const OWN = 'kontiki';
+export const BUILT_IN_CORE_NAME = 'kontiki';
 const PACE: Pace = { tickMs: 10, electionMs: 250, heartbeatMs: 50 };
 
 /** Loads the chosen consensus implementation. Faults: LAB_RULES if the module cannot be loaded. */
-export async function coreFrom(
+export async function loadConsensusCore(
   choice: CoreChoice | undefined,
   { pace = PACE, rules }: { pace?: Pace; rules?: Partial<RaftRules> | undefined } = {},
 ): Promise<CoreMaker | undefined> {
   if (choice === undefined) return undefined;
-  if (choice === OWN) return kontikiCore(pace, rules);
+  if (choice === BUILT_IN_CORE_NAME) return kontikiCore(pace, rules);
   if (typeof choice !== 'string') return { make: (start) => new ProgramCore(choice.run, start) };
   const make = await exportOf(choice);
   if (typeof make === 'function') return { make: make as CoreMaker['make'] };
@@ -37,8 +37,8 @@ export async function coreFrom(
  * Parses a core argument such as `kontiki`, `./core.ts` or `python3 raft.py`. Faults: UsageError if the module does not
  * exist.
  */
-export function coreChoice(given: string): CoreChoice {
-  if (given === OWN) return OWN;
+export function parseCoreChoice(given: string): CoreChoice {
+  if (given === BUILT_IN_CORE_NAME) return BUILT_IN_CORE_NAME;
   const run = given.split(' ').filter((word) => word !== '');
   const [path = ''] = run;
   if (run.length > 1 || !/\.[mc]?[jt]s$/.test(path)) return { run };

@@ -1,7 +1,7 @@
 /** Runs a simulated world in this process: one event at a time, with all promises settled in between. */
 import { createHash } from 'node:crypto';
 import type { SimHost } from '#src/lab/sim/engine.ts';
-import { KONTIKI } from '../self.ts';
+import { KONTIKI_INVOCATION } from '../self.ts';
 import type { SimOptions } from './options.ts';
 import type { SeedOutcome } from './totals.ts';
 
@@ -54,7 +54,7 @@ export function createSimHost(): SimHost & { close(): void } {
   };
 }
 
-/** The callers that are waiting in `settled`, in arrival order. */
+/** The callers that are waiting in `waitForPromisesToSettle`, in arrival order. */
 const waiting: (() => void)[] = [];
 let isTurning = false;
 /**
@@ -69,7 +69,7 @@ const settledPerTurn = 100;
  * two `setImmediate` callbacks. A real event-loop turn for each waiter would use a sixth of the CPU time of simulating
  * nodes.
  */
-export function settled(): Promise<void> {
+export function waitForPromisesToSettle(): Promise<void> {
   return new Promise((resolve) => {
     waiting.push(resolve);
     if (waiting.length === 1 && !isTurning) setImmediate(settleWaiting);
@@ -91,13 +91,13 @@ function settleWaiting(): void {
 }
 
 /** Runs a simulation of full nodes. An unhandled rejection is a bug in Kontiki and aborts the run. */
-export async function withTurns<T>(play: (settle: () => Promise<void>) => Promise<T>): Promise<T> {
+export async function runAsyncSimulation<T>(play: (settle: () => Promise<void>) => Promise<T>): Promise<T> {
   const failures: unknown[] = [];
   const note = (reason: unknown): void => void failures.push(reason);
   process.on('unhandledRejection', note);
   try {
     return await play(async () => {
-      await settled();
+      await waitForPromisesToSettle();
       if (failures.length > 0) throw failures.shift();
     });
   } finally {
@@ -113,7 +113,9 @@ export async function runNodesSeed(seed: number, wanted: SimOptions): Promise<Se
   const startedMs = performance.now();
   const { profile, nodes = 3, writes, mutation } = wanted;
   const mutations = mutation === 'none' ? {} : { mutations: [mutation] };
-  const result = await withTurns((settle) => runSimulation({ seed, profile, nodes, writes, ...mutations, settle }));
+  const result = await runAsyncSimulation((settle) =>
+    runSimulation({ seed, profile, nodes, writes, ...mutations, settle }),
+  );
   const { virtualMs, events, acknowledged, unknown, leaderChanges, faultsByKind, violations, traceHash, marks } =
     result;
   const failed = violations.length > 0;
@@ -142,5 +144,5 @@ export async function runNodesSeed(seed: number, wanted: SimOptions): Promise<Se
 
 function replayCommand(seed: number, { profile, nodes = 3, writes, mutation }: SimOptions): string {
   const extra = mutation === 'none' ? '' : ` --mutation ${mutation}`;
-  return `${KONTIKI} sim --seed ${seed} --profile ${profile} --nodes ${nodes} --writes ${writes}${extra}`;
+  return `${KONTIKI_INVOCATION} sim --seed ${seed} --profile ${profile} --nodes ${nodes} --writes ${writes}${extra}`;
 }

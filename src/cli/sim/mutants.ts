@@ -2,7 +2,7 @@
 import { REPLICA_MUTATIONS, type ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { drawCase } from '#src/lab/sim/consensus/run.ts';
 import type { Profile } from '#src/lab/sim/faults.ts';
-import { played } from './consensus.ts';
+import { runConsensusCase } from './consensus.ts';
 
 interface MutantFound {
   mutation: ReplicaMutation;
@@ -21,7 +21,7 @@ const messageLength = 90;
 const huntMs = 6000;
 
 /** Searches for every planted bug. Returns exit code 1 if one is not found in the available time. */
-export async function huntMutants(options: {
+export async function findPlantedBugs(options: {
   /** The real-time budget for all planted bugs together. */
   minutes: number;
   seed: number;
@@ -40,14 +40,16 @@ export async function huntMutants(options: {
       let found: MutantFound | undefined;
       while (found === undefined && cpuMs() - startedMs < shareMs && performance.now() < endMs) {
         const profile: Profile = spent.at % 3 === 0 ? 'flaky' : 'hostile';
-        const { violations } = await played(
+        const { violations } = await runConsensusCase(
           drawCase({ seed: spent.at, profile, safetyMs: huntMs, mutations: [mutation] }),
         );
         spent.at += 1;
         const [first] = violations;
         if (first === undefined) continue;
         // Rerun without the planted bug: a seed that still fails has found a real bug.
-        const { violations: baseline } = await played(drawCase({ seed: spent.at - 1, profile, safetyMs: huntMs }));
+        const { violations: baseline } = await runConsensusCase(
+          drawCase({ seed: spent.at - 1, profile, safetyMs: huntMs }),
+        );
         if (baseline[0] !== undefined) {
           console.log(
             `seed ${spent.at - 1} ${profile} fails without a mutation: ${baseline[0].kind}: ${baseline[0].message}`,

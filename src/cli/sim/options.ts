@@ -4,11 +4,11 @@ import type { CoreChoice } from '#src/lab/experiment.ts';
 import type { Profile } from '#src/lab/sim/faults.ts';
 import type { SiteMistake } from '#src/lab/sim/sites/mistakes.ts';
 
-export const TIERS = ['nodes', 'consensus', 'federation'] as const;
+export const SIM_TIERS = ['nodes', 'consensus', 'federation'] as const;
 
 /** The options for one seed. */
 export interface SimOptions {
-  tier: (typeof TIERS)[number];
+  tier: (typeof SIM_TIERS)[number];
   profile: Profile;
   /**
    * The number of nodes. If undefined, the `nodes` tier uses three and the other tiers derive the number from the seed.

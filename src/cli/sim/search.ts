@@ -10,12 +10,12 @@ import { shrunk, storyOf } from '#src/lab/sim/search/finding.ts';
 import { search, searchAll, type Outcome, type Searched, type SearchOptions } from '#src/lab/sim/search/search.ts';
 import type { Finding, World } from '#src/lab/sim/search/world.ts';
 import { outputFlags } from '../output-flags.ts';
-import { KONTIKI } from '../self.ts';
-import { choiceFlag, type Flags, integerFlag, shellWord, textFlag, UsageError } from '../usage.ts';
-import { coreChoice, OWN } from './cores.ts';
-import { savedCase } from './saved-case.ts';
-import { beat, watched } from './watchdog.ts';
-import { loadWorld, WORLD_NAMES, WORLDS, worldsFor, type Code } from './worlds.ts';
+import { KONTIKI_INVOCATION } from '../self.ts';
+import { choiceFlag, integerFlag, type ParsedFlags, quoteShellWord, textFlag, UsageError } from '../usage.ts';
+import { BUILT_IN_CORE_NAME, parseCoreChoice } from './cores.ts';
+import { readSavedSearchCase } from './saved-case.ts';
+import { runWithWatchdog, sendWatchdogHeartbeat } from './watchdog.ts';
+import { loadWorld, WORLD_NAMES, SEARCH_WORLDS, worldsFor, type CodeUnderTest } from './worlds.ts';
 
 export const SEARCH_FLAGS = {
   search: { type: 'boolean', meaning: 'search for a run that breaks a guarantee, preferring rare situations' },
@@ -52,30 +52,32 @@ type Write = (value: unknown) => Promise<void>;
  * Returns this process's CPU time in seconds. The search is budgeted in CPU time, so that a busy machine searches as
  * much as an idle one.
  */
-export function usedSeconds(): number {
+export function usedCpuSeconds(): number {
   // Every loop of the search checks the time, so this is where the watchdog gets its heartbeat.
-  beat();
+  sendWatchdogHeartbeat();
   const { user, system } = process.cpuUsage();
   return (user + system) / 1e6;
 }
 
-export const isSearch = ({ values }: Flags): boolean =>
+export const hasSearchFlags = ({ values }: ParsedFlags): boolean =>
   Object.keys(SEARCH_FLAGS).some((name) => values[name] !== undefined);
 
 /**
  * Runs the search. The exit code is 1 if a guarantee is violated or, with `--mutants`, if a planted bug is not found.
  */
-export async function searchCommand(flags: Flags): Promise<number> {
+export async function searchCommand(flags: ParsedFlags): Promise<number> {
   refuseMixtures(flags);
   const code = codeOf(flags);
   const path = flags.values['replay'];
-  return typeof path === 'string' ? replayFile(path, code) : watched(modulesOf(code), () => searchWorlds(flags, code));
+  return typeof path === 'string'
+    ? replayFile(path, code)
+    : runWithWatchdog(modulesOf(code), () => searchWorlds(flags, code));
 }
 
-const modulesOf = ({ rules, core }: Code): string[] =>
-  [rules, core].filter((path): path is string => typeof path === 'string' && path !== OWN);
+const modulesOf = ({ rules, core }: CodeUnderTest): string[] =>
+  [rules, core].filter((path): path is string => typeof path === 'string' && path !== BUILT_IN_CORE_NAME);
 
-async function searchWorlds(flags: Flags, code: Code): Promise<number> {
+async function searchWorlds(flags: ParsedFlags, code: CodeUnderTest): Promise<number> {
   const { values } = flags;
   const seed = integerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
   const minutes = integerFlag(flags, 'minutes', 1, { min: 1, max: 24 * 60 });
@@ -92,22 +94,22 @@ async function searchWorlds(flags: Flags, code: Code): Promise<number> {
       `--exhaustive needs a world with small bounds, and ${names.join(', ')} has none; leave it out`,
     );
   const { searched, finding, isInterrupted }: Outcome & { isInterrupted?: boolean } = isExhaustive
-    ? searchAll(worlds, { seconds, usedSeconds })
+    ? searchAll(worlds, { seconds, usedSeconds: usedCpuSeconds })
     : await searchUntilInterrupt(worlds, {
         seed,
         seconds,
-        usedSeconds,
+        usedSeconds: usedCpuSeconds,
         between: progress(values['quiet'] === true ? undefined : print),
       });
   for (const one of searched) print(lineOf(one));
   const missed = isExhaustive ? [] : marksMissed(searched);
   if (finding !== undefined) {
     const world = worlds.find(({ name }) => name === finding.world)!;
-    await write({ code, ...(await tell(world, finding, { seconds, print })) });
+    await write({ code, ...(await shrinkAndPrint(world, finding, { seconds, print })) });
     print(
       out === undefined
         ? 'to save the case, add --json FILE'
-        : `again: ${KONTIKI} sim --replay ${shellWord(textFlag(flags, 'json', ''))}`,
+        : `again: ${KONTIKI_INVOCATION} sim --replay ${quoteShellWord(textFlag(flags, 'json', ''))}`,
     );
     return 1;
   }
@@ -135,7 +137,7 @@ async function searchUntilInterrupt(
   }
 }
 
-function refuseMixtures({ values }: Flags): void {
+function refuseMixtures({ values }: ParsedFlags): void {
   const given = (names: readonly string[]): string | undefined => names.find((name) => values[name] !== undefined);
   const beside = given(Object.keys(values).filter((name) => !['replay', ...REPLACEABLE].includes(name)));
   if (values['replay'] !== undefined && beside !== undefined)
@@ -159,22 +161,22 @@ function refuseMixtures({ values }: Flags): void {
 }
 
 const mutationsOf = (names: readonly string[]): string[] => [
-  ...new Set(names.flatMap((name) => WORLDS[name]!.mutations)),
+  ...new Set(names.flatMap((name) => SEARCH_WORLDS[name]!.mutations)),
 ];
 
-function codeOf(flags: Flags): Code {
-  const mutation = choiceFlag(flags, 'mutation', 'none', ['none', ...mutationsOf(Object.keys(WORLDS))]);
+function codeOf(flags: ParsedFlags): CodeUnderTest {
+  const mutation = choiceFlag(flags, 'mutation', 'none', ['none', ...mutationsOf(Object.keys(SEARCH_WORLDS))]);
   const given = <T>(name: string, read: (text: string) => T): T | undefined =>
     flags.values[name] === undefined ? undefined : read(textFlag(flags, name, ''));
   return {
     mutation: mutation === 'none' ? undefined : mutation,
     rules: given('rules', resolve),
-    core: given('core', coreChoice),
+    core: given('core', parseCoreChoice),
     older: given('older', resolve),
   };
 }
 
-function worldsOf(flags: Flags, code: Code): string[] {
+function worldsOf(flags: ParsedFlags, code: CodeUnderTest): string[] {
   const able = worldsFor(code);
   const parts = Object.entries(code).flatMap(([name, value]) => (value === undefined ? [] : [`--${name}`]));
   if (able.length === 0) throw new UsageError(`no world takes ${parts.join(' and ')} together; leave one out`);
@@ -191,7 +193,7 @@ function worldsOf(flags: Flags, code: Code): string[] {
  * Loads the worlds. A module that cannot be loaded is reported as bad input, because exit code 1 would look like a
  * finding.
  */
-async function loaded(names: readonly string[], code: Code): Promise<World[]> {
+async function loaded(names: readonly string[], code: CodeUnderTest): Promise<World[]> {
   try {
     return await Promise.all(names.map((name) => loadWorld(name, code)));
   } catch (error) {
@@ -200,10 +202,10 @@ async function loaded(names: readonly string[], code: Code): Promise<World[]> {
 }
 
 function progress(print: ((line: string) => void) | undefined): (searched: readonly Searched[]) => Promise<void> {
-  let nextSeconds = usedSeconds() + PROGRESS_SECONDS;
+  let nextSeconds = usedCpuSeconds() + PROGRESS_SECONDS;
   return async (searched) => {
     await setImmediate();
-    if (usedSeconds() < nextSeconds) return;
+    if (usedCpuSeconds() < nextSeconds) return;
     nextSeconds += PROGRESS_SECONDS;
     print?.(
       `  so far: ${searched.map(({ world, coverage, seconds }) => `${world.name} ${count(coverage.states)} states in ${seconds.toFixed(0)} s`).join(', ')}`,
@@ -234,30 +236,30 @@ function marksMissed(searched: readonly Searched[]): string[] {
 }
 
 /** Shrinks and prints a finding. Returns the case to save. */
-async function tell(
+async function shrinkAndPrint(
   world: World,
   found: Finding,
   { seconds, print }: { seconds: number; print: (line: string) => void },
 ): Promise<Finding> {
   print(`found after ${found.steps.length} steps: ${found.broken.message.split('\n')[0]}`);
-  const endSeconds = usedSeconds() + Math.min(SHRINK_SECONDS_MAX, Math.max(SHRINK_SECONDS_MIN, seconds));
-  const smaller = await shrunk(world, found, () => usedSeconds() > endSeconds);
+  const endSeconds = usedCpuSeconds() + Math.min(SHRINK_SECONDS_MAX, Math.max(SHRINK_SECONDS_MIN, seconds));
+  const smaller = await shrunk(world, found, () => usedCpuSeconds() > endSeconds);
   if (smaller === undefined) print('✘ the same steps do not break it again: the code under test is not deterministic');
   else print((await storyOf(world, smaller)).lines.join('\n'));
   return smaller ?? found;
 }
 
 /** Replays a saved case. `given` replaces parts of the code under test, so that a fix can be tried against the case. */
-async function replayFile(path: string, given: Code): Promise<number> {
-  const saved = await savedCase(path);
+async function replayFile(path: string, given: CodeUnderTest): Promise<number> {
+  const saved = await readSavedSearchCase(path);
   const code = { ...saved.code };
   for (const part of REPLACEABLE) {
     if (given[part] === undefined) continue;
-    if (!WORLDS[saved.world]!.takes.includes(part))
+    if (!SEARCH_WORLDS[saved.world]!.takes.includes(part))
       throw new UsageError(`${path} is a case of the world '${saved.world}', which takes no --${part}; leave it out`);
     Object.assign(code, { [part]: given[part] });
   }
-  return watched(modulesOf(code), async () => {
+  return runWithWatchdog(modulesOf(code), async () => {
     const [world] = await loaded([saved.world], code);
     const { lines, broken } = await storyOf(world!, saved).catch((error: unknown) => {
       throw new UsageError(
@@ -280,11 +282,16 @@ async function huntMutants(
       worldsFor({ mutation }).filter((name) => names.includes(name)),
       { mutation },
     );
-    const beganSeconds = usedSeconds();
-    const { finding } = await search(worlds, { seed, seconds, usedSeconds, between: () => setImmediate() });
-    const took = usedSeconds() - beganSeconds;
+    const beganSeconds = usedCpuSeconds();
+    const { finding } = await search(worlds, {
+      seed,
+      seconds,
+      usedSeconds: usedCpuSeconds,
+      between: () => setImmediate(),
+    });
+    const took = usedCpuSeconds() - beganSeconds;
     // A case that also fails without the planted bug does not count as finding it.
-    const plain = finding && (await storyOf(await WORLDS[finding.world]!.load({}), finding)).broken;
+    const plain = finding && (await storyOf(await SEARCH_WORLDS[finding.world]!.load({}), finding)).broken;
     const found = finding !== undefined && plain === undefined;
     const what = plain ? `fails without the mistake: ${plain.message}` : (finding?.broken.message ?? 'not found');
     table.push({ mutation, found, seconds: took, world: finding?.world, violation: what });

@@ -12,27 +12,27 @@ import { isSiteMistake, SITE_MISTAKES } from '#src/lab/sim/sites/mistakes.ts';
 import { runSites, type SitesResult } from '#src/lab/sim/sites/run.ts';
 import { marksMissed } from '#src/lab/sim/state-checks.ts';
 import { outputFlags } from '../output-flags.ts';
-import { KONTIKI } from '../self.ts';
-import { choiceFlag, type Flags, integerFlag, readFlags, textFlag, UsageError } from '../usage.ts';
-import { playFile, runConsensusSeed, shrinkSeed } from './consensus.ts';
-import { coreChoice } from './cores.ts';
-import { runNodesSeed, withTurns } from './event-loop.ts';
-import { huntMutants } from './mutants.ts';
-import { type SimOptions, TIERS } from './options.ts';
-import { isSearch, SEARCH_FLAGS, searchCommand } from './search.ts';
-import { addTo, emptyTotals, type SeedOutcome, printTotals, type Totals } from './totals.ts';
+import { KONTIKI_INVOCATION } from '../self.ts';
+import { choiceFlag, integerFlag, type ParsedFlags, readFlags, textFlag, UsageError } from '../usage.ts';
+import { replayConsensusCaseFile, runConsensusSeed, shrinkSeed } from './consensus.ts';
+import { parseCoreChoice } from './cores.ts';
+import { runAsyncSimulation, runNodesSeed } from './event-loop.ts';
+import { findPlantedBugs } from './mutants.ts';
+import { SIM_TIERS, type SimOptions } from './options.ts';
+import { hasSearchFlags, SEARCH_FLAGS, searchCommand } from './search.ts';
+import { addSeedToTotals, emptyTotals, type SeedOutcome, printTotals, type SeedTotals } from './totals.ts';
 
 const mutations: readonly string[] = ['none', ...REPLICA_MUTATIONS, ...Object.keys(SITE_MISTAKES)];
 
 /** The maximum number of nodes in each cluster of a simulated federation. */
 const CLUSTER_NODES_MAX = 5;
 
-export const FLAGS = {
+export const SIM_FLAGS = {
   tier: {
     type: 'string',
     value: 'TIER',
     default: 'nodes',
-    choices: TIERS,
+    choices: SIM_TIERS,
     meaning:
       'nodes: whole nodes; consensus: consensus, log and store alone, many times faster; federation: clusters that run workloads together',
   },
@@ -89,8 +89,8 @@ export const FLAGS = {
 
 /** Runs `kontiki sim`. The exit code is 1 if a run shows behaviour that a correct cluster never would. */
 export async function simCommand(args: string[]): Promise<number> {
-  const flags = readFlags(args, FLAGS);
-  if (isSearch(flags)) return searchCommand(flags);
+  const flags = readFlags(args, SIM_FLAGS);
+  if (hasSearchFlags(flags)) return searchCommand(flags);
   const wanted = wantedOf(flags);
   const seed = integerFlag(flags, 'seed', 1, { min: 0, max: 2 ** 31 });
   const minutes = integerFlag(flags, 'minutes', 0, { min: 0, max: 24 * 60 });
@@ -101,8 +101,8 @@ export async function simCommand(args: string[]): Promise<number> {
     if (isStdout) console.log(JSON.stringify(value));
     else await out?.write(`${JSON.stringify(value, undefined, 2)}\n`);
   };
-  if (flags.values['mutants'] === true) return huntMutants({ minutes: minutes || 10, seed, write });
-  if (typeof flags.values['faults'] === 'string') return playFile(flags.values['faults'], write);
+  if (flags.values['mutants'] === true) return findPlantedBugs({ minutes: minutes || 10, seed, write });
+  if (typeof flags.values['faults'] === 'string') return replayConsensusCaseFile(flags.values['faults'], write);
   if (flags.values['shrink'] === true) {
     const count = integerFlag(flags, 'seeds', 1, { min: 1, max: 2 ** 31 });
     return shrinkSeed({ first: seed, count }, wanted, write);
@@ -121,9 +121,9 @@ export async function simCommand(args: string[]): Promise<number> {
 }
 
 async function runSeeds(
-  flags: Flags,
+  flags: ParsedFlags,
   { wanted, seed, minutes, silent }: { wanted: SimOptions; seed: number; minutes: number; silent: boolean },
-): Promise<Totals> {
+): Promise<SeedTotals> {
   // If a time limit is given but no seed count, run as many seeds as the time allows.
   const most = minutes > 0 ? 2 ** 31 : 1;
   const count = integerFlag(flags, 'seeds', most, { min: 1, max: 2 ** 31 });
@@ -132,7 +132,7 @@ async function runSeeds(
   for (let at = seed; at < seed + count; at += 1) {
     if (minutes > 0 && performance.now() - startedMs > minutes * 60_000) break;
     const outcome = await runOne(at, wanted);
-    addTo(totals, at, outcome);
+    addSeedToTotals(totals, at, outcome);
     if (silent) continue;
     if (outcome.failed || flags.values['quiet'] !== true) console.log(outcome.lines.join('\n'));
   }
@@ -146,14 +146,14 @@ function runOne(seed: number, wanted: SimOptions): Promise<SeedOutcome> {
   return wanted.tier === 'nodes' ? runNodesSeed(seed, wanted) : runConsensusSeed(seed, wanted);
 }
 
-function wantedOf(flags: Flags): SimOptions {
+function wantedOf(flags: ParsedFlags): SimOptions {
   const planted = choiceFlag(flags, 'mutation', 'none', mutations);
   const nodes = integerFlag(flags, 'nodes', 0, { min: 0, max: 9 });
   return {
-    tier: choiceFlag(flags, 'tier', 'nodes', TIERS),
+    tier: choiceFlag(flags, 'tier', 'nodes', SIM_TIERS),
     profile: choiceFlag(flags, 'profile', 'flaky', profiles),
     nodes: nodes === 0 ? undefined : nodes,
-    ...(flags.values['core'] === undefined ? {} : { core: coreChoice(textFlag(flags, 'core', '')) }),
+    ...(flags.values['core'] === undefined ? {} : { core: parseCoreChoice(textFlag(flags, 'core', '')) }),
     writes: integerFlag(flags, 'writes', 200, { min: 1, max: 1_000_000 }),
     ...(isSiteMistake(planted)
       ? { mutation: 'none', mistake: planted }
@@ -163,7 +163,7 @@ function wantedOf(flags: Flags): SimOptions {
 }
 
 /** Refuses options that would have no effect. */
-function refuseMixtures({ values }: Flags, { tier, nodes, mistake, story, core }: SimOptions): void {
+function refuseMixtures({ values }: ParsedFlags, { tier, nodes, mistake, story, core }: SimOptions): void {
   if (tier !== 'nodes' && values['writes'] !== undefined)
     throw new UsageError(`--writes needs --tier nodes; --tier ${tier} chooses its own run length`);
   if (tier !== 'federation' && mistake !== undefined)
@@ -192,7 +192,7 @@ async function runFederationSeed(seed: number, wanted: SimOptions): Promise<Seed
   const { profile, nodes, mutation, mistake } = wanted;
   const federationKinds = await readFederationKinds();
   const mutations = mutation === 'none' ? [] : [mutation];
-  const result = await withTurns((settle) =>
+  const result = await runAsyncSimulation((settle) =>
     runSites({ seed, profile, nodes, mutations, mistake, federationKinds, settle }),
   );
   const { virtualMs, events, edits, leaderChanges, faultsByKind, violations, traceHash } = result;
@@ -231,7 +231,7 @@ function linesOf(result: SitesResult, wanted: SimOptions, tookMs: number): strin
 function replayCommand(seed: number, { profile, nodes, mutation, mistake }: SimOptions): string {
   const planted = mistake ?? mutation;
   return [
-    `${KONTIKI} sim --tier federation --seed ${seed} --profile ${profile}`,
+    `${KONTIKI_INVOCATION} sim --tier federation --seed ${seed} --profile ${profile}`,
     ...(nodes === undefined ? [] : [`--nodes ${nodes}`]),
     ...(planted === 'none' ? [] : [`--mutation ${planted}`]),
     '--story',

@@ -15,7 +15,7 @@ export interface SeedOutcome {
   lines: string[];
 }
 
-export interface Totals {
+export interface SeedTotals {
   wanted: SimOptions;
   seeds: number;
   failed: number;
@@ -32,7 +32,7 @@ export interface Totals {
 
 const failedSeedsMax = 100;
 
-export function emptyTotals(wanted: SimOptions): Totals {
+export function emptyTotals(wanted: SimOptions): SeedTotals {
   return {
     wanted,
     seeds: 0,
@@ -48,7 +48,7 @@ export function emptyTotals(wanted: SimOptions): Totals {
   };
 }
 
-export function addTo(totals: Totals, seed: number, outcome: SeedOutcome): void {
+export function addSeedToTotals(totals: SeedTotals, seed: number, outcome: SeedOutcome): void {
   totals.seeds += 1;
   if (outcome.failed) totals.failed += 1;
   if (outcome.failed && totals.failedSeeds.length < failedSeedsMax) totals.failedSeeds.push(seed);
@@ -64,7 +64,7 @@ export function addTo(totals: Totals, seed: number, outcome: SeedOutcome): void 
   totals.traceHash = (mixed >>> 0).toString(16).padStart(8, '0');
 }
 
-export function printTotals(totals: Totals): void {
+export function printTotals(totals: SeedTotals): void {
   const { seeds, failed, failedSeeds, virtualMs, tookMs, counts, faults, violations } = totals;
   const seconds = tookMs / 1000;
   const many = (record: Record<string, number>): string =>

@@ -2,12 +2,12 @@
 import { closeSync, writeSync } from 'node:fs';
 import { Session } from 'node:inspector';
 import { workerData } from 'node:worker_threads';
-import type { Watched } from './watchdog.ts';
+import type { WatchdogThreadData } from './watchdog.ts';
 
 const LOOK_MS = 250;
 const STDERR = 2;
 
-const { beats, seconds, message } = workerData as Watched;
+const { beats, seconds, message } = workerData as WatchdogThreadData;
 let last = { beats: Atomics.load(beats, 0), usage: process.cpuUsage() };
 
 const timer = setInterval(() => {

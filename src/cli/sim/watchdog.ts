@@ -10,7 +10,7 @@ import { Worker } from 'node:worker_threads';
 const HUNG_SECONDS = 10;
 const BEAT_MS = 500;
 
-export interface Watched {
+export interface WatchdogThreadData {
   /** A shared counter of the main thread's heartbeats. */
   beats: Int32Array;
   seconds: number;
@@ -20,19 +20,19 @@ export interface Watched {
 const beats = new Int32Array(new SharedArrayBuffer(4));
 
 /** Sends a heartbeat to the watchdog, for work that does not return to the event loop for a long time. */
-export const beat = (): void => void Atomics.add(beats, 0, 1);
+export const sendWatchdogHeartbeat = (): void => void Atomics.add(beats, 0, 1);
 
 /** Runs `work` under the watchdog. `modules` are the paths of the user's code that `work` calls. */
-export async function watched<T>(
+export async function runWithWatchdog<T>(
   modules: readonly string[],
   work: () => Promise<T>,
   seconds = HUNG_SECONDS,
 ): Promise<T> {
   if (modules.length === 0) return work();
   const message = `✘ a call has not returned after ${seconds} s of processor time; look for an endless loop in ${modules.join(' or ')}`;
-  const workerData: Watched = { beats, seconds, message };
+  const workerData: WatchdogThreadData = { beats, seconds, message };
   const worker = new Worker(new URL('./watchdog-thread.ts', import.meta.url), { workerData, execArgv: [] });
-  const timer = setInterval(beat, BEAT_MS);
+  const timer = setInterval(sendWatchdogHeartbeat, BEAT_MS);
   try {
     return await work();
   } finally {

@@ -1,4 +1,4 @@
-/** The simulated worlds that `kontiki sim --search` can search. A new world needs an entry in `WORLDS`. */
+/** The simulated worlds that `kontiki sim --search` can search. A new world needs an entry in `SEARCH_WORLDS`. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -24,11 +24,11 @@ import { WIRE_CASES, wireWorld } from '#src/lab/sim/search/wire/world.ts';
 import type { World } from '#src/lab/sim/search/world.ts';
 import { VOLUME_MUTATIONS } from '#src/volumes/replication/safeguards.ts';
 import { UsageError } from '../usage.ts';
-import { coreFrom } from './cores.ts';
+import { loadConsensusCore } from './cores.ts';
 import { createSimHost } from './event-loop.ts';
 
 /** The code under test, as it is named on the command line and in a saved case. */
-export interface Code {
+export interface CodeUnderTest {
   /** The name of the bug to plant. */
   mutation?: string | undefined;
   /** The path of a module with rules. */
@@ -41,18 +41,18 @@ export interface Code {
 interface Known {
   /** The bugs that can be planted in this world. */
   mutations: readonly string[];
-  /** The other fields of `Code` that this world supports. */
-  takes: readonly (keyof Code)[];
+  /** The other fields of `CodeUnderTest` that this world supports. */
+  takes: readonly (keyof CodeUnderTest)[];
   /** The names of this world's setup kinds, which can be searched separately. */
   kinds?: readonly string[];
   cases: CaseRules;
-  load(code: Code): Promise<World>;
+  load(code: CodeUnderTest): Promise<World>;
 }
 
-const planted = <Name extends string>(all: readonly Name[], { mutation }: Code): Name[] =>
+const planted = <Name extends string>(all: readonly Name[], { mutation }: CodeUnderTest): Name[] =>
   all.filter((name) => name === mutation);
 
-export const WORLDS: Readonly<Record<string, Known>> = {
+export const SEARCH_WORLDS: Readonly<Record<string, Known>> = {
   core: {
     mutations: RAFT_MUTATIONS,
     takes: ['rules', 'older'],
@@ -70,7 +70,7 @@ export const WORLDS: Readonly<Record<string, Known>> = {
     cases: REPLICAS_CASES,
     async load(code) {
       const rules = await rulesFrom(code.rules);
-      const core = await coreFrom(code.core, { rules });
+      const core = await loadConsensusCore(code.core, { rules });
       return replicasWorld({ createHost: createSimHost, mutations: planted(REPLICA_MUTATIONS, code), rules, core });
     },
   },
@@ -104,24 +104,24 @@ export const WORLDS: Readonly<Record<string, Known>> = {
 };
 
 /** The valid world names: each world, and `WORLD/KIND` for each of its setup kinds. */
-export const WORLD_NAMES = Object.entries(WORLDS).flatMap(([name, { kinds = [] }]) => [
+export const WORLD_NAMES = Object.entries(SEARCH_WORLDS).flatMap(([name, { kinds = [] }]) => [
   name,
   ...kinds.map((kind) => `${name}/${kind}`),
 ]);
 
 /** Loads a world with the given code under test. `name` must be one of WORLD_NAMES. */
-export async function loadWorld(name: string, code: Code): Promise<World> {
+export async function loadWorld(name: string, code: CodeUnderTest): Promise<World> {
   const [whole = '', kind] = name.split('/');
-  const world = await WORLDS[whole]!.load(code);
+  const world = await SEARCH_WORLDS[whole]!.load(code);
   return kind === undefined ? world : world.kinds![kind]!;
 }
 
 /** The names of the worlds that can run this code. */
-export function worldsFor(code: Code): string[] {
+export function worldsFor(code: CodeUnderTest): string[] {
   const given = (['rules', 'core', 'older'] as const).filter((part) => code[part] !== undefined);
   const fits = ({ mutations, takes }: Known): boolean =>
     (code.mutation === undefined || mutations.includes(code.mutation)) && given.every((part) => takes.includes(part));
-  return Object.keys(WORLDS).filter((name) => fits(WORLDS[name]!));
+  return Object.keys(SEARCH_WORLDS).filter((name) => fits(SEARCH_WORLDS[name]!));
 }
 
 async function olderRaft(folder: string | undefined): Promise<CoreCode['OlderRaft']> {

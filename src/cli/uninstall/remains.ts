@@ -10,15 +10,27 @@ import { connectEngine } from '#src/drivers/docker/engine.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import { orderUnit, reloadUnits } from '#src/host/supervisor.ts';
 import { mountPoints } from '#src/volumes/process/device.ts';
-import { ROOT } from '../joined.ts';
+import { PROGRAM_ROOT } from '../joined.ts';
 import { findEngine } from '../local/preflight.ts';
-import { OF_MEMBERSHIP } from '../machine/anew.ts';
-import { nodeData } from '../machine/default-data.ts';
+import { MEMBERSHIP_FILES } from '../machine/anew.ts';
+import { findNodeDataDirectory } from '../machine/default-data.ts';
 import { INSTALLED_COMMAND } from '../machine/install.ts';
-import { ADMIN_UNITS, hasNode, installedUnits, isSamePath, isSystemdOff } from '../machine/installed-units.ts';
-import { INSTALLED_DATA, INSTALLED_SETTINGS, PACKAGE_COMMAND, PACKAGE_HOME, UNIT_NAME } from '../machine/unit.ts';
+import {
+  installedUnits,
+  isSamePath,
+  isSystemdOff,
+  SYSTEMD_ADMIN_UNIT_FOLDER,
+  unitHasConfiguredNode,
+} from '../machine/installed-units.ts';
+import {
+  DEBIAN_PROGRAM_DIRECTORY,
+  INSTALLED_DATA_DIRECTORY,
+  INSTALLED_SETTINGS,
+  PACKAGE_COMMAND,
+  UNIT_NAME,
+} from '../machine/unit.ts';
 
-export interface Part {
+export interface UninstallItem {
   kind: 'unit' | 'data' | 'settings' | 'engine' | 'program';
   what: string;
   remove(): Promise<void> | void;
@@ -36,7 +48,7 @@ const SHARED_FOLDERS = ['/run/kontiki', '/var/lib/kubelet', '/var/log/pods', '/v
  * files.
  */
 const OF_NODE = new Set([
-  ...OF_MEMBERSHIP,
+  ...MEMBERSHIP_FILES,
   ...'runtime volumes kubelet logs lock audit static-pods settings.yaml node.pid problems.json'.split(' '),
   ...'api-address peer-address restored-from awaits-join former relay .examination'.split(' '),
   GIT_IGNORE,
@@ -46,30 +58,36 @@ const isOfNode = (name: string): boolean =>
   OF_NODE.has(name) || /^before-join-|^(node|ingress-access|audit)\.log|\.sock$/.test(name);
 
 /** Lists what to remove. `kept` lists things that a user might expect to be removed but that remain. */
-export async function findRemains(directory: string): Promise<{ parts: Part[]; kept: string[] }> {
+export async function findUninstallItems(directory: string): Promise<{ parts: UninstallItem[]; kept: string[] }> {
   const all = installedUnits();
-  const units = all.filter((unit) => isSamePath(unit.data, directory) || (unit.name === UNIT_NAME && !hasNode(unit)));
+  const units = all.filter(
+    (unit) => isSamePath(unit.data, directory) || (unit.name === UNIT_NAME && !unitHasConfiguredNode(unit)),
+  );
   const entries = namesIn(directory);
   const foreign = entries.filter(
-    (name) => !isOfNode(name) && (directory !== INSTALLED_DATA || isBackup(directory, name)),
+    (name) => !isOfNode(name) && (directory !== INSTALLED_DATA_DIRECTORY || isBackup(directory, name)),
   );
   const kept = foreign.length === 0 ? [] : [`what is not the node's in ${directory}: ${foreign.join(', ')}`];
   const copies = namesIn(dirname(directory)).filter((name) =>
     name.startsWith(`${basename(directory)}.before-recover-`),
   );
-  const data: Part[] = [
+  const data: UninstallItem[] = [
     ...(existsSync(directory) ? [dataPart(directory, foreign)] : []),
     ...copies.flatMap((name) => filePart('data', join(dirname(directory), name))),
   ];
-  const other = all.find((unit) => !units.includes(unit))?.data ?? nodeData();
+  const other = all.find((unit) => !units.includes(unit))?.data ?? findNodeDataDirectory();
   if (isSystemdOff() || (other !== undefined && !isSamePath(other, directory) && existsSync(other)))
     return { parts: data, kept: [...kept, 'the program, which another node may need'] };
 
-  const unitParts = units.map(({ name }): Part => ({ kind: 'unit', what: name, remove: () => removeUnit(name) }));
+  const unitParts = units.map(({ name }): UninstallItem => ({
+    kind: 'unit',
+    what: name,
+    remove: () => removeUnit(name),
+  }));
   const settings = new Set([dirname(INSTALLED_SETTINGS), ...units.flatMap((unit) => unit.settings ?? [])]);
   settings.delete(INSTALLED_SETTINGS);
   const executables = units.flatMap(({ program }) => (program.length === 1 ? program : []));
-  if (process.env['KONTIKI_FILE'] === undefined) kept.push(`the sources in ${ROOT}`);
+  if (process.env['KONTIKI_FILE'] === undefined) kept.push(`the sources in ${PROGRAM_ROOT}`);
   const parts = [
     ...unitParts,
     ...data,
@@ -90,11 +108,11 @@ function isBackup(directory: string, name: string): boolean {
   return [name, ...names].some((one) => /\.backup$|^kontiki-\w+-volumes$|^lost\+found$/.test(one));
 }
 
-function filePart(kind: Part['kind'], path: string): Part[] {
+function filePart(kind: UninstallItem['kind'], path: string): UninstallItem[] {
   return existsSync(path) ? [{ kind, what: path, remove: () => rmSync(path, { recursive: true, force: true }) }] : [];
 }
 
-function dataPart(directory: string, foreign: readonly string[]): Part {
+function dataPart(directory: string, foreign: readonly string[]): UninstallItem {
   return {
     kind: 'data',
     what: `${directory}, with this node's copies of volumes`,
@@ -109,7 +127,7 @@ function dataPart(directory: string, foreign: readonly string[]): Part {
           'later',
         );
       for (const name of namesIn(directory))
-        if (!foreign.includes(name) && (directory === INSTALLED_DATA || isOfNode(name)))
+        if (!foreign.includes(name) && (directory === INSTALLED_DATA_DIRECTORY || isOfNode(name)))
           rmSync(join(directory, name), { recursive: true, force: true });
       for (const folder of [directory, ...SHARED_FOLDERS]) removeIfEmpty(folder);
     },
@@ -127,12 +145,13 @@ function removeIfEmpty(folder: string): void {
 /** Disables a unit and removes its files. The Debian package's own unit file is removed with the package. */
 async function removeUnit(name: string): Promise<void> {
   await orderUnit({ name, isOfUser: false }, 'disable');
-  for (const path of [name, `${name}.d`]) rmSync(join(ADMIN_UNITS, path), { recursive: true, force: true });
+  for (const path of [name, `${name}.d`])
+    rmSync(join(SYSTEMD_ADMIN_UNIT_FOLDER, path), { recursive: true, force: true });
   await reloadUnits();
 }
 
 /** Finds the images that nodes built themselves. Workload images belong to the engine and are left alone. */
-async function imagePart(): Promise<Part[]> {
+async function imagePart(): Promise<UninstallItem[]> {
   if ((await findEngine()).version === undefined) return [];
   const { calls } = connectEngine();
   const images = await calls.listImages({ filters: { reference: ['kontiki/*'] } });
@@ -149,18 +168,18 @@ async function imagePart(): Promise<Part[]> {
   return names.length === 0 ? [] : [{ kind: 'engine', what: `the images ${names.join(', ')}`, remove }];
 }
 
-function programParts(ofUnits: readonly string[]): Part[] {
+function programParts(ofUnits: readonly string[]): UninstallItem[] {
   // Also check the invoked executable, because the unit may already be gone after an interruption. A copy that the user
   // keeps elsewhere is not removed.
   const typed = [INSTALLED_COMMAND].filter((path) => isSamePath(path, process.env['KONTIKI_FILE'] ?? '/'));
-  const isPackage = existsSync(PACKAGE_HOME);
+  const isPackage = existsSync(DEBIAN_PROGRAM_DIRECTORY);
   const files = [...new Set([...ofUnits, ...typed])].filter((path) => !isPackage || path !== PACKAGE_COMMAND);
   const paths = [
     ...files.flatMap((path) => [path, join(dirname(path), '.kontiki-before')]),
-    `${PACKAGE_HOME}.before`,
+    `${DEBIAN_PROGRAM_DIRECTORY}.before`,
     UNPACKED,
   ];
-  const purge: Part = { kind: 'program', what: 'the Debian package kontiki', remove: purgePackage };
+  const purge: UninstallItem = { kind: 'program', what: 'the Debian package kontiki', remove: purgePackage };
   return [...paths.flatMap((path) => filePart('program', path)), ...(isPackage ? [purge] : [])];
 }
 
@@ -174,5 +193,5 @@ async function purgePackage(): Promise<void> {
     );
   });
   // dpkg does not remove files that a node has added, such as compiled code.
-  rmSync(PACKAGE_HOME, { recursive: true, force: true });
+  rmSync(DEBIAN_PROGRAM_DIRECTORY, { recursive: true, force: true });
 }

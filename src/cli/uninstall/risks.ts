@@ -10,16 +10,16 @@ import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import type { VolumesView } from '#src/node/volumes.ts';
 import { lostWith } from '#src/volumes/records/reports.ts';
-import { askAny } from '../local/admin.ts';
+import { requestWithFailover } from '../local/admin.ts';
 import { readBackupRecord } from '../local/backups.ts';
-import { type Layout, readCluster } from '../local/layout.ts';
-import { viewOf } from '../local/view.ts';
-import { identityIn } from '../machine/anew.ts';
+import { type ClusterFileLayout, readClusterTopology } from '../local/layout.ts';
+import { fetchClusterStatusView } from '../local/view.ts';
+import { readNodeIdentityFile } from '../machine/anew.ts';
 import { hasIdentity } from '../machine/machine.ts';
 
 const TIMEOUT_MS = 20_000;
 
-export interface Membership {
+export interface UninstallMembership {
   /** The node's name. */
   name: string;
   /** True if the cluster responds and can continue without this node. */
@@ -34,7 +34,9 @@ export interface Membership {
  * Returns the node's membership and the risks of uninstalling it. `membership` is undefined if this directory's node is
  * in no cluster.
  */
-export async function standingOf(layout: Layout): Promise<{ membership?: Membership; risks: string[] }> {
+export async function assessUninstallRisks(
+  layout: ClusterFileLayout,
+): Promise<{ membership?: UninstallMembership; risks: string[] }> {
   const { directory } = layout;
   const local = localVolumesIn(directory).map(
     (name) => `the local-path volume ${name} exists only here; copy its files, or delete its claim`,
@@ -43,13 +45,15 @@ export async function standingOf(layout: Layout): Promise<{ membership?: Members
     (name) => `the copy of the replicated volume ${name} may be the last one; 'kontiki volume' on a server shows that`,
   );
   if (!hasIdentity(directory)) return { risks: [...local, ...unchecked] };
-  const identity = identityIn(layout);
+  const identity = readNodeIdentityFile(layout);
   const name = identity.nodeName;
   const unknown = { name, canLeave: false, isMember: true, hasOthers: true };
   // An agent has no vote, and no permission to query the cluster.
   if (identity.role === 'agent') return { membership: unknown, risks: [...local, ...unchecked] };
 
-  const leader = isThere(layout.kubeconfig) ? (await viewOf(layout, readCluster(layout))).leader : undefined;
+  const leader = isThere(layout.kubeconfig)
+    ? (await fetchClusterStatusView(layout, readClusterTopology(layout))).leader
+    : undefined;
   // Compare the cluster id: a restored cluster accepts the same certificates, and may have another machine with this
   // name.
   if (leader?.clusterId !== identity.clusterId) {
@@ -63,13 +67,15 @@ export async function standingOf(layout: Layout): Promise<{ membership?: Members
   if (!isMember && members.some((one) => nodeOf(one) === name)) return { risks: [...local, ...unchecked] };
 
   const request = { method: 'GET', path: '/cluster/v1/volumes', body: undefined, timeoutMs: TIMEOUT_MS };
-  const { volumes } = (await askAny(layout, readCluster(layout), request)) as VolumesView;
+  const { volumes } = (await requestWithFailover(layout, readClusterTopology(layout), request)) as VolumesView;
   const copies = volumes
     .flatMap((volume) => lostWith(name, volume))
     .map((lost) => `${name} has ${lost}; move it first with 'kontiki volume move'`);
   const quorum = quorumRisk(leader.replica, member);
   const membership = { name, canLeave: quorum === undefined, isMember, hasOthers: members.length > 1 };
-  const record = membership.hasOthers ? await readBackupRecord(layout, readCluster(layout), leader.name) : undefined;
+  const record = membership.hasOthers
+    ? await readBackupRecord(layout, readClusterTopology(layout), leader.name)
+    : undefined;
   const backups = backupRisk(record?.settings ?? '', name);
   return { membership, risks: [quorum, ...local, ...copies, backups].filter((risk) => risk !== undefined) };
 }

@@ -5,10 +5,10 @@
 import { lossesSurvived, survivalNow } from '#src/cluster/survival.ts';
 import { LIVE_MS } from '#src/cluster/voters.ts';
 import { troublesIn } from '#src/node/overview.ts';
-import type { Layout, Shape } from '../local/layout.ts';
-import { type View, viewOf } from '../local/view.ts';
+import type { ClusterFileLayout, ClusterTopology } from '../local/layout.ts';
+import { type ClusterStatusView, fetchClusterStatusView } from '../local/view.ts';
 
-export interface Health {
+export interface RestartSafety {
   /** The reason why no node should be restarted now, or undefined if one may be. */
   trouble?: string;
   leader?: string;
@@ -18,14 +18,15 @@ export interface Health {
 /** The smallest number of voters at which one can restart while the others form a quorum. */
 const VOTERS_WITH_SPARE = 3;
 
-export const healthOf = async (layout: Layout, shape: Shape): Promise<Health> => judge(await viewOf(layout, shape));
+export const fetchRestartSafety = async (layout: ClusterFileLayout, shape: ClusterTopology): Promise<RestartSafety> =>
+  assessRestartSafety(await fetchClusterStatusView(layout, shape));
 
-export function judge({
+export function assessRestartSafety({
   leader,
   voice,
   answers,
   silent,
-}: Pick<View, 'leader' | 'voice' | 'answers' | 'silent'>): Health {
+}: Pick<ClusterStatusView, 'leader' | 'voice' | 'answers' | 'silent'>): RestartSafety {
   const named = voice?.replica.leader;
   const voters = voice?.replica.voters.length ?? 0;
   if (leader === undefined)

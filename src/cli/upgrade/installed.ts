@@ -15,15 +15,15 @@ import {
 } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
-import { PACKAGE_COMMAND, PACKAGE_HOME } from '../machine/unit.ts';
-import type { Release } from './release-file.ts';
+import { DEBIAN_PROGRAM_DIRECTORY, PACKAGE_COMMAND } from '../machine/unit.ts';
+import type { ReleaseFile } from './release-file.ts';
 
 const INSTALL_MS = 300_000;
 
 interface Installed {
   /** The path of the command that users invoke. */
   file: string;
-  form: Release['form'];
+  form: ReleaseFile['form'];
 }
 
 /**
@@ -38,11 +38,14 @@ export function installedProgram(file = process.env['KONTIKI_FILE']): Installed 
       'never',
     );
   const whole = resolve(file);
-  return { file: whole, form: whole === PACKAGE_COMMAND && existsSync(PACKAGE_HOME) ? 'package' : 'executable' };
+  return {
+    file: whole,
+    form: whole === PACKAGE_COMMAND && existsSync(DEBIAN_PROGRAM_DIRECTORY) ? 'package' : 'executable',
+  };
 }
 
 /** Installs the release and returns a function that rolls back to the old one. Faults: CLI_CANNOT_INSTALL. */
-export async function install({ file, form }: Installed, release: Release): Promise<() => void> {
+export async function installRelease({ file, form }: Installed, release: ReleaseFile): Promise<() => void> {
   if (form !== release.form)
     throw new Fault(
       'CLI_CANNOT_INSTALL',
@@ -79,9 +82,9 @@ function replaceFile(file: string, source: string): () => void {
  * next upgrade.
  */
 async function installPackage(path: string): Promise<() => void> {
-  const before = `${PACKAGE_HOME}.before`;
+  const before = `${DEBIAN_PROGRAM_DIRECTORY}.before`;
   rmSync(before, { recursive: true, force: true });
-  cpSync(PACKAGE_HOME, before, { recursive: true, verbatimSymlinks: true, preserveTimestamps: true });
+  cpSync(DEBIAN_PROGRAM_DIRECTORY, before, { recursive: true, verbatimSymlinks: true, preserveTimestamps: true });
   await new Promise<void>((done, fail) => {
     execFile('dpkg', ['--install', '--force-confold', path], { timeout: INSTALL_MS }, (error, _stdout, stderr) => {
       if (error === null) done();
@@ -92,8 +95,8 @@ async function installPackage(path: string): Promise<() => void> {
     });
   });
   return () => {
-    rmSync(PACKAGE_HOME, { recursive: true, force: true });
-    renameSync(before, PACKAGE_HOME);
+    rmSync(DEBIAN_PROGRAM_DIRECTORY, { recursive: true, force: true });
+    renameSync(before, DEBIAN_PROGRAM_DIRECTORY);
     console.error('  ! dpkg still names the new version: install the earlier package again when you have it');
   };
 }

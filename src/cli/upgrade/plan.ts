@@ -5,13 +5,13 @@ import { COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
 import { commitOf } from '#src/host/commit.ts';
 import type { Examination } from '#src/node/examination.ts';
 import { versionOf } from '#src/node/version.ts';
-import { tableOf } from '../help.ts';
-import { askAny, askNode, noAnswer, readCredentials } from '../local/admin.ts';
-import type { Layout, Shape } from '../local/layout.ts';
-import { type View, viewOf } from '../local/view.ts';
-import { findingLines, gathered } from '../machine/findings.ts';
-import { judge } from './health.ts';
-import type { Release } from './release-file.ts';
+import { formatTextTable } from '../help.ts';
+import { noNodeRespondsFault, readAdminCredentials, requestNode, requestWithFailover } from '../local/admin.ts';
+import type { ClusterFileLayout, ClusterTopology } from '../local/layout.ts';
+import { type ClusterStatusView, fetchClusterStatusView } from '../local/view.ts';
+import { formatDiagnosticLines, groupSharedFindings } from '../machine/findings.ts';
+import { assessRestartSafety } from './health.ts';
+import type { ReleaseFile } from './release-file.ts';
 
 const EXAMINE_MS = 60_000;
 /** From this command version on, Secrets are stored encrypted. */
@@ -24,7 +24,7 @@ export interface PlannedNode {
   release: string | null;
 }
 
-export interface Plan {
+export interface UpgradePlan {
   /** The target release, or null if no release other than the nodes' own is known. */
   to: string | null;
   /** The nodes, in the order in which they should be upgraded. */
@@ -36,31 +36,35 @@ export interface Plan {
   findings: Record<string, Finding[]>;
 }
 
-type Target = Pick<Release, 'version' | 'commandVersionMax'>;
+type Target = Pick<ReleaseFile, 'version' | 'commandVersionMax'>;
 
-export async function showPlan(
-  layout: Layout,
-  shape: Shape,
-  { release, isJson }: { release: Release | undefined; isJson: boolean },
+export async function showUpgradePlan(
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
+  { release, isJson }: { release: ReleaseFile | undefined; isJson: boolean },
 ): Promise<number> {
-  const view = await viewOf(layout, shape);
+  const view = await fetchClusterStatusView(layout, shape);
   if (view.voice === undefined)
-    throw noAnswer(
+    throw noNodeRespondsFault(
       shape,
       [...view.troubles].map(([name, why]) => `${name}: ${why}`),
     );
   const request = { method: 'GET', path: '/cluster/v1/examination', body: undefined, timeoutMs: EXAMINE_MS };
-  const { nodes: findings } = (await askAny(layout, shape, request)) as Examination;
+  const { nodes: findings } = (await requestWithFailover(layout, shape, request)) as Examination;
   const target = release ?? { version: versionOf(commitOf()), commandVersionMax: COMMAND_VERSIONS.max };
-  const plan = planOf(view, { target, findings, machines: await machinesOf(layout, shape) });
+  const plan = buildUpgradePlan(view, { target, findings, machines: await machinesOf(layout, shape) });
   console.log(isJson ? JSON.stringify(plan, null, 2) : textOf(plan));
   return plan.before.length === 0 ? 0 : 1;
 }
 
 /** Lists all Node objects with their releases. Nodes that are not Raft members only run Pods. */
-async function machinesOf(layout: Layout, shape: Shape): Promise<{ name: string; release: string }[]> {
+async function machinesOf(
+  layout: ClusterFileLayout,
+  shape: ClusterTopology,
+): Promise<{ name: string; release: string }[]> {
   const [asked] = shape.nodes;
-  const list = asked && (await askNode(readCredentials(layout), asked, { method: 'GET', path: '/api/v1/nodes' }));
+  const list =
+    asked && (await requestNode(readAdminCredentials(layout), asked, { method: 'GET', path: '/api/v1/nodes' }));
   const { items = [] } = (list ?? {}) as {
     items?: { metadata: { name: string }; status?: { nodeInfo?: { kubeletVersion?: string } } }[];
   };
@@ -78,10 +82,10 @@ function releaseIn(kubeletVersion: string): string {
 
 const RANKS: readonly PlannedNode['role'][] = ['agent', 'standby', 'voter', 'leader'];
 
-export function planOf(
-  view: Pick<View, 'answers' | 'leader' | 'voice' | 'silent'>,
+export function buildUpgradePlan(
+  view: Pick<ClusterStatusView, 'answers' | 'leader' | 'voice' | 'silent'>,
   of: { target: Target; findings: Examination['nodes']; machines: readonly { name: string; release: string }[] },
-): Plan {
+): UpgradePlan {
   const { target, findings, machines } = of;
   const { voters = [], learners = [], leader, commandVersion = 0 } = view.voice?.replica ?? {};
   const releaseOf = (name: string): string | null => view.answers.get(name)?.version ?? null;
@@ -97,8 +101,8 @@ export function planOf(
     (a, b) => RANKS.indexOf(a.role) - RANKS.indexOf(b.role) || (a.name < b.name ? -1 : 1),
   );
   const isNew = members.some(({ release }) => release !== target.version);
-  const { trouble } = judge(view);
-  const errors = [...gathered(findings)].flatMap(([name, found]) =>
+  const { trouble } = assessRestartSafety(view);
+  const errors = [...groupSharedFindings(findings)].flatMap(([name, found]) =>
     found.filter(({ level }) => level === 'error').map(({ check, measured }) => `${name}: ${check}: ${measured}`),
   );
   return {
@@ -117,7 +121,7 @@ export function planOf(
 }
 
 /** Returns the commands that lower the command version, as described under 'Downgrade' in docs/repair.md. */
-export function wayDown(now: number, to: number): string {
+export function downgradeCommands(now: number, to: number): string {
   const isOpened = to < SEALED_VERSION && now >= SEALED_VERSION;
   return `${isOpened ? "'kontiki secrets off', and then " : ''}'kontiki cluster-version ${to}'`;
 }
@@ -129,12 +133,12 @@ function formatsOf(
   if (!isNew) return [`no format changes: the log has command version ${now}`];
   if (max < now)
     return [
-      `the log has command version ${now}, and ${version} reads up to ${max}: ${wayDown(now, max)} must come first`,
+      `the log has command version ${now}, and ${version} reads up to ${max}: ${downgradeCommands(now, max)} must come first`,
     ];
   if (max === now) return [`no format changes: the log stays at command version ${now}, and you can downgrade`];
   return [
     `the log goes from command version ${now} to ${max} automatically, when the last member runs ${version}`,
-    `until then any node can be downgraded; later only after ${wayDown(max, now)}`,
+    `until then any node can be downgraded; later only after ${downgradeCommands(max, now)}`,
   ];
 }
 
@@ -147,18 +151,21 @@ function unavailableIn(voters: number, nodes: readonly PlannedNode[]): string[] 
   return [each, `writes for a moment, when ${leader} hands over leadership; they wait and do not fail`];
 }
 
-function textOf({ to, nodes, formats, unavailable, before, findings }: Plan): string {
+function textOf({ to, nodes, formats, unavailable, before, findings }: UpgradePlan): string {
   const rows = nodes.map(({ name, role, release }, i) => [String(i + 1), name, role, release ?? 'does not answer']);
-  const entries = [...gathered(findings)];
+  const entries = [...groupSharedFindings(findings)];
   const width = Math.max(0, ...entries.flatMap(([, found]) => found.map(({ check }) => check.length)));
-  const warnings = entries.flatMap(([name, found]) => [name, ...found.flatMap((one) => findingLines(one, width))]);
+  const warnings = entries.flatMap(([name, found]) => [
+    name,
+    ...found.flatMap((one) => formatDiagnosticLines(one, width)),
+  ]);
   const list = (title: string, lines: readonly string[]): string[] => ['', title, ...lines.map((line) => `  ${line}`)];
   return [
     to === null
       ? 'all members have this release; give another FILE to see its upgrade plan'
       : `to ${to}, in this order:`,
     '',
-    tableOf([['', 'NAME', 'ROLE', 'RELEASE'], ...rows]),
+    formatTextTable([['', 'NAME', 'ROLE', 'RELEASE'], ...rows]),
     ...list('Formats', formats),
     ...list('Not available meanwhile', unavailable),
     ...(warnings.length === 0 ? [] : list('What kontiki doctor finds', warnings)),

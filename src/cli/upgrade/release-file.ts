@@ -17,7 +17,7 @@ const DEBIAN: Readonly<Record<string, string>> = { x64: 'amd64', arm64: 'arm64' 
 /** The timeout for running a release file, which unpacks itself on its first start. */
 const RUN_MS = 180_000;
 
-export interface Release {
+export interface ReleaseFile {
   path: string;
   form: 'executable' | 'package';
   /** The version, as `kontiki version` prints it. */
@@ -27,7 +27,7 @@ export interface Release {
 }
 
 /** Reads and verifies a release file. Faults: CLI_NO_RELEASE, which says what is wrong with the file. */
-export async function readRelease(path: string): Promise<Release> {
+export async function readRelease(path: string): Promise<ReleaseFile> {
   const head = headOf(path);
   const form = head.startsWith('!<arch>\n') ? 'package' : 'executable';
   const said = form === 'package' ? await ofPackage(path) : await ofExecutable(path, head);

@@ -1,14 +1,14 @@
 /** Tests how `kontiki check` waits for a Pod whose program starts later than its container. */
 import test from 'ava';
-import type { Api } from '#src/cli/check/api.ts';
-import { runPod } from '#src/cli/check/pods.ts';
-import type { Run } from '#src/cli/check/run.ts';
+import type { AdminApiClient } from '#src/cli/check/api.ts';
+import { runCheckPod } from '#src/cli/check/pods.ts';
+import type { ClusterCheckRun } from '#src/cli/check/run.ts';
 
 /**
  * Builds a run whose Pod is Running from the start. `answer` handles the requests for its log and those through the
  * proxy.
  */
-function runWith(timeoutMs: number, answer: (path: string) => string | undefined): Run {
+function runWith(timeoutMs: number, answer: (path: string) => string | undefined): ClusterCheckRun {
   const api = {
     list: async () => [{ metadata: { name: 'slow' }, status: { phase: 'Running', podIP: '10.64.0.2' } }],
     get: async () => ({ chain: [{ kind: 'Pod', state: 'ready' }] }),
@@ -17,7 +17,7 @@ function runWith(timeoutMs: number, answer: (path: string) => string | undefined
       if (text === undefined) throw new Error('connection refused');
       return text;
     },
-  } as unknown as Api;
+  } as unknown as AdminApiClient;
   const { signal } = new AbortController();
   return { api, namespace: 'check', key: 'key', timeoutMs, deadlineMs: 0, lifeSeconds: 1, signal };
 }
@@ -29,13 +29,13 @@ for (const [sign, ending, text] of [
   test(`\`kontiki check\` treats a running Pod as started only when ${sign} shows that it listens`, async (t) => {
     let asked = 0;
     const run = runWith(60_000, (path) => (path.endsWith(ending) && ++asked === 2 ? text : undefined));
-    await runPod(run, { name: 'slow', task: 'serve' });
+    await runCheckPod(run, { name: 'slow', task: 'serve' });
     t.is(asked, 2);
   });
 
 test('`kontiki check` reports a running Pod that does not write in time, with the time limit and the remedy', async (t) => {
   const run = runWith(1000, () => undefined);
-  await t.throwsAsync(runPod(run, { name: 'slow', task: 'write' }), {
+  await t.throwsAsync(runCheckPod(run, { name: 'slow', task: 'write' }), {
     message:
       /^a Pod did not write within 1 s: its container has started, but its program has not finished; .*--timeout$/,
   });

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { describeCommands } from '#src/cli/cli.ts';
-import { completionFor, type Shell } from '#src/cli/commands/completion.ts';
+import { completionScriptFor, type CompletionShell } from '#src/cli/commands/completion.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { needs } from '#test/support/needs.ts';
 
@@ -41,11 +41,11 @@ test.before(async () => {
   writeFileSync(join(folder, 'elsewhere/kubeconfig'), 'contexts:\n- name: kontiki-far\nusers:\n');
   const commands = await describeCommands();
   for (const shell of ['bash', 'zsh', 'fish'] as const)
-    writeFileSync(join(folder, `kontiki.${shell}`), completionFor(shell, commands));
+    writeFileSync(join(folder, `kontiki.${shell}`), completionScriptFor(shell, commands));
 });
 
 /** Runs a shell script that reads one typed text per line and prints one line of completions for each. */
-function answersOf(shell: Shell, script: string, typed: readonly string[]): string[] {
+function answersOf(shell: CompletionShell, script: string, typed: readonly string[]): string[] {
   const answer = execFileSync(findProgram(shell) ?? shell, [...(shell === 'zsh' ? ['-f'] : []), '-c', script], {
     cwd: folder,
     input: `${typed.join('\n')}\n`,
@@ -56,7 +56,7 @@ function answersOf(shell: Shell, script: string, typed: readonly string[]): stri
   return answer.split('\n').slice(0, -1);
 }
 
-const isThere = (shell: Shell): boolean => findProgram(shell) !== undefined;
+const isThere = (shell: CompletionShell): boolean => findProgram(shell) !== undefined;
 
 needs('bash', isThere('bash'))('bash', (t) => {
   const script = `source ./kontiki.bash
@@ -122,7 +122,7 @@ zpty -d typist`;
 
 test('the fish completion lists every flag of every command, and marks those that take a value', async (t) => {
   const commands = await describeCommands();
-  const text = completionFor('fish', commands);
+  const text = completionScriptFor('fish', commands);
   for (const { name, forms } of commands)
     for (const [flag, { type }] of forms.flatMap(({ flags }) => Object.entries(flags)))
       t.regex(text, new RegExp(`__kontiki_at ${name}\\b.* -l ${flag} -d .*'${type === 'boolean' ? '$' : ' -r '}`, 'm'));

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { addressFlags } from '#src/cli/commands/last-address.ts';
+import { resolveNodeAddress } from '#src/cli/commands/last-address.ts';
 import { ADDRESS_FLAGS, readFlags } from '#src/cli/usage.ts';
 
 function directoryWith(t: ExecutionContext, files: Record<string, string>): string {
@@ -37,5 +37,5 @@ const cases: [title: string, files: Record<string, string>, args: string[], want
 ];
 for (const [title, files, args, [host, port, peerPort]] of cases)
   test(`addressFlags returns the expected host and ports for ${title}`, (t) => {
-    t.deepEqual(addressFlags(readFlags(args, ADDRESS_FLAGS), directoryWith(t, files)), { host, port, peerPort });
+    t.deepEqual(resolveNodeAddress(readFlags(args, ADDRESS_FLAGS), directoryWith(t, files)), { host, port, peerPort });
   });

@@ -1,5 +1,5 @@
 import test from 'ava';
-import { type NamedRole, remedyFor } from '#src/cli/commands/missing-binding.ts';
+import { type NamedRole, suggestRbacFix } from '#src/cli/commands/missing-binding.ts';
 
 const role = (name: string, verbs: string[], resources: string[], apiGroups = ['']): NamedRole => ({
   metadata: { name },
@@ -16,7 +16,7 @@ test('remedyFor suggests the narrowest existing role, never one that allows ever
     role('broom', ['delete'], ['pods', 'jobs']),
     role('other', ['get'], ['pods']),
   ];
-  t.deepEqual(remedyFor(jane, pods, roles), [
+  t.deepEqual(suggestRbacFix(jane, pods, roles), [
     'no role that "jane" has allows delete pods in shop',
     'an existing role grants it, with other permissions:',
     'kubectl create rolebinding jane-delete-pods --clusterrole=broom --user=jane --namespace=shop',
@@ -29,10 +29,10 @@ test('remedyFor suggests the narrowest existing role, never one that allows ever
 test('remedyFor suggests a new role if none fits, also for ServiceAccounts, non-resource paths and names that need quoting', (t) => {
   const account = { user: 'system:serviceaccount:shop:robot', groups: [] };
   const scale = { verb: 'patch', resource: 'deployments', group: 'apps', subresource: 'scale', name: 'web' };
-  t.deepEqual(remedyFor(account, scale, []).slice(2), [
+  t.deepEqual(suggestRbacFix(account, scale, []).slice(2), [
     'kubectl create clusterrole shop-robot-patch-deployments-scale --verb=patch --resource=deployments.apps/scale --resource-name=web',
     'kubectl create clusterrolebinding shop-robot-patch-deployments-scale --clusterrole=shop-robot-patch-deployments-scale --serviceaccount=shop:robot',
   ]);
-  const odd = remedyFor({ user: "o'neil; id", groups: [] }, { verb: 'get', path: '/metrics' }, []);
+  const odd = suggestRbacFix({ user: "o'neil; id", groups: [] }, { verb: 'get', path: '/metrics' }, []);
   t.regex(odd.at(-1) ?? '', /--user='o'\\''neil; id'$/);
 });

@@ -1,13 +1,13 @@
 /** Tests the flags of `kontiki server`, and the checks of its machine before it joins a cluster. */
 import { createServer, type AddressInfo } from 'node:net';
 import test from 'ava';
-import { PLAIN_FLAGS, settingsFrom } from '#src/cli/commands/node-settings.ts';
+import { NODE_INLINE_FLAGS, readNodeSettings } from '#src/cli/commands/node-settings.ts';
 import { readFlags, UsageError } from '#src/cli/usage.ts';
 import { requireOwnAddresses } from '#src/host/own-addresses.ts';
 import { parseNodeConfig } from '#src/node/config.ts';
 
 const configOf = (...args: string[]) =>
-  parseNodeConfig(settingsFrom(readFlags(['--name', 'a', ...args], PLAIN_FLAGS), 'data'));
+  parseNodeConfig(readNodeSettings(readFlags(['--name', 'a', ...args], NODE_INLINE_FLAGS), 'data'));
 
 test("--peers sets the other nodes' addresses, and rejects entries that are not NAME=HOST:PORT", (t) => {
   t.deepEqual(configOf().peers, {});

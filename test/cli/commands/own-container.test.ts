@@ -1,6 +1,6 @@
 /** Tests how `kontiki down` inside a node's container detects that stopping the node also stops the container. */
 import test from 'ava';
-import { isMainOf } from '#src/cli/commands/own-container.ts';
+import { isContainerMainProcess } from '#src/cli/commands/own-container.ts';
 
 const SERVER = ['server', '--data', '/var/lib/kontiki', '--config', '/etc/kontiki/node.yaml'];
 const NODE = ['/usr/lib/kontiki/bin/node', '--max-semi-space-size=8', '/usr/lib/kontiki/app/main.js', ...SERVER];
@@ -14,4 +14,4 @@ for (const [title, first, node, want] of [
   ['a node that has ended', ['/sbin/docker-init', '--', '/usr/bin/kontiki', ...SERVER], [], false],
 ] as const)
   test(`isMainOf decides whether a node is its container's main process: ${title}`, (t) =>
-    t.is(isMainOf(first, node), want));
+    t.is(isContainerMainProcess(first, node), want));

@@ -8,9 +8,9 @@ import { chmodSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, s
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { requireReadable } from '#src/cli/commands/upgrade.ts';
-import { install, installedProgram } from '#src/cli/upgrade/installed.ts';
-import { readRelease, type Release } from '#src/cli/upgrade/release-file.ts';
+import { requireReleaseCanReadLog } from '#src/cli/commands/upgrade.ts';
+import { installedProgram, installRelease } from '#src/cli/upgrade/installed.ts';
+import { readRelease, type ReleaseFile } from '#src/cli/upgrade/release-file.ts';
 import { PROJECT } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 
@@ -79,18 +79,23 @@ for (const [title, content, message] of refused)
   });
 
 test("requireReadable rejects a release that cannot read the node's command version", (t) => {
-  const release: Release = { path: 'x', form: 'executable', version: '0.1.0', commandVersionMax: 1 };
-  const node = (commandVersion: number) => ({ replica: { commandVersion } }) as Parameters<typeof requireReadable>[1];
-  t.notThrows(() => requireReadable(release, node(1)));
+  const release: ReleaseFile = { path: 'x', form: 'executable', version: '0.1.0', commandVersionMax: 1 };
+  const node = (commandVersion: number) =>
+    ({ replica: { commandVersion } }) as Parameters<typeof requireReleaseCanReadLog>[1];
+  t.notThrows(() => requireReleaseCanReadLog(release, node(1)));
   const want = {
     code: 'CLI_DATA_FORMAT',
     message: /reads command versions up to 1, .* has version 2; 'kontiki cluster-version 1'/,
   };
-  t.throws(() => requireReadable(release, node(2)), want);
-  t.throws(() => requireReadable(release, node(3)), {
+  t.throws(() => requireReleaseCanReadLog(release, node(2)), want);
+  t.throws(() => requireReleaseCanReadLog(release, node(3)), {
     message: /'kontiki secrets off', and then 'kontiki cluster-version 1'/,
   });
-  t.throws(() => requireReadable(release, undefined), { code: 'CLI_DATA_FORMAT' }, 'a node that does not answer');
+  t.throws(
+    () => requireReleaseCanReadLog(release, undefined),
+    { code: 'CLI_DATA_FORMAT' },
+    'a node that does not answer',
+  );
 });
 
 test('install replaces the program file atomically, and can roll it back', async (t) => {
@@ -99,13 +104,15 @@ test('install replaces the program file atomically, and can roll it back', async
   const next = join(folder, 'next');
   writeFileSync(file, 'old', { mode: 0o755 });
   writeFileSync(next, 'new', { mode: 0o755 });
-  const release: Release = { path: next, form: 'executable', version: '', commandVersionMax: 1 };
-  const goBack = await install(installedProgram(file), release);
+  const release: ReleaseFile = { path: next, form: 'executable', version: '', commandVersionMax: 1 };
+  const goBack = await installRelease(installedProgram(file), release);
   t.is(readFileSync(file, 'utf8'), 'new');
   t.is(statSync(file).mode & 0o777, 0o755);
   goBack();
   t.is(readFileSync(file, 'utf8'), 'old');
   t.deepEqual(readdirSync(home), ['kontiki']);
   t.throws(() => installedProgram(undefined), undefined, 'a checkout');
-  await t.throwsAsync(install(installedProgram(file), { ...release, form: 'package' }), { code: 'CLI_CANNOT_INSTALL' });
+  await t.throwsAsync(installRelease(installedProgram(file), { ...release, form: 'package' }), {
+    code: 'CLI_CANNOT_INSTALL',
+  });
 });

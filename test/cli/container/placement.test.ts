@@ -1,9 +1,9 @@
 /** Tests whether the nodes of a new local cluster run on the machine or in a container. */
 import test from 'ava';
-import { engineFacts } from '#src/cli/container/engine.ts';
-import { choosePlacement, type Machine } from '#src/cli/container/placement.ts';
+import { detectEngineProperties } from '#src/cli/container/engine.ts';
+import { chooseNodeHostingMode, type HostCapabilityChecks } from '#src/cli/container/placement.ts';
 
-const machine = (isLinux: boolean, hasEngine: boolean, canConnectPods: boolean): Machine => ({
+const machine = (isLinux: boolean, hasEngine: boolean, canConnectPods: boolean): HostCapabilityChecks => ({
   isLinux,
   engineAnswers: () => Promise.resolve(hasEngine),
   canConnectPods: () => Promise.resolve(canConnectPods),
@@ -29,7 +29,7 @@ for (const [name, wanted, runtime, expected] of [
   ['macOS with an engine', 'auto', 'process', 'container'],
 ] as const)
   test(`choosePlacement for ${name} with --nodes-in ${wanted} --runtime ${runtime} returns ${expected}`, async (t) => {
-    t.is(await choosePlacement(wanted, runtime, MACHINES[name]), expected);
+    t.is(await chooseNodeHostingMode(wanted, runtime, MACHINES[name]), expected);
   });
 
 for (const [name, wanted, runtime, message] of [
@@ -39,20 +39,20 @@ for (const [name, wanted, runtime, message] of [
   ['root with an engine', 'container', 'containerd', /--runtime is 'containerd'/],
 ] as const)
   test(`choosePlacement for ${name} rejects --nodes-in ${wanted} --runtime ${runtime} with the reason`, async (t) => {
-    await t.throwsAsync(choosePlacement(wanted, runtime, MACHINES[name]), { message });
+    await t.throwsAsync(chooseNodeHostingMode(wanted, runtime, MACHINES[name]), { message });
   });
 
 test("the user's engine socket is mounted into the nodes' container only if the engine runs on this system", (t) => {
   const here = { kernel: '6.8.0', socketPath: '/run/user/1000/docker.sock' };
   const info = { KernelVersion: '6.8.0', Architecture: 'aarch64', SecurityOptions: ['name=rootless'] };
-  t.deepEqual(engineFacts(info, here), {
+  t.deepEqual(detectEngineProperties(info, here), {
     isLocal: true,
     isRootless: true,
     architecture: 'arm64',
     socket: here.socketPath,
   });
   const elsewhere = { isLocal: false, socket: '/var/run/docker.sock' };
-  t.like(engineFacts({ KernelVersion: '6.10.14-linuxkit' }, here), elsewhere);
-  t.like(engineFacts({ ...info, OperatingSystem: 'Docker Desktop' }, here), elsewhere);
-  t.like(engineFacts(info, { ...here, socketPath: undefined }), elsewhere);
+  t.like(detectEngineProperties({ KernelVersion: '6.10.14-linuxkit' }, here), elsewhere);
+  t.like(detectEngineProperties({ ...info, OperatingSystem: 'Docker Desktop' }, here), elsewhere);
+  t.like(detectEngineProperties(info, { ...here, socketPath: undefined }), elsewhere);
 });

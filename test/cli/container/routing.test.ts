@@ -3,9 +3,9 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { argumentsInside, containerClusterOf } from '#src/cli/container/routing.ts';
-import { withOutsidePaths } from '#src/cli/container/run-inside.ts';
-import { layoutOf, readCluster, readShape } from '#src/cli/local/layout.ts';
+import { containerClusterOf, rewriteArgsForContainer } from '#src/cli/container/routing.ts';
+import { replaceWithHostPaths } from '#src/cli/container/run-inside.ts';
+import { clusterFileLayoutOf, readClusterTopology, readLocalTopology } from '#src/cli/local/layout.ts';
 
 const SHAPE = { version: 1, sharedPort: 6443, runtime: 'auto', nodes: [{ name: 'n1', apiPort: 6444, peerPort: 7444 }] };
 
@@ -31,7 +31,8 @@ test("commands that need the nodes' processes or files run in the container, and
 
 test('argumentsInside translates only the data directory and its node directories to container paths', (t) => {
   const directory = { outside: process.cwd(), inside: '/volume/cluster' };
-  const inside = (command: string, ...args: string[]): string => argumentsInside(command, args, directory).join(' ');
+  const inside = (command: string, ...args: string[]): string =>
+    rewriteArgsForContainer(command, args, directory).join(' ');
   t.is(inside('stop', 'n1', '--data=.'), 'n1 --data /volume/cluster');
   t.is(inside('status', '--json'), '--data /volume/cluster --json');
   t.is(inside('wal', 'dump', 'n1', '--from', '7'), 'dump /volume/cluster/n1 --from 7');
@@ -42,18 +43,18 @@ test('argumentsInside translates only the data directory and its node directorie
 test("withOutsidePaths shows the user's data directory in messages, and log files in `docker cp` form", (t) => {
   const container = { name: 'kontiki-1', directory: '/volume/cluster', layout: { directory: '/home/ann/data' } };
   t.is(
-    withOutsidePaths('/volume/cluster/n1 is in use; see /volume/cluster/n1.log', container),
+    replaceWithHostPaths('/volume/cluster/n1 is in use; see /volume/cluster/n1.log', container),
     '/home/ann/data/n1 is in use; see kontiki-1:/volume/cluster/n1.log',
   );
 });
 
 test('readCluster reads the ports from container.json, and readShape refuses with CLI_IN_CONTAINER', (t) => {
-  const layout = layoutOf(dataWith(t, RECORD));
-  t.deepEqual(readCluster(layout), SHAPE);
-  t.throws(() => readShape(layout), { code: 'CLI_IN_CONTAINER' });
+  const layout = clusterFileLayoutOf(dataWith(t, RECORD));
+  t.deepEqual(readClusterTopology(layout), SHAPE);
+  t.throws(() => readLocalTopology(layout), { code: 'CLI_IN_CONTAINER' });
 });
 
 test("a container.json that names another program's container is refused", (t) => {
-  const layout = layoutOf(dataWith(t, { ...RECORD, name: 'postgres' }));
-  t.throws(() => readCluster(layout), { code: 'CLI_SHAPE_BROKEN', message: /'name' must be kontiki-/ });
+  const layout = clusterFileLayoutOf(dataWith(t, { ...RECORD, name: 'postgres' }));
+  t.throws(() => readClusterTopology(layout), { code: 'CLI_SHAPE_BROKEN', message: /'name' must be kontiki-/ });
 });

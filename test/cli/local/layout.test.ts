@@ -3,45 +3,52 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { layoutOf, readCluster, readShape } from '#src/cli/local/layout.ts';
+import { clusterFileLayoutOf, readClusterTopology, readLocalTopology } from '#src/cli/local/layout.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'kt-layout-'));
-const layout = layoutOf(directory);
+const layout = clusterFileLayoutOf(directory);
 const put = (name: string, text: string): void => writeFileSync(join(directory, name), text);
 test.after.always(() => rmSync(directory, { recursive: true }));
 
 test.serial(
   "for a single node's data directory, readCluster lists that node first and then the kubeconfig's server",
   (t) => {
-    t.throws(() => readCluster(layout), { code: 'CLI_NO_CLUSTER' });
+    t.throws(() => readClusterTopology(layout), { code: 'CLI_NO_CLUSTER' });
     put('identity.json', '{"nodeName": "b"}');
-    t.throws(() => readShape(layout), {
+    t.throws(() => readLocalTopology(layout), {
       code: 'CLI_NO_CLUSTER',
       message: /the data of one node; 'kontiki server' starts it/,
     });
-    t.throws(() => readCluster(layout), { code: 'CLI_NO_KUBECONFIG', message: /copy that of another node/ });
+    t.throws(() => readClusterTopology(layout), { code: 'CLI_NO_KUBECONFIG', message: /copy that of another node/ });
     put('kubeconfig', 'clusters:\n- name: kontiki\n  cluster:\n    server: https://192.0.2.1:6443\n');
     const first = { host: '192.0.2.1', apiPort: 6443 };
-    t.like(readCluster(layout).nodes, [{ name: 'b', ...first }]);
+    t.like(readClusterTopology(layout).nodes, [{ name: 'b', ...first }]);
     // A starting node writes this file, so that it can still be queried when the first machine is lost.
     put('api-address', '192.0.2.2:6444\n');
-    t.like(readCluster(layout).nodes, [
+    t.like(readClusterTopology(layout).nodes, [
       { name: 'b', host: '192.0.2.2', apiPort: 6444 },
       { name: '192.0.2.1:6443', ...first },
     ]);
     put('identity.json', '');
-    t.throws(() => readCluster(layout), { code: 'CLUSTER_IDENTITY_BROKEN', message: /identity\.json cannot be read/ });
+    t.throws(() => readClusterTopology(layout), {
+      code: 'CLUSTER_IDENTITY_BROKEN',
+      message: /identity\.json cannot be read/,
+    });
   },
 );
 
 test.serial('readShape reports a cluster.json emptied by a power cut, and suggests `kontiki up`', (t) => {
   put('cluster.json', '');
-  t.throws(() => readShape(layout), { code: 'CLI_SHAPE_BROKEN', message: /is empty.*run 'kontiki up'/ });
+  t.throws(() => readLocalTopology(layout), { code: 'CLI_SHAPE_BROKEN', message: /is empty.*run 'kontiki up'/ });
 });
 
 test.serial('readShape rejects a cluster.json with missing fields as CLI_SHAPE_BROKEN', (t) => {
   for (const text of ['null', '{}', '{"nodes": []}', '{"nodes": [{"name": "n1"}]}']) {
     put('cluster.json', text);
-    t.throws(() => readShape(layout), { code: 'CLI_SHAPE_BROKEN', message: /cluster\.json.*restore it/s }, text);
+    t.throws(
+      () => readLocalTopology(layout),
+      { code: 'CLI_SHAPE_BROKEN', message: /cluster\.json.*restore it/s },
+      text,
+    );
   }
 });

@@ -3,12 +3,12 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { layoutOf } from '#src/cli/local/layout.ts';
+import { clusterFileLayoutOf } from '#src/cli/local/layout.ts';
 import { logTail, runningPid } from '#src/cli/local/processes.ts';
 import { journalLine, unitIn } from '#src/host/supervisor.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'kt-processes-'));
-const layout = layoutOf(directory);
+const layout = clusterFileLayoutOf(directory);
 test.after.always(() => rmSync(directory, { recursive: true }));
 
 test("logTail returns the last lines of a node's log, however long it is", (t) => {

@@ -3,8 +3,12 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { FLAGS } from '#src/cli/commands/why.ts';
-import { askerOf, credentialsIn, kubeconfigsOf } from '#src/cli/local/user-kubeconfig.ts';
+import { WHY_COMMAND_FLAGS } from '#src/cli/commands/why.ts';
+import {
+  kubeconfigPathsOf,
+  readKubeconfigCredentials,
+  resolveUserAndNamespace,
+} from '#src/cli/local/user-kubeconfig.ts';
 import { readFlags } from '#src/cli/usage.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'kontiki-user-'));
@@ -32,21 +36,25 @@ const users = file('users.yaml', {
   users: [{ name: 'jane', user: { tokenFile: 'token' } }],
   clusters: [{ name: 'east', cluster: { server: 'https://192.0.2.2:6443' } }],
 });
-const flags = (...args: string[]) => readFlags(args, FLAGS, 'any');
+const flags = (...args: string[]) => readFlags(args, WHY_COMMAND_FLAGS, 'any');
 
 test.serial('KUBECONFIG is read as a list of files, and flags take precedence over it', (t) => {
   process.env['KUBECONFIG'] = [contexts, join(folder, 'missing.yaml'), users].join(':');
-  const paths = kubeconfigsOf(flags()) ?? [];
-  t.like(credentialsIn(...paths), { server: 'https://192.0.2.1:6443', token: 'of a file', namespace: 'shop' });
-  t.like(askerOf(flags()), { namespace: 'shop', user: { server: 'https://192.0.2.1:6443' } });
-  t.is(askerOf(flags('-n', 'mine')).namespace, 'mine');
-  t.deepEqual(kubeconfigsOf(flags('--kubeconfig', users)), [users]);
-  t.deepEqual(askerOf(flags('--data', 'elsewhere')), { namespace: 'default', user: undefined });
+  const paths = kubeconfigPathsOf(flags()) ?? [];
+  t.like(readKubeconfigCredentials(...paths), {
+    server: 'https://192.0.2.1:6443',
+    token: 'of a file',
+    namespace: 'shop',
+  });
+  t.like(resolveUserAndNamespace(flags()), { namespace: 'shop', user: { server: 'https://192.0.2.1:6443' } });
+  t.is(resolveUserAndNamespace(flags('-n', 'mine')).namespace, 'mine');
+  t.deepEqual(kubeconfigPathsOf(flags('--kubeconfig', users)), [users]);
+  t.deepEqual(resolveUserAndNamespace(flags('--data', 'elsewhere')), { namespace: 'default', user: undefined });
 });
 
 test.serial('an incomplete or missing kubeconfig is reported with its path and the reason', (t) => {
   process.env['KUBECONFIG'] = contexts;
-  t.throws(() => askerOf(flags()), { message: /contexts\.yaml cannot be used: it has no user 'jane'/ });
+  t.throws(() => resolveUserAndNamespace(flags()), { message: /contexts\.yaml cannot be used: it has no user 'jane'/ });
   process.env['KUBECONFIG'] = join(folder, 'missing.yaml');
-  t.throws(() => askerOf(flags()), { message: /missing\.yaml cannot be used: .*ENOENT/ });
+  t.throws(() => resolveUserAndNamespace(flags()), { message: /missing\.yaml cannot be used: .*ENOENT/ });
 });

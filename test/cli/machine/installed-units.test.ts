@@ -3,8 +3,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { whyNoUnit, withVariables } from '#src/cli/machine/install.ts';
-import { hasNode, type InstalledUnit, unitsIn } from '#src/cli/machine/installed-units.ts';
+import { updateEnvironmentFile, whyNoUnit } from '#src/cli/machine/install.ts';
+import { findNodeUnits, type InstalledUnit, unitHasConfiguredNode } from '#src/cli/machine/installed-units.ts';
 import { dataDropIn, PACKAGE_UNIT, unitText } from '#src/cli/machine/unit.ts';
 
 function folderWith(t: ExecutionContext, files: Record<string, string>): string {
@@ -19,7 +19,7 @@ function folderWith(t: ExecutionContext, files: Record<string, string>): string 
 
 function unitsOf(t: ExecutionContext, files: Record<string, string>): InstalledUnit[] {
   const root = folderWith(t, files);
-  return unitsIn([join(root, 'etc'), join(root, 'lib')]);
+  return findNodeUnits([join(root, 'etc'), join(root, 'lib')]);
 }
 
 for (const data of ['/var/lib/kontiki', '/srv/my node', '/srv/100%$HOME', String.raw`/srv/a"b\c'd`])
@@ -70,14 +70,14 @@ test('units of other programs, and units whose data path is a variable, are not 
 test("hasNode is true only if the unit's settings file contains more than comments", (t) => {
   const root = folderWith(t, { sample: '# name: a\n\n', real: '# mine\nname: a\n' });
   const has = (file: string): boolean =>
-    hasNode({ name: '', files: [], program: [], data: '', settings: join(root, file) });
+    unitHasConfiguredNode({ name: '', files: [], program: [], data: '', settings: join(root, file) });
   t.deepEqual(['missing', 'sample', 'real'].map(has), [false, false, true]);
 });
 
 test("the unit's environment file inherits the proxy and engine variables, and keeps the operator's own lines", (t) => {
   const environment = { HTTPS_PROXY: 'http://u:p$"@proxy:3128', DOCKER_HOST: '', AWS_SECRET_ACCESS_KEY: 'secret' };
   t.is(
-    withVariables('HTTPS_PROXY=old\nOWN=1\n', environment),
+    updateEnvironmentFile('HTTPS_PROXY=old\nOWN=1\n', environment),
     String.raw`OWN=1
 HTTPS_PROXY="http://u:p\$\"@proxy:3128"
 `,

@@ -1,7 +1,7 @@
 /** Tests what `kontiki up --host` changes in the settings of a node whose machine has a new address. */
 import test from 'ava';
 import { parseDocument } from 'yaml';
-import { moveTo } from '#src/cli/machine/moved.ts';
+import { setNodeAddress } from '#src/cli/machine/moved.ts';
 
 test('moveTo updates the API and peer addresses, and keeps all other settings and comments', (t) => {
   const settings = parseDocument(`name: a # as the team calls it
@@ -9,7 +9,7 @@ api: { host: 192.0.2.1, port: 6500 }
 peer: { host: 192.0.2.1, port: 7600, advertise: '192.0.2.1:7600' }
 network: { clientAddress: 192.0.2.100 }
 `);
-  moveTo(settings, '198.51.100.1');
+  setNodeAddress(settings, '198.51.100.1');
   t.deepEqual(settings.toJS(), {
     name: 'a',
     api: { host: '198.51.100.1', port: 6500 },

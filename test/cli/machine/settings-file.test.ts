@@ -3,10 +3,10 @@ import { existsSync, mkdtempSync, readFileSync, rmSync, statSync, writeFileSync 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { settingsFor } from '#src/cli/machine/machine.ts';
-import { applyFirstSettings, editSettings, settingsIn } from '#src/cli/machine/settings-file.ts';
+import { buildFirstNodeSettings } from '#src/cli/machine/machine.ts';
+import { applyFirstSettings, editSettings, readNodeSettingsFile } from '#src/cli/machine/settings-file.ts';
 
-const FIRST = settingsFor({ name: 'a', host: '192.0.2.1', port: 6443, peerPort: 7443, runtime: 'auto' });
+const FIRST = buildFirstNodeSettings({ name: 'a', host: '192.0.2.1', port: 6443, peerPort: 7443, runtime: 'auto' });
 
 function fileWith(t: ExecutionContext, text?: string): string {
   const folder = mkdtempSync(join(tmpdir(), 'kt-settings-'));
@@ -18,7 +18,7 @@ function fileWith(t: ExecutionContext, text?: string): string {
 test("a first start fills in the package's comment-only settings file with mode 0600, and can be undone", async (t) => {
   const file = fileWith(t, '# name: sample\n');
   const undo = await editSettings(file, (settings) => applyFirstSettings(settings, FIRST));
-  t.deepEqual(settingsIn(file), FIRST);
+  t.deepEqual(readNodeSettingsFile(file), FIRST);
   t.is(statSync(file).mode & 0o777, 0o600);
   await undo();
   t.is(readFileSync(file, 'utf8'), '# name: sample\n');
@@ -29,13 +29,13 @@ test("a new cluster keeps the operator's settings, and drops the old role and jo
     'name: b\nrole: agent\napi: { host: 192.0.2.9, workers: 0 }\njoin: { token: used }\nlabels: { rack: one }\n';
   const file = fileWith(t, earlier);
   await editSettings(file, (settings) => applyFirstSettings(settings, FIRST));
-  t.deepEqual(settingsIn(file), { ...FIRST, api: { ...FIRST.api, workers: 0 }, labels: { rack: 'one' } });
+  t.deepEqual(readNodeSettingsFile(file), { ...FIRST, api: { ...FIRST.api, workers: 0 }, labels: { rack: 'one' } });
 });
 
 test('undoing the first settings removes a file that did not exist', async (t) => {
   const file = fileWith(t);
   const undo = await editSettings(file, (settings) => applyFirstSettings(settings, FIRST));
-  t.deepEqual(settingsIn(file), FIRST);
+  t.deepEqual(readNodeSettingsFile(file), FIRST);
   await undo();
   t.false(existsSync(file));
 });

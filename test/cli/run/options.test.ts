@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { readOptions } from '#src/cli/run/options.ts';
+import { parseTestClusterOptions } from '#src/cli/run/options.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'kt-run-options-'));
 test.after.always(() => rmSync(folder, { recursive: true, force: true }));
@@ -28,15 +28,15 @@ const MISTAKES: [unknown, RegExp][] = [
 
 for (const [options, message] of MISTAKES)
   test(`readOptions rejects invalid options with the message ${message.source}`, (t) => {
-    t.throws(() => readOptions(options), { code: 'TEST_CLUSTER_OPTION', message });
+    t.throws(() => parseTestClusterOptions(options), { code: 'TEST_CLUSTER_OPTION', message });
   });
 
 test('the options `without` and `only` select the controllers that run', (t) => {
-  const all = readOptions({}).controllers;
+  const all = parseTestClusterOptions({}).controllers;
   t.deepEqual(
-    all.filter((name) => !readOptions({ without: ['job', 'scheduler'] }).controllers.includes(name)),
+    all.filter((name) => !parseTestClusterOptions({ without: ['job', 'scheduler'] }).controllers.includes(name)),
     ['job', 'scheduler'],
   );
-  t.deepEqual(readOptions({ without: 'all' }).controllers, []);
-  t.deepEqual(readOptions({ only: ['namespace'] }).controllers, ['namespace']);
+  t.deepEqual(parseTestClusterOptions({ without: 'all' }).controllers, []);
+  t.deepEqual(parseTestClusterOptions({ only: ['namespace'] }).controllers, ['namespace']);
 });

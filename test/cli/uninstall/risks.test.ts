@@ -6,8 +6,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { layoutOf } from '#src/cli/local/layout.ts';
-import { backupRisk, quorumRisk, standingOf } from '#src/cli/uninstall/risks.ts';
+import { clusterFileLayoutOf } from '#src/cli/local/layout.ts';
+import { assessUninstallRisks, backupRisk, quorumRisk } from '#src/cli/uninstall/risks.ts';
 
 /** In each row `a` is the leader, and `b` is being uninstalled. */
 const cases: [voters: string, silent: string, risk: RegExp | undefined][] = [
@@ -43,7 +43,7 @@ test('uninstalling a server whose cluster is unreachable reports its vote and ev
   for (const folder of ['runtime/volumes/pvc-empty', 'runtime/volumes/pvc-used/file', 'volumes/copies/pvc-copy'])
     mkdirSync(join(directory, folder), { recursive: true });
   writeFileSync(join(directory, 'identity.json'), JSON.stringify({ nodeName: 'b', clusterId: 'one' }));
-  const { membership, risks } = await standingOf(layoutOf(directory));
+  const { membership, risks } = await assessUninstallRisks(clusterFileLayoutOf(directory));
   t.false(membership?.canLeave);
   t.deepEqual(
     risks.map((risk) => /no leader|pvc-\w+/.exec(risk)?.[0]),

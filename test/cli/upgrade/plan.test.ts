@@ -1,13 +1,13 @@
 /** Tests the output of `kontiki upgrade --plan`, and when a node may be restarted. */
 import test from 'ava';
-import type { View } from '#src/cli/local/view.ts';
-import { gathered } from '#src/cli/machine/findings.ts';
-import { judge } from '#src/cli/upgrade/health.ts';
-import { planOf } from '#src/cli/upgrade/plan.ts';
+import type { ClusterStatusView } from '#src/cli/local/view.ts';
+import { groupSharedFindings } from '#src/cli/machine/findings.ts';
+import { assessRestartSafety } from '#src/cli/upgrade/health.ts';
+import { buildUpgradePlan } from '#src/cli/upgrade/plan.ts';
 import type { Finding } from '#src/cluster/findings.ts';
 import type { NodeStatus } from '#src/node/node.ts';
 
-type Seen = Pick<View, 'answers' | 'leader' | 'voice' | 'silent'>;
+type Seen = Pick<ClusterStatusView, 'answers' | 'leader' | 'voice' | 'silent'>;
 
 /**
  * Builds a view of a cluster led by its first voter. `silent` members do not respond, and `behind` members lack log
@@ -52,7 +52,7 @@ const healths: [title: string, of: Parameters<typeof seen>[0], want: RegExp | un
 ];
 for (const [title, of, want] of healths)
   test(`${title}: ${want === undefined ? 'a node may restart' : 'no node should restart'}`, (t) => {
-    const { trouble } = judge(seen(of));
+    const { trouble } = assessRestartSafety(seen(of));
     if (want === undefined) t.is(trouble, undefined);
     else t.regex(trouble ?? '', want);
   });
@@ -60,7 +60,11 @@ for (const [title, of, want] of healths)
 test('the upgrade plan restarts agents and standbys first and the leader last', (t) => {
   const view = seen({ voters: ['b', 'a', 'c'], learners: ['d'] });
   const machines = ['a', 'b', 'c', 'd', 'e'].map((name) => ({ name, release: '0.2.0+aaa' }));
-  const plan = planOf(view, { target: { version: '0.3.0+bbb', commandVersionMax: 3 }, findings: {}, machines });
+  const plan = buildUpgradePlan(view, {
+    target: { version: '0.3.0+bbb', commandVersionMax: 3 },
+    findings: {},
+    machines,
+  });
   t.deepEqual(
     plan.nodes.map(({ name, role }) => `${name} ${role}`),
     ['e agent', 'd standby', 'a voter', 'c voter', 'b leader'],
@@ -74,7 +78,7 @@ test('the upgrade plan restarts agents and standbys first and the leader last', 
 });
 
 test('the upgrade plan lists what must be fixed first: an unreadable command version, unhealthy members and machine errors', (t) => {
-  const older = planOf(seen({ voters: ['a', 'b', 'c'], silent: ['b'] }), {
+  const older = buildUpgradePlan(seen({ voters: ['a', 'b', 'c'], silent: ['b'] }), {
     target: { version: '0.1.0', commandVersionMax: 1 },
     findings: {
       a: [{ check: 'disk-space', level: 'error', measured: '50 MB are free' }],
@@ -85,7 +89,7 @@ test('the upgrade plan lists what must be fixed first: an unreadable command ver
   t.regex(older.formats[0] ?? '', /'kontiki cluster-version 1' must come first/);
   t.regex(older.before.join('\n'), /b does not answer[^]*a: disk-space: 50 MB are free/);
   t.deepEqual(Object.keys(older.findings), ['a', 'c']);
-  const two = planOf(seen({ voters: ['a', 'b'] }), {
+  const two = buildUpgradePlan(seen({ voters: ['a', 'b'] }), {
     target: { version: '0.2.0+aaa', commandVersionMax: 2 },
     findings: {},
     machines: [],
@@ -99,8 +103,13 @@ test('the upgrade plan merges identical findings from several machines', (t) => 
   const ready: Finding = { check: 'node', level: 'ok', measured: 'ready' };
   const full: Finding = { check: 'disk-space', level: 'warning', measured: '2 GB' };
   const found = { b: [ready, closed], a: [ready, full, closed], c: [ready] };
-  t.deepEqual(Object.fromEntries(gathered(found)), { a: [ready, full], b: [ready], c: [ready], 'a and b': [closed] });
-  const plan = planOf(seen({ voters: ['a', 'b', 'c'] }), {
+  t.deepEqual(Object.fromEntries(groupSharedFindings(found)), {
+    a: [ready, full],
+    b: [ready],
+    c: [ready],
+    'a and b': [closed],
+  });
+  const plan = buildUpgradePlan(seen({ voters: ['a', 'b', 'c'] }), {
     target: { version: '0.2.0+aaa', commandVersionMax: 2 },
     findings: found,
     machines: [],

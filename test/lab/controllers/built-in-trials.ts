@@ -4,8 +4,8 @@
  */
 import { readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { controllerExperimentFrom } from '#src/cli/lab/controllers.ts';
-import { withTurns } from '#src/cli/sim/event-loop.ts';
+import { loadControllerExperiment } from '#src/cli/lab/controllers.ts';
+import { runAsyncSimulation } from '#src/cli/sim/event-loop.ts';
 import { examine, type Verdict } from '#src/lab/controllers/controllers.ts';
 import { FAULT_KINDS } from '#src/lab/controllers/experiment.ts';
 import type { PlannedFault } from '#src/lab/controllers/faults.ts';
@@ -31,7 +31,7 @@ const FOLDER = new URL('stories/', import.meta.url);
 const IN_NEW_CLUSTER = 'small-controllers';
 
 function ownStory(file: string): Story {
-  const experiment = controllerExperimentFrom(fileURLToPath(new URL(file, FOLDER)));
+  const experiment = loadControllerExperiment(fileURLToPath(new URL(file, FOLDER)));
   const setup = [...(file.startsWith('csi') ? snapshotDefinitions() : []), ...experiment.setup];
   return storyOf({ ...experiment, setup }, experiment.variants[0]!);
 }
@@ -45,7 +45,7 @@ export const ALL_STORIES: ReadonlyMap<string, Story> = new Map([
 let driver: TestDriver;
 const simulation: Simulation = {
   subject: 'all',
-  withTurns,
+  withTurns: runAsyncSimulation,
   registry: { tokens: await tokenKeys() },
   surround: () => Promise.resolve(void (driver = new TestDriver('disk.example.com'))),
   builtIn: {

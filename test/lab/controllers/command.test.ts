@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
-import { controllerExperimentFrom } from '#src/cli/lab/controllers.ts';
+import { loadControllerExperiment } from '#src/cli/lab/controllers.ts';
 import { labCommand } from '#src/cli/lab/lab.ts';
 import { isLong } from '#test/lab/sim/seeds.ts';
 
@@ -56,11 +56,11 @@ const MISTAKES: [string, string][] = [
 
 for (const [text, message] of MISTAKES)
   test.serial(`an invalid controller experiment file is rejected with: ${message}`, (t) => {
-    t.throws(() => controllerExperimentFrom(fileWith(text)), { message: (said) => said.includes(message) });
+    t.throws(() => loadControllerExperiment(fileWith(text)), { message: (said) => said.includes(message) });
   });
 
 test.serial('manifests in an experiment file are parsed as kubectl parses YAML', (t) => {
-  const { story } = controllerExperimentFrom(
+  const { story } = loadControllerExperiment(
     fileWith(`${ALL}story:\n  - patch: Pod/a\n    with:\n      mode: 0400\n      is: yes\n`),
   );
   t.is(JSON.stringify(story[0]?.type === 'patch' && story[0].patch), '{"mode":256,"is":true}');
@@ -70,11 +70,11 @@ test.serial("a folder in an experiment's setup expands to its manifests, sorted 
   mkdirSync(join(folder, 'install'));
   const experiment = fileWith(`${ALL}${SLEEP}setup: install`);
   fileWith('not a manifest', 'install/README.md');
-  t.throws(() => controllerExperimentFrom(experiment), { message: /a folder without \.yaml/ });
+  t.throws(() => loadControllerExperiment(experiment), { message: /a folder without \.yaml/ });
   for (const name of ['b.json', 'a.yaml'])
     fileWith(JSON.stringify({ apiVersion: 'v1', kind: 'Secret', metadata: { name } }), `install/${name}`);
   t.deepEqual(
-    controllerExperimentFrom(experiment).setup.map(({ metadata }) => metadata?.name),
+    loadControllerExperiment(experiment).setup.map(({ metadata }) => metadata?.name),
     ['a.yaml', 'b.json'],
   );
 });

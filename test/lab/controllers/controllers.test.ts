@@ -5,8 +5,8 @@
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import start from '../../../cluster-config/experiments/controllers/teams.ts';
-import { controllerExperimentFrom } from '#src/cli/lab/controllers.ts';
-import { withTurns } from '#src/cli/sim/event-loop.ts';
+import { loadControllerExperiment } from '#src/cli/lab/controllers.ts';
+import { runAsyncSimulation } from '#src/cli/sim/event-loop.ts';
 import type { Client } from '#src/client/client.ts';
 import { examine, type Trial, type Verdict } from '#src/lab/controllers/controllers.ts';
 import { excusesOf } from '#src/lab/controllers/excuses.ts';
@@ -19,7 +19,7 @@ import { builtIns, type ControllerModule, ownController, type Program } from '#s
 import { isLong } from '#test/lab/sim/seeds.ts';
 
 const experimentOf = (name: string) =>
-  controllerExperimentFrom(
+  loadControllerExperiment(
     fileURLToPath(new URL(`../../../cluster-config/experiments/controllers/${name}.yaml`, import.meta.url)),
   );
 const teams = experimentOf('teams');
@@ -27,7 +27,12 @@ const deployment = experimentOf('deployment');
 
 /** The Team controller under test needs no built-in controller. */
 const targetOf = (module: ControllerModule, mistake = ''): Target =>
-  simulatedTarget({ subject: ownController(module, { MISTAKE: mistake }), withTurns, others: [], isNew: true });
+  simulatedTarget({
+    subject: ownController(module, { MISTAKE: mistake }),
+    withTurns: runAsyncSimulation,
+    others: [],
+    isNew: true,
+  });
 
 const at =
   (kind: FaultKind, what: string, nth = 1): NonNullable<Trial['choose']> =>
@@ -201,7 +206,7 @@ for (const [safeguard, kind, change] of UNGUARDED)
         references: 2,
         runsMax: 1,
         patienceMs: 10_000,
-        target: simulatedTarget({ subject, withTurns, others: ['deployment', 'service-account'] }),
+        target: simulatedTarget({ subject, withTurns: runAsyncSimulation, others: ['deployment', 'service-account'] }),
         story: storyOf({ ...deployment, nodes: 0, story: deployment.story.slice(0, 1) }, variant),
         choose: (planned) =>
           planned.filter((one) => one.kind === kind && one.what.startsWith('create pods')).slice(0, 1),

@@ -8,7 +8,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { CertificateAuthority } from '#src/base/ports/crypto.ts';
 import type { Proposer } from '#src/base/store/command.ts';
-import { withTurns } from '#src/cli/sim/event-loop.ts';
+import { runAsyncSimulation } from '#src/cli/sim/event-loop.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import type { ClusterView } from '#src/federation/own-records.ts';
 import { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
@@ -157,7 +157,7 @@ export async function tryFederation(tested: Site, choose: Choice): Promise<Verdi
   return await examine({
     target: simulatedTarget({
       subject: (process) => world.lead(tested, process),
-      withTurns,
+      withTurns: runAsyncSimulation,
       surround,
       others: [],
       isNew: true,

@@ -6,7 +6,7 @@
 import { planForgetSavedStates, planRestore, planRestoreUndo, type PreparedRestore } from '#src/backups/restore.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
-import { withTurns } from '#src/cli/sim/event-loop.ts';
+import { runAsyncSimulation } from '#src/cli/sim/event-loop.ts';
 import { examine, type Verdict } from '#src/lab/controllers/controllers.ts';
 import { PretendedNodes } from '#src/lab/controllers/pretended-nodes.ts';
 import type { Excuse, Invariant, Story } from '#src/lab/controllers/run.ts';
@@ -45,7 +45,7 @@ export async function tryRestore(choose: Choice): Promise<Verdict> {
   return await examine({
     target: simulatedTarget({
       subject: restorer(shared),
-      withTurns,
+      withTurns: runAsyncSimulation,
       others: BUILT_INS.filter((name) => name !== 'scheduler'),
       surround: (ground) => Promise.resolve(void Object.assign(shared, { ground, wanted: undefined, last: undefined })),
     }),

@@ -3,8 +3,8 @@
  * runs that wait long enough.
  */
 import test from 'ava';
-import { controllerExperimentFrom } from '#src/cli/lab/controllers.ts';
-import { withTurns } from '#src/cli/sim/event-loop.ts';
+import { loadControllerExperiment } from '#src/cli/lab/controllers.ts';
+import { runAsyncSimulation } from '#src/cli/sim/event-loop.ts';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
 import { pause } from '#src/base/loop.ts';
 import { examine, type Trial } from '#src/lab/controllers/controllers.ts';
@@ -17,7 +17,7 @@ import { outcomeOf, type Verdict } from '#src/lab/controllers/verdict.ts';
 import { simulatedTarget } from '#src/lab/sim/controllers/controllers.ts';
 import { ownController } from '#src/lab/sim/controllers/programs.ts';
 
-const experiment = controllerExperimentFrom(new URL('../../fixtures/one-order.yaml', import.meta.url).pathname);
+const experiment = loadControllerExperiment(new URL('../../fixtures/one-order.yaml', import.meta.url).pathname);
 const variant = experiment.variants[0]!;
 
 interface Means {
@@ -58,7 +58,7 @@ function targetOf(work: (means: Means) => Promise<unknown>, { isReal = false } =
     };
     informer(CONFIG_MAPS, (type, { metadata }) => void (type === 'ADDED' && metadata?.name === 'order' && work(means)));
   }, {});
-  const inner = simulatedTarget({ subject, withTurns, others: [], isNew: true });
+  const inner = simulatedTarget({ subject, withTurns: runAsyncSimulation, others: [], isNew: true });
   return {
     ...inner,
     ...(isReal && { isDeterministic: false, defaults: { quietMs: 300, patienceMs: 10_000 } }),

@@ -2,7 +2,7 @@
 import test from 'ava';
 import { describeNodes } from '#src/lab/sim/node.ts';
 import { createSimCluster } from '#src/lab/sim/cluster.ts';
-import { settled } from '#src/cli/sim/event-loop.ts';
+import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 import { isLong } from './seeds.ts';
 
 const crashes = 4;
@@ -13,7 +13,7 @@ const seeds = isLong ? 12 : 1;
  * each crash.
  */
 async function begin(seed: number, victim: string, options: { afterMs: number; withinMs: number }) {
-  const cluster = createSimCluster({ seed, nodes: 3, settle: settled });
+  const cluster = createSimCluster({ seed, nodes: 3, settle: waitForPromisesToSettle });
   const prng = cluster.prng.fork('crashes');
   for (let i = 0; i < crashes; i += 1) {
     cluster.world.after(options.afterMs + prng.below(options.withinMs * 10) / 10, () => {

@@ -5,7 +5,7 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { played, playedWith } from '#src/cli/sim/consensus.ts';
+import { runConsensusCase, runConsensusCaseWithRules } from '#src/cli/sim/consensus.ts';
 import { drawKnobs } from '#src/lab/sim/consensus/knobs.ts';
 import type { FaultKind } from '#src/lab/faults.ts';
 import { drawnKinds } from '#src/lab/sim/consensus/knobs.ts';
@@ -14,7 +14,7 @@ import type { Profile } from '#src/lab/sim/faults.ts';
 import { isLong, seedsOf } from './seeds.ts';
 
 const run = (seed: number, profile: Profile, safetyMs?: number): Promise<ConsensusResult> =>
-  played(drawCase({ seed, profile, safetyMs }));
+  runConsensusCase(drawCase({ seed, profile, safetyMs }));
 
 const SEEDS: [Profile, number, number][] = [
   ['calm', 1, seedsOf(0.1)],
@@ -72,7 +72,7 @@ test('the reference seeds run without a violation and give the same trace hashes
 test("replaying a run's recorded faults reproduces the same trace", async (t) => {
   for (const seed of isLong ? [11, 12, 13] : [12]) {
     const drawn = await run(seed, 'hostile', isLong ? 6000 : 3000);
-    const again = await played(drawn.played);
+    const again = await runConsensusCase(drawn.played);
     t.is(again.traceHash, drawn.traceHash, `seed ${seed}`);
     t.deepEqual(again.played.faults, drawn.played.faults);
   }
@@ -80,7 +80,7 @@ test("replaying a run's recorded faults reproduces the same trace", async (t) =>
 
 test('with the rule `completes`, a majority that is connected only through one member makes progress', async (t) => {
   const drawn = drawCase({ seed: 4, profile: 'hostile', safetyMs: 3000 });
-  const { violations, marks } = await playedWith(drawn, { completes: () => true });
+  const { violations, marks } = await runConsensusCaseWithRules(drawn, { completes: () => true });
   t.deepEqual(violations, []);
   t.true('raft: candidate was sent the entries that it lacked' in marks);
 });

@@ -8,11 +8,11 @@ import { join, resolve } from 'node:path';
 import test from 'ava';
 import paxos from '../../../cluster-config/experiments/cores/paxos.ts';
 import raft from '../../../cluster-config/experiments/cores/raft.ts';
-import { coreFrom } from '#src/cli/sim/cores.ts';
+import { loadConsensusCore } from '#src/cli/sim/cores.ts';
 import { createSimHost } from '#src/cli/sim/event-loop.ts';
-import { savedCase } from '#src/cli/sim/saved-case.ts';
-import { usedSeconds } from '#src/cli/sim/search.ts';
-import { WORLDS } from '#src/cli/sim/worlds.ts';
+import { readSavedSearchCase } from '#src/cli/sim/saved-case.ts';
+import { usedCpuSeconds } from '#src/cli/sim/search.ts';
+import { SEARCH_WORLDS } from '#src/cli/sim/worlds.ts';
 import type { CoreChoice } from '#src/lab/experiment.ts';
 import { drawCase, runConsensus, type ConsensusCase, type ConsensusResult } from '#src/lab/sim/consensus/run.ts';
 import type { Core, CoreMaker, Start } from '#src/lab/sim/cores/core.ts';
@@ -42,7 +42,7 @@ const SEEDS: [number, Profile][] = [
 const EXAMPLES: [string, () => Promise<CoreMaker | undefined>][] = [
   ['Raft in TypeScript', () => Promise.resolve({ make: raft })],
   ['Multi-Paxos', () => Promise.resolve({ make: paxos })],
-  ["Kontiki's Raft alone", () => coreFrom('kontiki')],
+  ["Kontiki's Raft alone", () => loadConsensusCore('kontiki')],
 ];
 for (const [name, load] of EXAMPLES)
   test.serial(
@@ -64,7 +64,7 @@ for (const [name, load] of EXAMPLES)
   );
 
 test.serial('the example Raft core in Python runs without a violation', async (t) => {
-  const core = await coreFrom({ run: ['python3', 'cluster-config/experiments/cores/raft.py'] });
+  const core = await loadConsensusCore({ run: ['python3', 'cluster-config/experiments/cores/raft.py'] });
   const { knobs, ...rest } = drawn(29, 'hostile', isLong ? 4000 : 300);
   const clients = { registers: 1, lists: 0, bank: 0, watchers: 0, locks: 0, thinkMs: 40, padBytes: 0 };
   const { violations, details, counts } = await play(core, { ...rest, knobs: { ...knobs, voters: 3, clients } });
@@ -81,8 +81,8 @@ for (const [name, core, seeds] of [
   ['raft.py', { run: ['python3', `${FOLDER}/raft.py`] }, 1],
 ] as [string, CoreChoice, number][])
   test.serial(`in ${name}, the other members replace a leader that can send but not receive`, async (t) => {
-    const saved = (await savedCase('test/lab/sim/search/paused-leader.json')).setup as ReplicasSetup;
-    const world = await WORLDS['replicas']!.load({ core });
+    const saved = (await readSavedSearchCase('test/lab/sim/search/paused-leader.json')).setup as ReplicasSetup;
+    const world = await SEARCH_WORLDS['replicas']!.load({ core });
     for (let seed = saved.seed; seed < saved.seed + seeds; seed += 1) {
       const run = await world.begin({ ...saved, seed }, () => undefined);
       const [, leader] = /(n\d) leads/.exec(run.tell({ do: 'pass', ms: 0 }))!;
@@ -94,8 +94,8 @@ for (const [name, core, seeds] of [
   });
 
 test.serial('in Multi-Paxos a member that restarts under the same leader catches up', async (t) => {
-  const { setup } = await savedCase('test/lab/sim/search/paused-leader.json');
-  const world = await WORLDS['replicas']!.load({ core: resolve(FOLDER, 'paxos.ts') });
+  const { setup } = await readSavedSearchCase('test/lab/sim/search/paused-leader.json');
+  const world = await SEARCH_WORLDS['replicas']!.load({ core: resolve(FOLDER, 'paxos.ts') });
   for (const id of ['n1', 'n2']) {
     const kill = { do: 'fault', kind: 'kill', nodes: [id], lastsMs: 50, amount: 0 };
     const steps = [{ do: 'pass', ms: 300 }, kill, { do: 'pass', ms: 100 }, { do: 'heal' }];
@@ -114,7 +114,12 @@ test.serial('the search finds the bug in a core that forgets its vote only on re
     }
     throw new Error('no setup has faults at elections');
   };
-  const { finding } = await search([{ ...world, drawSetup }], { seed: 1, seconds: Infinity, usedSeconds, setups: 20 });
+  const { finding } = await search([{ ...world, drawSetup }], {
+    seed: 1,
+    seconds: Infinity,
+    usedSeconds: usedCpuSeconds,
+    setups: 20,
+  });
   t.regex(finding?.broken.message ?? '', /decided different commands in place/);
 });
 
@@ -203,10 +208,10 @@ test.serial(
     for (const [script, message] of programs) {
       const path = join(folder, 'core.sh');
       writeFileSync(path, script);
-      const { violations } = await play(await coreFrom({ run: ['sh', path] }), drawn(3, 'calm'));
+      const { violations } = await play(await loadConsensusCore({ run: ['sh', path] }), drawn(3, 'calm'));
       t.regex(violations[0]?.message ?? '', message);
     }
-    const { violations } = await play(await coreFrom({ run: ['no-such-program'] }), drawn(3, 'calm'));
+    const { violations } = await play(await loadConsensusCore({ run: ['no-such-program'] }), drawn(3, 'calm'));
     t.regex(violations[0]?.message ?? '', /cannot be started: is it installed\?/);
   },
 );

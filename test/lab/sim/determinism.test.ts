@@ -1,7 +1,7 @@
 /** Tests that simulations of full nodes with faults are identical in two runs of the same seed. */
 import test from 'ava';
 import { runSimulation } from '#src/lab/sim/run.ts';
-import { settled } from '#src/cli/sim/event-loop.ts';
+import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 import { isLong } from './seeds.ts';
 
 const RUNS = [
@@ -13,7 +13,13 @@ for (const [seed, profile] of isLong ? RUNS : RUNS.slice(0, 1)) {
   test.serial(
     `a full-node simulation gives the same result when run twice in one process (${profile}, seed ${seed})`,
     async (t) => {
-      const options = { seed, profile, settle: settled, writes: isLong ? 60 : 30, leaderChanges: isLong ? 2 : 1 };
+      const options = {
+        seed,
+        profile,
+        settle: waitForPromisesToSettle,
+        writes: isLong ? 60 : 30,
+        leaderChanges: isLong ? 2 : 1,
+      };
       const result = await runSimulation(options);
       t.deepEqual(result.violations, [], result.details);
       t.deepEqual(await runSimulation(options), result);

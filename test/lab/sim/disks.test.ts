@@ -3,7 +3,7 @@
  * (src/lab/sim/consensus/rot.ts).
  */
 import test from 'ava';
-import { played } from '#src/cli/sim/consensus.ts';
+import { runConsensusCase } from '#src/cli/sim/consensus.ts';
 import { drawCase, type ConsensusCase } from '#src/lab/sim/consensus/run.ts';
 import type { Knobs } from '#src/lab/sim/consensus/knobs.ts';
 import { isLong } from './seeds.ts';
@@ -34,7 +34,7 @@ test('a disk that loses acknowledged writes causes no violation, and its node de
   const isSeen = (): boolean => seen.lost > (isLong ? 5 : 1) && seen.learned > 0 && seen.undone > 0;
   const liars = casesWith(({ liar }) => liar !== undefined, { known: [308], count: 25, isSeen });
   for (const run of liars) {
-    const { seed, counts, marks, violations, details } = await played(run);
+    const { seed, counts, marks, violations, details } = await runConsensusCase(run);
     t.deepEqual(violations, [], `hostile seed ${seed}\n${details}`);
     seen.lost += counts.liesTold;
     seen.undone += marks['store: transaction undone'] ?? 0;
@@ -47,7 +47,7 @@ test('a disk that loses acknowledged writes causes no violation, and its node de
 // reveals the loss to the member.
 for (const seed of isLong ? [1186, 1191] : [])
   test(`a member whose disk lost acknowledged writes catches up under the same leader (hostile ${seed})`, async (t) => {
-    const { violations, details } = await played(drawCase({ seed, profile: 'hostile', safetyMs }));
+    const { violations, details } = await runConsensusCase(drawCase({ seed, profile: 'hostile', safetyMs }));
     t.deepEqual(violations, [], details);
   });
 
@@ -60,7 +60,7 @@ test('misdirected disk writes and reads are detected by checksums and positions,
     isSeen,
   });
   for (const run of strays) {
-    const { seed, faultsByKind, violations, details } = await played(run);
+    const { seed, faultsByKind, violations, details } = await runConsensusCase(run);
     t.deepEqual(violations, [], `hostile seed ${seed}\n${details}`);
     times += faultsByKind.misdirected ?? 0;
   }

@@ -1,6 +1,6 @@
 /** Tests that cases recorded by earlier releases are loaded with the current fault names. */
 import test from 'ava';
-import { caseIn } from '#src/cli/sim/consensus.ts';
+import { parseConsensusCase } from '#src/cli/sim/consensus.ts';
 import { drawCase } from '#src/lab/sim/consensus/run.ts';
 
 test('former fault names in a recorded case are translated to the current names', (t) => {
@@ -12,7 +12,7 @@ test('former fault names in a recorded case are translated to the current names'
     knobs: { ...drawn.knobs, weights: { 'cut-pair': 2, kill: 1 } },
     faults: kinds.map((kind) => ({ ...fault, kind })),
   };
-  const { faults = [], knobs } = caseIn(recorded, 'the case');
+  const { faults = [], knobs } = parseConsensusCase(recorded, 'the case');
   t.deepEqual(
     faults.map(({ kind }) => kind),
     ['cut', 'clock-jump', 'no-snapshots', 'one-way', 'kill'],

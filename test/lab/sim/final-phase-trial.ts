@@ -8,10 +8,10 @@ const start = sourceOf(file).indexOf(before);
 if (start < 0) throw new Error(`${file} no longer contains ${before}`);
 plantMistake({ id: file, file, line: 0, kind: 'drop-condition', start, end: start + before.length, text });
 
-const { settled } = await import('#src/cli/sim/event-loop.ts');
+const { waitForPromisesToSettle } = await import('#src/cli/sim/event-loop.ts');
 const { runSimulation } = await import('#src/lab/sim/run.ts');
 for (let seed = 1; seed <= SEEDS_MAX; seed += 1) {
-  const [violation] = (await runSimulation({ seed, pods: true, settle: settled })).violations;
+  const [violation] = (await runSimulation({ seed, pods: true, settle: waitForPromisesToSettle })).violations;
   if (violation === undefined) continue;
   console.log(`seed ${seed}: ${violation.message}`);
   break;

@@ -3,7 +3,7 @@
  * real, and can be replayed with the command in the message. Ordinary test runs use one fixed seed.
  */
 import test from 'ava';
-import { played } from '#src/cli/sim/consensus.ts';
+import { runConsensusCase } from '#src/cli/sim/consensus.ts';
 import { drawCase } from '#src/lab/sim/consensus/run.ts';
 import type { Profile } from '#src/lab/sim/faults.ts';
 import { marksMissed } from '#src/lab/sim/state-checks.ts';
@@ -65,7 +65,7 @@ test(`seeds from ${first} on run without a violation, and with enough seeds reac
   const met = new Set<string>();
   for (const [profile, from, count] of LOTS) {
     for (let seed = from; seed < from + count; seed += 1) {
-      const { violations, details, marks } = await played(drawCase({ seed, profile }));
+      const { violations, details, marks } = await runConsensusCase(drawCase({ seed, profile }));
       t.deepEqual(violations, [], `kontiki sim --tier consensus --seed ${seed} --profile ${profile}\n${details}`);
       for (const mark of Object.keys(marks)) met.add(mark);
     }

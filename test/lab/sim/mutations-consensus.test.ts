@@ -3,7 +3,7 @@
  * them without known seeds.
  */
 import test from 'ava';
-import { played } from '#src/cli/sim/consensus.ts';
+import { runConsensusCase } from '#src/cli/sim/consensus.ts';
 import { drawCase } from '#src/lab/sim/consensus/run.ts';
 import type { Profile } from '#src/lab/sim/faults.ts';
 import type { Violation } from '#src/lab/sim/history.ts';
@@ -94,7 +94,8 @@ const sound = new Map<string, boolean>();
 /** Returns whether the seed passes without a planted bug. The result is cached, because many bugs share a seed. */
 async function isSound(profile: Profile, seed: number): Promise<boolean> {
   const key = `${profile} ${seed}`;
-  const known = sound.get(key) ?? (await played(drawCase({ profile, seed, safetyMs }))).violations.length === 0;
+  const known =
+    sound.get(key) ?? (await runConsensusCase(drawCase({ profile, seed, safetyMs }))).violations.length === 0;
   sound.set(key, known);
   return known;
 }
@@ -108,7 +109,7 @@ function* tries(profile: Profile, seed: number): Generator<{ profile: Profile; s
 for (const [mutation, kind, profile, known] of isLong ? [...EACH_KIND, ...OTHERS] : EACH_KIND) {
   test.serial(`the consensus tier finds the planted bug ${mutation}`, async (t) => {
     for (const one of tries(profile, known)) {
-      const { violations } = await played(drawCase({ ...one, safetyMs, mutations: [mutation] }));
+      const { violations } = await runConsensusCase(drawCase({ ...one, safetyMs, mutations: [mutation] }));
       const [first] = violations;
       if (first === undefined) continue;
       // A seed that also fails without the planted bug proves nothing about it.

@@ -3,7 +3,7 @@ import type { TestFn } from 'ava';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import type { Profile } from '#src/lab/sim/faults.ts';
 import { runSimulation, type SimResult } from '#src/lab/sim/run.ts';
-import { settled } from '#src/cli/sim/event-loop.ts';
+import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 
 /** Returns the cluster size for a seed: five nodes for every fifth seed, otherwise three. */
 const nodesOf = (seed: number): number => (seed % 5 === 0 ? 5 : 3);
@@ -13,7 +13,7 @@ export function runSeed(
   profile: Profile,
   options: { mutations?: ReplicaMutation[]; writes?: number } = {},
 ): Promise<SimResult> {
-  return runSimulation({ seed, profile, ...options, nodes: nodesOf(seed), settle: settled });
+  return runSimulation({ seed, profile, ...options, nodes: nodesOf(seed), settle: waitForPromisesToSettle });
 }
 
 /** Returns the command that reproduces a run. */

@@ -10,7 +10,7 @@ import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { rehearse, type RehearsalResult } from '#src/lab/sim/rehearsal.ts';
 import type { Store } from '#src/consensus/store/store.ts';
-import { settled } from '#src/cli/sim/event-loop.ts';
+import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 import { isSealed } from '#src/server/registry/encryption/sealed-value.ts';
 import { settle } from '#test/support/virtual.ts';
 import { isLong } from './seeds.ts';
@@ -63,7 +63,7 @@ const SEALING: Pick<Crypto, 'seal' | 'open' | 'sealNow' | 'openNow'> = {
 
 /** Saves the state of a two-node cluster with a ready Deployment. */
 async function save(): Promise<Saved> {
-  const cluster = createSimCluster({ seed: 77, nodes: 2, settle: settled, sealing: SEALING });
+  const cluster = createSimCluster({ seed: 77, nodes: 2, settle: waitForPromisesToSettle, sealing: SEALING });
   await cluster.up();
   for (const { engine } of cluster.nodes) engine.programs.set('setup', { runMs: 100, exitCode: 0 });
   const client = new ApiClient(cluster, 'operator');
@@ -89,7 +89,7 @@ async function play(change: (store: Store, of: Saved['header']) => void): Promis
   const store = await loadStoreFromBackup(chunks);
   const given = { ...header };
   change(store, given);
-  const options = { store, header: given, crypto: { ...made, ...SEALING }, settle: settled };
+  const options = { store, header: given, crypto: { ...made, ...SEALING }, settle: waitForPromisesToSettle };
   return await rehearse(isLong ? options : { ...options, patience: { workMs: 20_000, stillMs: 60_000 } });
 }
 

@@ -9,7 +9,7 @@ import type { SimDisk } from '#src/lab/sim/disk.ts';
 import { checkHistory, type ReadOperation, type Violation, type WriteOperation } from '#src/lab/sim/history.ts';
 import { finalsOf } from '#src/lab/sim/run.ts';
 import type { Replica, ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
-import { settled } from '#src/cli/sim/event-loop.ts';
+import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 
 /** Thrown when a script cannot run to its end with this seed. Another seed may work. */
 export class NotPlayed extends Error {}
@@ -153,7 +153,13 @@ export async function playSeed(
   mutations: ReplicaMutation[],
 ): Promise<Violation[] | NotPlayed> {
   const { replica } = script;
-  const cluster = createSimCluster({ seed, nodes: 3, settle: settled, mutations, ...(replica ? { replica } : {}) });
+  const cluster = createSimCluster({
+    seed,
+    nodes: 3,
+    settle: waitForPromisesToSettle,
+    mutations,
+    ...(replica ? { replica } : {}),
+  });
   const stage = new Stage(cluster);
   await cluster.up();
   try {

@@ -1,9 +1,9 @@
 /** Seeded tests of federations with workloads, running the real code of whole clusters in several sites. */
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
-import { experimentFrom } from '#src/cli/lab/file.ts';
-import { Player } from '#src/cli/lab/player.ts';
-import { withTurns } from '#src/cli/sim/event-loop.ts';
+import { loadExperimentFile } from '#src/cli/lab/file.ts';
+import { ExperimentRunner } from '#src/cli/lab/player.ts';
+import { runAsyncSimulation } from '#src/cli/sim/event-loop.ts';
 import { FOUND_AS, SITE_MISTAKES, type SiteMistake } from '#src/lab/sim/sites/mistakes.ts';
 import { runSites, SitesRun } from '#src/lab/sim/sites/run.ts';
 import { definitions } from '#test/scripts/federation/definitions.ts';
@@ -14,7 +14,7 @@ const federationKinds = definitions();
 test.serial(
   'a federation keeps all acknowledged edits when sites fail and return, and each planted bug is found',
   async (t) => {
-    await withTurns(async (settle) => {
+    await runAsyncSimulation(async (settle) => {
       // Use one simulation for all checks, because startup takes most of the time. This seed runs quickly.
       const run = new SitesRun({ seed: 4, rounds: 1, federationKinds, settle });
       await run.play();
@@ -33,7 +33,9 @@ if (isLong) {
   test.serial('federation simulations with further flaky and hostile seeds have no violation', async (t) => {
     for (let seed = 1; seed <= seedsOf(0.1); seed += 1) {
       const profile = seed % 2 === 0 ? 'flaky' : 'hostile';
-      const { violations, story } = await withTurns((settle) => runSites({ seed, profile, federationKinds, settle }));
+      const { violations, story } = await runAsyncSimulation((settle) =>
+        runSites({ seed, profile, federationKinds, settle }),
+      );
       const again = `npm run -s kontiki -- sim --tier federation --seed ${seed} --profile ${profile}`;
       t.deepEqual(violations, [], `${again}\n${story.join('\n')}`);
     }
@@ -41,10 +43,10 @@ if (isLong) {
 
   test.serial('an experiment measures how long replicas are missing after the loss of a site', async (t) => {
     const path = fileURLToPath(new URL('../../../cluster-config/experiments/loss-of-a-site.yaml', import.meta.url));
-    const { world, variants } = await experimentFrom(path);
+    const { world, variants } = await loadExperimentFile(path);
     const worlds = new Set<string>();
     for (const variant of variants) {
-      const { ending, why, samples, worldHash } = await new Player().play({ world, variant, seed: 1 });
+      const { ending, why, samples, worldHash } = await new ExperimentRunner().play({ world, variant, seed: 1 });
       t.is(ending, 'measured', why.join());
       // Replicas that are packed into few clusters may not be on the lost site at all.
       const isSpread = variant.settings['replicaDivisionPreference'] === 'Weighted';

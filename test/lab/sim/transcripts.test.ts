@@ -5,7 +5,7 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import test from 'ava';
-import { played } from '#src/cli/sim/consensus.ts';
+import { runConsensusCase } from '#src/cli/sim/consensus.ts';
 import type { ConsensusCase } from '#src/lab/sim/consensus/run.ts';
 import { isLong } from './seeds.ts';
 
@@ -19,13 +19,13 @@ for (const name of readdirSync(directory).filter((one) => one.endsWith('.json'))
   test.serial(`${name.replace('.json', '')}: ${told.mutations.join() || 'mended'}`, async (t) => {
     let { knobs } = told;
     if (told.mutations.length > 0) {
-      const { violations, virtualMs } = await played(told);
+      const { violations, virtualMs } = await runConsensusCase(told);
       t.is(violations[0]?.kind, kind as never, 'the planted mistake is not found any more');
       // To show that the planted bug causes the violation, it is enough to run without it for twice the time that the
       // violation took to appear.
       if (!isLong) knobs = { ...knobs, safetyMs: Math.min(knobs.safetyMs, 2 * virtualMs) };
     }
-    const { violations, details } = await played({ ...told, knobs, mutations: [] });
+    const { violations, details } = await runConsensusCase({ ...told, knobs, mutations: [] });
     t.deepEqual(violations, [], details);
   });
 }

@@ -43,16 +43,19 @@ enableCompileCache();
 if (job.mistake !== undefined) plantMistake(job.mistake);
 const profiler = job.covers && (await startCoverage());
 const { loadWorld } = await import('#src/cli/sim/worlds.ts');
-const { beat, watched } = await import('#src/cli/sim/watchdog.ts');
+const { sendWatchdogHeartbeat, runWithWatchdog } = await import('#src/cli/sim/watchdog.ts');
 const { search } = await import('#src/lab/sim/search/search.ts');
 const { replay } = await import('#src/lab/sim/search/finding.ts');
 
-const result = await watched([job.mistake?.file ?? 'the sources'], job.replays === true ? replayCase : searchWorlds);
+const result = await runWithWatchdog(
+  [job.mistake?.file ?? 'the sources'],
+  job.replays === true ? replayCase : searchWorlds,
+);
 if (profiler !== undefined) result.executed = await takeCoverage(profiler, job.covers!);
 process.stdout.write(`\n${JSON.stringify(result)}\n`, () => process.exit(0));
 
 function usedSeconds(): number {
-  beat();
+  sendWatchdogHeartbeat();
   const { user, system } = process.cpuUsage();
   return (user + system) / 1e6;
 }

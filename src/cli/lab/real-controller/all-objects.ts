@@ -5,7 +5,13 @@
 import type { KubeObject } from '#src/api/object.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Change, Time } from '#src/lab/controllers/stage.ts';
-import { type ApiConnection, itemsOf, linesOf, type ObjectList, type WatchEvent } from './api-connection.ts';
+import {
+  type ApiConnection,
+  type LabObjectList,
+  type LabWatchEvent,
+  listItemsWithKind,
+  readWatchLines,
+} from './api-connection.ts';
 
 /**
  * How long a change waits for changes with earlier revisions. The wait is limited because some revisions belong to no
@@ -13,7 +19,7 @@ import { type ApiConnection, itemsOf, linesOf, type ObjectList, type WatchEvent 
  */
 const ORDER_MS = 80;
 const RETRY_MS = 40;
-export const DEFINITION = 'CustomResourceDefinition';
+export const CRD_KIND = 'CustomResourceDefinition';
 
 interface Resource {
   /** The API path prefix: `/api/v1` or `/apis/GROUP/VERSION`. */
@@ -25,7 +31,7 @@ interface Definition {
   spec: { group: string; names: { plural: string }; versions: { name: string; served: boolean; storage: boolean }[] };
 }
 
-export class AllObjects {
+export class ClusterObjectCache {
   /** The cached objects, keyed by API path. */
   readonly objects = new Map<string, KubeObject>();
   readonly listeners = new Set<(change: Change) => void>();
@@ -63,8 +69,8 @@ export class AllObjects {
       for (const { name: plural, verbs } of (body as { resources: { name: string; verbs: string[] }[] }).resources) {
         if (plural.includes('/') || !verbs.includes('watch')) continue;
         const resource = { root, plural };
-        const list = await this.#api.require<ObjectList>('GET', `${root}/${plural}`);
-        for (const object of itemsOf(list)) this.objects.set(pathOf(resource, object), object);
+        const list = await this.#api.require<LabObjectList>('GET', `${root}/${plural}`);
+        for (const object of listItemsWithKind(list)) this.objects.set(pathOf(resource, object), object);
         this.revision = Number(list.metadata.resourceVersion);
         this.#follow(resource, list.metadata.resourceVersion, this.#closed.signal);
       }
@@ -84,10 +90,10 @@ export class AllObjects {
     for (let revision = from; !signal.aborted; await this.#time.sleep(RETRY_MS)) {
       const path = `${collection}?watch=true&allowWatchBookmarks=true&resourceVersion=${revision}`;
       const answer = await this.#api.open({ method: 'GET', path, signal });
-      for await (const line of linesOf(answer)) {
+      for await (const line of readWatchLines(answer)) {
         // A custom resource is served a moment after it is defined, and no longer once its definition is being deleted.
         if (answer.statusCode === 404) continue;
-        const { type, object } = JSON.parse(line) as WatchEvent;
+        const { type, object } = JSON.parse(line) as LabWatchEvent;
         if (answer.statusCode !== 200 || type === 'ERROR')
           throw new Fault('LAB_CLUSTER', `the experiment's watch of ${collection} failed: ${line}`, 'later');
         revision = object.metadata?.resourceVersion ?? revision;
@@ -116,7 +122,7 @@ export class AllObjects {
       this.revision = Math.max(this.revision, revision);
       if (change.type === 'DELETED') this.objects.delete(path);
       else this.objects.set(path, change.object);
-      if (change.object.kind === DEFINITION) this.#defined(change);
+      if (change.object.kind === CRD_KIND) this.#defined(change);
       for (const listener of this.listeners) listener(change);
     }
   }

@@ -10,7 +10,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Api } from '#src/lab/controllers/stage.ts';
 
-export interface Asked {
+export interface LabApiRequest {
   method: string;
   path: string;
   headers?: OutgoingHttpHeaders;
@@ -18,12 +18,12 @@ export interface Asked {
   signal?: AbortSignal;
 }
 
-export interface WatchEvent {
+export interface LabWatchEvent {
   type: 'ADDED' | 'MODIFIED' | 'DELETED' | 'BOOKMARK' | 'ERROR';
   object: KubeObject;
 }
 
-export interface ObjectList {
+export interface LabObjectList {
   apiVersion: string;
   kind: string;
   metadata: { resourceVersion: string };
@@ -46,14 +46,14 @@ export class ApiConnection implements Api {
     this.#agent = new Agent({ keepAlive: true, timeout: 20_000, secureContext });
   }
 
-  begin({ method, path, headers, body, signal }: Asked): ClientRequest {
+  begin({ method, path, headers, body, signal }: LabApiRequest): ClientRequest {
     const length = body === undefined ? {} : { 'content-length': Buffer.byteLength(body) };
     const to = { host: '127.0.0.1', port: this.#port, agent: this.#agent };
     return request({ ...to, method, path, headers: { ...headers, ...length }, signal }).end(body);
   }
 
   /** Sends a request and resolves with the response stream. Faults: LAB_CLUSTER. */
-  open(asked: Asked): Promise<IncomingMessage> {
+  open(asked: LabApiRequest): Promise<IncomingMessage> {
     return new Promise((resolve, reject) => {
       this.begin(asked)
         .on('response', resolve)
@@ -84,7 +84,7 @@ export class ApiConnection implements Api {
 }
 
 /** Splits a watch response into lines. */
-export async function* linesOf(answer: IncomingMessage): AsyncGenerator<string> {
+export async function* readWatchLines(answer: IncomingMessage): AsyncGenerator<string> {
   let rest = '';
   for await (const text of answer.setEncoding('utf8') as AsyncIterable<string>) {
     const lines = (rest + text).split('\n');
@@ -94,5 +94,5 @@ export async function* linesOf(answer: IncomingMessage): AsyncGenerator<string> 
 }
 
 /** Returns a list's items with `apiVersion` and `kind` added, which the items of built-in lists lack. */
-export const itemsOf = ({ apiVersion, kind, items }: ObjectList): KubeObject[] =>
+export const listItemsWithKind = ({ apiVersion, kind, items }: LabObjectList): KubeObject[] =>
   items.map((item) => ({ apiVersion, kind: kind.replace(/List$/, ''), ...item }));

@@ -4,7 +4,7 @@ import { appendFileSync, closeSync, openSync, readFileSync } from 'node:fs';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
 import type { ControllerSpec } from '#src/lab/controllers/experiment.ts';
-import type { Program } from './program.ts';
+import type { ControllerProgram } from './program.ts';
 
 const RESTART_MS = 1000;
 /**
@@ -14,7 +14,7 @@ const RESTART_MS = 1000;
 const GUARD = '(read _ <&3; kill -s KILL 0) & exec "$@" 3<&-';
 const LAST_LINES = 10;
 
-export interface CommandSetup {
+export interface ControllerCommandSetup {
   controller: Extract<ControllerSpec, { type: 'run' }>;
   access: { server: string; authorityPem: string; token: string };
   /** The path to which the kubeconfig is written. */
@@ -25,15 +25,15 @@ export interface CommandSetup {
   pids: Set<number>;
 }
 
-export class Command implements Program {
+export class ControllerCommandProcess implements ControllerProgram {
   exits = 0;
-  readonly #setup: CommandSetup;
+  readonly #setup: ControllerCommandSetup;
   #child: ChildProcess | undefined;
   #ended: Promise<void> = Promise.resolve();
   #restart: NodeJS.Timeout | undefined;
   #isKilled = false;
 
-  constructor(setup: CommandSetup) {
+  constructor(setup: ControllerCommandSetup) {
     this.#setup = setup;
   }
 

@@ -8,8 +8,8 @@ import { text } from 'node:stream/consumers';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ControllerSpec } from '#src/lab/controllers/experiment.ts';
 import type { ApiConnection } from './api-connection.ts';
-import type { Program } from './program.ts';
-import { NODE } from './reusable-cluster.ts';
+import type { ControllerProgram } from './program.ts';
+import { LAB_NODE_NAME } from './reusable-cluster.ts';
 
 /** The label on the Pods of controller instances, which the verdict ignores. */
 export const INSTANCE_LABEL = 'kontiki.io/lab-instance';
@@ -34,7 +34,7 @@ interface PodStatus {
   containerStatuses?: { restartCount: number; state?: { waiting?: { reason?: string; message?: string } } }[];
 }
 
-export interface PodSetup {
+export interface DeploymentPodSetup {
   controller: Extract<ControllerSpec, { type: 'deployment' }>;
   deployment: KubeObject;
   access: { host: string; port: number; authorityPem: string };
@@ -46,13 +46,13 @@ export interface PodSetup {
   log: string;
 }
 
-export class DeploymentPod implements Program {
-  readonly #setup: PodSetup;
+export class DeploymentPod implements ControllerProgram {
+  readonly #setup: DeploymentPodSetup;
   readonly #pods: string;
   readonly #name: string;
   readonly #template: Template;
 
-  constructor(setup: PodSetup) {
+  constructor(setup: DeploymentPodSetup) {
     this.#setup = setup;
     this.#pods = `/api/v1/namespaces/${setup.controller.namespace}/pods`;
     this.#name = `${setup.controller.name}-${setup.number}`;
@@ -96,7 +96,7 @@ export class DeploymentPod implements Program {
       },
       spec: {
         ...spec,
-        nodeName: NODE,
+        nodeName: LAB_NODE_NAME,
         containers: spec.containers.map(redirected),
         initContainers: spec.initContainers?.map(redirected),
         volumes: [...(spec.volumes ?? []), { name: VOLUME, projected: { sources } }],

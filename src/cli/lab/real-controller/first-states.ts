@@ -5,7 +5,7 @@
  */
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 
-export interface FirstState {
+export interface InitialClusterState {
   /** The objects of a new cluster. */
   objects: readonly KubeObject[];
   /** The cluster's CA certificate, which its controllers copy into every namespace and into token Secrets. */
@@ -17,7 +17,10 @@ const keyOf = ({ kind, metadata }: KubeObject): string => `${kind}/${metadata?.n
 /**
  * Returns a function that rewrites an object of the cluster `own` with the initial values of the cluster `standard`.
  */
-export function translatorOf(own: FirstState, standard: FirstState): (object: KubeObject) => KubeObject {
+export function createObjectNormalizer(
+  own: InitialClusterState,
+  standard: InitialClusterState,
+): (object: KubeObject) => KubeObject {
   if (own === standard) return (object) => object;
   const ownObjects = new Map(own.objects.map((object) => [keyOf(object), object]));
   const standardObjects = new Map(standard.objects.map((object) => [keyOf(object), object]));

@@ -6,11 +6,11 @@ import { Fault } from '#src/base/fault.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import type { ControllerSpec } from '#src/lab/controllers/experiment.ts';
 import type { Gate, Instance, Time } from '#src/lab/controllers/stage.ts';
-import { Command } from './command.ts';
+import { ControllerCommandProcess } from './command.ts';
 import { DeploymentPod, INSTANCE_LABEL } from './deployment-pod.ts';
-import type { Program } from './program.ts';
+import type { ControllerProgram } from './program.ts';
 import { ApiProxy } from './proxy.ts';
-import type { Connected } from './reusable-cluster.ts';
+import type { LabClusterConnection } from './reusable-cluster.ts';
 
 const LOOPBACK = '127.0.0.1';
 const POLL_MS = 20;
@@ -38,11 +38,11 @@ export async function proxyCertificate(nodeAddress: string): Promise<ProxyCertif
   return { authorityPem: authority.certificatePem, cert, key };
 }
 
-export interface InstancesSetup {
+export interface ControllerInstancesSetup {
   controller: ControllerSpec;
   /** The manifests of the experiment's `setup`. */
   manifests: readonly KubeObject[];
-  cluster: Connected;
+  cluster: LabClusterConnection;
   certificate: ProxyCertificate;
   time: Time;
   pids: Set<number>;
@@ -57,12 +57,12 @@ export interface InstancesSetup {
  */
 let count = 0;
 
-export class Instances {
-  readonly #setup: InstancesSetup;
+export class ControllerInstances {
+  readonly #setup: ControllerInstancesSetup;
   readonly #running = new Set<Instance>();
   #isOver = false;
 
-  constructor(setup: InstancesSetup) {
+  constructor(setup: ControllerInstancesSetup) {
     this.#setup = setup;
   }
 
@@ -117,13 +117,19 @@ export class Instances {
     await Promise.allSettled([...this.#running].map((instance) => instance.kill()));
   }
 
-  #programOf({ port, token }: { port: number; token: string }): Program {
+  #programOf({ port, token }: { port: number; token: string }): ControllerProgram {
     const { controller, manifests, cluster, certificate, pids, data, log } = this.#setup;
     const { authorityPem } = certificate;
     const number = (count += 1);
     if (controller.type === 'run') {
       const access = { server: `https://${LOOPBACK}:${port}`, authorityPem, token };
-      return new Command({ controller, access, kubeconfig: join(data, `.kubeconfig-${number}`), log, pids });
+      return new ControllerCommandProcess({
+        controller,
+        access,
+        kubeconfig: join(data, `.kubeconfig-${number}`),
+        log,
+        pids,
+      });
     }
     if (controller.type !== 'deployment') throw new Error(`a controller of the type ${controller.type} is no process`);
     const deployment = manifests.find(
@@ -143,7 +149,8 @@ export class Instances {
   }
 }
 
-export const isOwnPod = ({ metadata }: KubeObject): boolean => metadata?.labels?.[INSTANCE_LABEL] !== undefined;
+export const isControllerInstancePod = ({ metadata }: KubeObject): boolean =>
+  metadata?.labels?.[INSTANCE_LABEL] !== undefined;
 
 /** Wraps a gate so that no faults are injected at watch events of the instances' own Pods. */
 function withoutOwnPods(gate: Gate): Gate {
@@ -151,6 +158,7 @@ function withoutOwnPods(gate: Gate): Gate {
     write: (request) => gate.write(request),
     read: () => gate.read(),
     listAt: (resource) => gate.listAt(resource),
-    event: (resource, change) => gate.event(resource, change && isOwnPod(change.object) ? undefined : change),
+    event: (resource, change) =>
+      gate.event(resource, change && isControllerInstancePod(change.object) ? undefined : change),
   };
 }

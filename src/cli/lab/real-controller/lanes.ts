@@ -7,8 +7,8 @@ import { existsSync, readFileSync } from 'node:fs';
 import type { ControllerExperiment } from '#src/lab/controllers/experiment.ts';
 import type { Target } from '#src/lab/controllers/stage.ts';
 import { laneDirectory } from '../local-cluster.ts';
-import type { FirstState } from './first-states.ts';
-import { createLane, type Lane, type LaneOptions } from './real-controller.ts';
+import type { InitialClusterState } from './first-states.ts';
+import { createLane, type LaneOptions, type ParallelRunLane } from './real-controller.ts';
 
 /**
  * Matches the error that Go, Python, Java, Node.js and Rust programs print when their metrics or health port is in use.
@@ -19,20 +19,20 @@ const PORT_TAKEN = /address already in use|addrinuse/i;
  * Creates the target. Each lane's cluster starts with its first run. `close` stops all processes, whenever it is
  * called.
  */
-export function realTarget(
+export function createRealControllerTarget(
   experiment: ControllerExperiment,
   { lanes: count = 1, ...options }: LaneOptions & { lanes?: number },
 ): Target & { close(): Promise<void> } {
-  let standard: FirstState | undefined;
+  let standard: InitialClusterState | undefined;
   const all = Array.from({ length: count }, (_, index) => {
     const own = { data: laneDirectory(options.data, index), port: index === 0 ? options.port : 0 };
     return createLane(experiment, { ...options, ...own }, (first) => (standard ??= first));
   });
-  const busy = new Set<Lane>();
+  const busy = new Set<ParallelRunLane>();
   const waiting: (() => void)[] = [];
   let busyMax = count;
 
-  async function acquire(): Promise<Lane> {
+  async function acquire(): Promise<ParallelRunLane> {
     while (busy.size >= busyMax) await new Promise<void>((resolve) => waiting.push(resolve));
     const lane = all.find((one) => !busy.has(one))!;
     busy.add(lane);
@@ -43,7 +43,7 @@ export function realTarget(
    * Detects a port collision. A controller that listens on a fixed port cannot run twice on one machine, and its run
    * would show an unplanned failure.
    */
-  function hasCollided({ log }: Lane): boolean {
+  function hasCollided({ log }: ParallelRunLane): boolean {
     if (!existsSync(log) || !PORT_TAKEN.test(readFileSync(log, 'utf8'))) return false;
     if (busyMax > 1) options.note('the controller listens on a fixed port, so runs are played one at a time');
     busyMax = 1;

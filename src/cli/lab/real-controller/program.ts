@@ -1,7 +1,7 @@
 /** The interface that both kinds of controller instance implement: a command and a Deployment's Pod. */
 
 /** The process or Pod of a controller instance. It is restarted whenever it exits by itself. */
-export interface Program {
+export interface ControllerProgram {
   /** The number of times that the program has exited by itself. */
   readonly exits: number;
   start(): Promise<void>;

@@ -19,11 +19,11 @@ import { type RequestInfo, requestInfoOf } from '#src/server/apiserver/request-i
 import { parseTarget } from '#src/server/apiserver/request-path.ts';
 import {
   type ApiConnection,
-  type Asked,
-  itemsOf,
-  linesOf,
-  type ObjectList,
-  type WatchEvent,
+  type LabApiRequest,
+  type LabObjectList,
+  type LabWatchEvent,
+  listItemsWithKind,
+  readWatchLines,
 } from './api-connection.ts';
 
 const WRITES = new Set(['create', 'update', 'patch', 'delete', 'deletecollection']);
@@ -44,7 +44,7 @@ export interface ProxySetup {
 
 /** A request of the controller on its way to the API server. */
 interface Passing {
-  asked: Asked;
+  asked: LabApiRequest;
   info: RequestInfo;
   query: URLSearchParams;
   /** The resource, named as kubectl names it. */
@@ -96,7 +96,7 @@ export class ApiProxy {
     return token === undefined || headers.authorization === `Bearer ${token}`;
   }
 
-  #askedBy({ method = 'GET', url: path = '/', headers: given }: IncomingMessage): Asked {
+  #askedBy({ method = 'GET', url: path = '/', headers: given }: IncomingMessage): LabApiRequest {
     const { host: _host, 'accept-encoding': _zip, 'transfer-encoding': _chunks, authorization, ...rest } = given;
     const headers: OutgoingHttpHeaders =
       this.#setup.token === undefined && authorization ? { ...rest, authorization } : rest;
@@ -176,8 +176,8 @@ export class ApiProxy {
     if (answer.statusCode !== 200) return await relay(answer, response);
     response.writeHead(200, answer.headers).flushHeaders();
     for (const event of first) response.write(`${JSON.stringify(event)}\n`);
-    for await (const line of linesOf(answer)) {
-      const { type, object } = JSON.parse(line) as WatchEvent;
+    for await (const line of readWatchLines(answer)) {
+      const { type, object } = JSON.parse(line) as LabWatchEvent;
       const fate = await gate.event(resource, type === 'BOOKMARK' || type === 'ERROR' ? undefined : { type, object });
       if (fate === 'expire') {
         response.write(
@@ -191,7 +191,7 @@ export class ApiProxy {
   }
 
   /** Returns the initial events that a watch would have sent at the given revision. */
-  async #eventsAt(revision: string, { asked, info, query }: Passing): Promise<WatchEvent[]> {
+  async #eventsAt(revision: string, { asked, info, query }: Passing): Promise<LabWatchEvent[]> {
     const asList = { watch: undefined, sendInitialEvents: undefined, allowWatchBookmarks: undefined, limit: undefined };
     const collection = info.path.replace('/watch/', '/');
     const answer = await this.#setup.upstream.open({
@@ -201,11 +201,11 @@ export class ApiProxy {
     });
     const said = String(await buffer(answer));
     if (answer.statusCode !== 200) return [{ type: 'ERROR', object: JSON.parse(said) as KubeObject }];
-    const list = JSON.parse(said) as ObjectList;
-    const events = itemsOf(list).map((object): WatchEvent => ({ type: 'ADDED', object }));
+    const list = JSON.parse(said) as LabObjectList;
+    const events = listItemsWithKind(list).map((object): LabWatchEvent => ({ type: 'ADDED', object }));
     if (query.get('sendInitialEvents') !== 'true') return events;
     const metadata = { resourceVersion: revision, annotations: { 'k8s.io/initial-events-end': 'true' } };
-    return [...events, { type: 'BOOKMARK', object: itemsOf({ ...list, items: [{ metadata }] })[0]! }];
+    return [...events, { type: 'BOOKMARK', object: listItemsWithKind({ ...list, items: [{ metadata }] })[0]! }];
   }
 
   /** Forwards exec, attach and port-forward connections unchanged. */

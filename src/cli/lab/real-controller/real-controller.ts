@@ -11,13 +11,13 @@ import { relative } from 'node:path';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ControllerExperiment } from '#src/lab/controllers/experiment.ts';
 import type { Change, Stage, Target } from '#src/lab/controllers/stage.ts';
-import { type FirstState, translatorOf } from './first-states.ts';
-import { Instances, isOwnPod, type ProxyCertificate, proxyCertificate } from './instances.ts';
-import { contentOf, NODE, ReusableCluster } from './reusable-cluster.ts';
-import { StageTime } from './stage-time.ts';
+import { createObjectNormalizer, type InitialClusterState } from './first-states.ts';
+import { ControllerInstances, isControllerInstancePod, type ProxyCertificate, proxyCertificate } from './instances.ts';
+import { comparableObjectContent, LAB_NODE_NAME, ReusableCluster } from './reusable-cluster.ts';
+import { LoadCompensatedClock } from './stage-time.ts';
 
 /** One of the parallel slots of an experiment. It has its own cluster and executes one run at a time. */
-export interface Lane extends Pick<Target, 'withStage'> {
+export interface ParallelRunLane extends Pick<Target, 'withStage'> {
   /** The path of the file with the controller's output of the last run. */
   readonly log: string;
   close(): Promise<void>;
@@ -39,12 +39,12 @@ export interface LaneOptions {
 export function createLane(
   experiment: ControllerExperiment,
   options: LaneOptions,
-  standardOf: (own: FirstState) => FirstState,
-): Lane {
+  standardOf: (own: InitialClusterState) => InitialClusterState,
+): ParallelRunLane {
   const { data, port, note } = options;
   const over = new AbortController();
   const signal = anyOf(options.signal, over.signal);
-  const time = new StageTime();
+  const time = new LoadCompensatedClock();
   const cluster = new ReusableCluster({
     experiment,
     data,
@@ -66,7 +66,7 @@ export function createLane(
       rmSync(log, { force: true });
       const ended = new AbortController();
       const running = anyOf(signal, ended.signal);
-      const instances = new Instances({
+      const instances = new ControllerInstances({
         controller,
         manifests: experiment.setup,
         cluster: connected,
@@ -77,7 +77,7 @@ export function createLane(
         pids: time.pids,
       });
       const { admin, all, first } = connected;
-      const translate = translatorOf(first, standardOf(first));
+      const translate = createObjectNormalizer(first, standardOf(first));
       const stage: Stage = {
         time: time.until(running),
         api: {
@@ -120,13 +120,14 @@ function ofTheStory(listener: (change: Change) => void, own?: { namespace: strin
   const hidden = new Set<string | undefined>();
   return ({ type, object }) => {
     const isEndpoints = object.kind === 'Endpoints' || object.kind === 'EndpointSlice';
-    if (isOwnPod(object)) return;
+    if (isControllerInstancePod(object)) return;
     if (isEndpoints && object.metadata?.namespace === own?.namespace && ownPod?.test(JSON.stringify(object)))
       hidden.add(object.metadata?.uid);
     if (hidden.has(object.metadata?.uid)) return;
-    if (object.kind !== 'Node' || object.metadata?.name !== NODE) return listener({ type, object });
-    if (node !== contentOf(object)) listener({ type, object: { ...object, status: undefined } as KubeObject });
-    node = contentOf(object);
+    if (object.kind !== 'Node' || object.metadata?.name !== LAB_NODE_NAME) return listener({ type, object });
+    if (node !== comparableObjectContent(object))
+      listener({ type, object: { ...object, status: undefined } as KubeObject });
+    node = comparableObjectContent(object);
   };
 }
 

@@ -6,15 +6,15 @@ import type { KubeObject } from '#src/api/object.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { ControllerExperiment } from '#src/lab/controllers/experiment.ts';
 import type { Time } from '#src/lab/controllers/stage.ts';
-import { readCredentials } from '../../local/admin.ts';
+import { readAdminCredentials } from '../../local/admin.ts';
 import { runningPid } from '../../local/processes.ts';
 import { LocalCluster } from '../local-cluster.ts';
-import { AllObjects, DEFINITION } from './all-objects.ts';
+import { ClusterObjectCache, CRD_KIND } from './all-objects.ts';
 import { ApiConnection } from './api-connection.ts';
-import type { FirstState } from './first-states.ts';
-import type { StageTime } from './stage-time.ts';
+import type { InitialClusterState } from './first-states.ts';
+import type { LoadCompensatedClock } from './stage-time.ts';
 
-export const NODE = 'n1';
+export const LAB_NODE_NAME = 'n1';
 const AUTOMANAGED = 'kube-aggregator.kubernetes.io/automanaged';
 const MERGE = 'application/merge-patch+json';
 /** A new cluster has all its default objects when nothing has changed for this long. */
@@ -39,21 +39,21 @@ export interface ClusterSetup {
   experiment: ControllerExperiment;
   data: string;
   port: number;
-  time: StageTime;
+  time: LoadCompensatedClock;
   signal: AbortSignal;
   note: (text: string) => void;
   /** Called with the error when the cluster can no longer be watched. */
   failed: (error: unknown) => void;
 }
 
-export interface Connected {
+export interface LabClusterConnection {
   admin: ApiConnection;
   /** A connection without a client certificate, for requests that carry a token. */
   anonymous: ApiConnection;
-  all: AllObjects;
+  all: ClusterObjectCache;
   /** The address at which a Pod reaches this machine. */
   nodeAddress: string;
-  first: FirstState;
+  first: InitialClusterState;
 }
 
 export class ReusableCluster {
@@ -61,7 +61,7 @@ export class ReusableCluster {
   readonly #time: Time;
   #local: LocalCluster | undefined;
   #pid: number | undefined;
-  #connected: Connected | undefined;
+  #connected: LabClusterConnection | undefined;
   /** The objects of the new cluster, by path. */
   #first = new Map<string, string>();
 
@@ -74,7 +74,7 @@ export class ReusableCluster {
    * Resolves with a cluster that contains nothing from earlier runs except the CustomResourceDefinitions of `setup`.
    * Faults: LAB_CLUSTER, LAB_COMMAND.
    */
-  async clean(): Promise<Connected> {
+  async clean(): Promise<LabClusterConnection> {
     if (this.#connected !== undefined) {
       const obstacle = await this.#empty(this.#connected);
       if (obstacle === undefined) return this.#connected;
@@ -95,7 +95,7 @@ export class ReusableCluster {
     await this.#local?.abandon();
   }
 
-  async #start(): Promise<Connected> {
+  async #start(): Promise<LabClusterConnection> {
     const { experiment, data, time, failed } = this.#setup;
     const isPretended = experiment.pods === 'pretended';
     const needsImages = !isPretended || experiment.variants.some(({ controller }) => controller.type === 'deployment');
@@ -105,25 +105,25 @@ export class ReusableCluster {
       port: this.#setup.port,
       config: { runtime: needsImages ? 'auto' : 'process', telemetry: false, times: TIMES },
     });
-    this.#pid = runningPid(local.layout, NODE);
+    this.#pid = runningPid(local.layout, LAB_NODE_NAME);
     if (this.#pid === undefined) throw new Fault('LAB_CLUSTER', "the experiment's node ended after its start", 'later');
     time.pids.add(this.#pid);
     const port = local.shape.sharedPort;
-    const credentials = readCredentials(local.layout);
+    const credentials = readAdminCredentials(local.layout);
     const admin = new ApiConnection(port, credentials);
     const anonymous = new ApiConnection(port, { authorityPem: credentials.authorityPem });
-    const all = new AllObjects(admin, this.#time, failed);
-    const first: FirstState = { objects: [], authorityPem: credentials.authorityPem };
+    const all = new ClusterObjectCache(admin, this.#time, failed);
+    const first: InitialClusterState = { objects: [], authorityPem: credentials.authorityPem };
     const connected = (this.#connected = { admin, anonymous, all, first, nodeAddress: '' });
     // Use a taint to keep Pods off the real node, because DaemonSets ignore `unschedulable`.
     const spec = isPretended ? { taints: [{ key: 'kontiki.io/pretended-pods', effect: 'NoSchedule' }] } : {};
     type Node = { status: { addresses: { type: string; address: string }[] } };
-    const { status } = await admin.require<Node>('PATCH', `/api/v1/nodes/${NODE}`, { spec }, MERGE);
+    const { status } = await admin.require<Node>('PATCH', `/api/v1/nodes/${LAB_NODE_NAME}`, { spec }, MERGE);
     connected.nodeAddress = status.addresses.find(({ type }) => type === 'InternalIP')?.address ?? '127.0.0.1';
     await all.begin();
     for (let revision = 0; revision !== all.revision; await this.#time.sleep(FIRST_QUIET_MS)) ({ revision } = all);
     const lasting = [...all.objects].filter(([, { kind }]) => kind !== 'Event');
-    this.#first = new Map(lasting.map(([path, object]) => [path, contentOf(object)]));
+    this.#first = new Map(lasting.map(([path, object]) => [path, comparableObjectContent(object)]));
     first.objects = lasting.map(([, object]) => object);
     return connected;
   }
@@ -132,7 +132,7 @@ export class ReusableCluster {
    * Deletes the objects of the last run. Resolves with the reason why the initial state could not be restored, or
    * undefined on success.
    */
-  async #empty({ admin, all }: Connected): Promise<string | undefined> {
+  async #empty({ admin, all }: LabClusterConnection): Promise<string | undefined> {
     const time = this.#time;
     for (const endMs = time.nowMs() + EMPTYING_MS_MAX; ;) {
       await time.sleep(REACTION_MS);
@@ -144,7 +144,8 @@ export class ReusableCluster {
       await Promise.all((webhooks.length > 0 ? webhooks : left).map(([path, object]) => remove(admin, path, object)));
     }
     const [changed] =
-      [...this.#first].find(([path, content]) => contentOf(all.objects.get(path) ?? {}) !== content) ?? [];
+      [...this.#first].find(([path, content]) => comparableObjectContent(all.objects.get(path) ?? {}) !== content) ??
+      [];
     return changed && `changed ${changed}`;
   }
 
@@ -153,7 +154,7 @@ export class ReusableCluster {
     // The cluster itself maintains an APIService for each version that a CustomResourceDefinition serves.
     if (kind === 'APIService' && metadata?.labels?.[AUTOMANAGED] !== undefined) return true;
     const isOfSetup = this.#setup.experiment.setup.some((one) => one.metadata?.name === metadata?.name);
-    return kind === DEFINITION && isOfSetup && metadata?.generation === 1 && metadata.deletionTimestamp === undefined;
+    return kind === CRD_KIND && isOfSetup && metadata?.generation === 1 && metadata.deletionTimestamp === undefined;
   }
 }
 
@@ -162,7 +163,7 @@ async function remove(admin: ApiConnection, path: string, { kind, metadata }: Ku
   await admin.send('DELETE', path, { gracePeriodSeconds: 0, propagationPolicy: 'Background' });
   // Keep the finalizer of a CustomResourceDefinition. It deletes the custom resources, which would otherwise reappear
   // when the definition is recreated.
-  if (metadata?.finalizers?.length && kind !== DEFINITION)
+  if (metadata?.finalizers?.length && kind !== CRD_KIND)
     await admin.send('PATCH', path, { metadata: { finalizers: null } }, MERGE);
 }
 
@@ -170,7 +171,7 @@ async function remove(admin: ApiConnection, path: string, { kind, metadata }: Ku
  * Serializes the parts of an object that a run may have changed. Statuses and Lease contents are excluded, because the
  * cluster updates them by itself.
  */
-export function contentOf({ metadata, ...rest }: KubeObject): string {
+export function comparableObjectContent({ metadata, ...rest }: KubeObject): string {
   const { labels, annotations, finalizers, deletionTimestamp } = metadata ?? {};
   const own = rest.kind === 'Lease' ? {} : { ...rest, status: undefined };
   return JSON.stringify([labels, annotations, finalizers, deletionTimestamp, own]);

@@ -7,7 +7,7 @@ import type { Time } from '#src/lab/controllers/stage.ts';
 
 const TICK_MS = 50;
 
-export class StageTime {
+export class LoadCompensatedClock {
   /** The processes whose waiting pauses the clock. Their descendants count too. */
   readonly pids = new Set<number>();
   readonly #clock = new UnloadedClock(() => this.pids, TICK_MS);

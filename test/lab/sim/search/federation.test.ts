@@ -4,15 +4,15 @@
  */
 import { readFileSync } from 'node:fs';
 import test from 'ava';
-import { usedSeconds } from '#src/cli/sim/search.ts';
-import { loadWorld, WORLDS } from '#src/cli/sim/worlds.ts';
+import { usedCpuSeconds } from '#src/cli/sim/search.ts';
+import { loadWorld, SEARCH_WORLDS } from '#src/cli/sim/worlds.ts';
 import { FieldHistory } from '#src/lab/sim/search/federation/field-history.ts';
 import { FEDERATION_MUTATIONS } from '#src/lab/sim/search/federation/mistakes.ts';
 import { replay } from '#src/lab/sim/search/finding.ts';
 import { search } from '#src/lab/sim/search/search.ts';
 import type { Case } from '#src/lab/sim/search/world.ts';
 
-const options = { seed: 1, seconds: Infinity, usedSeconds };
+const options = { seed: 1, seconds: Infinity, usedSeconds: usedCpuSeconds };
 /**
  * Saved cases, keyed by the planted bug that each exposes. Cases under other names are bugs that the search found in
  * the real code.
@@ -21,7 +21,7 @@ const cases = JSON.parse(readFileSync(new URL('federation-cases.json', import.me
   string,
   Case
 >;
-const plain = await WORLDS['federation']!.load({});
+const plain = await SEARCH_WORLDS['federation']!.load({});
 
 for (const [name, stepsPerSetup] of [
   ['federation', 60],
@@ -36,15 +36,15 @@ for (const [name, stepsPerSetup] of [
 }
 
 test.serial('the search finds a planted bug in the volume protocol, and its steps replay', async (t) => {
-  const world = await WORLDS['volume']!.load({ mutation: 'flush-without-sync' });
+  const world = await SEARCH_WORLDS['volume']!.load({ mutation: 'flush-without-sync' });
   const { finding } = await search([world], { ...options, setups: 5 });
   t.is((await replay(world, finding!)).broken?.rule, finding!.broken.rule);
-  t.is((await replay(await WORLDS['volume']!.load({}), finding!)).broken, undefined);
+  t.is((await replay(await SEARCH_WORLDS['volume']!.load({}), finding!)).broken, undefined);
 });
 
 for (const mutation of FEDERATION_MUTATIONS) {
   test.serial(`the saved federation case loses or reverts a change with the planted bug ${mutation}`, async (t) => {
-    const { broken } = await replay(await WORLDS['federation']!.load({ mutation }), cases[mutation]!);
+    const { broken } = await replay(await SEARCH_WORLDS['federation']!.load({ mutation }), cases[mutation]!);
     t.regex(broken?.rule ?? '', /^no change is (lost|taken back)$/);
   });
 }

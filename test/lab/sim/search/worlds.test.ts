@@ -1,9 +1,9 @@
 /** Tests that the search finds no violation in the real consensus code, and finds its planted bugs. */
 import { readdirSync, readFileSync } from 'node:fs';
 import test from 'ava';
-import { usedSeconds } from '#src/cli/sim/search.ts';
+import { usedCpuSeconds } from '#src/cli/sim/search.ts';
 import { simCommand } from '#src/cli/sim/sim.ts';
-import { WORLDS, type Code } from '#src/cli/sim/worlds.ts';
+import { SEARCH_WORLDS, type CodeUnderTest } from '#src/cli/sim/worlds.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import type { CoreRun } from '#src/lab/sim/search/core/run.ts';
@@ -23,8 +23,13 @@ for (const [name, setups, stepsPerSetup] of [
   ['replicas', 4, 150],
 ] as const) {
   test.serial(`a short search of the world ${name} breaks no guarantee`, async (t) => {
-    const world = { ...(await WORLDS[name]!.load({})), stepsPerSetup };
-    const { finding, searched } = await search([world], { seed: 1, seconds: Infinity, usedSeconds, setups });
+    const world = { ...(await SEARCH_WORLDS[name]!.load({})), stepsPerSetup };
+    const { finding, searched } = await search([world], {
+      seed: 1,
+      seconds: Infinity,
+      usedSeconds: usedCpuSeconds,
+      setups,
+    });
     t.is(finding?.broken, undefined);
     t.true(searched[0]!.coverage.marksReached.length > 20, 'it gets somewhere');
   });
@@ -32,10 +37,10 @@ for (const [name, setups, stepsPerSetup] of [
 
 for (const name of ['store', 'log', 'wire'])
   test.serial(`a short search of the world ${name} breaks no guarantee`, async (t) => {
-    const { finding, searched } = await search([await WORLDS[name]!.load({})], {
+    const { finding, searched } = await search([await SEARCH_WORLDS[name]!.load({})], {
       seed: 1,
       seconds: Infinity,
-      usedSeconds,
+      usedSeconds: usedCpuSeconds,
       setups: 4,
     });
     t.is(finding?.broken, undefined);
@@ -74,7 +79,7 @@ for (const [when, reads] of Object.entries(STALE_READS)) {
     async (t) => {
       const setup = { ...coreWorld().small!.setups.at(-1)!, voters: 5, entriesMax: 4 };
       const world = { ...coreWorld({ rules: { reads } }), drawSetup: () => setup };
-      const { finding } = await search([world], { seed: 1, seconds: Infinity, usedSeconds, setups: 1 });
+      const { finding } = await search([world], { seed: 1, seconds: Infinity, usedSeconds: usedCpuSeconds, setups: 1 });
       t.is(finding?.broken.rule, 'Linearizable reads');
       t.regex((await storyOf(world, finding as never)).lines.join('\n'), /gets reads → answers a read at entry \d/);
     },
@@ -87,7 +92,7 @@ test.serial(
     const setup = { ...coreWorld().small!.setups.at(-1)!, learners: 1, termMax: 4, entriesMax: 4 };
     setup.features = [...setup.features, 'changes'];
     const world = { ...coreWorld({ mutations: ['learner-ahead-of-voters'] }), drawSetup: () => setup };
-    const { finding } = await search([world], { seed: 1, seconds: Infinity, usedSeconds, setups: 3 });
+    const { finding } = await search([world], { seed: 1, seconds: Infinity, usedSeconds: usedCpuSeconds, setups: 3 });
     t.is(finding?.broken.rule, 'Liveness');
     t.is((await replay(coreWorld(), finding as never)).broken, undefined);
   },
@@ -132,7 +137,7 @@ test.serial('the search finds a leader that never resends a lost message', async
   const setup = { ...coreWorld().small!.setups.at(-1)!, entriesMax: 4 };
   setup.features = [...setup.features, 'proposals'];
   const world = { ...coreWorld({ mutations: ['no-probe-after-loss'] }), drawSetup: () => setup };
-  const { finding } = await search([world], { seed: 1, seconds: Infinity, usedSeconds, setups: 1 });
+  const { finding } = await search([world], { seed: 1, seconds: Infinity, usedSeconds: usedCpuSeconds, setups: 1 });
   t.like(finding?.steps.at(-1), { do: 'heal', dropsMail: true });
   t.is((await replay(coreWorld(), finding as never)).broken, undefined);
 });
@@ -141,9 +146,9 @@ test.serial('the search finds a leader that never resends a lost message', async
 const cases = new URL('cases/', import.meta.url);
 for (const file of readdirSync(cases)) {
   test.serial(`the saved case ${file} fails with its planted bug and passes without it`, async (t) => {
-    const saved = JSON.parse(readFileSync(new URL(file, cases), 'utf8')) as Finding & { code: Code };
-    const play = async (code: Code): Promise<string | undefined> =>
-      (await replay(await WORLDS[saved.world]!.load(code), saved)).broken?.rule;
+    const saved = JSON.parse(readFileSync(new URL(file, cases), 'utf8')) as Finding & { code: CodeUnderTest };
+    const play = async (code: CodeUnderTest): Promise<string | undefined> =>
+      (await replay(await SEARCH_WORLDS[saved.world]!.load(code), saved)).broken?.rule;
     t.is(await play(saved.code), saved.broken.rule);
     t.is(await play({}), undefined);
   });
@@ -155,7 +160,7 @@ for (const file of readdirSync(fixed)) {
   test.serial(`the saved case ${file} of a fixed bug replays completely and breaks no guarantee`, async (t) => {
     const saved = JSON.parse(readFileSync(new URL(file, fixed), 'utf8')) as Finding;
     // A case whose steps are no longer possible would pass without showing anything.
-    t.like(await replay(await WORLDS[saved.world]!.load({}), saved), { broken: undefined, skipped: 0 });
+    t.like(await replay(await SEARCH_WORLDS[saved.world]!.load({}), saved), { broken: undefined, skipped: 0 });
   });
 }
 
