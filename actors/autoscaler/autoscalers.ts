@@ -24,7 +24,7 @@ import { AUTOSCALERS, type ResourceRef } from '#src/api/resources.ts';
 import { parseLabelSelector } from '#src/api/selectors.ts';
 import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 import { createMetricReader } from './metric-readings.ts';
 
 /** The sync interval, as in kube-controller-manager (--horizontal-pod-autoscaler-sync-period). */
@@ -61,7 +61,7 @@ export const autoscalerController: Controller = {
     const looks = new Map<string, SyncResult>();
     const all = informers.whole<HorizontalPodAutoscaler>(AUTOSCALERS);
     all.onChange((type, autoscaler) => {
-      if (type === 'DELETED') looks.delete(objectKey(autoscaler));
+      if (type === 'DELETED') looks.delete(objectCacheKey(autoscaler));
     });
     return defineController<HorizontalPodAutoscaler, Facts, ReconcilePlan<SyncIntent>, SyncIntent>({
       kind: 'HorizontalPodAutoscaler',
@@ -69,7 +69,11 @@ export const autoscalerController: Controller = {
       resource: AUTOSCALERS,
       component: 'horizontal-pod-autoscaler',
       wakes: [],
-      observe: (autoscaler) => ({ autoscaler, last: looks.get(objectKey(autoscaler)), nowMs: clock.monotonicMs() }),
+      observe: (autoscaler) => ({
+        autoscaler,
+        last: looks.get(objectCacheKey(autoscaler)),
+        nowMs: clock.monotonicMs(),
+      }),
       plan: planAutoscalerSync,
       life: STATES,
       perform: {
@@ -77,7 +81,7 @@ export const autoscalerController: Controller = {
           const look = await reconcile(context, looks, act);
           const { namespace, name = '', uid } = act.object.metadata;
           // Do not store the result for a deleted autoscaler: it would count as a rival of its successor forever.
-          if (all.get(namespace, name)?.metadata.uid === uid) looks.set(objectKey(act.object), look);
+          if (all.get(namespace, name)?.metadata.uid === uid) looks.set(objectCacheKey(act.object), look);
         },
       },
     }).host(context);
@@ -116,7 +120,7 @@ async function reconcile(
   const { clock } = context;
   const { object: autoscaler } = act;
   const { namespace = '', uid = '', generation = 0 } = autoscaler.metadata;
-  const key = objectKey(autoscaler);
+  const key = objectCacheKey(autoscaler);
   const last = looks.get(key);
   const isRecent = last?.uid === uid && clock.monotonicMs() - last.atMs < MEMORY_MS;
   const target = await targetOf(context, autoscaler);

@@ -30,7 +30,7 @@ import {
   resourceName,
   STATEFUL_SETS,
 } from '#src/api/resources.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 
 const OWNERS: Record<string, typeof DEPLOYMENTS> = {
   ReplicaSet: REPLICA_SETS,
@@ -117,17 +117,17 @@ export function createDisruptionController(context: ControllerContext): ControlL
     }
   };
 
-  const loop = createKeyedLoop(context, { name: 'disruption', keys: () => budgets.list().map(objectKey), handle });
+  const loop = createKeyedLoop(context, { name: 'disruption', keys: () => budgets.list().map(objectCacheKey), handle });
   const lookIn = (namespace: string | undefined): void => {
-    for (const budget of budgets.byIndex(NAMESPACE_INDEX, namespace ?? '')) loop.look(objectKey(budget));
+    for (const budget of budgets.byIndex(NAMESPACE_INDEX, namespace ?? '')) loop.look(objectCacheKey(budget));
   };
-  budgets.onChange((_type, budget) => loop.look(objectKey(budget)));
+  budgets.onChange((_type, budget) => loop.look(objectCacheKey(budget)));
   informers.pods.onChange((type, pod, previous) => {
     if (type === 'MODIFIED' && previous !== undefined && countsTheSame(pod, previous)) return;
     for (const budget of budgets.byIndex(NAMESPACE_INDEX, pod.metadata.namespace ?? '')) {
       const matcher = matcherOf(budget);
       if ([pod, previous].some((one) => one !== undefined && matcher.matches(one.metadata.labels)))
-        loop.look(objectKey(budget));
+        loop.look(objectCacheKey(budget));
     }
   });
   for (const owners of Object.values(OWNERS))

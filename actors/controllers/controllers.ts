@@ -14,7 +14,7 @@ import { pause } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
-import type { Cache } from '#src/client/cache.ts';
+import type { ServerCache } from '#src/client/cache.ts';
 import type { Client, Write } from '#src/client/client.ts';
 import { createEventRecorder, type EventRecorder } from '#src/client/event-recorder.ts';
 import type { Metrics } from '#src/base/metrics.ts';
@@ -59,7 +59,7 @@ import { resetStaleDisruptions } from './stale-disruptions.ts';
 import { withIdempotentCreates } from './sure-creates.ts';
 import { fillTokenSecrets } from './token-secrets.ts';
 import { volumeClaimController } from '#actors/volume-claim/volume-claims.ts';
-import { keyOf } from '#src/client/object-copy.ts';
+import { namespacedCacheKey } from '#src/client/object-copy.ts';
 
 export { DEFAULT_CONTROLLER_CONFIG, LOCAL_CONTROLLER_CONFIG, type ControllerConfig } from './context.ts';
 export type { ActorTransition, ActorView } from './actor-host.ts';
@@ -127,7 +127,7 @@ export const CONTROLLER_NAMES: readonly string[] = Object.keys({ ...DEFINED, ...
 
 export interface ControllersSetup {
   /** The node's shared informer cache. If absent, the controllers create their own. */
-  cache?: Cache | undefined;
+  cache?: ServerCache | undefined;
   /** An API client with the identity system:kube-controller-manager or system:masters. */
   client: Client;
   /**
@@ -280,7 +280,7 @@ export function createControllers(setup: ControllersSetup): Controllers {
     },
     listActors: () => hosts.flatMap(({ host }) => host.list()),
     viewActor: ({ kind, namespace, name }) =>
-      hosts.find(({ host }) => host.kind === kind)?.host.view(keyOf(namespace, name)),
+      hosts.find(({ host }) => host.kind === kind)?.host.view(namespacedCacheKey(namespace, name)),
     lives: () => hosts.map(({ host }) => ({ kind: host.kind, life: host.life })),
     configure(changes) {
       Object.assign(config, changes);

@@ -4,7 +4,7 @@
  */
 import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import type { Cache, MetadataOnly } from '#src/client/cache.ts';
+import type { MetadataOnly, ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';
 
@@ -26,7 +26,7 @@ export interface CustomInformers {
 
 export function createCustomInformers(setup: {
   client: Client;
-  cache: Cache;
+  cache: ServerCache;
   /** The informer for CustomResourceDefinitions. */
   definitions: Informer<KubeObject>;
 }): CustomInformers {

@@ -11,7 +11,7 @@ import type { ActorIntent, ActorObservation, ClockedPlanContext, PlannedEvent, R
 import { localClusterView } from '#src/api/local-share.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 import { watchClockJumps } from '#src/base/stored-time.ts';
 import { type ActorHost, type ActorKind, createActorHost } from './actor-host.ts';
 import {
@@ -122,7 +122,7 @@ function controllerOf<T extends KubeObject, Input, I extends ActorIntent>(
         workers: BATCH_WRITES_MAX,
       });
       informer.onChange((type, object, previous) => {
-        const key = objectKey(object);
+        const key = objectCacheKey(object);
         if (type === 'DELETED') {
           // Forget the recorded Events here, because on a follower no actor reconciles the object and would do so.
           notes.forget(key);
@@ -131,7 +131,7 @@ function controllerOf<T extends KubeObject, Input, I extends ActorIntent>(
         host.changed(key, { resource, type, object, previous });
       });
       for (const wake of wakes) wake(informers, (key, change) => host.changed(key, change), definition);
-      return { host, keys: () => informer.list().map(objectKey) };
+      return { host, keys: () => informer.list().map(objectCacheKey) };
     },
   };
 }

@@ -4,7 +4,7 @@
 import type { ReconcilePlan } from '#actors/plan.ts';
 import { type ConditionLike, findCondition, formatTime, type KubeObject, withCondition } from '#src/api/object.ts';
 import { FLOW_SCHEMAS, PRIORITY_LEVELS } from '#src/api/resources.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 import { defineController } from './define-controller.ts';
 import type { WakeSource } from './wakes.ts';
 
@@ -49,7 +49,7 @@ export const flowSchemaController = defineController<FlowSchema, Facts, Reconcil
 function levelsThatComeAndGo(): WakeSource {
   return (informers, wake) => {
     informers.metadata(PRIORITY_LEVELS)?.onChange((type) => {
-      if (type !== 'MODIFIED') for (const schema of informers.whole(FLOW_SCHEMAS).list()) wake(objectKey(schema));
+      if (type !== 'MODIFIED') for (const schema of informers.whole(FLOW_SCHEMAS).list()) wake(objectCacheKey(schema));
     });
   };
 }

@@ -16,7 +16,7 @@ import { resourceName } from '#src/api/resources.ts';
 import { splitApiVersion, type ApiKind } from '#src/api/kinds.ts';
 import type { Client } from '#src/client/client.ts';
 import type { MetadataOnly } from '#src/client/cache.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 
 const ORPHAN = 'orphan';
 /**
@@ -242,7 +242,7 @@ class Collector {
   ): Promise<void> {
     const { name = '', namespace, uid = '', resourceVersion = '' } = object.metadata ?? {};
     const log = this.#context.log.scope('garbage-collector');
-    log.debug('deleting what nobody owns', { resource: resourceName(kind), object: objectKey(object) });
+    log.debug('deleting what nobody owns', { resource: resourceName(kind), object: objectCacheKey(object) });
     // Also require the resourceVersion, because the object may have been adopted meanwhile.
     const options = { propagationPolicy, preconditions: { uid, resourceVersion } };
     const place = { name, ...(namespace === undefined ? {} : { namespace }) };

@@ -15,7 +15,7 @@ import * as resources from '#src/api/resources.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { ACCOUNT_NAME_ANNOTATION, ACCOUNT_TOKEN_TYPE } from '#src/api/well-known.ts';
 import { assert } from '#src/base/fault.ts';
-import { type Cache, type CacheSetup, createCache, type MetadataOnly } from '#src/client/cache.ts';
+import { type CacheSetup, createCache, type MetadataOnly, type ServerCache } from '#src/client/cache.ts';
 import {
   byController,
   byNamespace,
@@ -111,7 +111,7 @@ const byType = ({ type }: Secret) => [type ?? ''];
  * if absent, a private one is created.
  */
 export function createInformers(
-  setup: CacheSetup & { cache?: Cache | undefined },
+  setup: CacheSetup & { cache?: ServerCache | undefined },
   reads: readonly ResourceRef[] = [],
 ): Informers {
   const cache = setup.cache ?? createCache(setup);

@@ -5,7 +5,7 @@
 import { deepEqual } from '#src/api/object.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from './context.ts';
 import { type ControlLoop, createKeyedLoop } from './control-loop.ts';
 
@@ -17,7 +17,7 @@ export function publishRootCa(context: ControllerContext): ControlLoop {
   const { namespaces, configMaps } = informers;
   const loop = createKeyedLoop(context, {
     name: 'root-ca-cert-publisher',
-    keys: () => namespaces.list().map(objectKey),
+    keys: () => namespaces.list().map(objectCacheKey),
     async handle(namespace, term) {
       const isEnding = namespaces.get(undefined, namespace)?.metadata.deletionTimestamp !== undefined;
       const before = configMaps.get(namespace, CA_MAP);
@@ -35,7 +35,7 @@ export function publishRootCa(context: ControllerContext): ControlLoop {
     outdated: ['AlreadyExists', 'Conflict', 'NotFound', 'Forbidden'],
   });
   namespaces.onChange((type, namespace) => {
-    if (type !== 'DELETED') loop.look(objectKey(namespace));
+    if (type !== 'DELETED') loop.look(objectCacheKey(namespace));
   });
   configMaps.onChange((type, { metadata }) => {
     if (type !== 'ADDED' && metadata.name === CA_MAP) loop.look(metadata.namespace ?? '');

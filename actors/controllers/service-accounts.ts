@@ -4,7 +4,7 @@
  */
 import type { ServiceAccount } from '#src/api/objects/namespace.ts';
 import { SERVICE_ACCOUNTS } from '#src/api/resources.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from './context.ts';
 import { type ControlLoop, createKeyedLoop } from './control-loop.ts';
 
@@ -15,7 +15,7 @@ export function ensureDefaultServiceAccounts(context: ControllerContext): Contro
   const { namespaces, serviceAccounts } = informers;
   const loop = createKeyedLoop(context, {
     name: 'serviceaccount',
-    keys: () => namespaces.list().map(objectKey),
+    keys: () => namespaces.list().map(objectCacheKey),
     async handle(namespace, term) {
       const isEnding = namespaces.get(undefined, namespace)?.metadata.deletionTimestamp !== undefined;
       if (isEnding || serviceAccounts.get(namespace, NAME) !== undefined) return;
@@ -27,7 +27,7 @@ export function ensureDefaultServiceAccounts(context: ControllerContext): Contro
     outdated: ['AlreadyExists', 'NotFound', 'Forbidden'],
   });
   namespaces.onChange((type, namespace) => {
-    if (type !== 'DELETED') loop.look(objectKey(namespace));
+    if (type !== 'DELETED') loop.look(objectCacheKey(namespace));
   });
   serviceAccounts.onChange((type, { metadata }) => {
     if (type === 'DELETED' && metadata.name === NAME) loop.look(metadata.namespace ?? '');

@@ -6,7 +6,7 @@ import { findCondition, formatTime, withCondition } from '#src/api/object.ts';
 import type { Pod, PodCondition } from '#src/api/objects/pod.ts';
 import { isPodBeingDeleted, isPodTerminal } from '#src/api/pod-state.ts';
 import { PODS, splitObjectKey } from '#src/api/resources.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from './context.ts';
 import { type ControlLoop, createKeyedLoop } from './control-loop.ts';
 
@@ -33,7 +33,7 @@ export function resetStaleDisruptions(context: ControllerContext): ControlLoop {
   const loop = createKeyedLoop(context, {
     name: 'stale-disruptions',
     *keys() {
-      for (const pod of informers.pods.list()) if (staleInMs(pod) !== undefined) yield objectKey(pod);
+      for (const pod of informers.pods.list()) if (staleInMs(pod) !== undefined) yield objectCacheKey(pod);
     },
     async handle(key, term) {
       const pod = informers.pods.get(...splitObjectKey(key));
@@ -51,7 +51,7 @@ export function resetStaleDisruptions(context: ControllerContext): ControlLoop {
     },
   });
   informers.pods.onChange((type, pod) => {
-    if (type !== 'DELETED' && staleInMs(pod) !== undefined) loop.look(objectKey(pod));
+    if (type !== 'DELETED' && staleInMs(pod) !== undefined) loop.look(objectCacheKey(pod));
   });
   return loop;
 }

@@ -7,7 +7,7 @@ import { isApiError } from '#src/api/api-error.ts';
 import type { Secret, ServiceAccount } from '#src/api/objects/namespace.ts';
 import { SECRETS, SERVICE_ACCOUNTS } from '#src/api/resources.ts';
 import { ACCOUNT_NAME_ANNOTATION } from '#src/api/well-known.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from './context.ts';
 import { type ControlLoop, createKeyedLoop } from './control-loop.ts';
 import { SERVICE_ACCOUNT_INDEX } from './informers.ts';
@@ -81,16 +81,16 @@ export function fillTokenSecrets(context: ControllerContext): ControlLoop {
 
   const loop = createKeyedLoop(context, {
     name: 'token-secrets',
-    keys: () => informers.tokenSecrets.list().map(objectKey),
+    keys: () => informers.tokenSecrets.list().map(objectCacheKey),
     handle,
   });
   informers.tokenSecrets.onChange((type, secret) => {
-    if (type !== 'DELETED') loop.look(objectKey(secret));
+    if (type !== 'DELETED') loop.look(objectCacheKey(secret));
   });
   informers.serviceAccounts.onChange((type, account) => {
     if (type === 'MODIFIED') return;
-    for (const secret of informers.tokenSecrets.byIndex(SERVICE_ACCOUNT_INDEX, objectKey(account)))
-      loop.look(objectKey(secret));
+    for (const secret of informers.tokenSecrets.byIndex(SERVICE_ACCOUNT_INDEX, objectCacheKey(account)))
+      loop.look(objectCacheKey(secret));
   });
   return loop;
 }

@@ -3,7 +3,7 @@ import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { LabelSelector } from '#src/api/objects/reference.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { type LabelMatcher, storedSelectorMatcher } from '#src/api/selectors.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 import { type Informers, NAMESPACE_INDEX } from './informers.ts';
 import type { TriggeringChange } from './transitions.ts';
 
@@ -33,7 +33,7 @@ export function wakeOwnerOf(resource: ResourceRef): WakeSource {
       const isKnown = previous !== undefined && (ownerReferences ?? []).length === 0;
       if (isKnown && deepEqual(labels ?? {}, object.metadata?.labels ?? {})) return;
       for (const other of informers.whole<Selecting>(own).byIndex(NAMESPACE_INDEX, namespace))
-        if (selectorOf(other, kind).matches(object.metadata?.labels)) wake(objectKey(other), change);
+        if (selectorOf(other, kind).matches(object.metadata?.labels)) wake(objectCacheKey(other), change);
     });
   };
 }
@@ -51,7 +51,7 @@ function selectorOf({ spec }: Selecting, kind: string): LabelMatcher {
  */
 export function wakeByKey(
   resource: ResourceRef,
-  keyOf: (object: KubeObject) => string | undefined = objectKey,
+  keyOf: (object: KubeObject) => string | undefined = objectCacheKey,
 ): WakeSource {
   return (informers, wake) => {
     informers.whole(resource).onChange((type, object, previous) => {

@@ -26,7 +26,7 @@ import {
   type DaemonNode,
   type DaemonSetPlanContext,
 } from './places.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 import type { StateTable } from '../life.ts';
 
 /** The states of a DaemonSet, which follows the nodes and its template until it is deleted. */
@@ -251,7 +251,7 @@ const nodesThatChange: WakeSource = (informers, wake, { resource }) => {
       previous !== undefined &&
       deepEqual(metadata.labels, previous.metadata.labels) &&
       deepEqual(spec?.taints, previous.spec?.taints);
-    if (!isSame) for (const daemonSet of informers.whole(resource).list()) wake(objectKey(daemonSet));
+    if (!isSame) for (const daemonSet of informers.whole(resource).list()) wake(objectCacheKey(daemonSet));
   });
 };
 

@@ -10,7 +10,7 @@ import type { Job } from '#src/api/objects/jobs.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { JOBS } from '#src/api/resources.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 import { removeTrackingFinalizer } from './jobs.ts';
 
 export function releaseJobPods(context: ControllerContext): ControlLoop {
@@ -76,12 +76,12 @@ export function releaseJobPods(context: ControllerContext): ControlLoop {
   const loop = createKeyedLoop(context, {
     name: 'job-pods',
     workers: BATCH_WRITES_MAX,
-    keys: () => informers.pods.list().filter(isLeft).map(objectKey),
+    keys: () => informers.pods.list().filter(isLeft).map(objectCacheKey),
     handle,
     outdated: ['NotFound'],
   });
   const enqueueIfAbandoned = (pod: Pod): void => {
-    if (isLeft(pod)) loop.look(objectKey(pod));
+    if (isLeft(pod)) loop.look(objectCacheKey(pod));
   };
   informers.pods.onChange((type, pod) => {
     if (type === 'DELETED' || !hasTrackingFinalizer(pod)) released.delete(pod.metadata.uid ?? '');

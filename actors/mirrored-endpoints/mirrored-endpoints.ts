@@ -9,7 +9,7 @@ import type { Endpoints, EndpointSlice } from '#src/api/objects/service.ts';
 import { ENDPOINT_SLICES, ENDPOINTS, SERVICES } from '#src/api/resources.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { Write } from '#src/client/client.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 import {
   ENDPOINTS_MIRROR_STATES,
   type EndpointsMirrorInput,
@@ -39,7 +39,7 @@ export const endpointsMirrorController = defineController<
   observe: (endpoints, informers) => ({
     endpoints,
     service: informers.services.get(endpoints.metadata.namespace, endpoints.metadata.name ?? ''),
-    slices: informers.endpointSlices.byIndex(SERVICE_INDEX, objectKey(endpoints)),
+    slices: informers.endpointSlices.byIndex(SERVICE_INDEX, objectCacheKey(endpoints)),
   }),
   plan: planEndpointsMirror,
   life: ENDPOINTS_MIRROR_STATES,

@@ -6,7 +6,7 @@
 import type { Node } from '#src/api/objects/node.ts';
 import { NODES } from '#src/api/resources.ts';
 import { CACHE_TTL_ANNOTATION } from '#src/api/well-known.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { createKeyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
 
@@ -31,7 +31,7 @@ export function createNodeBetaLabelController(context: ControllerContext): Contr
       nodes
         .list()
         .filter((node) => changeOf(node) !== undefined)
-        .map(objectKey),
+        .map(objectCacheKey),
     async handle(name, term) {
       const node = nodes.get(undefined, name);
       const metadata = node && changeOf(node);
@@ -41,7 +41,7 @@ export function createNodeBetaLabelController(context: ControllerContext): Contr
     },
   });
   nodes.onChange((type, node) => {
-    if (type !== 'DELETED' && changeOf(node) !== undefined) loop.look(objectKey(node));
+    if (type !== 'DELETED' && changeOf(node) !== undefined) loop.look(objectCacheKey(node));
   });
   return loop;
 }

@@ -14,7 +14,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import { volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import type { Write } from '#src/client/client.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { type Controller, defineMachineController } from '#actors/controllers/define-controller.ts';
 import { NODE_LEASE_NAMESPACE, NODE_INDEX, type Informers } from '#actors/controllers/informers.ts';
@@ -58,7 +58,7 @@ export const nodeLifecycleController: Controller = {
       for (const pod of podsWithCancelledEviction(previous, node, () =>
         informers.pods.byIndex(NODE_INDEX, node.metadata.name ?? ''),
       )) {
-        const message = `Cancelling deletion of Pod ${objectKey(pod)}`;
+        const message = `Cancelling deletion of Pod ${objectCacheKey(pod)}`;
         const note = { type: 'Normal', reason: 'TaintManagerEviction', message } as const;
         context.recorder(EVICTOR).record({ ...pod, apiVersion: 'v1', kind: 'Pod' }, note);
       }
@@ -148,7 +148,7 @@ function controllerOf(context: ControllerContext, health: NodeHealth, graceMs: (
             await act.write([buildPodDeletion(pod)]);
           }),
         );
-        const text = (pod: Pod): string => `Marking for deletion Pod ${objectKey(pod)}`;
+        const text = (pod: Pod): string => `Marking for deletion Pod ${objectCacheKey(pod)}`;
         pods
           .filter((_, at) => evicted[at]?.status === 'fulfilled')
           .forEach(recordEvent(EVICTOR, 'Normal', 'TaintManagerEviction', text));

@@ -24,7 +24,7 @@ import { Fault } from '#src/base/fault.ts';
 import { sha256 } from '#src/base/sha256.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { createKeyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 
 /** The lifecycle of a ResourceClaim, whose devices are allocated to one Pod after another until it is deleted. */
 export const DEVICE_CLAIM_STATES = {
@@ -186,11 +186,11 @@ export function createClaimTemplateController(context: ControllerContext): Contr
   const loop = createKeyedLoop(context, {
     name: 'pod-device-claims',
     workers: BATCH_WRITES_MAX,
-    keys: () => informers.pods.list().filter(isIncomplete).map(objectKey),
+    keys: () => informers.pods.list().filter(isIncomplete).map(objectCacheKey),
     handle,
   });
   informers.pods.onChange((type, pod) => {
-    if (type !== 'DELETED' && isIncomplete(pod)) loop.look(objectKey(pod));
+    if (type !== 'DELETED' && isIncomplete(pod)) loop.look(objectCacheKey(pod));
   });
   templates.onChange((type) => {
     if (type === 'ADDED') loop.refresh();

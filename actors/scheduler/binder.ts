@@ -9,7 +9,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import { batchSizeOf, type Write, type Client } from '#src/client/client.ts';
-import { createEventRecorder, type EventNote, type EventRecorder } from '#src/client/event-recorder.ts';
+import { createEventRecorder, type EventInput, type EventRecorder } from '#src/client/event-recorder.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { PodInfo } from './pod-info.ts';
 import { DEFAULT_PROFILE } from './profiles.ts';
@@ -18,7 +18,7 @@ import { formatTime } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { PREEMPTION_BY_SCHEDULER_REASON } from './preemption.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 
 const NOT_BOUND: ExpiringProblemKind = {
   part: 'scheduler',
@@ -62,7 +62,7 @@ export interface PodBinder {
    */
   report(writes: readonly Write[], term: number): Promise<void>;
   evict(evictions: readonly PreemptionEviction[], term: number): Promise<void>;
-  record(pod: Pod, note: EventNote): void;
+  record(pod: Pod, note: EventInput): void;
   stop(): void;
 }
 
@@ -70,7 +70,7 @@ export function createPodBinder(setup: { client: Client; clock: Clock; log: Log;
   const { client, clock, log } = setup;
   /** Event recorders by scheduler profile: an Event names the scheduler that it comes from. */
   const recorders = new Map<string, EventRecorder>();
-  const record = (pod: Pod, note: EventNote) => {
+  const record = (pod: Pod, note: EventInput) => {
     const component = pod.spec?.schedulerName ?? DEFAULT_PROFILE;
     const recorder = recorders.get(component) ?? createEventRecorder({ ...setup, component });
     recorders.set(component, recorder);
@@ -120,7 +120,7 @@ export function createPodBinder(setup: { client: Client; clock: Clock; log: Log;
       const settle: Settle = (binding, error) => {
         open.delete(binding);
         if (error !== undefined) return refused(binding, error, failed);
-        const message = `Successfully assigned ${objectKey(binding.info.pod)} to ${binding.node}`;
+        const message = `Successfully assigned ${objectCacheKey(binding.info.pod)} to ${binding.node}`;
         record(binding.info.pod, { type: 'Normal', reason: 'Scheduled', message });
       };
       const onDoubt = (error: unknown): void => {

@@ -5,10 +5,10 @@
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PodDisruptionBudget, PodGroup } from '#src/api/objects/policy.ts';
-import type { Cache } from '#src/client/cache.ts';
+import type { ServerCache } from '#src/client/cache.ts';
 import { type ResourceRef, DISRUPTION_BUDGETS, NAMESPACES, NODES, PODS } from '#src/api/resources.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
-import { type ChangeHandler, objectKey } from '#src/client/object-copy.ts';
+import { type ChangeHandler, objectCacheKey } from '#src/client/object-copy.ts';
 import { createDeviceInformers } from './devices/copies.ts';
 import type { SchedulingEvent } from './framework.ts';
 import { PodGroupIndex, podGroupKeyOf, type PodGroupMembership } from './pod-groups.ts';
@@ -50,7 +50,7 @@ export interface SchedulerWatchHandlers {
 }
 
 export function createSchedulerClusterWatch(
-  cache: Cache,
+  cache: ServerCache,
   handlers: SchedulerWatchHandlers,
   wholeCopies?: SchedulerStorageView['wholeCopies'],
 ): SchedulerClusterWatch {
@@ -84,11 +84,11 @@ export function createSchedulerClusterWatch(
     if (previous !== undefined && type !== 'DELETED') handlers.onChange({ type: 'namespace' });
   });
   storage.onChange((claim) => {
-    handlers.onChange({ type: 'storage', ...(claim === undefined ? {} : { claim: objectKey(claim) }) });
+    handlers.onChange({ type: 'storage', ...(claim === undefined ? {} : { claim: objectCacheKey(claim) }) });
   });
 
   podGroups.onChange((type, group) => {
-    if (type !== 'DELETED') handlers.onChange({ type: 'podGroup', key: objectKey(group) });
+    if (type !== 'DELETED') handlers.onChange({ type: 'podGroup', key: objectCacheKey(group) });
   });
 
   const find = (key: string) => {
@@ -148,7 +148,7 @@ function podFollower(copies: {
 }): ChangeHandler<Pod> {
   const { snapshot, groups, assumed, handlers } = copies;
   return (type, pod, previous) => {
-    const key = objectKey(pod);
+    const key = objectCacheKey(pod);
     const node = pod.spec?.nodeName ?? '';
     const group = podGroupKeyOf(pod);
     if (group !== undefined) {

@@ -8,7 +8,7 @@ import { observedGenerationOf } from '#src/api/pod-state.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Write } from '#src/client/client.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 import { type PodBinder, type PodBinding, PODS_RESOURCE, type PreemptionEviction } from './binder.ts';
 import type { SchedulerClusterWatch } from './cluster-watch.ts';
 import type { SchedulingContext, SchedulingDecision, UnschedulableResult } from './decide.ts';
@@ -107,7 +107,7 @@ export class SchedulingBatchEffects {
     for (const { info } of this.decisions.bindings) watch.forgetAssumed(info.key);
     releaseVictims(this.#setup, this.decisions.evictions);
     for (const pod of watch.pods()) {
-      const key = objectKey(pod);
+      const key = objectCacheKey(pod);
       if (!isPending(pod) || watch.isAssumed(key) || queue.isParked(key)) continue;
       watch.restore(key);
       queue.backOff(buildPodInfo(pod), this.#attemptsOf(key));

@@ -12,7 +12,7 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { PolicyRunner } from '#src/base/ports/policies.ts';
-import { createCache, type Cache } from '#src/client/cache.ts';
+import { createCache, type ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Metrics } from '#src/base/metrics.ts';
@@ -42,7 +42,7 @@ import { SchedulingQueue } from './queue.ts';
 import type { SchedulerSnapshot } from './snapshot.ts';
 import type { SchedulerStorageView } from './volume-needs.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 
 const PASS_FAILED: ExpiringProblemKind = {
   part: 'scheduler',
@@ -68,7 +68,7 @@ export interface SchedulerSetup {
   log: Log;
   random: Random;
   /** The node's shared informer cache. If absent, the scheduler creates its own. */
-  cache?: Cache;
+  cache?: ServerCache;
   metrics?: Metrics | undefined;
   /** Returns the nodes with an in-sync copy of a replicated volume; undefined for other volumes. */
   wholeCopies?: SchedulerStorageView['wholeCopies'];
@@ -181,7 +181,7 @@ export function createScheduler(setup: SchedulerSetup): Scheduler {
     (pod.spec?.schedulingGates ?? []).length === 0;
   const addAll = (isMeant: (pod: Pod) => boolean) => {
     for (const pod of watch.pods())
-      if (isPending(pod) && isMeant(pod)) queue.add(objectKey(pod), pod.spec?.priority ?? 0);
+      if (isPending(pod) && isMeant(pod)) queue.add(objectCacheKey(pod), pod.spec?.priority ?? 0);
   };
   const placer: PodPlacer = createPodPlacer({
     watch,

@@ -18,9 +18,9 @@ import {
   VOLUME_CLAIMS,
 } from '#src/api/resources.ts';
 import { isClaimBound, REPLICATED_VOLUME_DRIVER, SELECTED_NODE_ANNOTATION } from '#src/api/volume-binding.ts';
-import type { Cache } from '#src/client/cache.ts';
+import type { ServerCache } from '#src/client/cache.ts';
 import type { Write } from '#src/client/client.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 import type { SchedulerStorageView } from './volume-needs.ts';
 
 const NODE = 'node';
@@ -51,7 +51,7 @@ export interface StorageInformers extends SchedulerStorageView {
 }
 
 export function createStorageInformers(
-  cache: Cache,
+  cache: ServerCache,
   wholeCopies?: SchedulerStorageView['wholeCopies'],
 ): StorageInformers {
   const claims = cache.whole<PersistentVolumeClaim>(VOLUME_CLAIMS);
@@ -84,7 +84,7 @@ export function createStorageInformers(
       name === REPLICATED_VOLUME_DRIVER ||
       csiNodes.list().some(({ spec }) => spec.drivers.some((driver) => driver.name === name)),
     attachments: (node) => attachments.byIndex(NODE, node),
-    hadNoRoom: (claim, node) => full.get(objectKey(claim))?.has(node) === true,
+    hadNoRoom: (claim, node) => full.get(objectCacheKey(claim))?.has(node) === true,
     tryAgain(keys) {
       for (const key of keys) full.delete(key);
     },
@@ -101,7 +101,7 @@ export function createStorageInformers(
       claims.onChange((type, claim, previous) => {
         const before = previous && chosenFor(previous);
         const isLess = before !== undefined && chosenFor(claim) === undefined && !claim.spec?.volumeName;
-        const key = objectKey(claim);
+        const key = objectCacheKey(claim);
         if (type === 'DELETED' || isClaimBound(claim)) full.delete(key);
         else if (isLess) full.set(key, (full.get(key) ?? new Set()).add(before));
         const isNews = previous === undefined || isClaimBound(claim) !== isClaimBound(previous) || isLess;

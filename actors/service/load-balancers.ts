@@ -7,7 +7,7 @@ import { isFenced } from '#actors/controllers/actor-host.ts';
 import type { ControllerContext } from '#actors/controllers/context.ts';
 import { createKeyedLoop, type ControlLoop } from '#actors/controllers/control-loop.ts';
 import { SERVICES } from '#src/api/resources.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 
 /** The single key of the loop. All Services are planned together, since an address is free only if none of them has it. */
 const ALL = 'all';
@@ -38,9 +38,9 @@ export function createLoadBalancerController(context: ControllerContext): Contro
         if (!isFenced(error) && !isApiError(error, 'NotFound') && !isApiError(error, 'Conflict')) throw error;
       }
     }
-    const next = new Map(unserved.map(({ service, why }) => [objectKey(service), why]));
+    const next = new Map(unserved.map(({ service, why }) => [objectCacheKey(service), why]));
     for (const { service, why } of unserved)
-      if (reported.get(objectKey(service)) !== why)
+      if (reported.get(objectCacheKey(service)) !== why)
         recorder.record(subject(service), { type: 'Warning', reason: 'AllocationFailed', message: why });
     reported = next;
   };

@@ -19,7 +19,7 @@ import { SERVICE_NAME_LABEL, ZONE_LABEL } from '#src/api/well-known.ts';
 import { defineMachineController } from '#actors/controllers/define-controller.ts';
 import { NODE_INDEX, SELECTOR_INDEX, SERVICE_INDEX, type Informers } from '#actors/controllers/informers.ts';
 import { ENDPOINT_SLICES, ENDPOINTS, NODES, PODS, SERVICES } from '#src/api/resources.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 import { planFromMachine } from '../machine-step.ts';
 import type { ReconcilePlan } from '../plan.ts';
 
@@ -39,7 +39,7 @@ export const serviceController = defineMachineController<Service, ObservedServic
     return {
       service,
       pods: hasManagedEndpoints(service) ? informers.pods.withLabels(namespace, service.spec?.selector ?? {}) : [],
-      slices: informers.endpointSlices.byIndex(SERVICE_INDEX, objectKey(service)),
+      slices: informers.endpointSlices.byIndex(SERVICE_INDEX, objectCacheKey(service)),
       endpoints: informers.endpoints.get(namespace, name),
       nodes: wantsZoneHints(service) ? informers.nodes.list() : [],
       zoneOf: (node) => zoneOf(informers.nodes.get(undefined, node)),
@@ -94,7 +94,7 @@ function selectedPods(): WakeSource {
       const found = servicesOf(pod, informers);
       const isRelabelled = previous !== undefined && !deepEqual(pod.metadata.labels, previous.metadata.labels);
       for (const service of isRelabelled ? new Set([...found, ...servicesOf(previous, informers)]) : found)
-        wake(objectKey(service), { resource: PODS, type, object: pod, previous });
+        wake(objectCacheKey(service), { resource: PODS, type, object: pod, previous });
     });
   };
 }
@@ -122,7 +122,7 @@ function movedNodes(): WakeSource {
       if (type === 'DELETED' || zoneOf(node) === zoneOf(previous) || isFirstList) return;
       const ofPods = pods.byIndex(NODE_INDEX, node.metadata.name ?? '').flatMap((pod) => servicesOf(pod, informers));
       for (const service of new Set(ofPods))
-        wake(objectKey(service), { resource: NODES, type, object: node, previous });
+        wake(objectCacheKey(service), { resource: NODES, type, object: node, previous });
     });
   };
 }
@@ -132,8 +132,8 @@ function zoneCapacities(): WakeSource {
   return ({ nodes, services: all }, wake) => {
     const hinted = new Set<string>();
     all.onChange((type, service) => {
-      if (type !== 'DELETED' && wantsZoneHints(service)) hinted.add(objectKey(service));
-      else hinted.delete(objectKey(service));
+      if (type !== 'DELETED' && wantsZoneHints(service)) hinted.add(objectCacheKey(service));
+      else hinted.delete(objectCacheKey(service));
     });
     nodes.onChange((type, node, previous) => {
       if (hinted.size === 0) return;

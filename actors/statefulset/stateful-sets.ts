@@ -22,7 +22,7 @@ import type { Write } from '#src/client/client.ts';
 import { defineController } from '#actors/controllers/define-controller.ts';
 import { CONTROLLER_INDEX, NAMESPACE_INDEX } from '#actors/controllers/informers.ts';
 import { observeRevisions, revisionPerformers } from '#actors/controllers/revisions.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 
 export const statefulSetController = defineController<
   StatefulSet,
@@ -175,7 +175,7 @@ function ownClaims(): WakeSource {
         const isIts = (set.spec?.volumeClaimTemplates ?? []).some(({ metadata }) =>
           claim.metadata.name?.startsWith(`${metadata.name ?? ''}${ends}`),
         );
-        if (isIts) wake(objectKey(set));
+        if (isIts) wake(objectCacheKey(set));
       }
     });
   };

@@ -13,7 +13,7 @@ import type { Volume } from '#src/api/objects/volume.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { splitObjectKey, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { ephemeralClaimName, foreignEphemeralClaimError } from '#src/api/volume-binding.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 
 export function createEphemeralVolumeController(context: ControllerContext): ControlLoop {
   const { informers, write } = context;
@@ -56,19 +56,19 @@ export function createEphemeralVolumeController(context: ControllerContext): Con
       informers.pods
         .list()
         .filter((pod) => lackingOf(pod).length > 0)
-        .map(objectKey),
+        .map(objectCacheKey),
     handle,
     // AlreadyExists only means that the informer has not seen the claim yet.
     outdated: ['Conflict', 'NotFound', 'AlreadyExists'],
   });
   informers.pods.onChange((type, pod) => {
-    if (type !== 'DELETED' && lackingOf(pod).length > 0) loop.look(objectKey(pod));
+    if (type !== 'DELETED' && lackingOf(pod).length > 0) loop.look(objectCacheKey(pod));
   });
   claims.onChange((type, { metadata }) => {
     if (type !== 'DELETED') return;
     // The deleted claim may have been blocking the name that a Pod's claim needs.
     for (const pod of informers.pods.byIndex(NAMESPACE_INDEX, metadata.namespace ?? ''))
-      if (lackingOf(pod).length > 0) loop.look(objectKey(pod));
+      if (lackingOf(pod).length > 0) loop.look(objectCacheKey(pod));
   });
   return loop;
 }

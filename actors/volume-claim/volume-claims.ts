@@ -45,7 +45,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PlannedEvent, ReconcilePlan } from '../plan.ts';
 import { defaultStorageClassName, hasUnsetStorageClass } from '#src/api/default-class.ts';
-import { keyOf, objectKey } from '#src/client/object-copy.ts';
+import { namespacedCacheKey, objectCacheKey } from '#src/client/object-copy.ts';
 
 /**
  * Plans a PersistentVolumeClaim: finds or provisions a volume, and binds the two to each other. Pure.
@@ -279,7 +279,7 @@ export const volumeClaimController = defineController<PersistentVolumeClaim, Vol
     async createVolume({ node, storageClass }, { object, write, note, context }) {
       const recordEvent = (type: 'Normal' | 'Warning', reason: string, message: string) =>
         note({ type, reason, message });
-      const what = `volume for claim "${objectKey(object)}"`;
+      const what = `volume for claim "${objectCacheKey(object)}"`;
       recordEvent('Normal', 'Provisioning', `the driver ${storageClass.provisioner} on ${node} is asked for a ${what}`);
       try {
         const volume = await provisionCsiVolume(context, { claim: object, storageClass, node });
@@ -390,7 +390,7 @@ function byDrivers(): WakeSource {
 
 function wakeUnbound(informers: Informers, wake: (key: string) => void): void {
   for (const claim of informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS).list())
-    if (claim.status?.phase !== 'Bound') wake(objectKey(claim));
+    if (claim.status?.phase !== 'Bound') wake(objectCacheKey(claim));
 }
 
 /** Wakes claims when a volume changes. An available volume wakes all unbound claims. */
@@ -398,7 +398,7 @@ function byVolumes(): WakeSource {
   return (informers, wake) => {
     informers.whole<PersistentVolume>(PERSISTENT_VOLUMES).onChange((_, volume, previous) => {
       for (const { spec } of [volume, previous ?? volume])
-        if (spec?.claimRef !== undefined) wake(keyOf(spec.claimRef.namespace, spec.claimRef.name ?? ''));
+        if (spec?.claimRef !== undefined) wake(namespacedCacheKey(spec.claimRef.namespace, spec.claimRef.name ?? ''));
       if (volume.spec?.claimRef === undefined) wakeUnbound(informers, wake);
     });
   };
@@ -418,14 +418,15 @@ function bySources(): WakeSource {
   return (informers, wake) => {
     const claims = informers.whole<PersistentVolumeClaim>(VOLUME_CLAIMS);
     const wakeCopies = (of: 'claim' | 'snapshot', namespace: string, name: string): void => {
-      for (const claim of claims.byIndex(VOLUME_SOURCE_INDEX, `${of}/${namespace}/${name}`)) wake(objectKey(claim));
+      for (const claim of claims.byIndex(VOLUME_SOURCE_INDEX, `${of}/${namespace}/${name}`))
+        wake(objectCacheKey(claim));
     };
     claims.onChange((type, claim, previous) => {
       const { namespace = '', name = '' } = claim.metadata;
       const isNew = isClaimBound(claim) && (previous === undefined || !isClaimBound(previous));
       if (isNew) wakeCopies('claim', namespace, name);
       const source = claimDataSourceOf(claim);
-      if (source?.kind === 'claim' && (isNew || type === 'DELETED')) wake(keyOf(namespace, source.name));
+      if (source?.kind === 'claim' && (isNew || type === 'DELETED')) wake(namespacedCacheKey(namespace, source.name));
     });
     informers.custom.follow((kind, informer) => {
       if (kind.group !== SNAPSHOTS.group || kind.resource !== SNAPSHOTS.resource) return () => undefined;
@@ -447,7 +448,7 @@ function byPods(): WakeSource {
       // Wake the claims only once the scheduler has found no node, since most Pods get one at once.
       const isRefused = isUnschedulable(pod) && (previous === undefined || !isUnschedulable(previous));
       if (type === 'DELETED' || isRefused)
-        for (const name of volumeClaimNamesOf(pod)) wake(keyOf(pod.metadata.namespace, name));
+        for (const name of volumeClaimNamesOf(pod)) wake(namespacedCacheKey(pod.metadata.namespace, name));
     });
   };
 }

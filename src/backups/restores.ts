@@ -14,7 +14,7 @@ import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Client } from '#src/client/client.ts';
-import { readSettings } from '#src/client/cluster-settings.ts';
+import { readClusterSettingsSection } from '#src/client/cluster-settings.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import type { VolumeView } from '#src/volumes/record.ts';
@@ -143,7 +143,7 @@ export function createRestoreService(options: {
   let clusterRun: ClusterRestoreProgress | undefined;
 
   async function ownSettings(): Promise<BackupSettings> {
-    const settings = await readSettings(client, 'backups');
+    const settings = await readClusterSettingsSection(client, 'backups');
     if (settings !== undefined) return checkBackupSettings(options.parse(settings.text) ?? {});
     const remedy = 'name the file or the folder with --from';
     throw new Fault('RESTORE_NO_PLACE', `this cluster has no backup schedule: ${remedy}`, 'never');

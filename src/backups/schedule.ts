@@ -9,8 +9,8 @@ import { parseCron } from '#src/api/cron.ts';
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Client } from '#src/client/client.ts';
-import { readSettings } from '#src/client/cluster-settings.ts';
-import { rereading } from '#src/client/rereading.ts';
+import { readClusterSettingsSection } from '#src/client/cluster-settings.ts';
+import { createRepeatedReadClient } from '#src/client/rereading.ts';
 import { nodeOf, presentMember } from '#src/cluster/member-names.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -131,10 +131,10 @@ export function createBackupSchedule(options: {
     return { isRecorded: true };
   });
 
-  const rereader = rereading(client);
+  const rereader = createRepeatedReadClient(client);
 
   async function wanted(): Promise<Wanted | undefined> {
-    const found = await readSettings(rereader, 'backups');
+    const found = await readClusterSettingsSection(rereader, 'backups');
     return found && { text: found.text, sinceMs: setMs(found.object) };
   }
 

@@ -27,8 +27,8 @@ import {
 } from '#src/api/resources.ts';
 import type { Client } from './client.ts';
 import { byNode } from './indices.ts';
-import { createInformer, type Informer, reportThrows } from './informer.ts';
-import { type ChangeHandler, type IndexFunction, keyOf, ObjectCopy } from './object-copy.ts';
+import { createHandlerErrorLogger, createInformer, type Informer } from './informer.ts';
+import { type ChangeHandler, IndexedObjectCache, type IndexFunction, namespacedCacheKey } from './object-copy.ts';
 
 type NotHeld = 'only metadata is held: ask the cache for whole()';
 
@@ -78,7 +78,7 @@ export interface NodeCache {
 }
 
 /** The cache of a server, which has the whole cluster state. */
-export interface Cache extends NodeCache {
+export interface ServerCache extends NodeCache {
   /**
    * Returns a view of objects with all their fields. Call this before any informer starts, because it decides what is
    * kept in memory.
@@ -99,7 +99,7 @@ export interface CacheSetup {
   random: Random;
 }
 
-export function createCache(setup: CacheSetup): Cache {
+export function createCache(setup: CacheSetup): ServerCache {
   const sources = new Map<string, Source>();
   const sourceOf = (resource: ResourceRef): Source => {
     const name = `${resource.group}/${resource.version}/${resource.resource}`;
@@ -129,7 +129,7 @@ export function createCache(setup: CacheSetup): Cache {
 /** The single cached copy of a resource, which all its views read. */
 class Source {
   readonly resource: ResourceRef;
-  readonly copy: ObjectCopy<KubeObject>;
+  readonly copy: IndexedObjectCache<KubeObject>;
   readonly informer: Informer<KubeObject>;
   readonly #end: () => void;
   /** The objects that are kept with all fields; of the others only metadata is kept. */
@@ -139,7 +139,7 @@ class Source {
   constructor(setup: CacheSetup, resource: ResourceRef, end: () => void) {
     this.resource = resource;
     this.#end = end;
-    this.copy = new ObjectCopy(reportThrows({ ...setup, resource }));
+    this.copy = new IndexedObjectCache(createHandlerErrorLogger({ ...setup, resource }));
     const options = { isLean: true, keep: (object: KubeObject) => this.#keep(object) };
     this.informer = createInformer({ ...setup, resource, options, copy: this.copy });
   }
@@ -173,7 +173,7 @@ class Source {
 class View<T extends KubeObject> implements Informer<T> {
   readonly resource: ResourceRef;
   readonly #source: Source;
-  readonly #copy: ObjectCopy<T>;
+  readonly #copy: IndexedObjectCache<T>;
   readonly #indices: Record<string, IndexFunction<T>>;
   readonly #only: Only<T> | undefined;
   readonly #removals = new Set<() => void>();
@@ -183,7 +183,7 @@ class View<T extends KubeObject> implements Informer<T> {
     this.#source = source;
     this.resource = source.resource;
     // The cast is safe: this view either reads complete objects or has the metadata-only type.
-    this.#copy = source.copy as unknown as ObjectCopy<T>;
+    this.#copy = source.copy as unknown as IndexedObjectCache<T>;
     this.#indices = indices;
     this.#only = only;
     for (const keysOf of Object.values(indices)) this.#copy.addIndex(keysOf);
@@ -221,7 +221,7 @@ class View<T extends KubeObject> implements Informer<T> {
   }
 
   get(namespace: string | undefined, name: string): T | undefined {
-    const object = this.#copy.get(keyOf(namespace, name));
+    const object = this.#copy.get(namespacedCacheKey(namespace, name));
     return object !== undefined && this.#has(object) ? object : undefined;
   }
 

@@ -8,7 +8,7 @@ import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import { CONFIG_MAPS, type ResourceRef } from '#src/api/resources.ts';
 import { found, type Client } from './client.ts';
 
-export const SETTINGS: ResourceRef = { group: 'kontiki.io', version: 'v1', resource: 'settings' };
+export const CLUSTER_SETTINGS_RESOURCE: ResourceRef = { group: 'kontiki.io', version: 'v1', resource: 'settings' };
 export const SETTINGS_NAME = 'cluster';
 export const SETTINGS_NAMESPACE = 'kube-system';
 
@@ -16,7 +16,7 @@ export const SETTINGS_NAMESPACE = 'kube-system';
  * Each section's ConfigMap, and the key that holds the whole section as YAML. If there is no such key, each field has
  * its own key.
  */
-export const SECTIONS = {
+export const SETTINGS_SECTIONS = {
   backups: { name: 'backups', key: 'backups.yaml' },
   telemetry: { name: 'telemetry', key: 'telemetry.yaml' },
   logs: { name: 'telemetry', key: 'logs.yaml' },
@@ -24,10 +24,10 @@ export const SECTIONS = {
   helmRepositories: { name: 'helm-repositories', key: undefined },
 } as const;
 
-export type Section = keyof typeof SECTIONS;
+export type SettingsSection = keyof typeof SETTINGS_SECTIONS;
 
 export interface ClusterSettings extends KubeObject {
-  spec?: Partial<Record<Section, object>> & {
+  spec?: Partial<Record<SettingsSection, object>> & {
     /** The API groups whose built-in CustomResourceDefinitions the cluster omits. */
     omitDefinitions?: string[];
   };
@@ -44,10 +44,10 @@ export interface SectionSettings {
   text: string;
 }
 
-const ownPlace = (section: Section): string => `spec.${section} of the Settings ${SETTINGS_NAME}`;
+const ownPlace = (section: SettingsSection): string => `spec.${section} of the Settings ${SETTINGS_NAME}`;
 
-function mapPlace(section: Section): string {
-  const { name, key } = SECTIONS[section];
+function mapPlace(section: SettingsSection): string {
+  const { name, key } = SETTINGS_SECTIONS[section];
   return `${key === undefined ? '' : `${key} of `}the ConfigMap ${name} in ${SETTINGS_NAMESPACE}`;
 }
 
@@ -55,11 +55,11 @@ function mapPlace(section: Section): string {
  * Returns a message that says which location takes effect if a section is set in both the Settings object and its
  * ConfigMap.
  */
-export function whichCounts(
-  section: Section,
+export function describeSettingsPrecedence(
+  section: SettingsSection,
   { own, map }: { own: ClusterSettings | undefined; map: Pick<ConfigMap, 'data'> | undefined },
 ): string[] {
-  const { key } = SECTIONS[section];
+  const { key } = SETTINGS_SECTIONS[section];
   const isInMap = key === undefined ? map !== undefined : map?.data?.[key] !== undefined;
   return isInMap && own?.spec?.[section] !== undefined
     ? [`${ownPlace(section)} counts, and ${mapPlace(section)} does not`]
@@ -67,8 +67,8 @@ export function whichCounts(
 }
 
 /** Converts a section of the Settings object to the form of its ConfigMap's data. JSON is valid YAML. */
-export function dataOf(section: Section, value: object): Record<string, string> {
-  const { key } = SECTIONS[section];
+export function sectionAsConfigMapData(section: SettingsSection, value: object): Record<string, string> {
+  const { key } = SETTINGS_SECTIONS[section];
   if (key !== undefined) return { [key]: JSON.stringify(value) };
   return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, String(one)]));
 }
@@ -79,30 +79,35 @@ export async function readSettingsObject(
   options: { resourceVersion?: string } = {},
 ): Promise<ClusterSettings | undefined> {
   return hasSettingsKind(client)
-    ? await found(client.get<ClusterSettings>(SETTINGS, SETTINGS_NAME, options))
+    ? await found(client.get<ClusterSettings>(CLUSTER_SETTINGS_RESOURCE, SETTINGS_NAME, options))
     : undefined;
 }
 
 /** Whether the Settings kind is served. A cluster whose leader runs an earlier release may not have it yet. */
 export const hasSettingsKind = (client: Client): boolean =>
-  client.kinds().some(({ group, resource }) => group === SETTINGS.group && resource === SETTINGS.resource);
+  client
+    .kinds()
+    .some(
+      ({ group, resource }) =>
+        group === CLUSTER_SETTINGS_RESOURCE.group && resource === CLUSTER_SETTINGS_RESOURCE.resource,
+    );
 
 /**
  * Reads a section from the Settings object if it is set there, and otherwise from its ConfigMap. Returns undefined if
  * it is in neither.
  * Faults: ApiError if an object cannot be read now.
  */
-export async function readSettings(
+export async function readClusterSettingsSection(
   client: Client,
-  section: Section,
+  section: SettingsSection,
   options: { resourceVersion?: string } = {},
 ): Promise<SectionSettings | undefined> {
-  const { group, version } = SETTINGS;
+  const { group, version } = CLUSTER_SETTINGS_RESOURCE;
   const own = await readSettingsObject(client, options);
   const value = own?.spec?.[section];
-  const { name, key = '' } = SECTIONS[section];
+  const { name, key = '' } = SETTINGS_SECTIONS[section];
   if (value !== undefined) {
-    const data = dataOf(section, value);
+    const data = sectionAsConfigMapData(section, value);
     const object = { ...own, apiVersion: `${group}/${version}`, kind: 'Settings' };
     return { object, place: ownPlace(section), data, text: data[key] ?? '' };
   }

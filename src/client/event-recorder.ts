@@ -37,7 +37,7 @@ export const EVENT_REFILL_MS = 300_000;
 /** The API's limit on Event.message. */
 export const EVENT_MESSAGE_CHARS_MAX = 1_024;
 
-export interface EventNote {
+export interface EventInput {
   type: 'Normal' | 'Warning';
   /** The reason in CamelCase, such as `FailedScheduling`. */
   reason: string;
@@ -47,11 +47,11 @@ export interface EventNote {
 }
 
 /** The object that an Event is about. It needs apiVersion and kind, which listed objects may lack. */
-export type Subject = KubeObject & { apiVersion: string; kind: string };
+export type EventSubject = KubeObject & { apiVersion: string; kind: string };
 
 export interface EventRecorder {
   /** Queues an Event. Never throws and never blocks. */
-  record(subject: Subject, note: EventNote): void;
+  record(subject: EventSubject, note: EventInput): void;
   /** Drops the waiting Events and cancels the timer. */
   stop(): void;
 }
@@ -178,7 +178,7 @@ export function createEventRecorder(setup: EventRecorderSetup): EventRecorder {
 }
 
 /** Builds the reference to the involved object for an Event. */
-export function referenceTo(subject: Subject, fieldPath?: string): ObjectReference {
+export function eventObjectReference(subject: EventSubject, fieldPath?: string): ObjectReference {
   const { metadata } = subject;
   return {
     apiVersion: subject.apiVersion,
@@ -191,7 +191,7 @@ export function referenceTo(subject: Subject, fieldPath?: string): ObjectReferen
   };
 }
 
-function newEntry(setup: EventRecorderSetup, subject: Subject, note: EventNote, stamp: bigint): Remembered {
+function newEntry(setup: EventRecorderSetup, subject: EventSubject, note: EventInput, stamp: bigint): Remembered {
   const now = formatTime(setup.clock.wallMs());
   const namespace = subject.metadata?.namespace ?? 'default';
   // A name has at most 253 characters, and no dash before a dot.
@@ -201,7 +201,7 @@ function newEntry(setup: EventRecorderSetup, subject: Subject, note: EventNote, 
     apiVersion: 'v1',
     kind: 'Event',
     metadata: { name, namespace },
-    involvedObject: referenceTo(subject, note.fieldPath),
+    involvedObject: eventObjectReference(subject, note.fieldPath),
     reason: note.reason,
     message: note.message,
     source: { component: setup.component, ...(setup.host === undefined ? {} : { host: setup.host }) },

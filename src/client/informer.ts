@@ -14,7 +14,13 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Client, ObjectWatch } from './client.ts';
-import { type ChangeHandler, type IndexFunction, keyOf, ObjectCopy, objectKey } from './object-copy.ts';
+import {
+  type ChangeHandler,
+  IndexedObjectCache,
+  type IndexFunction,
+  namespacedCacheKey,
+  objectCacheKey,
+} from './object-copy.ts';
 
 /** The page size of the initial list. The store can serve such a page without blocking the event loop for long. */
 export const LIST_PAGE_OBJECTS = 500;
@@ -23,8 +29,8 @@ export const LIST_PAGE_OBJECTS = 500;
  * writers would outrun the cache.
  */
 const CHANGES_A_SLICE = 128;
-export const RETRY_MIN_MS = 200;
-export const RETRY_MAX_MS = 30_000;
+export const INFORMER_RETRY_MIN_MS = 200;
+export const INFORMER_RETRY_MAX_MS = 30_000;
 /**
  * The shorter maximum retry delay while there is no leader. The API is not overloaded then, and Pods and the leader's
  * controllers wait for the first list after the election.
@@ -52,7 +58,7 @@ export interface InformerSetup<T extends KubeObject> {
   resource: ResourceRef;
   options?: InformerOptions<T>;
   /** The object cache to fill, if other readers share it. By default the informer has its own. */
-  copy?: ObjectCopy<T>;
+  copy?: IndexedObjectCache<T>;
 }
 
 export interface Informer<T extends KubeObject> {
@@ -102,7 +108,7 @@ export function createInformer<T extends KubeObject>(setup: InformerSetup<T>): I
  * Returns a function that logs an exception from a change handler. One reader's exception must not end the watch that
  * all readers share.
  */
-export function reportThrows({ log, resource: { resource } }: { log: Log; resource: ResourceRef }) {
+export function createHandlerErrorLogger({ log, resource: { resource } }: { log: Log; resource: ResourceRef }) {
   return (error: unknown): void => {
     log.scope('informer').error('a change handler threw', { resource, error: errorMessageOf(error) });
   };
@@ -112,7 +118,7 @@ class Reflector<T extends KubeObject> implements Informer<T> {
   readonly resource: ResourceRef;
   readonly #setup: InformerSetup<T>;
   readonly #log: Log;
-  readonly #copy: ObjectCopy<T>;
+  readonly #copy: IndexedObjectCache<T>;
   #revision = '';
   #synced = false;
   #waiting: (() => void)[] = [];
@@ -129,7 +135,7 @@ class Reflector<T extends KubeObject> implements Informer<T> {
     this.#setup = setup;
     this.resource = setup.resource;
     this.#log = setup.log.scope('informer');
-    this.#copy = setup.copy ?? new ObjectCopy(reportThrows(setup));
+    this.#copy = setup.copy ?? new IndexedObjectCache(createHandlerErrorLogger(setup));
     for (const keysOf of Object.values(setup.options?.indices ?? {})) this.#copy.addIndex(keysOf);
   }
 
@@ -175,7 +181,7 @@ class Reflector<T extends KubeObject> implements Informer<T> {
   }
 
   get(namespace: string | undefined, name: string): T | undefined {
-    return this.#copy.get(keyOf(namespace, name));
+    return this.#copy.get(namespacedCacheKey(namespace, name));
   }
 
   list(): T[] {
@@ -212,7 +218,7 @@ class Reflector<T extends KubeObject> implements Informer<T> {
       this.#synced = false;
       // Pause if the history is compacted faster than it can be listed, to avoid a busy loop.
       const nowMs = this.#setup.clock.monotonicMs();
-      if (nowMs - expiredMs < RETRY_MAX_MS) await this.#pause(RETRY_MIN_MS);
+      if (nowMs - expiredMs < INFORMER_RETRY_MAX_MS) await this.#pause(INFORMER_RETRY_MIN_MS);
       expiredMs = nowMs;
       if (run === this.#run) await this.#relist(run);
     }
@@ -230,7 +236,7 @@ class Reflector<T extends KubeObject> implements Informer<T> {
         ...(next === undefined ? {} : { continue: next }),
       });
       if (run !== this.#run) return;
-      for (const object of page.items) fresh.set(objectKey(object), options?.keep?.(object) ?? object);
+      for (const object of page.items) fresh.set(objectCacheKey(object), options?.keep?.(object) ?? object);
       revision = page.metadata.resourceVersion ?? '';
       next = page.metadata.continue === '' ? undefined : page.metadata.continue;
     } while (next !== undefined);
@@ -301,7 +307,7 @@ class Reflector<T extends KubeObject> implements Informer<T> {
           continue;
         }
         this.#revision = event.object.metadata?.resourceVersion ?? this.#revision;
-        if (event.type === 'DELETED') this.#copy.drop(objectKey(event.object), event.object);
+        if (event.type === 'DELETED') this.#copy.drop(objectCacheKey(event.object), event.object);
         else this.#copy.put(options?.keep?.(event.object) ?? event.object);
         this.#reached();
       }
@@ -318,7 +324,8 @@ class Reflector<T extends KubeObject> implements Informer<T> {
       }
     }
     // Pause if the server closes watches immediately, to avoid a busy loop.
-    if (clock.monotonicMs() - startedMs < RETRY_MIN_MS && run === this.#run) await this.#pause(RETRY_MIN_MS);
+    if (clock.monotonicMs() - startedMs < INFORMER_RETRY_MIN_MS && run === this.#run)
+      await this.#pause(INFORMER_RETRY_MIN_MS);
     return 'ended';
   }
 
@@ -330,8 +337,8 @@ class Reflector<T extends KubeObject> implements Informer<T> {
 
   #later(run: number, error: unknown): void {
     const isLeaderless = isFault(error, 'REPLICA_NO_LEADER') || isFault(error, 'AGENT_NO_SERVER');
-    const maxMs = isLeaderless ? LEADERLESS_RETRY_MAX_MS : RETRY_MAX_MS;
-    const baseMs = backoffMs({ firstMs: RETRY_MIN_MS, maxMs }, this.#failures + 1);
+    const maxMs = isLeaderless ? LEADERLESS_RETRY_MAX_MS : INFORMER_RETRY_MAX_MS;
+    const baseMs = backoffMs({ firstMs: INFORMER_RETRY_MIN_MS, maxMs }, this.#failures + 1);
     // Stop counting failures at the maximum delay, so that a long election does not lengthen the delay after a later,
     // unrelated failure.
     if (baseMs < maxMs) this.#failures += 1;

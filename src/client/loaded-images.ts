@@ -42,7 +42,7 @@ const isLoadedImage = matchesShape({
  * loaded for a namespace gets a name specific to that namespace. It can then neither replace nor pre-empt an image that
  * other namespaces run.
  */
-export function engineNameOf({ name, namespace }: Pick<LoadedImage, 'name' | 'namespace'>): string {
+export function loadedImageEngineName({ name, namespace }: Pick<LoadedImage, 'name' | 'namespace'>): string {
   return namespace === undefined ? name : ownName(`${namespace}.namespace`, name, parseImageReference(name).version);
 }
 
@@ -50,7 +50,7 @@ export function engineNameOf({ name, namespace }: Pick<LoadedImage, 'name' | 'na
  * The engine's name for an image that Pods refer to by its registry digest. An engine loses that digest when the image
  * passes through an archive.
  */
-export function engineNameOfPinned(image: string): string {
+export function pinnedImageEngineName(image: string): string {
   return ownName('pinned', image, `:${image.slice(image.lastIndexOf(':') + 1)}`);
 }
 
@@ -60,14 +60,14 @@ function ownName(host: string, image: string, tag: string): string {
   return `${host}${OWN_DOMAIN}/${from}/${path}${tag}`;
 }
 
-export const isOwnName = (image: string): boolean =>
+export const isNodeAssignedImageName = (image: string): boolean =>
   parseImageReference(image).registry.toLowerCase().endsWith(OWN_DOMAIN);
 
 /**
  * The loaded image that a Pod of this namespace gets for a name. The namespace's own image takes precedence over the
  * cluster-wide one.
  */
-export function loadedFor(
+export function findLoadedImageForPod(
   all: readonly LoadedImage[],
   { image, namespace }: { image: string; namespace: string },
 ): LoadedImage | undefined {
@@ -79,8 +79,8 @@ export function loadedFor(
 /**
  * Adds images to the list, replacing those with the same names. Faults: KUBELET_IMAGE if the list would be too long.
  */
-export function withImages(all: readonly LoadedImage[], added: readonly LoadedImage[]): LoadedImage[] {
-  const next = [...new Map([...all, ...added].map((one) => [engineNameOf(one), one])).values()];
+export function withLoadedImages(all: readonly LoadedImage[], added: readonly LoadedImage[]): LoadedImage[] {
+  const next = [...new Map([...all, ...added].map((one) => [loadedImageEngineName(one), one])).values()];
   const namespace = added[0]?.namespace;
   const tooMany = (whose: string, most: number): Fault =>
     new Fault(

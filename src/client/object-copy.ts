@@ -17,11 +17,11 @@ export type ChangeHandler<T> = (type: ChangeType, object: T, previous: T | undef
 export type IndexFunction<T> = (object: T) => readonly string[];
 
 /** Returns an object's cache key: `namespace/name`, or `name` for an object without a namespace. */
-export function objectKey(object: KubeObject): string {
-  return keyOf(object.metadata?.namespace, object.metadata?.name ?? '');
+export function objectCacheKey(object: KubeObject): string {
+  return namespacedCacheKey(object.metadata?.namespace, object.metadata?.name ?? '');
 }
 
-export function keyOf(namespace: string | undefined, name: string): string {
+export function namespacedCacheKey(namespace: string | undefined, name: string): string {
   return namespace === undefined || namespace === '' ? name : `${namespace}/${name}`;
 }
 
@@ -31,7 +31,7 @@ export function keyOf(namespace: string | undefined, name: string): string {
  */
 export const LABEL_INDICES_MAX = 16;
 
-export class ObjectCopy<T extends KubeObject> {
+export class IndexedObjectCache<T extends KubeObject> {
   /** The objects in the order in which they were first seen. */
   readonly #objects = new Map<string, T>();
   readonly #indices = new Map<IndexFunction<T>, Map<string, Map<string, T>>>();
@@ -74,7 +74,7 @@ export class ObjectCopy<T extends KubeObject> {
     for (const [name, value] of Object.entries(labels)) {
       const index = this.#labelIndex(name);
       if (index === undefined) continue;
-      const found = index.get(keyOf(namespace, value));
+      const found = index.get(namespacedCacheKey(namespace, value));
       if (found === undefined) return [];
       if (fewest === undefined || found.size < fewest.size) fewest = found;
     }
@@ -98,7 +98,7 @@ export class ObjectCopy<T extends KubeObject> {
       if (this.#byLabel.size === LABEL_INDICES_MAX) return undefined;
       keysOf = ({ metadata }) => {
         const value = metadata?.labels?.[name];
-        return value === undefined ? [] : [keyOf(metadata?.namespace, value)];
+        return value === undefined ? [] : [namespacedCacheKey(metadata?.namespace, value)];
       };
       this.#byLabel.set(name, keysOf);
       this.addIndex(keysOf);
@@ -116,7 +116,7 @@ export class ObjectCopy<T extends KubeObject> {
   }
 
   put(object: T): void {
-    const key = objectKey(object);
+    const key = objectCacheKey(object);
     const previous = this.#objects.get(key);
     if (previous !== undefined && previous.metadata?.resourceVersion === object.metadata?.resourceVersion) return;
     if (previous !== undefined && previous.metadata?.uid !== object.metadata?.uid) {

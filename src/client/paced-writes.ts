@@ -9,18 +9,18 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from './client.ts';
 
 /** The upper bound of the limit on in-flight writes. A larger batch starts only when no other write is in flight. */
-export const WRITES_UNDER_WAY_MAX = 128;
+export const IN_FLIGHT_WRITES_MAX = 128;
 /** The lower bound of the limit on in-flight writes, so that a rollout makes progress under any load. */
-export const WRITES_UNDER_WAY_MIN = 32;
+export const IN_FLIGHT_WRITES_MIN = 32;
 /** The target for how much of this thread's CPU work a write waits for. Other clients' writes wait about as long. */
-export const BUSY_MS_WANTED = 15;
+export const WRITE_WAIT_TARGET_MS = 15;
 /** The fraction by which the limit grows after a full limit's worth of writes has completed quickly. */
 const GROWTH = 1 / 4;
 /**
  * The time after which a write stops counting against the limit, so that a slow one, such as one waiting for a webhook,
  * does not block the others.
  */
-export const HOLD_MS_MAX = 1000;
+export const WRITE_SLOT_HOLD_MS_MAX = 1000;
 
 /**
  * Returns a function that wraps a client with write pacing. All wrapped clients share one limit, first come, first
@@ -34,7 +34,7 @@ export function createWritePacer(
   const waiting: { count: number; start: () => void }[] = [];
   let underWay = 0;
   let isAdmissionDue = false;
-  let limit = WRITES_UNDER_WAY_MAX;
+  let limit = IN_FLIGHT_WRITES_MAX;
 
   const hasRoom = (count: number): boolean => underWay === 0 || underWay + count <= limit;
 
@@ -44,9 +44,9 @@ export function createWritePacer(
     const busyBeforeMs = serverBusyMs();
     return () => {
       const busyMs = serverBusyMs() - busyBeforeMs;
-      const hasWaited = busyMs > BUSY_MS_WANTED && busyMs > (clock.monotonicMs() - beganMs) / 2;
-      limit += hasWaited ? -count * (1 - BUSY_MS_WANTED / busyMs) : count * GROWTH;
-      limit = Math.min(Math.max(limit, WRITES_UNDER_WAY_MIN), WRITES_UNDER_WAY_MAX);
+      const hasWaited = busyMs > WRITE_WAIT_TARGET_MS && busyMs > (clock.monotonicMs() - beganMs) / 2;
+      limit += hasWaited ? -count * (1 - WRITE_WAIT_TARGET_MS / busyMs) : count * GROWTH;
+      limit = Math.min(Math.max(limit, IN_FLIGHT_WRITES_MIN), IN_FLIGHT_WRITES_MAX);
     };
   }
 
@@ -71,7 +71,7 @@ export function createWritePacer(
       admitSoon();
     };
     const answered = measure(count);
-    const timer = clock.after(HOLD_MS_MAX, release);
+    const timer = clock.after(WRITE_SLOT_HOLD_MS_MAX, release);
     try {
       return await write();
     } finally {
@@ -88,7 +88,7 @@ export function createWritePacer(
 
   return (client) => ({
     ...client,
-    batchWritesMax: () => (limit < WRITES_UNDER_WAY_MAX ? Math.floor(limit) : Infinity),
+    batchWritesMax: () => (limit < IN_FLIGHT_WRITES_MAX ? Math.floor(limit) : Infinity),
     create: (resource, object, options) => paced(1, () => client.create(resource, object, options)),
     update: (resource, object, options) => paced(1, () => client.update(resource, object, options)),
     patch: (resource, name, patch, options) => paced(1, () => client.patch(resource, name, patch, options)),

@@ -9,7 +9,7 @@ import type { ResourceRef } from '#src/api/resources.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Client } from './client.ts';
 
-export function rereading(client: Client): Client {
+export function createRepeatedReadClient(client: Client): Client {
   /**
    * For each object, a revision that this node had applied when the object was read. A read without an entry is
    * confirmed by the leader again.

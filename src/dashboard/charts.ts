@@ -9,7 +9,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import { sha256 } from '#src/base/sha256.ts';
-import { readSettings } from '#src/client/cluster-settings.ts';
+import { readClusterSettingsSection } from '#src/client/cluster-settings.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { ChartRepository } from './answers.ts';
 import { CHART_NAME, versionsIn } from '#src/dashboard/helm/repository.ts';
@@ -66,7 +66,7 @@ export function createCharts(of: { registry: Registry; http: Pick<Http, 'fetch'>
 
   async function named(): Promise<Repository[]> {
     const own = registry.clientFor(OWN_IDENTITY);
-    const found = await readSettings(own, 'helmRepositories', { resourceVersion: '0' });
+    const found = await readClusterSettingsSection(own, 'helmRepositories', { resourceVersion: '0' });
     try {
       return repositoriesIn(found?.data);
     } catch {

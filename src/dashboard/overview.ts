@@ -20,7 +20,7 @@ import {
   STATEFUL_SETS,
   type ResourceRef,
 } from '#src/api/resources.ts';
-import type { Cache } from '#src/client/cache.ts';
+import type { ServerCache } from '#src/client/cache.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { GROUP, type Gateway } from '#src/network/ingress/gateway/objects.ts';
@@ -219,7 +219,7 @@ export interface Objects {
   all(): Promise<Seen>;
 }
 
-export function createObjects(of: { cache: Cache; clock: Clock; crypto: Crypto; registry: Registry }): Objects {
+export function createObjects(of: { cache: ServerCache; clock: Clock; crypto: Crypto; registry: Registry }): Objects {
   const { cache, clock, registry } = of;
   const certificatesOf = createCertificateReader({ ...of, client: registry.clientFor(OWN_IDENTITY) });
   const viewOf = (resource: ResourceRef): Informer<KubeObject> =>

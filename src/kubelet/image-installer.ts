@@ -15,11 +15,11 @@ import type { Client } from '#src/client/client.ts';
 import { findImage, withArchive } from './image-transfer.ts';
 import {
   changeLoadedImages,
-  engineNameOf,
+  loadedImageEngineName,
   type LoadedImage,
-  loadedFor,
+  findLoadedImageForPod,
   readLoadedImages,
-  withImages,
+  withLoadedImages,
 } from '#src/client/loaded-images.ts';
 import { sharedCall } from './shared-call.ts';
 
@@ -126,13 +126,13 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
   }
 
   const note = (image: LoadedImage, imageId: string): void =>
-    receipts.set(engineNameOf(image), { loadedAt: image.loadedAt, digest: image.digest, imageId });
+    receipts.set(loadedImageEngineName(image), { loadedAt: image.loadedAt, digest: image.digest, imageId });
   const isSameLoad = (a: Pick<LoadedImage, 'digest' | 'loadedAt'> | undefined, b: LoadedImage): boolean =>
     a?.digest === b.digest && a.loadedAt === b.loadedAt;
-  const listed = (name: string): LoadedImage | undefined => list.find((one) => engineNameOf(one) === name);
+  const listed = (name: string): LoadedImage | undefined => list.find((one) => loadedImageEngineName(one) === name);
 
   async function fetchFrom(node: string, image: LoadedImage): Promise<void> {
-    const name = engineNameOf(image);
+    const name = loadedImageEngineName(image);
     const { digest } = image;
     const choose: ChooseImages = async (found) => {
       if (!found.some((one) => one.digest === digest))
@@ -167,7 +167,7 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
   }
 
   async function install(image: LoadedImage, images?: readonly ListedImage[]): Promise<boolean> {
-    const name = engineNameOf(image);
+    const name = loadedImageEngineName(image);
     const held = findImage(images ?? (await runtime.listImages()), name);
     if (held !== undefined && isSameLoad(receipts.all.get(name), image)) return false;
     if (held !== undefined && [image.digest, image.imageId].includes(held.id)) {
@@ -183,7 +183,7 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
     await refresh();
     // Images that are no longer in the list lose their receipts, and are then removed like pulled ones when the disk
     // fills.
-    const names = new Set(list.map(engineNameOf));
+    const names = new Set(list.map(loadedImageEngineName));
     for (const name of [...receipts.all.keys()]) if (!names.has(name)) receipts.set(name, undefined);
     if (list.length === 0) return;
     const images = await runtime.listImages();
@@ -214,13 +214,13 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
     refresh,
     install,
     async find(wanted, isFresh = false) {
-      if (isCurrent && !isFresh && loadedFor(list, wanted) === undefined) return undefined;
+      if (isCurrent && !isFresh && findLoadedImageForPod(list, wanted) === undefined) return undefined;
       const { promise, resolve } = Promise.withResolvers<unknown>();
       const timer = clock.after(READ_WAIT_MS, () => resolve(undefined));
       refresh().then(resolve, resolve);
       await promise;
       timer.cancel();
-      return loadedFor(list, wanted);
+      return findLoadedImageForPod(list, wanted);
     },
     async add(archive, { namespace, choose }) {
       let added: LoadedImage[] = [];
@@ -237,18 +237,20 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
         );
         added = chosen.flat();
         // The update is checked first, so that no name changes without a quorum or without space in the list.
-        withImages(await refresh(), added);
+        withLoadedImages(await refresh(), added);
         // The receipts are invalidated, so that the next check restores the earlier image if the list cannot be written
         // after all.
-        for (const name of added.map(engineNameOf)) {
+        for (const name of added.map(loadedImageEngineName)) {
           const receipt = receipts.all.get(name);
           if (receipt !== undefined) receipts.set(name, { ...receipt, loadedAt: '' });
         }
-        return chosen.flatMap((same) => (same[0] ? { digest: same[0].digest, names: same.map(engineNameOf) } : []));
+        return chosen.flatMap((same) =>
+          same[0] ? { digest: same[0].digest, names: same.map(loadedImageEngineName) } : [],
+        );
       };
       return await loadInTurn(archive, rename, async () => {
-        for (const image of added) image.imageId = await idOf(engineNameOf(image));
-        list = await changeLoadedImages(client, (all) => withImages(all, added));
+        for (const image of added) image.imageId = await idOf(loadedImageEngineName(image));
+        list = await changeLoadedImages(client, (all) => withLoadedImages(all, added));
         writes += 1;
         for (const image of added) note(image, image.imageId);
         return added;

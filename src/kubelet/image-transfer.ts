@@ -10,7 +10,7 @@ import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { CredentialHolder, ListedImage, Runtime } from '#src/base/ports/runtime.ts';
 import { findInvalidField, isText, matchesShape, oneOfCheck, optionalCheck } from '#src/base/shape.ts';
 import type { Client } from '#src/client/client.ts';
-import { engineNameOfPinned } from '#src/client/loaded-images.ts';
+import { pinnedImageEngineName } from '#src/client/loaded-images.ts';
 
 export type Asking = 'all' | CredentialHolder;
 
@@ -46,7 +46,7 @@ const WANTED = {
  */
 export function findImage(images: readonly ListedImage[], image: string): (ListedImage & { name: string }) | undefined {
   const isPinned = image.includes('@');
-  const name = isPinned ? engineNameOfPinned(image) : image;
+  const name = isPinned ? pinnedImageEngineName(image) : image;
   const fullName = fullImageName(name);
   const named = images.find(({ id, names }) => id === image || names.some((one) => fullImageName(one) === fullName));
   if (named !== undefined || !isPinned) return named && { ...named, name };

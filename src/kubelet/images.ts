@@ -24,10 +24,10 @@ import { wrongImageName } from './image-name.ts';
 import { type Asking, findImage, offerImages, withArchive } from './image-transfer.ts';
 import {
   changeLoadedImages,
-  engineNameOf,
-  engineNameOfPinned,
-  isOwnName,
+  isNodeAssignedImageName,
   type LoadedImage,
+  loadedImageEngineName,
+  pinnedImageEngineName,
 } from '#src/client/loaded-images.ts';
 import { sharedCall } from './shared-call.ts';
 
@@ -160,7 +160,7 @@ export function createImageExchange(options: {
   peers.onRequest('kubelet.image.resolve', async (_from, image) => await agreeOn(nameIn(image)));
   peers.onRequest('kubelet.image.remove', async (_from, name) => await removeHere(nameIn(name)));
   peers.onRequest('kubelet.image.install', async (_from, name): Promise<Delivery['result']> => {
-    const image = (await requireInstaller().refresh()).find((one) => engineNameOf(one) === name);
+    const image = (await requireInstaller().refresh()).find((one) => loadedImageEngineName(one) === name);
     if (image === undefined) throw new Fault('KUBELET_NO_IMAGE', `${nameIn(name)} was removed meanwhile`, 'never');
     return (await requireInstaller().install(image)) ? 'given' : 'there';
   });
@@ -185,7 +185,7 @@ export function createImageExchange(options: {
     const rank = ({ result }: Delivery): number => ['there', 'given', 'later', 'failed'].indexOf(result);
     const all: Delivery[] = [];
     for (const image of images)
-      all.push(...(await askOthers('kubelet.image.install', engineNameOf(image), INSTALL_MS)));
+      all.push(...(await askOthers('kubelet.image.install', loadedImageEngineName(image), INSTALL_MS)));
     return [...new Map(all.toSorted((a, b) => rank(a) - rank(b)).map((one) => [one.node, one])).values()];
   }
 
@@ -221,10 +221,10 @@ export function createImageExchange(options: {
       return (await withArchive(options, from, (archive) => load(archive, { name: image }))).deliveries;
     },
     async remove(image, namespace) {
-      const name = engineNameOf({ name: fullImageName(image), ...(namespace !== undefined && { namespace }) });
+      const name = loadedImageEngineName({ name: fullImageName(image), ...(namespace !== undefined && { namespace }) });
       let isListed = false;
       await changeLoadedImages(client, (all) => {
-        const kept = all.filter((one) => engineNameOf(one) !== name);
+        const kept = all.filter((one) => loadedImageEngineName(one) !== name);
         isListed = kept.length < all.length;
         return kept;
       });
@@ -241,7 +241,7 @@ export function createImageExchange(options: {
       if (installer === undefined) return undefined;
       const { id, servers = [] } = (await askAgreed(image)) ?? {};
       if (id === undefined) return undefined;
-      const name = image.includes('@') ? engineNameOfPinned(image) : image;
+      const name = image.includes('@') ? pinnedImageEngineName(image) : image;
       const choose: ChooseImages = (found) => Promise.resolve(namedImages(found, fullImageName(name), { isOwn: true }));
       // The credentials are tried one at a time, so that it is known which were accepted.
       for (const login of [undefined, ...logins.filter(({ holder }) => holder !== undefined)]) {
@@ -283,7 +283,7 @@ function namedImages(found: ArchivedImage[], name: string | undefined, { isOwn =
     if (names.length === 0)
       throw refusal(`the image ${digest} has no name in the archive; give it one with --name app:1`);
     for (const one of names) {
-      if (wrongImageName(one) !== undefined || one.includes('@') || isOwnName(one))
+      if (wrongImageName(one) !== undefined || one.includes('@') || isNodeAssignedImageName(one))
         throw refusal(
           `${JSON.stringify(one.slice(0, 300))} cannot be the name of a loaded image; give one such as app:1 with --name`,
         );

@@ -13,7 +13,7 @@ import type { ProblemKind } from '#src/base/ports/problems.ts';
 import type { Runtime, RuntimeInfo } from '#src/base/ports/runtime.ts';
 import { reportOrClearProblem } from '#src/base/problems.ts';
 import type { Client } from '#src/client/client.ts';
-import { rereading } from '#src/client/rereading.ts';
+import { createRepeatedReadClient } from '#src/client/rereading.ts';
 import type { KubeletConfig } from './config.ts';
 import type { PluginResources } from './device-plugins/device-plugins.ts';
 import type { Evictor } from './eviction/evictor.ts';
@@ -142,7 +142,7 @@ function createReport(options: NodeKeeperOptions): () => Promise<boolean> {
   let reportedMs = -Infinity;
   let reported = '';
   let isReady = false;
-  const rereader = rereading(client);
+  const rereader = createRepeatedReadClient(client);
   const engine: EngineFacts = { images: [] };
 
   async function writeIfDue(reader: Pick<Client, 'get'>): Promise<void> {

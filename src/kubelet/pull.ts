@@ -11,7 +11,7 @@ import type { EnsuredImage, RegistryCredentials } from '#src/base/ports/runtime.
 import type { PullingAccount } from './config.ts';
 import { findImage } from './image-transfer.ts';
 import { isRegistryAway } from './images.ts';
-import { engineNameOf, engineNameOfPinned, type LoadedImage } from '#src/client/loaded-images.ts';
+import { type LoadedImage, loadedImageEngineName, pinnedImageEngineName } from '#src/client/loaded-images.ts';
 import type { KubeletParts } from './parts.ts';
 import { pullLogins } from './pull-secrets.ts';
 import type { References } from './spec/environment.ts';
@@ -90,7 +90,7 @@ const findLoaded = (
 
 async function useLoaded({ images, runtime }: KubeletParts, loaded: LoadedImage): Promise<PodImage> {
   const pulled = (await images.installer?.install(loaded)) ?? false;
-  const engineImage = engineNameOf(loaded);
+  const engineImage = loadedImageEngineName(loaded);
   return { ...(await runtime.ensureImage(engineImage, 'Never')), pulled, engineImage };
 }
 
@@ -125,8 +125,8 @@ async function withoutRegistry(
     if (!isPinned) throw error;
   }
   if (!isAway) throw error;
-  const fetchedBefore = isPinned ? await present(engineNameOfPinned(image)) : undefined;
-  if (fetchedBefore !== undefined) return { ...fetchedBefore, engineImage: engineNameOfPinned(image) };
+  const fetchedBefore = isPinned ? await present(pinnedImageEngineName(image)) : undefined;
+  if (fetchedBefore !== undefined) return { ...fetchedBefore, engineImage: pinnedImageEngineName(image) };
   const fetched = await images.fetch(image, credentials);
   if (fetched === undefined) throw error;
   event('Normal', 'Pulling', `No registry answers; node ${fetched.node} gave the image "${image}"`);

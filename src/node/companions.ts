@@ -1,5 +1,5 @@
 /** Creates the components that run as helper processes of a node: the ingress proxy and telemetry. */
-import { rereading } from '#src/client/rereading.ts';
+import { createRepeatedReadClient } from '#src/client/rereading.ts';
 import { nodeOf } from '#src/cluster/member-names.ts';
 import { createRecorder, type Recorder } from '#src/dashboard/past/recorder.ts';
 import type { KnownPlaces } from '#src/kubelet/figures.ts';
@@ -61,7 +61,7 @@ export function telemetryOf(
     return undefined;
   }
   const client = clientOf('system:telemetry');
-  const settingsClient = rereading(client);
+  const settingsClient = createRepeatedReadClient(client);
   const common = { clock: ports.clock, log: ports.log, nodeName: config.name };
   const pods = createPodAnswers({
     cache,

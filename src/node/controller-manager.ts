@@ -13,7 +13,7 @@ import { createScheduler, type PolicyReport, type SchedulerSetup } from '#actors
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
 import type { StoreReader, StoreView } from '#src/base/store/view.ts';
-import type { Cache } from '#src/client/cache.ts';
+import type { ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { createWritePacer } from '#src/client/paced-writes.ts';
 import { recordIn } from '#src/volumes/records/records.ts';
@@ -36,7 +36,7 @@ export interface ControllerManagerSetup
     Pick<ControllersSetup, 'clock' | 'random' | 'log' | 'metrics' | 'machines' | 'onRefusal'>,
     Pick<SchedulerSetup, 'policies'> {
   clientOf: (user: string) => Client;
-  cache: Cache;
+  cache: ServerCache;
   /** Reads the records of replicated volumes, which are not API objects. */
   reader: Pick<StoreReader, 'local'>;
   services: ServerServices;

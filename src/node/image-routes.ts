@@ -11,7 +11,12 @@ import { fullImageName } from '#src/base/image-reference.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
 import type { ImageExchange, NodeImages } from '#src/kubelet/images.ts';
-import { engineNameOf, type LoadedImage, loadedFor, readLoadedImages } from '#src/client/loaded-images.ts';
+import {
+  loadedImageEngineName,
+  type LoadedImage,
+  findLoadedImageForPod,
+  readLoadedImages,
+} from '#src/client/loaded-images.ts';
 import type { Asked, Call, Need, Route } from '#src/server/apiserver/route.ts';
 import { clusterRoute, jsonOf } from './cluster-route.ts';
 
@@ -54,7 +59,7 @@ export function imageRoutes({
       return { nodes, ...(loaded && { loaded }) };
     }
     const loaded = (await readLoadedImages(client)).filter((one) => (one.namespace ?? namespace) === namespace);
-    const shown = new Set(loaded.map(engineNameOf));
+    const shown = new Set(loaded.map(loadedImageEngineName));
     const visible = (node: NodeImages): NodeImages['images'] =>
       node.images.flatMap(({ id, bytes, names: all }) => {
         const names = all.filter((name) => shown.has(fullImageName(name)));
@@ -140,7 +145,7 @@ async function podWith(
       ...volumes.map((one) => one.image?.reference),
     ];
     if (isPodTerminal(pod) || !named.some((one) => one !== undefined && fullImageName(one) === name)) return false;
-    return loadedFor(loaded, { image, namespace: pod.metadata.namespace ?? '' })?.namespace === namespace;
+    return findLoadedImageForPod(loaded, { image, namespace: pod.metadata.namespace ?? '' })?.namespace === namespace;
   };
   let next = '';
   do {

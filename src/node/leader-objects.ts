@@ -9,7 +9,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Proposer } from '#src/base/store/command.ts';
-import type { Cache } from '#src/client/cache.ts';
+import type { ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { FRONT_PROXY_NAME } from '#src/cluster/pki.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
@@ -30,7 +30,7 @@ import { followOmittedDefinitions } from './omitted-definitions.ts';
 
 export interface DutiesOptions {
   clientOf: (user: string, ...groups: string[]) => Client;
-  cache: Cache;
+  cache: ServerCache;
   clock: Clock;
   log: Log;
   membership: Membership;

@@ -3,9 +3,9 @@ import { CUSTOM_RESOURCE_DEFINITIONS } from '#src/api/resources.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { Cache } from '#src/client/cache.ts';
+import type { ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
-import { hasSettingsKind, readSettingsObject, SETTINGS } from '#src/client/cluster-settings.ts';
+import { CLUSTER_SETTINGS_RESOURCE, hasSettingsKind, readSettingsObject } from '#src/client/cluster-settings.ts';
 import { giveManifests, type Manifests, omitDefinitions } from '#src/server/registry/default-objects.ts';
 
 const RETRY_MS = 1000;
@@ -14,7 +14,7 @@ const RETRY_MS_MAX = 10_000;
 /** `start` is called once the default objects exist. `leading` returns the term in which this node leads. */
 export function followOmittedDefinitions(options: {
   client: Client;
-  cache: Pick<Cache, 'metadata'>;
+  cache: Pick<ServerCache, 'metadata'>;
   clock: Clock;
   log: Log;
   manifests: Manifests;
@@ -60,7 +60,7 @@ export function followOmittedDefinitions(options: {
   return {
     start() {
       if (informers.length > 0 || !hasSettingsKind(client)) return;
-      const settings = cache.metadata(SETTINGS);
+      const settings = cache.metadata(CLUSTER_SETTINGS_RESOURCE);
       const definitions = cache.metadata(CUSTOM_RESOURCE_DEFINITIONS);
       settings.onChange(() => loop.soon());
       definitions.onChange((_type, { metadata }) => {

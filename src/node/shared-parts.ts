@@ -13,9 +13,9 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { RuntimeInfo } from '#src/base/ports/runtime.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { type Cache, createCache } from '#src/client/cache.ts';
+import { createCache, type ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
-import { SECTIONS } from '#src/client/cluster-settings.ts';
+import { SETTINGS_SECTIONS } from '#src/client/cluster-settings.ts';
 import { createAccountKeys } from '#src/cluster/account-keys.ts';
 import { podCidrOf } from '#src/cluster/cluster.ts';
 import type { Identity, Keys, Start } from '#src/cluster/identity.ts';
@@ -80,7 +80,7 @@ export interface Ground extends Beginning {
   sealing: Sealing;
   clientOf: (user: string, ...groups: string[]) => Client;
   nodeClient: Client;
-  cache: Cache;
+  cache: ServerCache;
   metrics: Metrics;
   /** The peer links, addressed by node name instead of member name. */
   peers: Peers;
@@ -214,11 +214,11 @@ const readYaml = (text: string): unknown => parseYaml(new TextEncoder().encode(t
 export const SETTINGS_CHECKS: SettingsChecks = {
   telemetry: { 'telemetry.yaml': (text) => checkSettings(readYaml(text)), 'logs.yaml': parseLogSettings },
   backups: { 'backups.yaml': (text) => checkBackupSettings(readYaml(text)) },
-  [SECTIONS.certificates.name](data) {
+  [SETTINGS_SECTIONS.certificates.name](data) {
     const settings = acmeSettingsOf(data);
     if ('problem' in settings) throw new Error(settings.problem);
   },
-  [SECTIONS.helmRepositories.name]: (data) => repositoriesIn(data),
+  [SETTINGS_SECTIONS.helmRepositories.name]: (data) => repositoriesIn(data),
 };
 
 /** Returns the peer name of the agent that runs the given node; undefined if the node is a server. */

@@ -2,7 +2,7 @@
 import type { Secret } from '#src/api/objects/namespace.ts';
 import { SECRETS } from '#src/api/resources.ts';
 import { type Client, found } from '#src/client/client.ts';
-import { readSettings, SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+import { readClusterSettingsSection, SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 
 /** The settings of telemetry (`telemetry` in docs/settings.md). */
 export interface TelemetrySettings {
@@ -29,7 +29,7 @@ export async function logSettingsWith(
   client: Client,
   secretsIn: (text: string) => readonly string[],
 ): Promise<SettingsAnswer> {
-  const text = (await readSettings(client, 'logs'))?.text ?? '';
+  const text = (await readClusterSettingsSection(client, 'logs'))?.text ?? '';
   const secrets = await Promise.all(
     secretsIn(text).map(async (name) => {
       const data = (await found(client.get<Secret>(SECRETS, name, { namespace: SETTINGS_NAMESPACE })))?.data ?? {};

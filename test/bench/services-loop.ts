@@ -6,7 +6,7 @@
 import { planService } from '#actors/service/services.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { ObjectCopy } from '#src/client/object-copy.ts';
+import { IndexedObjectCache } from '#src/client/object-copy.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { isOfRange } from '#src/drivers/dataplane/family.ts';
 import { ServiceTable } from '#src/drivers/dataplane/service-table.ts';
@@ -96,7 +96,7 @@ function carried(slices: EndpointSlice[]): [number, number] {
 
 /** Measures finding a Service's Pods in one namespace that has ten Pods per Service. */
 function selected(count: number): [number, number] {
-  const pods = new ObjectCopy<Pod>((error) => {
+  const pods = new IndexedObjectCache<Pod>((error) => {
     throw error;
   });
   pods.addIndex(byNamespace);

@@ -8,7 +8,13 @@ import type { CustomResourceDefinition } from '#src/api/custom/definition.ts';
 import type { JsonSchema } from '#src/api/custom/schema.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
-import { dataOf, readSettings, SECTIONS, SETTINGS, type Section } from '#src/client/cluster-settings.ts';
+import {
+  sectionAsConfigMapData,
+  readClusterSettingsSection,
+  SETTINGS_SECTIONS,
+  CLUSTER_SETTINGS_RESOURCE,
+  type SettingsSection,
+} from '#src/client/cluster-settings.ts';
 import { SETTINGS_CHECKS } from '#src/node/shared-parts.ts';
 import { giveManifests } from '#src/server/registry/default-objects.ts';
 import { FILE, fileText, OBJECTS } from '#test/scripts/settings-kind.ts';
@@ -22,14 +28,14 @@ async function lab(): Promise<ServerFixture> {
   return f;
 }
 
-const set = (spec: Partial<Record<Section, unknown>>) => ({ type: 'merge', body: { spec } }) as const;
+const set = (spec: Partial<Record<SettingsSection, unknown>>) => ({ type: 'merge', body: { spec } }) as const;
 const mapOf = (name: string, data: Record<string, string>): KubeObject =>
   ({ apiVersion: 'v1', kind: 'ConfigMap', metadata: { name, ...PLACE }, data }) as KubeObject;
 
 test('a section of the Settings object takes precedence, and its ConfigMap applies when it is unset', async (t) => {
   const f = await lab();
-  const read = async (section: Section): Promise<unknown[]> => {
-    const found = await f.run(readSettings(f.admin, section));
+  const read = async (section: SettingsSection): Promise<unknown[]> => {
+    const found = await f.run(readClusterSettingsSection(f.admin, section));
     return [found?.object.kind, found?.text || found?.data];
   };
   t.deepEqual(await read('logs'), [undefined, undefined]);
@@ -38,18 +44,18 @@ test('a section of the Settings object takes precedence, and its ConfigMap appli
   await f.run(f.admin.create(CONFIG_MAPS, mapOf('helm-repositories', { shop: 'https://old.example' })));
   t.deepEqual(await read('helmRepositories'), ['ConfigMap', { shop: 'https://old.example' }]);
   const spec = { logs: { leaveOut: ['b'] }, helmRepositories: { shop: 'https://new.example' } };
-  await f.run(f.admin.patch(SETTINGS, 'cluster', set(spec)));
+  await f.run(f.admin.patch(CLUSTER_SETTINGS_RESOURCE, 'cluster', set(spec)));
   t.deepEqual(await read('logs'), ['Settings', '{"leaveOut":["b"]}']);
   t.deepEqual(await read('telemetry'), ['ConfigMap', 'ownRules: false']);
   t.deepEqual(await read('helmRepositories'), ['Settings', { shop: 'https://new.example' }]);
-  await f.run(f.admin.patch(SETTINGS, 'cluster', set({ logs: null })));
+  await f.run(f.admin.patch(CLUSTER_SETTINGS_RESOURCE, 'cluster', set({ logs: null })));
   t.deepEqual(await read('logs'), ['ConfigMap', "leaveOut: ['a']"]);
 });
 
 test('a cluster without the Settings kind reads its settings from ConfigMaps', async (t) => {
   const f = await serverFixture();
   await f.run(f.admin.create(CONFIG_MAPS, mapOf('backups', { 'backups.yaml': 'keep: 3' })));
-  t.is((await f.run(readSettings(f.admin, 'backups')))?.text, 'keep: 3');
+  t.is((await f.run(readClusterSettingsSection(f.admin, 'backups')))?.text, 'keep: 3');
 });
 
 const DAILY = { schedule: '@daily', directory: '/mnt' };
@@ -77,8 +83,11 @@ for (const [section, right, wrong, why] of [
 ] as const)
   test(`an invalid spec.${section} of the Settings object is rejected: ${JSON.stringify(wrong)}`, async (t) => {
     const f = await lab();
-    await f.run(f.admin.patch(SETTINGS, 'cluster', set({ [section]: right })));
-    const { code, message } = await refusal(f, f.admin.patch(SETTINGS, 'cluster', set({ [section]: wrong })));
+    await f.run(f.admin.patch(CLUSTER_SETTINGS_RESOURCE, 'cluster', set({ [section]: right })));
+    const { code, message } = await refusal(
+      f,
+      f.admin.patch(CLUSTER_SETTINGS_RESOURCE, 'cluster', set({ [section]: wrong })),
+    );
     t.is(code, 422);
     t.regex(message, why);
     t.regex(message, new RegExp(`^Settings.kontiki.io "cluster" is invalid: spec\\.${section}`));
@@ -91,20 +100,22 @@ test('the Settings examples in the docs are valid and cover every section', asyn
   for (const page of readdirSync(pages, { recursive: true, encoding: 'utf8' }).filter((name) => name.endsWith('.md')))
     for (const [, yaml = ''] of readFileSync(new URL(page, pages), 'utf8').matchAll(/^```yaml\n(.*?)^```$/gms)) {
       const { spec = {} } = (parseAllDocuments(yaml)[0]?.toJS() ?? {}) as { spec?: object };
-      const sections = Object.keys(spec ?? {}).filter((name) => Object.hasOwn(SECTIONS, name));
+      const sections = Object.keys(spec ?? {}).filter((name) => Object.hasOwn(SETTINGS_SECTIONS, name));
       if (sections.length === 0) continue;
       shown.push(...sections);
       const body = { spec };
-      await f.run(f.admin.patch(SETTINGS, 'cluster', { type: 'merge', body, fieldValidation: 'Strict' }));
+      await f.run(
+        f.admin.patch(CLUSTER_SETTINGS_RESOURCE, 'cluster', { type: 'merge', body, fieldValidation: 'Strict' }),
+      );
     }
-  t.deepEqual([...new Set(shown)].toSorted(), Object.keys(SECTIONS).toSorted());
+  t.deepEqual([...new Set(shown)].toSorted(), Object.keys(SETTINGS_SECTIONS).toSorted());
 });
 
 test('creating a Settings object with a name other than `cluster` is rejected', async (t) => {
   const f = await lab();
   const other = { apiVersion: 'kontiki.io/v1', kind: 'Settings', metadata: { name: 'mine' }, spec: {} };
   t.regex(
-    (await refusal(f, f.admin.create(SETTINGS, other))).message,
+    (await refusal(f, f.admin.create(CLUSTER_SETTINGS_RESOURCE, other))).message,
     /"mine": there is only 'cluster': 'kubectl edit/,
   );
 });
@@ -134,10 +145,10 @@ test('the Settings CRD manifest matches its generator; if not, run test/scripts/
 });
 
 /** Returns the fields that a section's validation accepts, taken from its error message for an unknown field. */
-function knownTo(section: Section, value: object): string[] {
-  const { name, key } = SECTIONS[section];
+function knownTo(section: SettingsSection, value: object): string[] {
+  const { name, key } = SETTINGS_SECTIONS[section];
   const checks = SETTINGS_CHECKS[name];
-  const data = dataOf(section, value);
+  const data = sectionAsConfigMapData(section, value);
   try {
     if (typeof checks === 'function') checks(data);
     else checks?.[key ?? '']?.(data[key ?? ''] ?? '');
@@ -178,7 +189,7 @@ for (const [path, ...values] of [
 ] as const)
   test(`the Settings schema for kubectl explain has exactly the accepted fields, each with a description: ${path}`, (t) => {
     const [section = ''] = path.split('.');
-    const known = new Set(values.flatMap((value) => knownTo(section as Section, value)));
+    const known = new Set(values.flatMap((value) => knownTo(section as SettingsSection, value)));
     const { properties = {} } = schemaAt(path) ?? {};
     t.true(known.size > 0);
     t.deepEqual(Object.keys(properties).toSorted(), [...known].toSorted());

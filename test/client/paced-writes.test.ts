@@ -5,7 +5,7 @@ import { CONFIG_MAPS, EVENTS } from '#src/api/resources.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Client } from '#src/client/client.ts';
 import { createEventRecorder } from '#src/client/event-recorder.ts';
-import { createWritePacer, WRITES_UNDER_WAY_MAX, WRITES_UNDER_WAY_MIN } from '#src/client/paced-writes.ts';
+import { createWritePacer, IN_FLIGHT_WRITES_MAX, IN_FLIGHT_WRITES_MIN } from '#src/client/paced-writes.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 import { busyClock } from '#test/support/busy-clock.ts';
@@ -39,20 +39,20 @@ async function fixture() {
 test('write batches shrink while the event loop is busy, and grow again afterwards', async (t) => {
   const { setBusy, create } = await fixture();
   setBusy(true);
-  t.deepEqual(await create(192), [WRITES_UNDER_WAY_MAX, WRITES_UNDER_WAY_MIN, WRITES_UNDER_WAY_MIN]);
+  t.deepEqual(await create(192), [IN_FLIGHT_WRITES_MAX, IN_FLIGHT_WRITES_MIN, IN_FLIGHT_WRITES_MIN]);
   setBusy(false);
-  t.true((await create(640)).includes(WRITES_UNDER_WAY_MAX));
+  t.true((await create(640)).includes(IN_FLIGHT_WRITES_MAX));
 });
 
 test('a slow disk or link does not shrink the write batches', async (t) => {
   const { create } = await fixture();
-  t.deepEqual(await create(256), [WRITES_UNDER_WAY_MAX, WRITES_UNDER_WAY_MAX]);
+  t.deepEqual(await create(256), [IN_FLIGHT_WRITES_MAX, IN_FLIGHT_WRITES_MAX]);
 });
 
 test('Events are written in small batches while the event loop is busy, and none is lost', async (t) => {
   const { admin, client, clock, log, run, world, sizes, setBusy, create } = await fixture();
   setBusy(true);
-  await create(WRITES_UNDER_WAY_MAX);
+  await create(IN_FLIGHT_WRITES_MAX);
   const events = createEventRecorder({ client, clock, log, random: createSimRandom(createPrng(1)), component: 'test' });
   for (let at = 0; at < 250; at += 1) {
     const metadata = { name: `c-${at}`, namespace: 'default', uid: `uid-${at}` };
@@ -62,6 +62,6 @@ test('Events are written in small batches while the event loop is busy, and none
     );
   }
   await runFor(world, 5000);
-  t.is(Math.max(...sizes), WRITES_UNDER_WAY_MIN);
+  t.is(Math.max(...sizes), IN_FLIGHT_WRITES_MIN);
   t.is((await run(admin.list(EVENTS))).items.length, 250);
 });

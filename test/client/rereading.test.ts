@@ -5,7 +5,7 @@
 import test from 'ava';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
-import { rereading } from '#src/client/rereading.ts';
+import { createRepeatedReadClient } from '#src/client/rereading.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 
 const SETTINGS = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'settings', namespace: 'default' } };
@@ -22,7 +22,7 @@ async function fixture() {
       return f.admin.get(resource, name, options);
     },
   };
-  const reader = rereading(client);
+  const reader = createRepeatedReadClient(client);
   return { ...f, asked, look: () => f.run(reader.get(CONFIG_MAPS, 'settings', PLACE)) };
 }
 

@@ -20,7 +20,7 @@ import { tarBytes } from '#src/drivers/engines/tar.ts';
 import { createImageAccess } from '#src/drivers/image-access.ts';
 import { createImagePuller } from '#src/drivers/image-puller.ts';
 import { createImageExchange, fullName, isRegistryAway } from '#src/kubelet/images.ts';
-import { type LoadedImage, withImages } from '#src/client/loaded-images.ts';
+import { type LoadedImage, withLoadedImages } from '#src/client/loaded-images.ts';
 import type { KubeletParts } from '#src/kubelet/parts.ts';
 import { getImage, type ImageWish } from '#src/kubelet/pull.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
@@ -343,8 +343,8 @@ test('a namespace may have at most 200 loaded images', (t) => {
     loadedAt: '',
   });
   const full = Array.from({ length: 200 }, (_, tag) => image(tag));
-  t.is(withImages(full, [image(7)]).length, 200);
-  t.throws(() => withImages(full, [image(200)]), { message: /a namespace may have 200 loaded images/ });
+  t.is(withLoadedImages(full, [image(7)]).length, 200);
+  t.throws(() => withLoadedImages(full, [image(200)]), { message: /a namespace may have 200 loaded images/ });
 });
 
 test('fullName normalizes equivalent image names, and isRegistryAway matches network errors but not denied pulls', (t) => {

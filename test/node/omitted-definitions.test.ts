@@ -5,7 +5,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import { API_SERVICES, CUSTOM_RESOURCE_DEFINITIONS } from '#src/api/resources.ts';
 import { SNAPSHOT_CLASSES, SNAPSHOT_GROUP, SNAPSHOTS } from '#src/api/snapshots.ts';
 import { createCache } from '#src/client/cache.ts';
-import { SETTINGS, SETTINGS_NAME } from '#src/client/cluster-settings.ts';
+import { CLUSTER_SETTINGS_RESOURCE, SETTINGS_NAME } from '#src/client/cluster-settings.ts';
 import { readManifests } from '#src/host/manifests.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { followOmittedDefinitions } from '#src/node/omitted-definitions.ts';
@@ -28,7 +28,9 @@ async function lab() {
   return {
     ...plane,
     omit: async (...omitDefinitions: string[]) => {
-      await run(client.patch(SETTINGS, SETTINGS_NAME, { type: 'merge', body: { spec: { omitDefinitions } } }));
+      await run(
+        client.patch(CLUSTER_SETTINGS_RESOURCE, SETTINGS_NAME, { type: 'merge', body: { spec: { omitDefinitions } } }),
+      );
       await pass(15_000);
     },
     installChart: async () => {

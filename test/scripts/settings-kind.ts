@@ -8,7 +8,7 @@ import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import type { JsonSchema } from '#src/api/custom/schema.ts';
 import type { KubeObject } from '#src/api/object.ts';
-import { SETTINGS, SETTINGS_NAME, type Section } from '#src/client/cluster-settings.ts';
+import { CLUSTER_SETTINGS_RESOURCE, SETTINGS_NAME, type SettingsSection } from '#src/client/cluster-settings.ts';
 
 export const FILE = fileURLToPath(new URL('../../cluster-config/manifests/settings.jsonl', import.meta.url));
 
@@ -53,7 +53,7 @@ const RULE: JsonSchema = record('It has expr, and record or alert.', {
 
 const SHARED_KEY = hidden('The key that both sides of the forward protocol know');
 
-const SECTIONS: Record<Section, JsonSchema> = {
+const SECTIONS: Record<SettingsSection, JsonSchema> = {
   backups: record('Scheduled backups of the cluster. They need a schedule, and directory or s3.', {
     schedule: text('When backups are written: five fields of cron, or @daily and the like. Required.'),
     timeZone: text('The time zone of the schedule, such as Europe/Berlin. Default: UTC.'),
@@ -162,14 +162,22 @@ const SPEC =
 const definition: KubeObject & { spec: object } = {
   apiVersion: 'apiextensions.k8s.io/v1',
   kind: 'CustomResourceDefinition',
-  metadata: { name: `${SETTINGS.resource}.${SETTINGS.group}`, annotations: { 'kontiki/given': 'true' } },
+  metadata: {
+    name: `${CLUSTER_SETTINGS_RESOURCE.resource}.${CLUSTER_SETTINGS_RESOURCE.group}`,
+    annotations: { 'kontiki/given': 'true' },
+  },
   spec: {
-    group: SETTINGS.group,
-    names: { kind: 'Settings', listKind: 'SettingsList', plural: SETTINGS.resource, singular: SETTINGS.resource },
+    group: CLUSTER_SETTINGS_RESOURCE.group,
+    names: {
+      kind: 'Settings',
+      listKind: 'SettingsList',
+      plural: CLUSTER_SETTINGS_RESOURCE.resource,
+      singular: CLUSTER_SETTINGS_RESOURCE.resource,
+    },
     scope: 'Cluster',
     versions: [
       {
-        name: SETTINGS.version,
+        name: CLUSTER_SETTINGS_RESOURCE.version,
         served: true,
         storage: true,
         schema: {
@@ -185,7 +193,10 @@ const definition: KubeObject & { spec: object } = {
   },
 };
 
-const empty = { apiVersion: `${SETTINGS.group}/${SETTINGS.version}`, kind: 'Settings' };
+const empty = {
+  apiVersion: `${CLUSTER_SETTINGS_RESOURCE.group}/${CLUSTER_SETTINGS_RESOURCE.version}`,
+  kind: 'Settings',
+};
 const object: KubeObject & { spec: object } = {
   ...empty,
   metadata: {

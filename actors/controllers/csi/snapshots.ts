@@ -33,10 +33,10 @@ import {
 } from '#src/api/snapshots.ts';
 import { isClaimBound, LOCAL_PATH_DRIVER } from '#src/api/volume-binding.ts';
 import type { MetadataOnly } from '#src/client/cache.ts';
-import type { EventNote } from '#src/client/event-recorder.ts';
+import type { EventInput } from '#src/client/event-recorder.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { Fault } from '#src/base/fault.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 import type { ControllerContext } from '../context.ts';
 import { createKeyedLoop, type ControlLoop } from '../control-loop.ts';
 import { findStoredObject } from '../find-stored.ts';
@@ -92,7 +92,7 @@ export function createSnapshotController(context: ControllerContext): ControlLoo
       const of = snapshotContentNameOf(snapshot);
       const content = await findStoredObject<VolumeSnapshotContent>(client, SNAPSHOT_CONTENTS, { name: of });
       // The entry is removed when the content is deleted.
-      if (content !== undefined) bound.set(of, objectKey(snapshot));
+      if (content !== undefined) bound.set(of, objectCacheKey(snapshot));
       const trouble = await reconcileSnapshot(duty, snapshot, content);
       if (trouble !== undefined) loop.lookAfter(key, retryAfterMs(context, trouble));
       const source = snapshot.spec.source.persistentVolumeClaimName;
@@ -112,7 +112,8 @@ export function createSnapshotController(context: ControllerContext): ControlLoo
     name: 'volume-snapshots',
     workers: WORKERS,
     *keys() {
-      for (const [subject, informer] of names) for (const one of informer.list()) yield keyFor(subject, objectKey(one));
+      for (const [subject, informer] of names)
+        for (const one of informer.list()) yield keyFor(subject, objectCacheKey(one));
     },
     handle,
     outdated: ['Conflict', 'NotFound', 'AlreadyExists'],
@@ -123,7 +124,7 @@ export function createSnapshotController(context: ControllerContext): ControlLoo
     if (kind.apiVersion !== API_VERSION || subject === undefined) return () => undefined;
     names.set(subject, informer);
     const end = informer.onChange((type, one) => {
-      const key = objectKey(one);
+      const key = objectCacheKey(one);
       if (type !== 'DELETED') enqueue(subject, key);
       else if (subject === 'snapshot') enqueueSourceClaims(one.metadata?.namespace ?? '');
       else {
@@ -143,10 +144,10 @@ export function createSnapshotController(context: ControllerContext): ControlLoo
    */
   const enqueueSourceClaims = (namespace: string): void => {
     for (const claim of claims.byIndex(NAMESPACE_INDEX, namespace))
-      if (isHeld(claim)) enqueue('claim', objectKey(claim));
+      if (isHeld(claim)) enqueue('claim', objectCacheKey(claim));
   };
   claims.onChange((type, claim) => {
-    if (isHeld(claim) && claim.metadata.deletionTimestamp !== undefined) enqueue('claim', objectKey(claim));
+    if (isHeld(claim) && claim.metadata.deletionTimestamp !== undefined) enqueue('claim', objectCacheKey(claim));
     const source = claimDataSourceOf(claim);
     // A snapshot that is being deleted may have waited for this claim to get its volume.
     if (source?.kind === 'snapshot' && names.has('snapshot') && (type === 'DELETED' || isClaimBound(claim)))
@@ -385,7 +386,7 @@ async function showContent(
     ...(error === undefined || readyToUse ? {} : { error }),
   };
   if (!(await writeStatus(duty, snapshot, status))) return;
-  const key = objectKey(snapshot);
+  const key = objectCacheKey(snapshot);
   const note = (reason: string, message: string): void =>
     recordEvent(context, snapshot, { type: 'Normal', reason, message });
   if (before.creationTime === undefined && creationTime !== undefined)
@@ -490,7 +491,7 @@ async function reconcileContent(duty: SnapshotStepContext, content: VolumeSnapsh
   return await markDeleted(duty, content);
 }
 
-function recordEvent(context: ControllerContext, snapshot: VolumeSnapshot, note: EventNote): void {
+function recordEvent(context: ControllerContext, snapshot: VolumeSnapshot, note: EventInput): void {
   const subject = { ...snapshot, apiVersion: API_VERSION, kind: 'VolumeSnapshot' };
   context.recorder('snapshot-controller').record(subject, note);
 }

@@ -2,7 +2,7 @@
 import type { KubeObject } from '#src/api/object.ts';
 import type { DeviceClass, ResourceClaim, ResourceSlice } from '#src/api/objects/devices.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import type { Cache } from '#src/client/cache.ts';
+import type { ServerCache } from '#src/client/cache.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { DeviceTracker } from './devices.ts';
 
@@ -16,7 +16,7 @@ export interface DeviceInformers extends Pick<Informer<never>, 'start' | 'stop'>
   onAny(this: void, handler: () => void): void;
 }
 
-export function createDeviceInformers(cache: Cache, onChange: () => void): DeviceInformers {
+export function createDeviceInformers(cache: ServerCache, onChange: () => void): DeviceInformers {
   const devices = new DeviceTracker();
   const claims = cache.whole<ResourceClaim>(RESOURCE_CLAIMS_RESOURCE);
   const classes = cache.whole<DeviceClass>(refOf('deviceclasses'));

@@ -5,7 +5,7 @@ import { readBackupKey } from '#src/backups/backup-key.ts';
 import { type BackupSettings, checkBackupSettings } from '#src/backups/settings.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { isRecord } from '#src/base/is-record.ts';
-import { SETTINGS, SETTINGS_NAME, SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+import { CLUSTER_SETTINGS_RESOURCE, SETTINGS_NAME, SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { writeOutput } from '#src/host/output-file.ts';
 import { readTextFile } from '#src/host/user-files.ts';
@@ -61,7 +61,7 @@ export async function scheduleBackups(
   const shape = readClusterTopology(layout);
   const key = await fetchBackupKey(layout);
   const api = await openAdminApiClient(layout, shape);
-  const path = `/apis/${SETTINGS.group}/${SETTINGS.version}/${SETTINGS.resource}/${SETTINGS_NAME}`;
+  const path = `/apis/${CLUSTER_SETTINGS_RESOURCE.group}/${CLUSTER_SETTINGS_RESOURCE.version}/${CLUSTER_SETTINGS_RESOURCE.resource}/${SETTINGS_NAME}`;
   const present = (await api.get<{ spec?: { backups?: Partial<BackupSettings> } }>(path)).spec?.backups;
   const node = textFlag(flags, 'node', bucket === undefined ? (shape.nodes[0]?.name ?? '') : '');
   const secretKey = (name: string): { secret: string; key: string } => ({ secret: SECRET, key: name });

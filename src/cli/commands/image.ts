@@ -5,7 +5,7 @@ import { fullImageName } from '#src/base/image-reference.ts';
 import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { openOnce } from '#src/drivers/http/client.ts';
 import type { Delivery } from '#src/kubelet/images.ts';
-import { engineNameOf } from '#src/client/loaded-images.ts';
+import { loadedImageEngineName } from '#src/client/loaded-images.ts';
 import type { ImageList } from '#src/node/image-routes.ts';
 import { formatTextTable } from '../help.ts';
 import { nodesByReachability, readAdminCredentials, requestFailureReason } from '../local/admin.ts';
@@ -80,7 +80,7 @@ async function list(args: string[]): Promise<number> {
 }
 
 function rowsOf({ nodes, loaded = [] }: ImageList): string[][] {
-  const byEngineName = new Map(loaded.map((one) => [engineNameOf(one), one]));
+  const byEngineName = new Map(loaded.map((one) => [loadedImageEngineName(one), one]));
   const rows = new Map<string, { name: string; id: string; size: string; nodes: string[] }>();
   for (const { node, images } of nodes)
     for (const { id, names, bytes } of images)

@@ -1,13 +1,13 @@
 /** The status of scheduled backups, as the cluster records it (docs/operations.md). */
 import { formatHumanDuration } from '#src/api/human-duration.ts';
 import {
+  CLUSTER_SETTINGS_RESOURCE,
   type ClusterSettings,
-  type Section,
-  SECTIONS,
-  SETTINGS,
+  describeSettingsPrecedence,
   SETTINGS_NAME,
   SETTINGS_NAMESPACE,
-  whichCounts,
+  SETTINGS_SECTIONS,
+  type SettingsSection,
 } from '#src/client/cluster-settings.ts';
 import { BACKUP_STATUS_CONFIG_MAP, type BackupRecord } from '#src/backups/record.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
@@ -64,13 +64,15 @@ export async function duplicateSettingsLines(
   if (asked === undefined) return [];
   const get = async (path: string): Promise<unknown> =>
     await requestNode(readAdminCredentials(layout), asked, { method: 'GET', path, timeoutMs: ANSWER_MS_MAX });
-  const { group, version, resource } = SETTINGS;
+  const { group, version, resource } = CLUSTER_SETTINGS_RESOURCE;
   const own = (await get(`/apis/${group}/${version}/${resource}/${SETTINGS_NAME}`)) as ClusterSettings | undefined;
   // The object also has fields that are no section, and one of a later release may have more.
-  const sections = (Object.keys(SECTIONS) as Section[]).filter((section) => own?.spec?.[section] !== undefined);
+  const sections = (Object.keys(SETTINGS_SECTIONS) as SettingsSection[]).filter(
+    (section) => own?.spec?.[section] !== undefined,
+  );
   const lines = sections.map(async (section) => {
-    const map = await get(`/api/v1/namespaces/${SETTINGS_NAMESPACE}/configmaps/${SECTIONS[section].name}`);
-    return whichCounts(section, { own, map: map as { data?: Record<string, string> } | undefined });
+    const map = await get(`/api/v1/namespaces/${SETTINGS_NAMESPACE}/configmaps/${SETTINGS_SECTIONS[section].name}`);
+    return describeSettingsPrecedence(section, { own, map: map as { data?: Record<string, string> } | undefined });
   });
   return (await Promise.all(lines)).flat();
 }

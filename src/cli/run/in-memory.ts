@@ -4,7 +4,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { PODS } from '#src/api/resources.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { Cache } from '#src/client/cache.ts';
+import type { ServerCache } from '#src/client/cache.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
@@ -40,7 +40,7 @@ export async function startInMemoryTestCluster({
 
 async function pretendNodes(
   api: StartedCluster['api'],
-  { count, cache, log }: { count: number; cache: Cache; log: Log },
+  { count, cache, log }: { count: number; cache: ServerCache; log: Log },
 ): Promise<void> {
   const objects = new Map<string, Seen>();
   const listeners = new Set<Listener<Seen>>();

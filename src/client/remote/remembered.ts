@@ -10,7 +10,7 @@ import type { ResourceRef } from '#src/api/resources.ts';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import { isWithoutServer, type Client, type ListOptions, type ObjectWatch, type WatchEvent } from '../client.ts';
-import { objectKey } from '../object-copy.ts';
+import { objectCacheKey } from '../object-copy.ts';
 
 /** Changes within this interval are saved to disk together. */
 const SAVE_MS = 10_000;
@@ -39,16 +39,16 @@ const listOf = ({ revision, objects }: Remembered): ObjectList => ({
 
 const nameOf = ({ group, resource }: ResourceRef): string => (group === '' ? resource : `${resource}.${group}`);
 
-export interface RememberingClient {
+export interface OfflineCachingClient {
   client: Client;
   /** Saves any changes that are not yet on disk. */
   stop(): Promise<void>;
 }
 
-export function rememberingClient(
+export function createOfflineCachingClient(
   client: Client,
   { store, clock }: { store: ListStore; clock: Clock },
-): RememberingClient {
+): OfflineCachingClient {
   const lists = new Map<string, Remembered>();
   const single = new BoundedCache<string, KubeObject>({ bytesMax: OBJECTS_BYTES_MAX, entriesMax: OBJECTS_MAX });
 
@@ -64,7 +64,7 @@ export function rememberingClient(
   async function loaded(name: string): Promise<Remembered | undefined> {
     const list = await store.load(name);
     if (list === undefined) return undefined;
-    const objects = new Map(list.items.map((object) => [objectKey(object), object]));
+    const objects = new Map(list.items.map((object) => [objectCacheKey(object), object]));
     const known = { revision: list.metadata.resourceVersion ?? '', objects, timer: undefined, isOld: true };
     lists.set(name, known);
     return known;
@@ -80,7 +80,7 @@ export function rememberingClient(
     const { timer } = lists.get(name) ?? {};
     const known = before ?? { revision: '', objects: new Map<string, KubeObject>(), timer, isOld: false };
     known.revision = metadata.resourceVersion ?? '';
-    for (const object of items) known.objects.set(objectKey(object), object);
+    for (const object of items) known.objects.set(objectCacheKey(object), object);
     lists.set(name, known);
     changed(name);
   }
@@ -93,8 +93,8 @@ export function rememberingClient(
       return;
     }
     known.revision = event.object.metadata?.resourceVersion ?? known.revision;
-    if (event.type === 'DELETED') known.objects.delete(objectKey(event.object));
-    else known.objects.set(objectKey(event.object), event.object);
+    if (event.type === 'DELETED') known.objects.delete(objectCacheKey(event.object));
+    else known.objects.set(objectCacheKey(event.object), event.object);
     changed(name);
   }
 

@@ -23,9 +23,9 @@ import {
   type WriteOptions,
   writingVerbs,
 } from '../client.ts';
-import { lean, readWatch } from './watch-reader.ts';
+import { readWatch, stripManagedFields } from './watch-reader.ts';
 
-export interface AskedRequest {
+export interface RemoteApiRequest {
   method: string;
   /** The request path with its query string. */
   url: string;
@@ -34,7 +34,7 @@ export interface AskedRequest {
 }
 
 /** Sends a request to a server and resolves once the response head has arrived. Faults: AGENT_NO_SERVER, WIRE_*. */
-export type Ask = (request: AskedRequest) => Promise<HttpStreamingResponse>;
+export type SendRemoteApiRequest = (request: RemoteApiRequest) => Promise<HttpStreamingResponse>;
 
 /** The maximum number of a batch's writes that are in flight at once. */
 const WRITES_AT_ONCE = 16;
@@ -52,7 +52,7 @@ interface Place {
   subresource?: string | undefined;
 }
 
-export function createRemoteClient({ ask, identity }: { ask: Ask; identity: Identity }): Client {
+export function createRemoteClient({ ask, identity }: { ask: SendRemoteApiRequest; identity: Identity }): Client {
   async function call<T>(method: string, url: string, given: { body?: unknown; type?: string } = {}): Promise<T> {
     const headers = headersOf(identity);
     const body = given.body === undefined ? undefined : new TextEncoder().encode(JSON.stringify(given.body));
@@ -212,7 +212,10 @@ function withType<T extends KubeObject>(resource: ResourceRef, object: T): T {
 function withTypes<T extends KubeObject>(list: ObjectList<T>, isLean: boolean | undefined): ObjectList<T> {
   const { apiVersion, kind } = list;
   const type = { apiVersion, kind: kind?.replace(/List$/, '') };
-  return { ...list, items: (list.items ?? []).map((item) => ({ ...type, ...(isLean ? lean(item) : item) })) };
+  return {
+    ...list,
+    items: (list.items ?? []).map((item) => ({ ...type, ...(isLean ? stripManagedFields(item) : item) })),
+  };
 }
 
 async function wholeOf(answer: HttpStreamingResponse): Promise<Uint8Array> {

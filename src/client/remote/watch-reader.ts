@@ -43,7 +43,7 @@ export function readWatch<T extends KubeObject>(
         answer.cancel();
         throw refusalIn(object.code ?? 500, object);
       }
-      return eventOf<T>(type, isLean ? lean(object) : object);
+      return eventOf<T>(type, isLean ? stripManagedFields(object) : object);
     },
     // A remote watch cannot request a bookmark. Servers send one about once a minute, and only work that runs on the
     // leader needs more.
@@ -56,7 +56,7 @@ export function readWatch<T extends KubeObject>(
 }
 
 /** Returns the object without managedFields, which make up half of its size. */
-export function lean<T extends KubeObject>(object: T): T {
+export function stripManagedFields<T extends KubeObject>(object: T): T {
   if (object.metadata?.managedFields === undefined) return object;
   const { managedFields: _theirs, ...metadata } = object.metadata;
   return { ...object, metadata };

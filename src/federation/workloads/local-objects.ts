@@ -1,7 +1,7 @@
 /** Caches of the local objects that policies and placements refer to, for the kinds in use only. */
 import type { KubeObject } from '#src/api/object.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
-import { type Cache, type CacheSetup, createCache } from '#src/client/cache.ts';
+import { type CacheSetup, createCache, type ServerCache } from '#src/client/cache.ts';
 import type { Informer } from '#src/client/informer.ts';
 import type { OverridePolicy } from '../placement/overrides.ts';
 import type { PropagationPolicy } from '../placement/policy.ts';
@@ -22,7 +22,7 @@ const typesOf = (kinds: readonly string[]): TypeName[] => kinds.map((kind) => `$
 
 export class LocalObjects {
   readonly #setup: CacheSetup;
-  readonly #cache: Cache;
+  readonly #cache: ServerCache;
   readonly #changed: () => void;
   readonly #informers = new Map<TypeName, Informer<KubeObject>>();
   readonly #policies = new Steady<KubeObject[]>(sameItems);

@@ -9,9 +9,9 @@
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Acme, AcmeAccount } from '#src/base/ports/acme.ts';
-import type { Cache, MetadataOnly } from '#src/client/cache.ts';
+import type { MetadataOnly, ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
-import { readSettings } from '#src/client/cluster-settings.ts';
+import { readClusterSettingsSection } from '#src/client/cluster-settings.ts';
 import { createApplier } from '#src/network/applier.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -33,7 +33,12 @@ import { createRunner } from './runner.ts';
 import { createIngressStock } from './object-cache.ts';
 import { isApiError } from '#src/api/api-error.ts';
 import type { Node } from '#src/api/objects/node.ts';
-import { createEventRecorder, type EventNote, type EventRecorder, type Subject } from '#src/client/event-recorder.ts';
+import {
+  createEventRecorder,
+  type EventInput,
+  type EventRecorder,
+  type EventSubject,
+} from '#src/client/event-recorder.ts';
 import type { Informer } from '#src/client/informer.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { advance, RENEWAL_MS, type Ground } from './acme/advance.ts';
@@ -65,7 +70,7 @@ export interface Ingress {
 }
 
 export interface IngressOptions {
-  cache: Cache;
+  cache: ServerCache;
   client: Client;
   clock: Clock;
   log: Log;
@@ -310,7 +315,7 @@ function createCertificates(options: {
         settings,
         turnMs,
         account: () => accountFor(settings, vault),
-        recordEvent: (note: EventNote) => recordEvent(certificate.about, note, orderNameOf(certificate)),
+        recordEvent: (note: EventInput) => recordEvent(certificate.about, note, orderNameOf(certificate)),
       };
       next.set(key, restMs > 0 ? atMs : clock.monotonicMs() + (await tried(certificate, ground)));
     };
@@ -330,7 +335,7 @@ function createCertificates(options: {
     for (const { about, message } of refused)
       recordEvent(about, { type: 'Warning', reason: 'CertificateRefused', message }, message);
     if (wanted.length === 0) return;
-    const named = await readSettings(client, 'certificates');
+    const named = await readClusterSettingsSection(client, 'certificates');
     const settings = settingsOf(named?.data);
     let againMs = SETTINGS_MS;
     if ('problem' in settings)
@@ -408,7 +413,7 @@ async function tried(one: Wanted, ground: Ground): Promise<number> {
   }
 }
 
-type RecordEvent = (about: Subject, note: EventNote, of?: string) => void;
+type RecordEvent = (about: EventSubject, note: EventInput, of?: string) => void;
 
 /** Reports each message once. `of` distinguishes the messages about several certificates of one object. */
 function createEventReporter(recorder: EventRecorder, log: Log): RecordEvent {

@@ -15,7 +15,7 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { reportOrClearProblem } from '#src/base/problems.ts';
 import { TimeSlicer } from '#src/base/slices.ts';
-import type { Cache, MetadataOnly } from '#src/client/cache.ts';
+import type { MetadataOnly, ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { byService } from '#src/client/indices.ts';
 import type { Informer } from '#src/client/informer.ts';
@@ -67,7 +67,7 @@ const DEFAULT_KEY = '}';
 const INGRESSES_PER_SLICE = 100;
 
 export function createIngressStock(options: {
-  cache: Cache;
+  cache: ServerCache;
   client: Client;
   clock: Clock;
   crypto: Crypto;

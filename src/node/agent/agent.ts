@@ -18,7 +18,11 @@ import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { RelayListener } from '#src/base/ports/relay.ts';
 import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
 import { createCache } from '#src/client/cache.ts';
-import { type ListStore, type RememberingClient, rememberingClient } from '#src/client/remote/remembered.ts';
+import {
+  createOfflineCachingClient,
+  type ListStore,
+  type OfflineCachingClient,
+} from '#src/client/remote/remembered.ts';
 import { createRemoteClient } from '#src/client/remote/remote-client.ts';
 import { viewOfKeys } from '#src/cluster/agent-keys.ts';
 import { writeIdentity } from '#src/cluster/identity.ts';
@@ -103,7 +107,7 @@ interface Parts {
   kubelet: Kubelet;
   proxy: Proxy;
   health: Health;
-  memory: RememberingClient;
+  memory: OfflineCachingClient;
   ingress: IngressDoor;
   /** The metrics and log history; undefined if this agent keeps none. */
   telemetry: Telemetry | undefined;
@@ -278,7 +282,7 @@ function partsOf(
     ask: servers.ask,
     identity: { user, groups: ['system:nodes', 'system:authenticated'], userAgent: 'kontiki' },
   });
-  const memory = rememberingClient(remote, { store: createListFiles(options.ports.disk), clock });
+  const memory = createOfflineCachingClient(remote, { store: createListFiles(options.ports.disk), clock });
   const cache = createCache({ client: memory.client, clock, random, log });
   // The kubelet treats its own lists as authoritative, so they always come from a server and never from the local
   // cache.

@@ -5,8 +5,13 @@
 import { createLoop, pause } from '#src/base/loop.ts';
 import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
-import { AGENT_API, type CarriedHead, type CarriedRequest, decodeHead } from '#src/client/remote/link-requests.ts';
-import type { Ask } from '#src/client/remote/remote-client.ts';
+import {
+  AGENT_API_STREAM_METHOD,
+  decodeLinkResponseHead,
+  type LinkRequestHead,
+  type LinkResponseHead,
+} from '#src/client/remote/link-requests.ts';
+import type { SendRemoteApiRequest } from '#src/client/remote/remote-client.ts';
 import type { AgentKeys } from '#src/cluster/agent-keys.ts';
 import { nodeOf } from '#src/cluster/member-names.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -44,7 +49,7 @@ export interface ServerChoice {
   leave(): void;
   /** Whether this agent accepts a server of another cluster whose certificate was signed by the agent's own CA. */
   mayFollow(relative: Relative): boolean;
-  ask: Ask;
+  ask: SendRemoteApiRequest;
   /** Returns HOST:PORT of the API servers, the preferred one first. */
   apis(): string[];
   /** Returns the peer name of the process that runs the given node. Another agent is dialed only when it is needed. */
@@ -107,13 +112,13 @@ export function createServerChoice(options: {
     return new Fault('AGENT_NO_SERVER', `no server answers this agent (${names.join(', ')})`, 'later');
   };
 
-  async function openAny(request: CarriedRequest): Promise<ByteStream> {
+  async function openAny(request: LinkRequestHead): Promise<ByteStream> {
     const untilMs = clock.monotonicMs() + SERVER_WAIT_MS;
     for (;;) {
       let refusal: unknown = noServer();
       for (const name of candidates()) {
         try {
-          const stream = await wire.openStream(name, AGENT_API, request);
+          const stream = await wire.openStream(name, AGENT_API_STREAM_METHOD, request);
           choose(name);
           return stream;
         } catch (error) {
@@ -125,7 +130,7 @@ export function createServerChoice(options: {
     }
   }
 
-  async function ask({ body, ...request }: Parameters<Ask>[0]): Promise<HttpStreamingResponse> {
+  async function ask({ body, ...request }: Parameters<SendRemoteApiRequest>[0]): Promise<HttpStreamingResponse> {
     const stream = await openAny(request);
     const late = clock.after(HEAD_TIMEOUT_MS, () => stream.cancel('no answer'));
     try {
@@ -249,12 +254,12 @@ export function createServerChoice(options: {
 
 async function answerOf(stream: ByteStream): Promise<HttpStreamingResponse> {
   let bytes: Uint8Array = new Uint8Array();
-  let read: { head: CarriedHead; rest: Uint8Array } | undefined;
+  let read: { head: LinkResponseHead; rest: Uint8Array } | undefined;
   while (read === undefined) {
     const part = await stream.read();
     if (part === undefined) throw new Fault('WIRE_LOST', 'the server closed the request without a response', 'later');
     bytes = bytes.length === 0 ? part : Buffer.concat([bytes, part]);
-    read = decodeHead(bytes);
+    read = decodeLinkResponseHead(bytes);
   }
   const { head } = read;
   let rest: Uint8Array | undefined = read.rest.length === 0 ? undefined : read.rest;

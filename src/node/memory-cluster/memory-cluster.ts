@@ -9,7 +9,7 @@ import { createScheduler } from '#actors/scheduler/scheduler.ts';
 import { findKindByName } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
-import { type Cache, createCache } from '#src/client/cache.ts';
+import { createCache, type ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import {
   createTrust,
@@ -49,7 +49,7 @@ export interface MemoryCluster {
   /** The port of the API on 127.0.0.1. */
   port: number;
   admin: Leaf & { authorityPem: string };
-  cache: Cache;
+  cache: ServerCache;
 }
 
 /** Starts an in-memory control plane. Faults: those of `Http.serve`. */
@@ -113,7 +113,7 @@ function registryOf(ports: MemoryClusterOptions['ports'], trust: Trust): Registr
 
 function startControllers(
   { ports, controllers }: MemoryClusterOptions,
-  { registry, cache, trust }: { registry: Registry; cache: Cache; trust: Trust },
+  { registry, cache, trust }: { registry: Registry; cache: ServerCache; trust: Trust },
 ): void {
   // The controllers run as system:masters, because they start before the default roles exist, and a test may delete
   // those roles.

@@ -3,7 +3,11 @@
  * ordinary request from that node, with the same permissions, limits and audit records as one over HTTPS.
  */
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
-import { AGENT_API, type CarriedRequest, encodeHead } from '#src/client/remote/link-requests.ts';
+import {
+  AGENT_API_STREAM_METHOD,
+  encodeLinkResponseHead,
+  type LinkRequestHead,
+} from '#src/client/remote/link-requests.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
@@ -19,7 +23,7 @@ export function serveCarried(options: {
   handle: (request: HttpRequest, response: HttpResponse) => void;
 }): void {
   const { peers, clock, nodeOf, handle } = options;
-  peers.onStream(AGENT_API, (from, header, stream) => {
+  peers.onStream(AGENT_API_STREAM_METHOD, (from, header, stream) => {
     const { method, url, headers } = checked(header);
     const announced = Number(headers['content-length'] ?? Infinity) || 0;
     const request: HttpRequest = {
@@ -36,8 +40,8 @@ export function serveCarried(options: {
   });
 }
 
-function checked(header: unknown): CarriedRequest {
-  const { method, url, headers } = (header ?? {}) as Partial<CarriedRequest>;
+function checked(header: unknown): LinkRequestHead {
+  const { method, url, headers } = (header ?? {}) as Partial<LinkRequestHead>;
   const isHeaders = typeof headers === 'object' && Object.values(headers).every((value) => typeof value === 'string');
   if (typeof method === 'string' && typeof url === 'string' && url.startsWith('/') && isHeaders)
     return { method, url, headers };
@@ -107,7 +111,7 @@ function responseTo(stream: ByteStream): HttpResponse {
       if (hasHead) return;
       hasHead = true;
       const plain = Object.entries(headers).map(([name, value]) => [name.toLowerCase(), String(value)]);
-      send(encodeHead({ status, headers: Object.fromEntries(plain) as Record<string, string> }));
+      send(encodeLinkResponseHead({ status, headers: Object.fromEntries(plain) as Record<string, string> }));
     },
     write(chunk) {
       // The chunk is copied, because the caller may reuse its buffer.

@@ -16,7 +16,7 @@ import type { StorageClass } from '#src/api/objects/storage.ts';
 import { CONFIG_MAPS, type ResourceRef, STORAGE_CLASSES } from '#src/api/resources.ts';
 import { Fault } from '#src/base/fault.ts';
 import { type Client, found, type WriteOptions } from '#src/client/client.ts';
-import { readSettingsObject, SETTINGS } from '#src/client/cluster-settings.ts';
+import { CLUSTER_SETTINGS_RESOURCE, readSettingsObject } from '#src/client/cluster-settings.ts';
 import { applyFirstObjects } from './first-objects.ts';
 import { covers } from './rbac.ts';
 
@@ -77,7 +77,8 @@ const isGivenOnce = (object: KubeObject): boolean => GIVEN_ONCE.has(object.kind 
  * Whether an object is one of Kontiki's own CRDs. Kontiki cannot work without them, and each release adds its fields.
  */
 const isOwnDefinition = (object: KubeObject): object is CustomResourceDefinition =>
-  object.kind === 'CustomResourceDefinition' && (object as CustomResourceDefinition).spec.group === SETTINGS.group;
+  object.kind === 'CustomResourceDefinition' &&
+  (object as CustomResourceDefinition).spec.group === CLUSTER_SETTINGS_RESOURCE.group;
 const isCustom = ({ apiVersion = '', kind = '' }: KubeObject): boolean =>
   findKindByName(apiVersion, kind) === undefined;
 const kindServed = (client: Client, { apiVersion = '', kind = '' }: KubeObject): ApiKind | undefined =>

@@ -8,7 +8,7 @@ import type { KubeObject, ObjectMeta } from '#src/api/object.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { compileRegexp } from '#src/base/re2.ts';
 import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
-import type { Subject } from '#src/client/event-recorder.ts';
+import type { EventSubject } from '#src/client/event-recorder.ts';
 import type { Inhibition, LabelTest, Route, Routing } from '#src/telemetry/notify/routing.ts';
 import { type GivenTimes, timeSpanOf } from '#src/telemetry/notify/times.ts';
 import { durationMsOf } from '../durations.ts';
@@ -56,7 +56,7 @@ export interface AlertmanagerConfig extends KubeObject {
 
 export interface Routings {
   routings: Routing[];
-  mistakes: { config: Subject; why: string }[];
+  mistakes: { config: EventSubject; why: string }[];
 }
 
 /**

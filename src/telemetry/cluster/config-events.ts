@@ -4,11 +4,11 @@
  */
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { EventRecorder, Subject } from '#src/client/event-recorder.ts';
+import type { EventRecorder, EventSubject } from '#src/client/event-recorder.ts';
 
 const AGAIN_MS = 30 * 60_000;
 
-export type ReportMistake = (subject: Subject, reason: string, message: string) => void;
+export type ReportMistake = (subject: EventSubject, reason: string, message: string) => void;
 
 export function createMistakes({ events, clock }: { events: EventRecorder; clock: Clock }): ReportMistake {
   const reported = new BoundedCache<string, number>({ bytesMax: 2 * MIB, idle: { clock, ms: AGAIN_MS } });

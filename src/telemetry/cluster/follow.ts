@@ -3,7 +3,7 @@
  * request their own part from a server.
  * Read next: watch.ts.
  */
-import type { Cache } from '#src/client/cache.ts';
+import type { ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { createEventRecorder } from '#src/client/event-recorder.ts';
 import { createLoop } from '#src/base/loop.ts';
@@ -24,7 +24,7 @@ import type { ResourceRef } from '#src/api/resources.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Informer } from '#src/client/informer.ts';
-import { objectKey } from '#src/client/object-copy.ts';
+import { objectCacheKey } from '#src/client/object-copy.ts';
 import type { ObjectChange } from '#src/telemetry/kube-state/kube-state.ts';
 import { INGRESS_CLASS } from '#src/telemetry/kube-state/services.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
@@ -44,7 +44,7 @@ export interface ClusterFollower extends Follower {
 }
 
 export function followCluster(options: {
-  cache: Cache;
+  cache: ServerCache;
   client: Client;
   clock: Clock;
   log: Log;
@@ -205,7 +205,7 @@ interface Mirror {
  * (../kube-state/). The objects come from the cache that the node has anyway.
  */
 function createMirror(options: {
-  cache: Cache;
+  cache: ServerCache;
   clock: Clock;
   log: Log;
   /** Sends changes to the telemetry process. With `isFirst`, the process first discards all objects that it has. */
@@ -262,7 +262,7 @@ function createMirror(options: {
       const { resource } = view.resource;
       removals.push(
         view.onChange((type, object) => {
-          const key = objectKey(object);
+          const key = objectCacheKey(object);
           changes.set(`${resource}/${key}`, { resource, key, ...(type === 'DELETED' ? {} : { object }) });
           sending.soon(GATHER_MS);
         }),

@@ -11,9 +11,9 @@ import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import * as resources from '#src/api/resources.ts';
 import type { ResourceRef } from '#src/api/resources.ts';
 import { MIRROR_POD_ANNOTATION } from '#src/api/well-known.ts';
-import type { Cache } from '#src/client/cache.ts';
+import type { ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
-import type { Subject } from '#src/client/event-recorder.ts';
+import type { EventSubject } from '#src/client/event-recorder.ts';
 import { byNode, byService } from '#src/client/indices.ts';
 import type { Discovery } from '#src/telemetry/scrape/resolve-names.ts';
 import type { ScrapeTarget } from '#src/telemetry/scrape/target.ts';
@@ -54,16 +54,16 @@ export interface ClusterReader {
 }
 
 export function createClusterReader(options: {
-  cache: Cache;
+  cache: ServerCache;
   client: Client;
   /** Parses YAML. @throws ApiError. */
   parse: (text: string) => unknown;
   /** Reads the settings from their text. @throws Error that names the field. */
   readSettings: (text: string) => TelemetryObject;
   /** Called for an error in the settings. */
-  wrong: (object: Subject, error: unknown) => void;
+  wrong: (object: EventSubject, error: unknown) => void;
   /** Called for a monitor whose endpoint is not scraped because of a configuration error. */
-  wrongMonitor: (monitor: Subject, dropped: Dropped) => void;
+  wrongMonitor: (monitor: EventSubject, dropped: Dropped) => void;
   /** Returns the HTTP and DNS discoveries that gave the telemetry process no targets on their last query. */
   unanswered: () => Promise<Dropped[]>;
 }): ClusterReader {
@@ -171,7 +171,7 @@ function targetsOfAgent(around: Surroundings): Found {
 }
 
 /** Finds the monitor of a pool, such as `serviceMonitor/default/web/0`. */
-function monitorOf(pool: string, around: Surroundings): Subject | undefined {
+function monitorOf(pool: string, around: Surroundings): EventSubject | undefined {
   const [type = '', namespace, name] = pool.split('/');
   const [kind, version, monitors] = ({
     podMonitor: ['PodMonitor', 'v1', around.podMonitors],

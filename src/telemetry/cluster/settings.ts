@@ -1,7 +1,7 @@
 /** Reads the settings of metrics and alerts, with the values of Secrets and the addresses of Services filled in. */
 import type { Client } from '#src/client/client.ts';
-import { readSettings as readSection, SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
-import type { Subject } from '#src/client/event-recorder.ts';
+import { readClusterSettingsSection, SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
+import type { EventSubject } from '#src/client/event-recorder.ts';
 import { revealed, secretsIn, type Receiver, type TelemetryObject } from '../settings-object.ts';
 import { type ReadObject, Unreadable } from './secret-texts.ts';
 
@@ -15,7 +15,7 @@ export interface SettingsReaderOptions {
   /** The ready endpoints of a Service behind one of its ports, as HOST:PORT. */
   endpointsOf: (namespace: string, name: string, port: number) => readonly string[];
   /** Called for an error in the settings. */
-  wrong: (object: Subject, error: unknown) => void;
+  wrong: (object: EventSubject, error: unknown) => void;
 }
 
 /**
@@ -39,7 +39,7 @@ export function createSettingsReader(options: SettingsReaderOptions): () => Prom
   }
 
   return async () => {
-    const { object, text = '' } = (await readSection(client, 'telemetry')) ?? {};
+    const { object, text = '' } = (await readClusterSettingsSection(client, 'telemetry')) ?? {};
     const wrong = (error: unknown): void => {
       if (object !== undefined) options.wrong(object, error);
     };

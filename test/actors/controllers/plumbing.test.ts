@@ -12,8 +12,8 @@ import {
 } from '#actors/controllers/work-queue.ts';
 import type { Client } from '#src/client/client.ts';
 import { createEventRecorder, EVENT_BURST, EVENT_FLUSH_MS } from '#src/client/event-recorder.ts';
-import { createInformer, RETRY_MIN_MS } from '#src/client/informer.ts';
-import { LABEL_INDICES_MAX, ObjectCopy } from '#src/client/object-copy.ts';
+import { createInformer, INFORMER_RETRY_MIN_MS } from '#src/client/informer.ts';
+import { IndexedObjectCache, LABEL_INDICES_MAX } from '#src/client/object-copy.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
@@ -74,7 +74,7 @@ test('an informer lists, watches and indexes objects, and replays existing objec
 });
 
 test('the informer cache finds objects by any labels, however many different label keys are queried', (t) => {
-  const copy = new ObjectCopy<ConfigMap>((error) => t.fail(String(error)));
+  const copy = new IndexedObjectCache<ConfigMap>((error) => t.fail(String(error)));
   const found = (labels: Record<string, string>, namespace = 'default') => names(copy.withLabels(namespace, labels));
   copy.put(map('a', { app: 'web', tier: 'x' }));
   t.deepEqual(found({ app: 'web' }), ['a']);
@@ -121,7 +121,7 @@ test('an informer resumes a closed watch, and after compaction lists again and r
 
   broken = true;
   current?.cancel();
-  await f.pass(RETRY_MIN_MS * 4);
+  await f.pass(INFORMER_RETRY_MIN_MS * 4);
   await f.run(f.admin.delete(CONFIG_MAPS, 'a', { namespace: 'default' }));
   await create(f, map('c'));
   f.replica.compact(f.replica.store.revision);
@@ -157,7 +157,7 @@ test("an informer's cache never looks incomplete while a new list replaces its c
   await f.run(f.informer.synced());
   isCut = true;
   current?.cancel();
-  await f.pass(RETRY_MIN_MS * 4);
+  await f.pass(INFORMER_RETRY_MIN_MS * 4);
   const gone = all('old').map(({ metadata: { name = '', namespace = '' } }) => ({ name, namespace }));
   await f.run(f.admin.batch(gone.map((place) => ({ verb: 'delete', resource: CONFIG_MAPS, ...place }))));
   await f.run(f.admin.batch(all('new').map((object) => ({ verb: 'create', resource: CONFIG_MAPS, object }))));

@@ -2,9 +2,9 @@
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { NODES, PODS } from '#src/api/resources.ts';
-import { decodeHead, encodeHead } from '#src/client/remote/link-requests.ts';
-import { type AskedRequest, createRemoteClient } from '#src/client/remote/remote-client.ts';
-import { rememberingClient, type ListStore } from '#src/client/remote/remembered.ts';
+import { decodeLinkResponseHead, encodeLinkResponseHead } from '#src/client/remote/link-requests.ts';
+import { createRemoteClient, type RemoteApiRequest } from '#src/client/remote/remote-client.ts';
+import { createOfflineCachingClient, type ListStore } from '#src/client/remote/remembered.ts';
 import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -33,7 +33,7 @@ function answer(status: number, text: string, partBytes = 50): HttpStreamingResp
 }
 
 test('the remote client maps verbs to API requests, and returns API errors unchanged', async (t) => {
-  const asked: AskedRequest[] = [];
+  const asked: RemoteApiRequest[] = [];
   const client = createRemoteClient({
     identity,
     ask(request) {
@@ -93,11 +93,11 @@ test('while no server responds, the remote client lists the objects that its pre
         : Promise.reject(new Fault('AGENT_NO_SERVER', 'no server answers', 'later')),
   });
   const clock = createWorld().clock();
-  const before = rememberingClient(client, { store, clock });
+  const before = createOfflineCachingClient(client, { store, clock });
   await before.client.list(PODS, { isLean: true });
   await before.stop();
   isThere = false;
-  const after = rememberingClient(client, { store, clock });
+  const after = createOfflineCachingClient(client, { store, clock });
   const { metadata, items } = await after.client.list(PODS);
   t.is(metadata.resourceVersion, '7', 'a watch goes on from there');
   t.deepEqual(
@@ -121,7 +121,7 @@ test('the remote client saves watch changes to its list on disk, so they survive
         ? Promise.resolve(answer(200, event))
         : Promise.reject(new Fault('AGENT_NO_SERVER', 'no server answers', 'later')),
   });
-  const remembered = rememberingClient(client, { store, clock: createWorld().clock() });
+  const remembered = createOfflineCachingClient(client, { store, clock: createWorld().clock() });
   t.is((await remembered.client.list(PODS)).items.length, 2);
   const watch = await remembered.client.watch(PODS, { resourceVersion: '7' });
   t.is((await watch.next())?.type, 'DELETED');
@@ -135,8 +135,11 @@ test('the remote client saves watch changes to its list on disk, so they survive
 });
 
 test('decodeHead returns a response head only once all of its bytes have arrived', (t) => {
-  const bytes = new Uint8Array([...encodeHead({ status: 200, headers: { a: 'b' } }), 1, 2]);
-  t.is(decodeHead(bytes.subarray(0, 3)), undefined);
-  t.is(decodeHead(bytes.subarray(0, 20)), undefined);
-  t.deepEqual(decodeHead(bytes), { head: { status: 200, headers: { a: 'b' } }, rest: new Uint8Array([1, 2]) });
+  const bytes = new Uint8Array([...encodeLinkResponseHead({ status: 200, headers: { a: 'b' } }), 1, 2]);
+  t.is(decodeLinkResponseHead(bytes.subarray(0, 3)), undefined);
+  t.is(decodeLinkResponseHead(bytes.subarray(0, 20)), undefined);
+  t.deepEqual(decodeLinkResponseHead(bytes), {
+    head: { status: 200, headers: { a: 'b' } },
+    rest: new Uint8Array([1, 2]),
+  });
 });

@@ -2,7 +2,7 @@
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Endpoint, EndpointSlice, Service, ServiceSpec } from '#src/api/objects/service.ts';
-import { type IndexFunction, objectKey } from '#src/client/object-copy.ts';
+import { type IndexFunction, objectCacheKey } from '#src/client/object-copy.ts';
 import type { Informer } from '#src/client/informer.ts';
 import {
   type DnsInformers,
@@ -23,7 +23,9 @@ export interface DnsObjects {
 function still<T extends KubeObject>(objects: T[], indices: Record<string, IndexFunction<T>> = {}): Informer<T> {
   return {
     get: (namespace: string | undefined, name: string) =>
-      objects.find((object) => objectKey(object) === objectKey({ metadata: { namespace, name } } as KubeObject)),
+      objects.find(
+        (object) => objectCacheKey(object) === objectCacheKey({ metadata: { namespace, name } } as KubeObject),
+      ),
     list: () => objects,
     byIndex: (index: string, key: string) => objects.filter((object) => indices[index]?.(object).includes(key)),
   } as Informer<T>;

@@ -4,7 +4,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import { parseYaml } from '#src/server/apiserver/body.ts';
 import { createCache } from '#src/client/cache.ts';
-import { SETTINGS } from '#src/client/cluster-settings.ts';
+import { CLUSTER_SETTINGS_RESOURCE } from '#src/client/cluster-settings.ts';
 import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -390,7 +390,7 @@ test('telemetry settings in the cluster Settings object override the ConfigMap, 
   t.like(c.views.at(-1)?.settings, { remoteWrite: [{ url: 'http://old' }] });
   const set = (url: string, more = {}): Promise<unknown> => {
     const body = { spec: { telemetry: { remoteWrite: [{ url, ...more }] } } };
-    return c.run(c.admin.patch(SETTINGS, 'cluster', { type: 'merge', body }));
+    return c.run(c.admin.patch(CLUSTER_SETTINGS_RESOURCE, 'cluster', { type: 'merge', body }));
   };
   await set('http://new');
   await c.pass(11_000);

@@ -6,7 +6,7 @@ import type { AcmeAccount } from '#src/base/ports/acme.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Http } from '#src/base/ports/http.ts';
-import type { EventNote } from '#src/client/event-recorder.ts';
+import type { EventInput } from '#src/client/event-recorder.ts';
 import { isForeign, keptSecret, lastsMs, needOf } from './certificate-secrets.ts';
 import type { Vault } from './order-store.ts';
 import { decode, type Order, orderIn, orderNameOf, ORDERS_NAMESPACE, secretOf, untilRetryMs } from './orders.ts';
@@ -28,7 +28,7 @@ export interface Ground {
   account: () => Promise<AcmeAccount>;
   /** Returns 0 if an order may be placed now, or else the time until it may. */
   turnMs: () => number;
-  recordEvent: (note: EventNote) => void;
+  recordEvent: (note: EventInput) => void;
 }
 
 /** Advances one certificate by one step, and returns the time until the next check. */

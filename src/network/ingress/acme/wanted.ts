@@ -1,6 +1,6 @@
 /** Finds the certificates requested by objects with the annotation `kontiki/acme: "true"`. Pure. */
 import type { KubeObject } from '#src/api/object.ts';
-import type { Subject } from '#src/client/event-recorder.ts';
+import type { EventSubject } from '#src/client/event-recorder.ts';
 import type { Asker, Entry } from './requesters.ts';
 
 export const ACME_ANNOTATION = 'kontiki/acme';
@@ -12,11 +12,11 @@ export interface Wanted {
   /** The host names, sorted and in lower case. */
   names: string[];
   /** The object on which Events are recorded. */
-  about: Subject;
+  about: EventSubject;
 }
 
 export interface Refused {
-  about: Subject;
+  about: EventSubject;
   message: string;
 }
 
@@ -38,7 +38,7 @@ export function wantedOf(askers: readonly Asker[]): { wanted: Wanted[]; refused:
   for (const asker of asking) {
     const { apiVersion, kind, metadata, entries, needs } = asker;
     const { namespace = '' } = metadata;
-    const about: Subject = { apiVersion, kind, metadata };
+    const about: EventSubject = { apiVersion, kind, metadata };
     if (entries.length === 0) refused.push({ about, message: `${ACME_ANNOTATION} needs ${needs}` });
     for (const entry of entries) {
       const problem = problemOf(entry, namespace, owners);

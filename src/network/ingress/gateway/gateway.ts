@@ -11,7 +11,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { CONFIG_MAPS, SECRETS } from '#src/api/resources.ts';
 import { SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
-import type { Cache, MetadataOnly } from '#src/client/cache.ts';
+import type { MetadataOnly, ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -50,7 +50,7 @@ export interface Gateways {
 }
 
 export function createGateways(options: {
-  cache: Cache;
+  cache: ServerCache;
   client: Client;
   ledger: Ledger;
   clock: Clock;

@@ -6,7 +6,7 @@
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { Namespace } from '#src/api/objects/namespace.ts';
 import { CONFIG_MAPS, NAMESPACES, type ResourceRef } from '#src/api/resources.ts';
-import type { Cache, MetadataOnly } from '#src/client/cache.ts';
+import type { MetadataOnly, ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Informer } from '#src/client/informer.ts';
 import type { ChangeType } from '#src/client/object-copy.ts';
@@ -65,7 +65,7 @@ export interface Stock {
 }
 
 export function createStock(options: {
-  cache: Cache;
+  cache: ServerCache;
   client: Client;
   /** Called when anything but a route has changed. */
   changed: () => void;
@@ -203,7 +203,7 @@ interface Follower<T> {
   get(name: string): T | undefined;
 }
 
-function follower<T extends KubeObject>(cache: Cache, resource: ResourceRef, changed: Handler<T>): Follower<T> {
+function follower<T extends KubeObject>(cache: ServerCache, resource: ResourceRef, changed: Handler<T>): Follower<T> {
   // Request the full objects before anything starts. If the garbage collector came first, the cache would keep only the
   // metadata of this kind.
   let next = cache.whole<T>(resource);

@@ -8,27 +8,28 @@ import { invalidObjectError } from '#src/api/validation.ts';
 import { ValidationCauses } from '#src/api/validation/causes.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import {
-  dataOf,
-  SECTIONS,
-  SETTINGS,
+  sectionAsConfigMapData,
+  SETTINGS_SECTIONS,
+  CLUSTER_SETTINGS_RESOURCE,
   SETTINGS_NAME,
   SETTINGS_NAMESPACE,
   type ClusterSettings,
-  type Section,
-  whichCounts,
+  type SettingsSection,
+  describeSettingsPrecedence,
 } from '#src/client/cluster-settings.ts';
 import type { SettingsChecks } from '../config.ts';
 import { fixedKind, type AdmissionPlugin, type Attributes } from './attributes.ts';
 
 const CONFIG_MAPS = fixedKind('', 'v1', 'configmaps');
-const ALL = Object.keys(SECTIONS) as Section[];
+const ALL = Object.keys(SETTINGS_SECTIONS) as SettingsSection[];
 
 export const ownSettings: AdmissionPlugin = {
   name: 'OwnSettings',
   validate(attributes) {
     const { kind, namespace, name } = attributes;
     const causes = new ValidationCauses();
-    if (kind.group === SETTINGS.group && kind.resource === SETTINGS.resource) validateObject(attributes, causes);
+    if (kind.group === CLUSTER_SETTINGS_RESOURCE.group && kind.resource === CLUSTER_SETTINGS_RESOURCE.resource)
+      validateObject(attributes, causes);
     else if (kind.group === '' && kind.resource === 'configmaps' && namespace === SETTINGS_NAMESPACE)
       validateMap(attributes, causes);
     if (causes.list.length > 0) throw invalidObjectError(kind, name, causes.list);
@@ -48,11 +49,11 @@ function validateObject({ core, view, name, object, old, warnings }: Attributes,
     if (value === undefined)
       warnings.push(`spec.${section} is no longer set: 'kubectl apply' removes what is no longer in its file`);
     else {
-      const map = SECTIONS[section].name;
-      for (const { why } of mistakesIn(core.settingsChecks?.[map], dataOf(section, value)))
+      const map = SETTINGS_SECTIONS[section].name;
+      for (const { why } of mistakesIn(core.settingsChecks?.[map], sectionAsConfigMapData(section, value)))
         causes.invalidTogether(`spec.${section}`, why);
       const stored = core.lookups.one(view, CONFIG_MAPS, SETTINGS_NAMESPACE, map) as ConfigMap | undefined;
-      warnings.push(...whichCounts(section, { own, map: stored }));
+      warnings.push(...describeSettingsPrecedence(section, { own, map: stored }));
     }
   }
 }
@@ -63,9 +64,10 @@ function validateMap({ core, view, name, object, old, warnings }: Attributes, ca
   const map = object as ConfigMap;
   for (const { key, why } of mistakesIn(checks, map.data, (old as ConfigMap | undefined)?.data))
     causes.invalidTogether(key === undefined ? 'data' : `data[${key}]`, why);
-  const kind = core.kinds.find(SETTINGS);
+  const kind = core.kinds.find(CLUSTER_SETTINGS_RESOURCE);
   const own = kind && (core.lookups.one(view, kind, undefined, SETTINGS_NAME) as ClusterSettings | undefined);
-  for (const section of ALL) if (SECTIONS[section].name === name) warnings.push(...whichCounts(section, { own, map }));
+  for (const section of ALL)
+    if (SETTINGS_SECTIONS[section].name === name) warnings.push(...describeSettingsPrecedence(section, { own, map }));
 }
 
 /** The errors in changed data, by key; without a key, the data is validated as a whole. */

@@ -5,7 +5,7 @@
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Ingress } from '#src/api/objects/networking.ts';
-import { SETTINGS as CLUSTER_SETTINGS } from '#src/client/cluster-settings.ts';
+import { CLUSTER_SETTINGS_RESOURCE } from '#src/client/cluster-settings.ts';
 import { waitAfter } from '#src/network/ingress/acme/orders.ts';
 import { applyFirstObjects } from '#src/server/registry/first-objects.ts';
 import { OBJECTS } from '#test/scripts/settings-kind.ts';
@@ -85,7 +85,7 @@ test('the ACME directory in the cluster settings takes precedence over the one i
   for (const one of OBJECTS) await c.run(applyFirstObjects(c.admin, [one]));
   await c.create(CONFIG_MAPS, settings());
   const certificates = { directory: 'https://other.example/directory', agreeToTerms: true };
-  await c.run(c.admin.patch(CLUSTER_SETTINGS, 'cluster', { type: 'merge', body: { spec: { certificates } } }));
+  await c.run(c.admin.patch(CLUSTER_SETTINGS_RESOURCE, 'cluster', { type: 'merge', body: { spec: { certificates } } }));
   await c.create(INGRESSES, shop());
   await c.pass(30_000);
   t.truthy(await c.secret('shop-tls'));
