@@ -3,11 +3,11 @@
  * cluster key decrypts them, and is kept separately: in a file beside the backup, and in pki.json of each data
  * directory.
  */
-import { allKeys, keyIdOf } from '#src/cluster/own-key.ts';
+import { allClusterKeys, clusterKeyIdOf } from '#src/cluster/own-key.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { OwnKeys } from '#src/cluster/identity.ts';
+import type { ClusterKeyring } from '#src/cluster/identity.ts';
 
-export { keyIdOf as backupKeyId };
+export { clusterKeyIdOf as backupKeyId };
 
 export function formatBackupKeyFile({ clusterId, clusterKey }: { clusterId: string; clusterKey: string }): string {
   const about = 'decrypts the backups of this cluster; store it separately';
@@ -21,12 +21,12 @@ export function formatBackupKeyFile({ clusterId, clusterKey }: { clusterId: stri
 export function readBackupKey(text: string, name: string, keyId?: string): string {
   let keys: string[] = [];
   try {
-    keys = allKeys(JSON.parse(text) as OwnKeys).filter(isKey);
+    keys = allClusterKeys(JSON.parse(text) as ClusterKeyring).filter(isKey);
   } catch {
     // Discard the parser's error, because its message would quote the file.
   }
   const [first] = keys;
-  if (first !== undefined) return keys.find((key) => keyIdOf(key) === keyId) ?? first;
+  if (first !== undefined) return keys.find((key) => clusterKeyIdOf(key) === keyId) ?? first;
   const what =
     "the file that 'kontiki snapshot save' wrote beside the backup, or pki.json of a data directory of that cluster";
   throw new Fault('BACKUP_KEY', `${name} holds no key of a cluster; name ${what}`, 'never');

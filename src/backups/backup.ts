@@ -7,14 +7,14 @@
  * That key is not in the file (backup-key.ts). Version 1, written by earlier releases, has that key in its header, and
  * unencrypted Secrets.
  */
-import { keysAt } from '#src/cluster/own-key.ts';
+import { keyringForStoreState } from '#src/cluster/own-key.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { HttpResponse } from '#src/base/ports/http.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { createSha256, toHex } from '#src/base/sha256.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import { backupKeyId } from './backup-key.ts';
-import type { OwnKeys } from '#src/cluster/identity.ts';
+import type { ClusterKeyring } from '#src/cluster/identity.ts';
 
 export interface BackupHeader {
   format: 'kontiki-snapshot';
@@ -40,7 +40,7 @@ const BACKUP_STALL_MS = 60_000;
 export async function* backupChunks(
   store: Store,
   facts: Omit<BackupHeader, 'format' | 'version' | 'clusterKey' | 'keyId' | 'index' | 'revision'> & {
-    keys: OwnKeys;
+    keys: ClusterKeyring;
   },
   rest: () => Promise<void>,
 ): AsyncGenerator<Uint8Array, void, void> {
@@ -52,7 +52,7 @@ export async function* backupChunks(
     ...known,
     index: capture.appliedIndex,
     revision: capture.revision,
-    keyId: backupKeyId(keysAt(keys, store).clusterKey),
+    keyId: backupKeyId(keyringForStoreState(keys, store).clusterKey),
   };
   const hash = createSha256();
   try {

@@ -8,7 +8,7 @@ import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import { getRecord } from '#src/cluster/record-data.ts';
+import { getClusterRecord } from '#src/cluster/record-data.ts';
 import { objectRange } from '#src/server/registry/keys.ts';
 import { objectOf } from '#src/server/registry/raw.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
@@ -77,7 +77,7 @@ export async function readNamespaceBackup(
   const objects = restorableKinds([...BUILT_IN_KINDS, ...custom]).flatMap((kind) => listed(kind, name));
   const volumes = all<PersistentVolume>('persistentvolumes');
   const records = volumes.flatMap(
-    ({ spec }) => getRecord<VolumeRecord>(store, VOLUME_RECORDS + (spec?.csi?.volumeHandle ?? '')) ?? [],
+    ({ spec }) => getClusterRecord<VolumeRecord>(store, VOLUME_RECORDS + (spec?.csi?.volumeHandle ?? '')) ?? [],
   );
   return {
     header,

@@ -8,7 +8,7 @@
  *   POST restores/cluster  {place}: continues the restore of the whole cluster (cluster-restore.ts); {}: its progress
  */
 import type { Peers } from '#src/base/ports/peers.ts';
-import { nodeOf, presentMember } from '#src/cluster/member-names.ts';
+import { findCurrentMember, nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
@@ -153,7 +153,7 @@ export function createRestoreService(options: {
   async function nodeFor({ directory, node }: BackupSettings): Promise<string | undefined> {
     if (directory === undefined) return undefined;
     const writer = node ?? (await readBackupRecord(client)).node;
-    return writer === undefined ? undefined : presentMember(membership.status(), writer);
+    return writer === undefined ? undefined : findCurrentMember(membership.status(), writer);
   }
 
   async function targetFor({ place }: Pick<RestoreRequest, 'place'>): Promise<BackupTarget> {
@@ -268,7 +268,7 @@ export function createRestoreService(options: {
         ? planForgetSavedStates({ client, clock, to })
         : planRestoreUndo({ client, clock, to, number: undo === true ? undefined : undo }));
     const { backup, restore } = isLocal ? { backup: '', restore: await local() } : await open(request, {});
-    const id = `${nodeOf(wire.self)}/${options.uuid()}`;
+    const id = `${nodeNameOfMember(wire.self)}/${options.uuid()}`;
     held.set(id, { restore });
     for (const [old, { progress }] of held) {
       if (held.size <= HELD_MAX) break;
@@ -340,7 +340,7 @@ export function createRestoreService(options: {
     const isOwn =
       'list' in question ||
       ('plan' in question && (question.plan.place ?? question.plan.undo ?? question.plan.forget) === undefined);
-    const node = id === undefined ? undefined : presentMember(membership.status(), id.split('/')[0] ?? '');
+    const node = id === undefined ? undefined : findCurrentMember(membership.status(), id.split('/')[0] ?? '');
     const member = node ?? (isOwn ? await nodeFor(await ownSettings()) : undefined) ?? wire.self;
     return member === wire.self
       ? await here(question)

@@ -11,7 +11,7 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import type { Client } from '#src/client/client.ts';
 import { readClusterSettingsSection } from '#src/client/cluster-settings.ts';
 import { createRepeatedReadClient } from '#src/client/rereading.ts';
-import { nodeOf, presentMember } from '#src/cluster/member-names.ts';
+import { findCurrentMember, nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -143,12 +143,12 @@ export function createBackupSchedule(options: {
     known: Pick<BackupWriteRequest, 'wasApart' | 'unfinishedMs'>,
   ): Promise<WrittenBackup & { node: string }> {
     const { self } = membership.status();
-    const member = settings.node === undefined ? self : presentMember(membership.status(), settings.node);
+    const member = settings.node === undefined ? self : findCurrentMember(membership.status(), settings.node);
     if (member === undefined) throw new Error(`'node' is '${settings.node}', which is not a member of this cluster`);
     const request: BackupWriteRequest = { settings, credentials: await readS3Credentials(client, settings), ...known };
     try {
       const kept = (await wire.request(member, BACKUP_WRITE_METHOD, request, { timeoutMs: WRITE_MS })) as WrittenBackup;
-      return { ...kept, node: nodeOf(member) };
+      return { ...kept, node: nodeNameOfMember(member) };
     } catch (error) {
       if (!isFault(error, 'WIRE_NO_METHOD')) throw error;
       throw new Error(`${member} runs an older release, or has no copy of the state: name another node`, {
@@ -220,7 +220,7 @@ export function createBackupSchedule(options: {
       const { rehearse = true } = checkBackupSettings(parse(text) ?? {});
       const namespace =
         rehearse === false ? undefined : await nextRehearsalNamespace(client, rehearse, known.rehearsed);
-      const member = presentMember(membership.status(), known.node ?? '');
+      const member = findCurrentMember(membership.status(), known.node ?? '');
       found = namespace === undefined || member === undefined ? {} : await tried(namespace, member);
     } catch (error) {
       found = { rehearsalError: errorMessageOf(error).slice(0, ERROR_LENGTH_MAX) };

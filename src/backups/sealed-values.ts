@@ -1,5 +1,5 @@
 /** Decrypts the values of a backup's store with the key of its cluster. */
-import { unhex } from '#src/cluster/join.ts';
+import { decodeHexOrZeros } from '#src/cluster/join.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { Keyring } from '#src/server/registry/encryption/keyring.ts';
 import type { StoredValue, StoreKey } from '#src/base/store/command.ts';
@@ -8,7 +8,7 @@ import { isSealed, keyIdOf, openValue } from '#src/server/registry/encryption/se
 
 export type StoreValueDecryptor = (key: StoreKey, value: StoredValue) => StoredValue;
 export function createBackupDecryptor(store: Store, crypto: Crypto, clusterKey: string): StoreValueDecryptor {
-  const keyring = new Keyring(crypto, () => [unhex(clusterKey)]);
+  const keyring = new Keyring(crypto, () => [decodeHexOrZeros(clusterKey)]);
   return (key, value) => {
     if (!isSealed(value)) return value;
     const by = keyring.find(store, keyIdOf(value));

@@ -7,7 +7,7 @@
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
-import { presentMember } from '#src/cluster/member-names.ts';
+import { findCurrentMember } from '#src/cluster/member-names.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import type { VolumeContent } from '#src/volumes/records/volume-content.ts';
 import { restoreClaimFiles, backUpClaimFiles, type LocalPathDirectory } from './claim-files.ts';
@@ -238,7 +238,7 @@ export function createVolumeBackupService(options: {
   function uploaderOf({ writer = '', copies }: VolumeView): string {
     const there = copies.filter(({ state, isThere }) => state === 'whole' && isThere).map(({ node }) => node);
     const status = membership.status();
-    const members = [writer, ...there].flatMap((node) => presentMember(status, node) ?? []);
+    const members = [writer, ...there].flatMap((node) => findCurrentMember(status, node) ?? []);
     return members[0] ?? wire.self;
   }
 

@@ -1,6 +1,6 @@
 /** The part of scheduled backups that runs on every node: it writes a backup when the leader requests one. */
 import type { Peers } from '#src/base/ports/peers.ts';
-import { nodeOf } from '#src/cluster/member-names.ts';
+import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
@@ -71,7 +71,7 @@ export function serveBackups(options: {
     const { isOnDataDisk, unmounted } = await placeOf(directory);
     const missing = unmounted ?? (isOnDataDisk && wasApart === true ? directory : undefined);
     if (missing === undefined) return isOnDataDisk;
-    const message = `nothing is mounted at ${missing} on ${nodeOf(wire.self)}: the backup would be on the same disk as the data`;
+    const message = `nothing is mounted at ${missing} on ${nodeNameOfMember(wire.self)}: the backup would be on the same disk as the data`;
     throw new Fault(
       'BACKUP_NOT_MOUNTED',
       `${message}; mount it ('mount ${missing}'), or name another directory`,

@@ -11,23 +11,23 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
 import { type StoreReader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { expiredBeforeMs, hasSurelyExpired, isDueAgain, watchClockJumps } from '#src/base/stored-time.ts';
-import type { Keys } from './identity.ts';
-import { hashOf } from './join.ts';
-import { FIRST_NAMES } from './pki.ts';
-import { DEADLINE_MS, getRecord, putRecord } from './record-data.ts';
+import type { NodeKeys } from './identity.ts';
+import { sha256HexOfText } from './join.ts';
+import { INITIAL_CA_NAMES } from './pki.ts';
+import { CLUSTER_RECORD_DEADLINE_MS, getClusterRecord, putClusterRecord } from './record-data.ts';
 
 const ACCESS = '/kontiki/access/';
 const WITHDRAWN = '/kontiki/withdrawn/';
-export const ACCESS_MAX = 1000;
+export const ACCESS_RECORDS_MAX = 1000;
 /** The length of a certificate's id, which is the first digits of its fingerprint. */
 const ID_DIGITS = 8;
 /** The resolution of a certificate's last-use time. */
-export const USE_EXACT_MS = 86_400_000;
+export const LAST_USE_RESOLUTION_MS = 86_400_000;
 const NAME = /^[A-Za-z0-9]([-A-Za-z0-9._@]{0,61}[A-Za-z0-9])?$/;
 const LIFE_SECONDS_MAX = 3650 * 86_400;
 
 /** The prefix of the group of a certificate with limited permissions. The user's name and a random number follow it. */
-export const ACCESS_GROUP = 'access:';
+export const ACCESS_GROUP_PREFIX = 'access:';
 
 /** The permissions of a kubeconfig. A kubeconfig without a scope may do everything. */
 export interface AccessScope {
@@ -68,7 +68,7 @@ export interface AccessRecord {
 const GONE_MS = 30 * 86_400_000;
 
 /** Whether a certificate may still be in use. */
-export function isInUse(
+export function isCertificateInUse(
   { withdrawnMs, replacedMs, usedMs = 0, expiresMs = Infinity }: AccessRecord,
   nowMs: number,
 ): boolean {
@@ -76,20 +76,20 @@ export function isInUse(
   return withdrawnMs === undefined && expiresMs > nowMs && !isGone;
 }
 
-export interface AccessView extends Omit<AccessRecord, 'by'> {
+export interface ClientCertificateView extends Omit<AccessRecord, 'by'> {
   id: string;
 }
 
-export interface Access {
+export interface ClientCertificateRegistry {
   /**
    * Records a new certificate and removes the records of expired ones. Faults: CLUSTER_ACCESS if there are too many.
    */
   register(fingerprint: string, record: AccessRecord, nowMs: number): Promise<void>;
   /** Records the use of a certificate, at most once a day. */
   used(fingerprint: string, client: { name: string; expiresMs?: number | undefined }, nowMs: number): Promise<void>;
-  list(): Promise<AccessView[]>;
+  list(): Promise<ClientCertificateView[]>;
   /** Revokes certificates by id or by user name, and returns them. Faults: CLUSTER_ACCESS_UNKNOWN. */
-  withdraw(asked: string, nowMs: number): Promise<AccessView[]>;
+  withdraw(asked: string, nowMs: number): Promise<ClientCertificateView[]>;
   /**
    * Removes the records of the certificates of a CA that is no longer trusted. Sessions that were started with them end
    * too.
@@ -103,7 +103,7 @@ export interface Access {
   local(): Map<string, AccessRecord>;
 }
 
-export function accessIn(view: StoreView): Map<string, AccessRecord> {
+export function readAccessRecords(view: StoreView): Map<string, AccessRecord> {
   const { items } = view.range({ from: ACCESS, to: `${ACCESS}~`, ...WHOLE_RANGE });
   return new Map(
     items.map(({ key, value }) => [
@@ -114,8 +114,8 @@ export function accessIn(view: StoreView): Map<string, AccessRecord> {
 }
 
 /** Builds the store operation that records a certificate, for the transaction that creates a cluster. */
-export const putAccess = (fingerprint: string, record: AccessRecord): StoreOperation =>
-  putRecord(ACCESS + fingerprint, record);
+export const putAccessRecord = (fingerprint: string, record: AccessRecord): StoreOperation =>
+  putClusterRecord(ACCESS + fingerprint, record);
 
 const withdrawnIn = (view: StoreView): string[] =>
   view
@@ -127,27 +127,27 @@ const SESSIONS_MS = 86_400_000;
 
 const removal = (key: string): StoreOperation => ({ type: 'deleteRange', from: key, to: `${key} `, limit: 1 });
 
-export function createAccess(options: {
+export function createCertificateRegistry(options: {
   confirm: () => Promise<StoreView>;
   proposer: Proposer;
   reader: StoreReader;
   clock: Clock;
-}): Access {
+}): ClientCertificateRegistry {
   const readClock = watchClockJumps(options.clock);
   const { confirm, proposer, reader } = options;
   const write = async (operations: StoreOperation[]): Promise<void> =>
-    void (await proposer.propose([{ conditions: [], operations }], { deadlineMs: DEADLINE_MS }));
+    void (await proposer.propose([{ conditions: [], operations }], { deadlineMs: CLUSTER_RECORD_DEADLINE_MS }));
 
   async function register(fingerprint: string, record: AccessRecord, nowMs: number): Promise<void> {
-    const known = accessIn(await confirm());
+    const known = readAccessRecords(await confirm());
     // Require a trusted clock for expiry: if a wrong clock removed a revoked certificate's record, the certificate
     // would be accepted again.
     const now = { ...readClock(), nowMs };
     const isOver = ({ expiresMs = Infinity }: AccessRecord): boolean =>
-      known.size < ACCESS_MAX ? hasSurelyExpired(expiresMs, now) : expiresMs <= nowMs;
+      known.size < ACCESS_RECORDS_MAX ? hasSurelyExpired(expiresMs, now) : expiresMs <= nowMs;
     const expired = [...known].filter(([, one]) => isOver(one)).map(([one]) => one);
-    if (known.size - expired.length >= ACCESS_MAX) {
-      const message = `the cluster already has ${ACCESS_MAX} kubeconfigs; 'kontiki access list' shows them, and withdrawn ones count until they expire`;
+    if (known.size - expired.length >= ACCESS_RECORDS_MAX) {
+      const message = `the cluster already has ${ACCESS_RECORDS_MAX} kubeconfigs; 'kontiki access list' shows them, and withdrawn ones count until they expire`;
       throw new Fault('CLUSTER_ACCESS', message, 'never');
     }
     const forgotten = expired.flatMap((one) => [removal(ACCESS + one), removal(WITHDRAWN + one)]);
@@ -156,24 +156,24 @@ export function createAccess(options: {
         node !== undefined && node === record.node && replacedMs === undefined && one !== fingerprint,
     );
     await write([
-      ...replaced.map(([one, before]) => putAccess(one, { ...plain(before), replacedMs: nowMs })),
+      ...replaced.map(([one, before]) => putAccessRecord(one, { ...plain(before), replacedMs: nowMs })),
       ...forgotten,
-      putAccess(fingerprint, record),
+      putAccessRecord(fingerprint, record),
     ]);
   }
 
   return {
     register,
     async used(fingerprint, { name, expiresMs }, nowMs) {
-      const known = getRecord<AccessRecord & { revision?: number }>(reader.local(), ACCESS + fingerprint);
+      const known = getClusterRecord<AccessRecord & { revision?: number }>(reader.local(), ACCESS + fingerprint);
       if (known === undefined)
         await register(fingerprint, { name, ...(expiresMs === undefined ? {} : { expiresMs }), usedMs: nowMs }, nowMs);
-      else if (isDueAgain(known.usedMs ?? 0, USE_EXACT_MS, nowMs))
-        await write([putAccess(fingerprint, { ...plain(known), usedMs: nowMs })]);
+      else if (isDueAgain(known.usedMs ?? 0, LAST_USE_RESOLUTION_MS, nowMs))
+        await write([putAccessRecord(fingerprint, { ...plain(known), usedMs: nowMs })]);
     },
-    list: async () => [...accessIn(await confirm())].map(viewOf),
+    list: async () => [...readAccessRecords(await confirm())].map(viewOf),
     async withdraw(asked, nowMs) {
-      const all = [...accessIn(await confirm())].filter(([, { withdrawnMs }]) => withdrawnMs === undefined);
+      const all = [...readAccessRecords(await confirm())].filter(([, { withdrawnMs }]) => withdrawnMs === undefined);
       const meant = all.filter(
         ([one, { name }]) => name === asked || (asked.length >= ID_DIGITS && one.startsWith(asked)),
       );
@@ -185,29 +185,29 @@ export function createAccess(options: {
       const found = [...new Map([...meant, ...tools])];
       await write(
         found.flatMap(([one, record]) => [
-          putAccess(one, { ...plain(record), withdrawnMs: nowMs }),
-          putRecord(WITHDRAWN + one, {}),
+          putAccessRecord(one, { ...plain(record), withdrawnMs: nowMs }),
+          putClusterRecord(WITHDRAWN + one, {}),
         ]),
       );
       return found.map(viewOf);
     },
     async forget(asked, nowMs) {
       const view = await confirm();
-      const all = accessIn(view);
-      const ended = [...all].filter(([, { authority = FIRST_NAMES.client }]) => authority === asked);
+      const all = readAccessRecords(view);
+      const ended = [...all].filter(([, { authority = INITIAL_CA_NAMES.client }]) => authority === asked);
       const old = withdrawnIn(view).filter((one) => {
-        const { endedMs = nowMs } = getRecord<{ endedMs?: number }>(view, WITHDRAWN + one) ?? {};
+        const { endedMs = nowMs } = getClusterRecord<{ endedMs?: number }>(view, WITHDRAWN + one) ?? {};
         return !all.has(one) && endedMs < expiredBeforeMs(SESSIONS_MS, { ...readClock(), nowMs });
       });
       const operations = [
         ...old.map((one) => removal(WITHDRAWN + one)),
-        ...ended.flatMap(([one]) => [removal(ACCESS + one), putRecord(WITHDRAWN + one, { endedMs: nowMs })]),
+        ...ended.flatMap(([one]) => [removal(ACCESS + one), putClusterRecord(WITHDRAWN + one, { endedMs: nowMs })]),
       ];
       if (operations.length > 0) await write(operations);
     },
     isWithdrawn: (fingerprint) => reader.local().get(WITHDRAWN + fingerprint) !== undefined,
     withdrawn: () => withdrawnIn(reader.local()),
-    local: () => accessIn(reader.local()),
+    local: () => readAccessRecords(reader.local()),
   };
 }
 
@@ -216,7 +216,7 @@ function plain({ revision: _, ...record }: AccessRecord & { revision?: number })
   return record;
 }
 
-function viewOf([fingerprint, record]: [string, AccessRecord]): AccessView {
+function viewOf([fingerprint, record]: [string, AccessRecord]): ClientCertificateView {
   const { by: _, ...view } = plain(record);
   return { id: fingerprint.slice(0, ID_DIGITS), ...view };
 }
@@ -255,8 +255,8 @@ export function parseAccessRequest(body: unknown): AccessRequest {
 /** A kubeconfig in a data directory is replaced this long before it expires. */
 const EARLY_MS = 90 * 86_400_000;
 
-/** The certificates of a kubeconfig that `isOutdated` checks. */
-export interface Credentials {
+/** The certificates of a kubeconfig that `isKubeconfigOutdated` checks. */
+export interface KubeconfigCertificates {
   /** The serving CAs that the kubeconfig trusts. */
   authorityPem: string;
   certificatePem: string;
@@ -266,13 +266,18 @@ export interface Credentials {
  * Whether a kubeconfig of this cluster needs replacing: its certificate is revoked, expires soon, or depends on a CA
  * that is being rotated. Pure.
  */
-export function isOutdated(
-  { crypto, keys, access, nowMs }: { crypto: Crypto; keys: Keys; access: Pick<Access, 'isWithdrawn'>; nowMs: number },
-  { authorityPem, certificatePem }: Credentials,
+export function isKubeconfigOutdated(
+  {
+    crypto,
+    keys,
+    access,
+    nowMs,
+  }: { crypto: Crypto; keys: NodeKeys; access: Pick<ClientCertificateRegistry, 'isWithdrawn'>; nowMs: number },
+  { authorityPem, certificatePem }: KubeconfigCertificates,
 ): boolean {
   const { trust } = keys;
-  const known = splitPemBlocks(authorityPem).map((pem) => hashOf(crypto, pem));
-  const [serving = '', ...others] = splitPemBlocks(trust.serving).map((pem) => hashOf(crypto, pem));
+  const known = splitPemBlocks(authorityPem).map((pem) => sha256HexOfText(crypto, pem));
+  const [serving = '', ...others] = splitPemBlocks(trust.serving).map((pem) => sha256HexOfText(crypto, pem));
   // Leave a kubeconfig of another cluster alone; a user may have stored it there.
   if (!known.some((hash) => [serving, ...others, ...(trust.ended ?? [])].includes(hash))) return false;
   const { fingerprint, notAfterMs, issuerCommonName } = crypto.describeCertificate(certificatePem);

@@ -4,11 +4,11 @@
  */
 import { splitPemBlocks } from '#src/base/pem.ts';
 import type { Crypto, PublicKeyInfo } from '#src/base/ports/crypto.ts';
-import type { Keys } from './identity.ts';
-import { openOwnTrust } from './own-key.ts';
-import type { Records } from './records.ts';
+import type { NodeKeys } from './identity.ts';
+import { decryptTrustBundle } from './own-key.ts';
+import type { ClusterRecords } from './records.ts';
 
-export interface AccountKeys {
+export interface ServiceAccountKeys {
   /** The public half of the current signing key. */
   readonly publicKey: PublicKeyInfo;
   /** All keys whose tokens are accepted, starting with the current signing key. */
@@ -20,11 +20,11 @@ export interface AccountKeys {
   isWithdrawn(fingerprint: string): boolean;
 }
 
-export function createAccountKeys(options: {
+export function createServiceAccountKeys(options: {
   crypto: Crypto;
-  keys: Keys;
-  records: Pick<Records, 'sealedTrust' | 'access'>;
-}): AccountKeys {
+  keys: NodeKeys;
+  records: Pick<ClusterRecords, 'sealedTrust' | 'access'>;
+}): ServiceAccountKeys {
   const { crypto, keys, records } = options;
   let known: { text: string; pems: string[]; facts: PublicKeyInfo[] } | undefined;
   let secret: { publicPem: string; privatePem: Promise<string> } | undefined;
@@ -38,7 +38,7 @@ export function createAccountKeys(options: {
     // Prefer the node's own copy of the private key, which matches the public key that it names in tokens. The store
     // may already have a newer one.
     const sealed = keys.sealedTrust ?? (await records.sealedTrust());
-    const trust = await openOwnTrust(crypto, keys, sealed);
+    const trust = await decryptTrustBundle(crypto, keys, sealed);
     return trust.serviceAccount.privateKeyPem;
   };
   return {

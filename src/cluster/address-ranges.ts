@@ -1,7 +1,7 @@
 /** Address ranges: parsing, overlap, and the choice of free ones. IPv4, pure. */
 import { Fault } from '#src/base/fault.ts';
 
-export interface Range {
+export interface Ipv4AddressRange {
   base: number;
   bits: number;
 }
@@ -19,7 +19,7 @@ export function formatIp(value: number): string {
 }
 
 /** Parses an IPv4 range in CIDR notation. Faults: CLUSTER_RANGE. */
-export function parseRange(text: string): Range {
+export function parseRange(text: string): Ipv4AddressRange {
   const [ip = '', bitsText = ''] = text.split('/');
   const bits = Number(bitsText);
   if (!Number.isInteger(bits) || bits < 0 || bits > 32 || bitsText === '')
@@ -28,25 +28,25 @@ export function parseRange(text: string): Range {
   return { base: Math.floor(parseIp(ip) / size) * size, bits };
 }
 
-export function formatRange(range: Range): string {
+export function formatRange(range: Ipv4AddressRange): string {
   return `${formatIp(range.base)}/${range.bits}`;
 }
 
-export function overlaps(a: Range, b: Range): boolean {
+export function addressRangesOverlap(a: Ipv4AddressRange, b: Ipv4AddressRange): boolean {
   const bits = Math.min(a.bits, b.bits);
   const size = 2 ** (32 - bits);
   return Math.floor(a.base / size) === Math.floor(b.base / size);
 }
 
 /** The prefix length of the range that each node gets for its Pods. */
-export const NODE_BITS = 24;
+export const NODE_POD_PREFIX_BITS = 24;
 
-export function nodeRangeCount(pods: Range): number {
-  return 2 ** Math.max(0, NODE_BITS - pods.bits);
+export function nodeRangeCount(pods: Ipv4AddressRange): number {
+  return 2 ** Math.max(0, NODE_POD_PREFIX_BITS - pods.bits);
 }
 
-export function nodeRange(pods: Range, index: number): Range {
-  return { base: pods.base + index * 2 ** (32 - NODE_BITS), bits: NODE_BITS };
+export function nodeRange(pods: Ipv4AddressRange, index: number): Ipv4AddressRange {
+  return { base: pods.base + index * 2 ** (32 - NODE_POD_PREFIX_BITS), bits: NODE_POD_PREFIX_BITS };
 }
 
 type Pair = { pods: string; services: string };
@@ -82,8 +82,10 @@ export function chooseRanges(
 ): Pair {
   const networks = routes.map(parseRange).filter(({ bits }) => bits >= NETWORK_BITS_MIN);
   const excluded = taken.map(parseRange);
-  const touching = (ranges: Range[], { pods, services }: Pair): Range[] =>
-    ranges.filter((range) => overlaps(range, parseRange(pods)) || overlaps(range, parseRange(services)));
+  const touching = (ranges: Ipv4AddressRange[], { pods, services }: Pair): Ipv4AddressRange[] =>
+    ranges.filter(
+      (range) => addressRangesOverlap(range, parseRange(pods)) || addressRangesOverlap(range, parseRange(services)),
+    );
   const [best] = CANDIDATES[mode]
     .flatMap((group) => group.map((_, i) => group[(startAt + i) % group.length]!))
     .filter((pair) => touching(excluded, pair).length === 0)
@@ -102,6 +104,9 @@ export function chooseRanges(
 export function routesHiddenBy({ pods, services }: Pair, routes: readonly string[]): string[] {
   return routes.filter((route) => {
     const network = parseRange(route);
-    return network.bits >= NETWORK_BITS_MIN && [pods, services].some((range) => overlaps(network, parseRange(range)));
+    return (
+      network.bits >= NETWORK_BITS_MIN &&
+      [pods, services].some((range) => addressRangesOverlap(network, parseRange(range)))
+    );
   });
 }

@@ -5,20 +5,20 @@
 import { Fault } from '#src/base/fault.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { followsOn, type Start } from './identity.ts';
+import { continuesSeenStart, type NodeStartHistory } from './identity.ts';
 import {
-  ATTEMPTS_MAX,
-  DEADLINE_MS,
-  getRecord,
+  CLUSTER_RECORD_ATTEMPTS_MAX,
+  CLUSTER_RECORD_DEADLINE_MS,
+  getClusterRecord,
+  keyUnchangedCondition,
+  NODE_RECORD_KEY_PREFIX,
   type NodeRecord,
-  NODES,
-  POD_RANGES,
+  POD_RANGE_KEY_PREFIX,
   podRangesOf,
-  putRecord,
-  unchanged,
+  putClusterRecord,
 } from './record-data.ts';
 
-export interface Joiner {
+export interface JoiningNode {
   name: string;
   member: string;
   incarnation: string;
@@ -36,22 +36,30 @@ export interface AdmissionStore {
  * Reserves the joining node's name and Pod range, retrying on conflicts. Faults: CLUSTER_NAME_TAKEN, CLUSTER_FULL,
  * CLUSTER_BUSY.
  */
-export async function admit(store: AdmissionStore, joiner: Joiner, podRanges: number): Promise<NodeRecord> {
-  for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
+export async function reserveNodeNameAndRange(
+  store: AdmissionStore,
+  joiner: JoiningNode,
+  podRanges: number,
+): Promise<NodeRecord> {
+  for (let attempt = 0; attempt < CLUSTER_RECORD_ATTEMPTS_MAX; attempt += 1) {
     const record = await tryAdmit(store, joiner, podRanges);
     if (record) return record;
   }
-  throw new Fault('CLUSTER_BUSY', `${ATTEMPTS_MAX} other joins took the ranges this one wanted; try again`, 'later');
+  throw new Fault(
+    'CLUSTER_BUSY',
+    `${CLUSTER_RECORD_ATTEMPTS_MAX} other joins took the ranges this one wanted; try again`,
+    'later',
+  );
 }
 
 /** Makes one attempt at the reservation. Returns undefined if another join changed the records in the meantime. */
 async function tryAdmit(
   { confirm, proposer }: AdmissionStore,
-  { name, member, incarnation, peerAddress, role }: Joiner,
+  { name, member, incarnation, peerAddress, role }: JoiningNode,
   podRanges: number,
 ): Promise<NodeRecord | undefined> {
   const view = await confirm();
-  const known = getRecord<NodeRecord>(view, NODES + name);
+  const known = getClusterRecord<NodeRecord>(view, NODE_RECORD_KEY_PREFIX + name);
   if (known && (known.member ?? name) === member) {
     if (known.incarnation === incarnation && known.role === role) return known;
     if (known.incarnation === incarnation) throw otherRole(name, known);
@@ -79,15 +87,18 @@ async function tryAdmit(
     [
       {
         conditions: [
-          unchanged(view, NODES + name),
+          keyUnchangedCondition(view, NODE_RECORD_KEY_PREFIX + name),
           own === undefined
-            ? { type: 'absent', key: `${POD_RANGES}${podIndex}` }
-            : { type: 'modRevision', key: `${POD_RANGES}${podIndex}`, revision: own[1].revision },
+            ? { type: 'absent', key: `${POD_RANGE_KEY_PREFIX}${podIndex}` }
+            : { type: 'modRevision', key: `${POD_RANGE_KEY_PREFIX}${podIndex}`, revision: own[1].revision },
         ],
-        operations: [putRecord(NODES + name, record), putRecord(`${POD_RANGES}${podIndex}`, { node: name })],
+        operations: [
+          putClusterRecord(NODE_RECORD_KEY_PREFIX + name, record),
+          putClusterRecord(`${POD_RANGE_KEY_PREFIX}${podIndex}`, { node: name }),
+        ],
       },
     ],
-    { deadlineMs: DEADLINE_MS },
+    { deadlineMs: CLUSTER_RECORD_DEADLINE_MS },
   );
   return result?.ok ? record : undefined;
 }
@@ -108,10 +119,10 @@ function otherRole(name: string, { role }: NodeRecord): Fault {
  * Checks a node's start against its record in the cluster. Faults: CLUSTER_UNFINISHED, CLUSTER_NAME_TAKEN,
  * CLUSTER_OLD_COPY.
  */
-export function checkStart(
+export function checkNodeStartAgainstRecord(
   name: string,
   known: NodeRecord | undefined,
-  { incarnation, boots, runs }: Start & { incarnation: string },
+  { incarnation, boots, runs }: NodeStartHistory & { incarnation: string },
 ): asserts known is NodeRecord {
   if (known === undefined) throw new Fault('CLUSTER_UNFINISHED', `the cluster has no record of '${name}' yet`, 'later');
   if (known.incarnation !== incarnation) {
@@ -121,7 +132,7 @@ export function checkStart(
       'never',
     );
   }
-  if (!followsOn({ boots, runs }, { boots: known.boots ?? 0, run: known.run })) {
+  if (!continuesSeenStart({ boots, runs }, { boots: known.boots ?? 0, run: known.run })) {
     throw new Fault(
       'CLUSTER_OLD_COPY',
       `this data directory of '${name}' says that it was started ${boots} times, the cluster has seen ${known.boots} starts: it is an older copy, and may lack what this node has promised; use the newest one, or end its membership ('kontiki member remove ${name}') and join with an empty directory`,

@@ -4,15 +4,15 @@
  */
 import { splitPemBlocks } from '#src/base/pem.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import type { Keys } from './identity.ts';
-import { hashOf } from './join.ts';
-import { openOwnTrust } from './own-key.ts';
-import { AGENT_DAYS, issueAgent, type Leaf, type PublicTrust } from './pki.ts';
-import type { Records } from './records.ts';
+import type { NodeKeys } from './identity.ts';
+import { sha256HexOfText } from './join.ts';
+import { decryptTrustBundle } from './own-key.ts';
+import { AGENT_CERTIFICATE_DAYS, issueAgentCertificate, type LeafCertificate, type PublicTrust } from './pki.ts';
+import type { ClusterRecords } from './records.ts';
 import { authorityName, type CertificateReport } from './rotation.ts';
 
 const DAY_MS = 86_400_000;
-const LIFE_MS = AGENT_DAYS * DAY_MS;
+const LIFE_MS = AGENT_CERTIFICATE_DAYS * DAY_MS;
 const LEFT = 1 / 3;
 
 /** What an agent reports about its keys. */
@@ -26,18 +26,18 @@ export interface AgentKeysView {
 }
 
 export interface AgentKeys {
-  peer: Leaf;
+  peer: LeafCertificate;
   trust: PublicTrust;
 }
 
-export function viewOfKeys(crypto: Crypto, { peer, trust }: Pick<Keys, 'peer' | 'trust'>): AgentKeysView {
+export function describeAgentKeys(crypto: Crypto, { peer, trust }: Pick<NodeKeys, 'peer' | 'trust'>): AgentKeysView {
   const { notAfterMs, issuerCommonName } = crypto.describeCertificate(peer.certificatePem);
-  return { endsMs: notAfterMs, authority: issuerCommonName, trustHash: hashOf(crypto, JSON.stringify(trust)) };
+  return { endsMs: notAfterMs, authority: issuerCommonName, trustHash: sha256HexOfText(crypto, JSON.stringify(trust)) };
 }
 
 /** Issues new keys for an agent, or returns undefined if its current ones are still good. */
-export async function renewedKeys(
-  options: { crypto: Crypto; keys: Keys; records: Pick<Records, 'sealedTrust'>; nowMs: number },
+export async function renewAgentKeysIfNeeded(
+  options: { crypto: Crypto; keys: NodeKeys; records: Pick<ClusterRecords, 'sealedTrust'>; nowMs: number },
   member: string,
   { endsMs, trustHash }: AgentKeysView,
 ): Promise<AgentKeys | undefined> {
@@ -49,17 +49,17 @@ export async function renewedKeys(
     return Math.min(nowMs + LIFE_MS, root.notAfterMs) - endsMs;
   };
   const isOld = endsMs - nowMs < LIFE_MS * LEFT && gainMs() > DAY_MS;
-  if (!isOld && trustHash === hashOf(crypto, JSON.stringify(keys.trust))) return undefined;
-  const trust = await openOwnTrust(crypto, keys, await records.sealedTrust());
-  return { peer: await issueAgent(crypto, trust, member), trust: keys.trust };
+  if (!isOld && trustHash === sha256HexOfText(crypto, JSON.stringify(keys.trust))) return undefined;
+  const trust = await decryptTrustBundle(crypto, keys, await records.sealedTrust());
+  return { peer: await issueAgentCertificate(crypto, trust, member), trust: keys.trust };
 }
 
 /**
  * Builds the cluster's report for an agent that needs no new keys, and therefore trusts the same roots as this server.
  */
-export function reportOfAgent(
+export function buildAgentTrustReport(
   crypto: Crypto,
-  { trust }: Pick<Keys, 'trust'>,
+  { trust }: Pick<NodeKeys, 'trust'>,
   member: string,
   { endsMs, authority }: AgentKeysView,
 ): CertificateReport {

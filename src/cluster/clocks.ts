@@ -8,7 +8,7 @@ import { Fault } from '#src/base/fault.ts';
  * The largest clock difference with which a node may join; beyond it, other nodes would reject its tokens. Tokens have
  * a leeway of 60 s, and two clocks may be wrong in opposite directions.
  */
-export const JOIN_APART_MS = 30_000;
+export const JOIN_CLOCK_SKEW_MS_MAX = 30_000;
 /**
  * The clock difference above which an alarm is raised. Machines with time synchronization differ by a few hundredths of
  * a second.
@@ -21,7 +21,7 @@ const DAY_MS = 24 * HOUR_MS;
 const REMEDY = "synchronize both clocks with NTP: 'timedatectl' shows whether a machine is synchronized";
 
 /** Formats a clock offset, such as `10 min ahead of` or `45 s behind`. */
-export function apartText(aheadMs: number): string {
+export function formatClockOffset(aheadMs: number): string {
   const ms = Math.abs(aheadMs);
   const [unit, name] =
     ms >= 2 * DAY_MS
@@ -39,7 +39,7 @@ export function apartText(aheadMs: number): string {
  * is ahead of this one. Of two middle values the larger difference is used, because nothing shows which of two clocks
  * is wrong. Returns undefined if no other clock was measured.
  */
-export function aheadOfMost(others: readonly number[]): number | undefined {
+export function medianClockOffsetMs(others: readonly number[]): number | undefined {
   if (others.length === 0) return undefined;
   const all = [0, ...others].toSorted((a, b) => a - b);
   const [low = 0, high = 0] = [all[Math.floor((all.length - 1) / 2)], all[Math.floor(all.length / 2)]];
@@ -51,15 +51,15 @@ export function aheadOfMost(others: readonly number[]): number | undefined {
 export function clockAlarm(aheadMs: number | undefined): string | undefined {
   if (aheadMs === undefined || Math.abs(aheadMs) < REPORT_APART_MS) return undefined;
   const effect = 'tokens, certificates and times that one of them makes may be refused or misread by the others';
-  return `CLOCK_APART: its clock is ${apartText(aheadMs)} those of the other nodes; ${effect}; ${REMEDY}`;
+  return `CLOCK_APART: its clock is ${formatClockOffset(aheadMs)} those of the other nodes; ${effect}; ${REMEDY}`;
 }
 
 /**
  * Rejects a join if the clocks differ too much. `aheadMs` is how far the joining node's clock is ahead of the clock of
  * `server`. Faults: CLUSTER_CLOCK.
  */
-export function requireSameTime(aheadMs: number, server: string): void {
-  if (Math.abs(aheadMs) <= JOIN_APART_MS) return;
-  const message = `the clock of the node that wants to join is ${apartText(aheadMs)} that of ${server}; ${REMEDY}, then start the node again`;
+export function requireClocksInSync(aheadMs: number, server: string): void {
+  if (Math.abs(aheadMs) <= JOIN_CLOCK_SKEW_MS_MAX) return;
+  const message = `the clock of the node that wants to join is ${formatClockOffset(aheadMs)} that of ${server}; ${REMEDY}, then start the node again`;
   throw new Fault('CLUSTER_CLOCK', message, 'never');
 }

@@ -12,35 +12,43 @@ import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
-import { putAccess, type AccessRecord, type AccessScope } from './access.ts';
+import { putAccessRecord, type AccessRecord, type AccessScope } from './access.ts';
 import { formatRange, nodeRange, nodeRangeCount, parseRange } from './address-ranges.ts';
-import { requireSameTime } from './clocks.ts';
-import type { Identity, Keys } from './identity.ts';
-import { createSecret, formatToken, hashOf, hex, SECRET_DIGITS, type JoinAnswer, type JoinRequest } from './join.ts';
-import { presentMember } from './member-names.ts';
+import { requireClocksInSync } from './clocks.ts';
+import type { NodeKeys, StoredNodeIdentity } from './identity.ts';
+import {
+  createJoinSecret,
+  formatToken,
+  sha256HexOfText,
+  encodeHex,
+  SECRET_DIGITS,
+  type JoinResponse,
+  type JoinRequest,
+} from './join.ts';
+import { findCurrentMember } from './member-names.ts';
 import {
   createTrust,
-  issueAdmin,
-  issueAgent,
-  issueClient,
-  issuePeer,
-  issueServing,
+  issueAdminCertificate,
+  issueAgentCertificate,
+  issuePeerClientCertificate,
+  issuePeerCertificate,
+  issueServingCertificate,
   publicTrust,
-  sealTrust,
-  type Leaf,
-  type Trust,
+  encryptTrustWithKey,
+  type LeafCertificate,
+  type TrustBundle,
 } from './pki.ts';
-import { requireCompany } from './reach.ts';
+import { requireMutuallyReachable } from './reach.ts';
 import { authorityName } from './rotation.ts';
 import { bootstrapTransaction } from './record-data.ts';
-import { openOwnTrust, openWithAny, withPresent } from './own-key.ts';
+import { decryptTrustBundle, decryptTrustWithAnyKey, withCurrentClusterKey } from './own-key.ts';
 import type { TokenTerms, TokenView } from './tokens.ts';
-import { answersNow } from './voters.ts';
-import type { Records } from './records.ts';
+import { isMemberRespondingNow } from './voters.ts';
+import type { ClusterRecords } from './records.ts';
 import type { StoreOperation, Transaction } from '#src/base/store/command.ts';
 
 const CLUSTER_KEY_BYTES = 32;
-const NO_LEAF: Leaf = { certificatePem: '', privateKeyPem: '' };
+const NO_LEAF: LeafCertificate = { certificatePem: '', privateKeyPem: '' };
 
 export interface ApiAddresses {
   dnsNames: string[];
@@ -50,12 +58,12 @@ export interface ApiAddresses {
 /** The credentials for the administrator and for other nodes. Only the first node has them; the store contains the token's hash. */
 export interface ClusterAccess {
   joinToken: string;
-  admin: Leaf & { clusterName: string; authorityPem: string };
+  admin: LeafCertificate & { clusterName: string; authorityPem: string };
 }
 
 export interface NewCluster extends ClusterAccess {
-  identity: Identity;
-  keys: Keys;
+  identity: StoredNodeIdentity;
+  keys: NodeKeys;
   /** The first transaction of the cluster, proposed as soon as the replica leads. */
   transaction: Transaction;
 }
@@ -77,12 +85,17 @@ export async function bootstrapCluster(options: {
   const clusterId = random.uuid();
   const incarnation = random.uuid();
   const clusterKey = random.bytes(CLUSTER_KEY_BYTES);
-  const secret = createSecret(random);
+  const secret = createJoinSecret(random);
   const [peer, serving, admin, sealed] = await Promise.all([
-    issuePeer(crypto, trust, nodeName),
-    issueServing(crypto, trust, nodeName, servingNames(options.addresses, ranges.services, podCidrOf(ranges.pods, 0))),
-    issueAdmin(crypto, trust),
-    sealTrust(crypto, clusterKey, trust),
+    issuePeerCertificate(crypto, trust, nodeName),
+    issueServingCertificate(
+      crypto,
+      trust,
+      nodeName,
+      servingNames(options.addresses, ranges.services, podCidrOf(ranges.pods, 0)),
+    ),
+    issueAdminCertificate(crypto, trust),
+    encryptTrustWithKey(crypto, clusterKey, trust),
   ]);
   return {
     identity: {
@@ -99,13 +112,13 @@ export async function bootstrapCluster(options: {
       peer,
       serving,
       trust: publicTrust(trust),
-      clusterKey: hex(clusterKey),
-      sealedTrust: hex(sealed),
+      clusterKey: encodeHex(clusterKey),
+      sealedTrust: encodeHex(sealed),
     },
     transaction: bootstrapTransaction({
       cluster: { clusterId, ranges },
-      sealedTrust: hex(sealed),
-      tokenHash: hashOf(crypto, secret),
+      sealedTrust: encodeHex(sealed),
+      tokenHash: sha256HexOfText(crypto, secret),
       node: { name: nodeName, record: { incarnation, peerAddress: options.peerAddress, podIndex: 0 } },
       others: [accessOf(crypto, { ...admin, trust }, { madeMs: options.nowMs, node: nodeName })],
     }),
@@ -117,16 +130,16 @@ export async function bootstrapCluster(options: {
 /** Builds the access record of a newly issued kubeconfig. */
 function accessOf(
   crypto: Crypto,
-  made: { certificatePem: string; trust: Trust },
+  made: { certificatePem: string; trust: TrustBundle },
   more: Partial<AccessRecord>,
 ): StoreOperation {
   const { fingerprint, record } = describeAccess(crypto, made);
-  return putAccess(fingerprint, { ...record, ...more });
+  return putAccessRecord(fingerprint, { ...record, ...more });
 }
 
 function describeAccess(
   crypto: Crypto,
-  { certificatePem, trust }: { certificatePem: string; trust: Trust },
+  { certificatePem, trust }: { certificatePem: string; trust: TrustBundle },
 ): { fingerprint: string; record: AccessRecord } {
   const { commonName, issuerCommonName, notAfterMs, fingerprint } = crypto.describeCertificate(certificatePem);
   const servers = splitPemBlocks(publicTrust(trust).serving).map((pem) => authorityName(crypto, pem));
@@ -137,14 +150,14 @@ function describeAccess(
 export async function issueClusterAccess(
   crypto: Crypto,
   random: Random,
-  trust: Trust,
+  trust: TrustBundle,
   more: Partial<AccessRecord> = {},
 ): Promise<ClusterAccess & { tokenHash: string; record: StoreOperation }> {
-  const secret = createSecret(random);
-  const admin = await issueAdmin(crypto, trust);
+  const secret = createJoinSecret(random);
+  const admin = await issueAdminCertificate(crypto, trust);
   return {
     joinToken: formatToken(crypto, trust.serving.certificatePem, secret),
-    tokenHash: hashOf(crypto, secret),
+    tokenHash: sha256HexOfText(crypto, secret),
     admin: { ...admin, clusterName: 'kontiki', authorityPem: publicTrust(trust).serving },
     record: accessOf(crypto, { ...admin, trust }, more),
   };
@@ -167,8 +180,8 @@ export function servingNames(addresses: ApiAddresses, services: string, podCidr:
 interface Admitting {
   crypto: Crypto;
   clock: Clock;
-  keys: Keys;
-  records: Records;
+  keys: NodeKeys;
+  records: ClusterRecords;
   membership: Membership;
   /**
    * The address at which clients reach the API regardless of which servers are up. It is passed on to the joining node.
@@ -180,10 +193,10 @@ interface Admitting {
  * Admits a node: checks its secret, gives it a Pod range and certificates, and adds a server as a learner. Faults: CLUSTER_TOKEN,
  * CLUSTER_CLOCK, CLUSTER_NAME_TAKEN, CLUSTER_FULL, CLUSTER_LOOPBACK, REPLICA_NOT_LEADER (ask the leader).
  */
-export async function admitNode(options: Admitting, request: JoinRequest): Promise<JoinAnswer> {
+export async function admitNode(options: Admitting, request: JoinRequest): Promise<JoinResponse> {
   const { crypto, clock, records } = options;
   const joiner = { name: request.nodeName, incarnation: request.incarnation, role: request.role };
-  const token = hashOf(crypto, request.secret);
+  const token = sha256HexOfText(crypto, request.secret);
   const isTaken = await records.tokens.use(token, joiner, clock.wallMs());
   try {
     return await admitKnown(options, request);
@@ -197,39 +210,39 @@ export async function admitNode(options: Admitting, request: JoinRequest): Promi
   }
 }
 
-async function admitKnown(options: Admitting, request: JoinRequest): Promise<JoinAnswer> {
+async function admitKnown(options: Admitting, request: JoinRequest): Promise<JoinResponse> {
   const { crypto, clock, keys, records, membership, clientAddress } = options;
   const { nodeName, peerAddress, role } = request;
   // Compare the clocks, because this node's clock dates the certificates and the joining node validates them with its
   // own.
   if (request.nowMs !== undefined)
-    requireSameTime(request.nowMs - clock.wallMs(), `the leader, ${membership.status().self}`);
+    requireClocksInSync(request.nowMs - clock.wallMs(), `the leader, ${membership.status().self}`);
   const { clusterId, ranges } = await records.cluster();
   await endFormer(records, request);
   const member = await records.nextMember(nodeName, membership.status());
-  requireCompany({ name: member, address: peerAddress, addresses: membership.status().addresses });
+  requireMutuallyReachable({ name: member, address: peerAddress, addresses: membership.status().addresses });
   // If the name was used before, add the new member first. That waits until the old member's removal is committed, so
   // the record never names a member whose predecessor still votes.
-  if (role !== 'agent' && member !== nodeName && presentMember(membership.status(), nodeName) === undefined)
+  if (role !== 'agent' && member !== nodeName && findCurrentMember(membership.status(), nodeName) === undefined)
     await addMember(clock, membership, member, peerAddress);
   const podRanges = nodeRangeCount(parseRange(ranges.pods));
   const joiner = { name: nodeName, member, incarnation: request.incarnation, peerAddress, role };
   const record = await records.admit(joiner, podRanges).catch(async (error: unknown) => {
     // The default message advises removing the other node with this name, which would be wrong while that node is
     // responding.
-    if (isFault(error, 'CLUSTER_NAME_TAKEN') && (await answersNow(clock, membership, member)))
+    if (isFault(error, 'CLUSTER_NAME_TAKEN') && (await isMemberRespondingNow(clock, membership, member)))
       throw nameInUse(nodeName, membership.status().addresses[member]);
     throw error;
   });
   const sealedTrust = await records.sealedTrust();
-  const { trust, clusterKey } = await openWithAny(crypto, keys, sealedTrust);
+  const { trust, clusterKey } = await decryptTrustWithAnyKey(crypto, keys, sealedTrust);
   const podCidr = podCidrOf(ranges.pods, record.podIndex);
   const place = { clusterId, member, ranges, podCidr, ...(clientAddress === undefined ? {} : { clientAddress }) };
   if (role === 'agent') {
     // An agent gets neither the cluster key, with which it could decrypt the private keys of the trust roots, nor an
     // API serving certificate, with which it could impersonate a server.
-    const own: Keys = {
-      peer: await issueAgent(crypto, trust, member),
+    const own: NodeKeys = {
+      peer: await issueAgentCertificate(crypto, trust, member),
       serving: NO_LEAF,
       trust: publicTrust(trust),
       clusterKey: '',
@@ -237,15 +250,15 @@ async function admitKnown(options: Admitting, request: JoinRequest): Promise<Joi
     return { ...place, role, keys: own, peers: { ...membership.status().addresses } };
   }
   const [peer, serving] = await Promise.all([
-    issuePeer(crypto, trust, member),
-    issueServing(crypto, trust, nodeName, servingNames(request.apiAddresses, ranges.services, podCidr)),
+    issuePeerCertificate(crypto, trust, member),
+    issueServingCertificate(crypto, trust, nodeName, servingNames(request.apiAddresses, ranges.services, podCidr)),
   ]);
   await addMember(clock, membership, member, peerAddress);
   const { addresses } = membership.status();
-  const { formerClusterKeys = [] } = withPresent(keys, clusterKey);
+  const { formerClusterKeys = [] } = withCurrentClusterKey(keys, clusterKey);
   // A pending next cluster key is not included; it is distributed only by the rotation (own-key-rotation.ts).
   const former = formerClusterKeys.length === 0 ? {} : { formerClusterKeys };
-  const given: Keys = { peer, serving, trust: publicTrust(trust), clusterKey, ...former, sealedTrust };
+  const given: NodeKeys = { peer, serving, trust: publicTrust(trust), clusterKey, ...former, sealedTrust };
   return { ...place, keys: given, peers: { ...addresses } };
 }
 
@@ -253,7 +266,7 @@ async function admitKnown(options: Admitting, request: JoinRequest): Promise<Joi
  * Releases the name of an agent that rejoins as a server. An agent has made no promises that other members rely on, so
  * it can leave and rejoin in one request.
  */
-async function endFormer(records: Records, { nodeName, former }: JoinRequest): Promise<void> {
+async function endFormer(records: ClusterRecords, { nodeName, former }: JoinRequest): Promise<void> {
   if (former === undefined) return;
   const known = (await records.nodes()).get(nodeName);
   if (known?.role === 'agent' && known.left !== true && known.incarnation === former) await records.release(nodeName);
@@ -272,28 +285,33 @@ function nameInUse(name: string, address = 'an address that is not known'): Faul
  * token is derived from the cluster key, so every node returns the same one, and it changes when a restore creates a
  * new cluster. The caller must have checked that the requester is an administrator.
  */
-export async function joinTokenOf(options: { crypto: Crypto; keys: Keys; records: Records }): Promise<string> {
+export async function joinTokenOf(options: {
+  crypto: Crypto;
+  keys: NodeKeys;
+  records: ClusterRecords;
+}): Promise<string> {
   const { crypto, keys, records } = options;
   const { clusterId } = await records.cluster();
-  const secret = hashOf(crypto, `join token of ${clusterId}: ${keys.clusterKey}`).slice(0, SECRET_DIGITS);
-  await records.tokens.allow(hashOf(crypto, secret), {}, 0);
-  return formatToken(crypto, signingServing(keys), secret);
+  const secret = sha256HexOfText(crypto, `join token of ${clusterId}: ${keys.clusterKey}`).slice(0, SECRET_DIGITS);
+  await records.tokens.allow(sha256HexOfText(crypto, secret), {}, 0);
+  return formatToken(crypto, currentServingAuthority(keys), secret);
 }
 
 /**
  * Returns the serving CA that currently signs, which new join tokens refer to. Older tokens still find the previous CA
  * by its hash (routes.ts).
  */
-export const signingServing = ({ trust }: Keys): string => splitPemBlocks(trust.serving)[0] ?? trust.serving;
+export const currentServingAuthority = ({ trust }: NodeKeys): string =>
+  splitPemBlocks(trust.serving)[0] ?? trust.serving;
 
 /**
  * Returns the serving CA whose hash is in a joining node's token. For an unknown hash it returns the current CA, which
  * the joining node then rejects itself. Faults: CLUSTER_TOKEN_ENDED.
  */
-export function servingAuthorityOf(crypto: Crypto, keys: Keys, hash: string): string {
-  const current = signingServing(keys);
+export function servingAuthorityOf(crypto: Crypto, keys: NodeKeys, hash: string): string {
+  const current = currentServingAuthority(keys);
   if (hash === '') return current;
-  const found = splitPemBlocks(keys.trust.serving).find((pem) => hashOf(crypto, pem) === hash);
+  const found = splitPemBlocks(keys.trust.serving).find((pem) => sha256HexOfText(crypto, pem) === hash);
   if (found !== undefined || keys.trust.ended?.includes(hash) !== true) return found ?? current;
   throw new Fault(
     'CLUSTER_TOKEN_ENDED',
@@ -304,20 +322,20 @@ export function servingAuthorityOf(crypto: Crypto, keys: Keys, hash: string): st
 
 /** Creates a join token with the given terms. The caller must have checked that the requester is an administrator. */
 export async function createJoinToken(
-  options: { crypto: Crypto; random: Random; keys: Keys; records: Records },
+  options: { crypto: Crypto; random: Random; keys: NodeKeys; records: ClusterRecords },
   terms: TokenTerms,
 ): Promise<TokenView & { token: string }> {
   const { crypto, random, keys, records } = options;
-  const secret = createSecret(random);
-  const view = await records.tokens.allow(hashOf(crypto, secret), terms, terms.createdMs ?? 0);
-  return { ...view, token: formatToken(crypto, signingServing(keys), secret) };
+  const secret = createJoinSecret(random);
+  const view = await records.tokens.allow(sha256HexOfText(crypto, secret), terms, terms.createdMs ?? 0);
+  return { ...view, token: formatToken(crypto, currentServingAuthority(keys), secret) };
 }
 
 /**
  * The credentials of a client that connects to the peer port (wire/admission.ts). They are issued only to
  * administrators.
  */
-export interface ClientCredentials extends Leaf {
+export interface ClientCredentials extends LeafCertificate {
   name: string;
   clusterId: string;
   authorityPem: string;
@@ -327,25 +345,25 @@ export interface ClientCredentials extends Leaf {
  * Issues a client certificate for the peer port. `by` is the fingerprint of the certificate that the request was made
  * with.
  */
-export async function issueClientFor(
-  options: { crypto: Crypto; keys: Keys; records: Records; nowMs: number },
+export async function issuePeerClientCredentials(
+  options: { crypto: Crypto; keys: NodeKeys; records: ClusterRecords; nowMs: number },
   user: string,
   by?: string,
 ): Promise<ClientCredentials> {
   const { crypto, keys, records, nowMs } = options;
-  const trust: Trust = await openOwnTrust(crypto, keys, await records.sealedTrust());
+  const trust: TrustBundle = await decryptTrustBundle(crypto, keys, await records.sealedTrust());
   // No node can have this name, because node names have no colon.
   const name = `client:${user}`;
   const { clusterId } = await records.cluster();
-  const leaf = await issueClient(crypto, trust, name);
+  const leaf = await issuePeerClientCertificate(crypto, trust, name);
   const { fingerprint, record } = describeAccess(crypto, { ...leaf, trust });
   await records.access.register(fingerprint, { ...record, madeMs: nowMs, ...(by === undefined ? {} : { by }) }, nowMs);
   return { ...leaf, name, clusterId, authorityPem: keys.trust.peer };
 }
 
 /** Issues a new administrator's certificate for a kubeconfig, and records it. */
-export async function issueAdminFor(
-  options: { crypto: Crypto; keys: Keys; records: Records; nowMs: number },
+export async function issueKubeconfigCredentials(
+  options: { crypto: Crypto; keys: NodeKeys; records: ClusterRecords; nowMs: number },
   {
     node,
     scope,
@@ -361,8 +379,8 @@ export async function issueAdminFor(
   } = {},
 ): Promise<ClusterAccess['admin']> {
   const { crypto, keys, records, nowMs } = options;
-  const trust: Trust = await openOwnTrust(crypto, keys, await records.sealedTrust());
-  const leaf = await issueAdmin(crypto, trust, request);
+  const trust: TrustBundle = await decryptTrustBundle(crypto, keys, await records.sealedTrust());
+  const leaf = await issueAdminCertificate(crypto, trust, request);
   const { fingerprint, record } = describeAccess(crypto, { ...leaf, trust });
   const { group } = request;
   const limits = { ...(scope === undefined ? {} : { scope }), ...(group === undefined ? {} : { group }) };

@@ -1,10 +1,10 @@
 /** Diagnostic findings about a node, for `kontiki doctor` and for the checks before a first start. Pure. */
 import { clockAlarm } from './clocks.ts';
-import { nodeOf } from './member-names.ts';
+import { nodeNameOfMember } from './member-names.ts';
 import { isLoopbackAddress } from './reach.ts';
-import { listOf } from './voters.ts';
+import { formatMemberList } from './voters.ts';
 
-export interface Finding {
+export interface DiagnosticFinding {
   /** The stable name of the check, such as `disk-sync` or `clock`. */
   check: string;
   /**
@@ -21,21 +21,21 @@ export interface Finding {
 }
 
 /** Another cluster member, with the addresses at which the examined node must reach it. */
-export interface Neighbour {
+export interface ExaminedPeer {
   name: string;
   /** The member's peer address, as HOST:PORT. */
   peer: string;
   /** The member's API address, as HOST:PORT. */
   api?: string;
   /** The examined node's measurements of its link to this member. */
-  link?: LinkFacts;
+  link?: LinkPingStats;
 }
 
 /**
  * The statistics that a node collects for a link by sending one ping per second (PeerState in
  * src/base/ports/transport.ts).
  */
-export interface LinkFacts {
+export interface LinkPingStats {
   rttMs?: number;
   answers?: number;
   late?: number;
@@ -53,7 +53,7 @@ const LATE_PART = 1 / 20;
  * Whether so many ping responses are late that the link must be losing packets or one of the machines is overloaded.
  * Returns undefined if there are too few responses.
  */
-export function isPoorLink({ answers = 0, late = 0 }: LinkFacts): boolean | undefined {
+export function isPoorLink({ answers = 0, late = 0 }: LinkPingStats): boolean | undefined {
   return answers < ANSWERS_MIN ? undefined : late > answers * LATE_PART;
 }
 
@@ -65,15 +65,15 @@ export function poorLinksOf(
   nodes: readonly {
     name: string;
     problems?: readonly { part: string }[] | undefined;
-    peers?: readonly (LinkFacts & { name: string; address: string; connected: boolean })[];
+    peers?: readonly (LinkPingStats & { name: string; address: string; connected: boolean })[];
   }[],
 ): string[] {
   const busy = nodes.filter(({ problems }) => problems?.some(({ part }) => part === 'busy-leader'));
   const pairs = nodes.flatMap(({ name, peers = [] }) =>
     peers
       .filter((peer) => peer.connected && !isLoopbackAddress(peer.address) && isPoorLink(peer) === true)
-      .filter((peer) => !busy.some((one) => one.name === nodeOf(peer.name)))
-      .map((peer) => [name, nodeOf(peer.name)] as const),
+      .filter((peer) => !busy.some((one) => one.name === nodeNameOfMember(peer.name)))
+      .map((peer) => [name, nodeNameOfMember(peer.name)] as const),
   );
   const lines: string[] = [];
   let left = pairs;
@@ -83,7 +83,7 @@ export function poorLinksOf(
       [...new Set(left.filter((pair) => pair.includes(name)).map(([a, b]) => (a === name ? b : a)))].toSorted();
     const [worst = ''] = names.toSorted((a, b) => others(b).length - others(a).length);
     lines.push(
-      `${worst} has a poor link to ${listOf(others(worst))}: answers come late, as when packets are lost or a machine is too busy; 'kontiki doctor' says what helps`,
+      `${worst} has a poor link to ${formatMemberList(others(worst))}: answers come late, as when packets are lost or a machine is too busy; 'kontiki doctor' says what helps`,
     );
     left = left.filter((pair) => !pair.includes(worst));
   }
@@ -94,7 +94,7 @@ export function poorLinksOf(
  * Builds the finding about a node's clock. `aheadMs` is how far it is ahead of most others, or undefined if no other
  * clock was measured.
  */
-export function clockFinding(aheadMs: number | undefined): Finding {
+export function clockFinding(aheadMs: number | undefined): DiagnosticFinding {
   if (aheadMs === undefined) return { check: 'clock', level: 'unknown', measured: 'no other clock to compare with' };
   const measured = `${Math.round(Math.abs(aheadMs))} ms ${aheadMs < 0 ? 'behind' : 'ahead of'} the other members`;
   const alarm = clockAlarm(aheadMs);

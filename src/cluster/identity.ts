@@ -10,9 +10,9 @@
 import type { Disk } from '#src/base/ports/disk.ts';
 import { Fault } from '#src/base/fault.ts';
 import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
-import type { Leaf, PublicTrust } from './pki.ts';
+import type { LeafCertificate, PublicTrust } from './pki.ts';
 
-export interface Identity {
+export interface StoredNodeIdentity {
   version: 1;
   clusterId: string;
   nodeName: string;
@@ -48,16 +48,17 @@ export interface Identity {
 }
 
 /** Returns the name that this directory's node uses in Raft and on peer links. */
-export const memberNameOf = ({ member, nodeName }: Pick<Identity, 'member' | 'nodeName'>): string => member ?? nodeName;
+export const memberNameOf = ({ member, nodeName }: Pick<StoredNodeIdentity, 'member' | 'nodeName'>): string =>
+  member ?? nodeName;
 
 /**
  * A node's certificates and keys, including those that decrypt the private keys in the store (own-key.ts). The running
  * node updates this object in place (node/certificates.ts), so read its fields when they are needed.
  */
-export interface Keys extends OwnKeys {
-  peer: Leaf;
+export interface NodeKeys extends ClusterKeyring {
+  peer: LeafCertificate;
   /** The API serving certificate. Empty on agents, which forward connections to a server. */
-  serving: Leaf;
+  serving: LeafCertificate;
   trust: PublicTrust;
   /**
    * The trust roots' encrypted private keys, in hex, as last seen in the store. They let a node whose certificate has
@@ -69,7 +70,7 @@ export interface Keys extends OwnKeys {
 
 const IDENTITY = 'identity.json';
 /** The file in the first node's data directory that holds the join token for other nodes. */
-export const JOIN_TOKEN = 'join-token';
+export const JOIN_TOKEN_FILE = 'join-token';
 /** The file with the number of process starts and one line for each of the most recent ones. */
 const BOOTS = 'boots';
 /** A file that exists while a recovery or a restore rewrites the directory. */
@@ -82,18 +83,18 @@ const COPY = 'copy';
  * The file that exists while an agent becomes a server (`kontiki role`). It contains the incarnation that the node had
  * as an agent.
  */
-export const FORMER = 'former';
+export const FORMER_INCARNATION_FILE = 'former';
 /** The length to which a run id is shortened. */
 const RUN_LENGTH = 13;
 /** The number of recent starts that are recorded. Every hello message to a peer contains them. */
-export const RUNS_MAX = 256;
+export const RECORDED_STARTS_MAX = 256;
 const KEYS = 'pki.json';
 const FILE_BYTES_MAX = 1024 * 1024;
 /** The advice never says to remove the directory, because it may be the last copy of the data. */
 const REJOIN_ADVICE =
   "while other nodes have a leader, end its membership (kontiki member remove) and let it rejoin ('kontiki join --anew' keeps its volumes)";
 
-export async function readText(disk: Disk, path: string): Promise<string | undefined> {
+export async function readDiskTextFile(disk: Disk, path: string): Promise<string | undefined> {
   if (!(await disk.exists(path))) return undefined;
   const file = await disk.open(path);
   try {
@@ -126,10 +127,10 @@ function parse<T>(path: string, text: string): T {
 export async function readIdentity(
   disk: Disk,
   nodeName: string,
-): Promise<{ identity: Identity; keys: Keys } | undefined> {
-  const text = await readText(disk, IDENTITY);
+): Promise<{ identity: StoredNodeIdentity; keys: NodeKeys } | undefined> {
+  const text = await readDiskTextFile(disk, IDENTITY);
   if (text === undefined) return undefined;
-  const identity = parse<Identity>(IDENTITY, text);
+  const identity = parse<StoredNodeIdentity>(IDENTITY, text);
   if (identity.nodeName !== nodeName) {
     throw new Fault(
       'CLUSTER_FOREIGN_DIRECTORY',
@@ -137,7 +138,7 @@ export async function readIdentity(
       'never',
     );
   }
-  const keys = await readText(disk, KEYS);
+  const keys = await readDiskTextFile(disk, KEYS);
   if (keys === undefined) {
     throw new Fault(
       'CLUSTER_IDENTITY_BROKEN',
@@ -145,36 +146,36 @@ export async function readIdentity(
       'never',
     );
   }
-  return { identity, keys: parse<Keys>(KEYS, keys) };
+  return { identity, keys: parse<NodeKeys>(KEYS, keys) };
 }
 
-export async function writeKeys(disk: Disk, keys: Keys): Promise<void> {
+export async function writeKeys(disk: Disk, keys: NodeKeys): Promise<void> {
   await writeFileAtomic(disk, KEYS, `${JSON.stringify(keys)}\n`);
 }
 
 /** Writes the keys first, because an identity without keys would be a broken node. */
-export async function writeIdentity(disk: Disk, identity: Identity, keys: Keys): Promise<void> {
+export async function writeIdentity(disk: Disk, identity: StoredNodeIdentity, keys: NodeKeys): Promise<void> {
   await writeKeys(disk, keys);
   await writeFileAtomic(disk, IDENTITY, `${JSON.stringify(identity, null, 2)}\n`);
 }
 
 /** One process start on a data directory: its sequence number, and the starts before it. */
-export interface Start {
+export interface NodeStartHistory {
   boots: number;
   /** The short run ids of the most recent starts, oldest first and ending with this start. */
   runs: string[];
 }
 
 /** Shortens a run id to a prefix that is long enough to distinguish runs. */
-export const shortRun = (run: string): string => run.slice(0, RUN_LENGTH);
+export const shortRunId = (run: string): string => run.slice(0, RUN_LENGTH);
 
 /**
  * Durably counts a process start and records its run id, before the node contacts any other node. This lets the cluster
  * detect an old copy of the directory, which has a lower count. After enough starts such a copy's count catches up, but
  * it still lacks the run ids that the cluster has seen since.
  */
-export async function countBoot(disk: Disk, run: string): Promise<Start> {
-  const text = await readText(disk, BOOTS);
+export async function countBoot(disk: Disk, run: string): Promise<NodeStartHistory> {
+  const text = await readDiskTextFile(disk, BOOTS);
   const [count, ...runs] = (text ?? '0').trim().split(/\s+/);
   const before = Number(count);
   if (!Number.isSafeInteger(before) || before < 0) {
@@ -184,25 +185,25 @@ export async function countBoot(disk: Disk, run: string): Promise<Start> {
       'never',
     );
   }
-  const start = { boots: before + 1, runs: [...runs, shortRun(run)].slice(-RUNS_MAX) };
+  const start = { boots: before + 1, runs: [...runs, shortRunId(run)].slice(-RECORDED_STARTS_MAX) };
   await writeFileAtomic(disk, BOOTS, `${start.boots}\n${start.runs.join('\n')}\n`);
   return start;
 }
 
 /** Returns true if this start is the one that the cluster has seen, or a later start of the same directory. */
-export function followsOn(start: Start, seen: { boots: number; run: string | undefined }): boolean {
+export function continuesSeenStart(start: NodeStartHistory, seen: { boots: number; run: string | undefined }): boolean {
   if (start.boots < seen.boots) return false;
   const then = start.runs.at(seen.boots - start.boots - 1);
   // If the start that the cluster saw is older than all recorded run ids, only the counts can be compared.
   if (seen.run === undefined || start.boots - seen.boots >= start.runs.length) return start.boots > seen.boots;
-  return then === shortRun(seen.run);
+  return then === shortRunId(seen.run);
 }
 
 /**
  * Marks the directory as a copy, so that it never starts again. Another process with the same name was active at the
  * same time, and this directory lacks the promises (votes and acknowledged entries) that the other one made.
  */
-export async function markCopy(disk: Disk, why: string): Promise<void> {
+export async function markDirectoryAsCopy(disk: Disk, why: string): Promise<void> {
   await writeFileAtomic(disk, COPY, `${why}\n`);
 }
 
@@ -220,7 +221,7 @@ export async function endRebuild(disk: Disk): Promise<void> {
  * Rejects a directory that is marked as a copy or as partly rebuilt, which neither a node nor a command may use.
  * Faults: CLUSTER_COPY, CLUSTER_IDENTITY_BROKEN.
  */
-export async function checkUsable(disk: Disk): Promise<void> {
+export async function checkDirectoryUsable(disk: Disk): Promise<void> {
   if (await disk.exists(REBUILDING)) {
     throw new Fault(
       'CLUSTER_IDENTITY_BROKEN',
@@ -228,7 +229,7 @@ export async function checkUsable(disk: Disk): Promise<void> {
       'never',
     );
   }
-  const why = await readText(disk, COPY);
+  const why = await readDiskTextFile(disk, COPY);
   if (why === undefined) return;
   throw new Fault(
     'CLUSTER_COPY',
@@ -238,7 +239,7 @@ export async function checkUsable(disk: Disk): Promise<void> {
 }
 
 /** A server's cluster keys, in hex. They encrypt the private keys in the store. */
-export interface OwnKeys {
+export interface ClusterKeyring {
   /** The key that currently encrypts, as far as this server knows; '' on agents. */
   clusterKey: string;
   /** The next key during a rotation, which encrypts nothing yet. Absent if no rotation is in progress. */

@@ -21,7 +21,7 @@ const CAUSES: readonly [RegExp, string][] = [
 ];
 
 /** Creates the fault for a failed join request. Errors that may be temporary are marked as retryable. */
-export function unreachable(server: string, error: unknown): Fault {
+export function joinUnreachableFault(server: string, error: unknown): Fault {
   const cause = (error as { cause?: { code?: unknown } }).cause?.code;
   const text = errorMessageOf(error);
   if (PEER_PORT.test(text)) {
@@ -41,6 +41,6 @@ export function unreachable(server: string, error: unknown): Fault {
 }
 
 /** Creates the fault for a response from something other than Kontiki. */
-export function strange(server: string, what: string): Fault {
+export function notKontikiServerFault(server: string, what: string): Fault {
   return new Fault('CLUSTER_JOIN_ADDRESS', `${server}: ${NO_API}, but something that ${what}; ${GIVE}`, 'never');
 }

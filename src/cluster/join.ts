@@ -11,9 +11,9 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Http, HttpFetchOptions, HttpFetchResult } from '#src/base/ports/http.ts';
-import { requireSameTime } from './clocks.ts';
-import type { Keys } from './identity.ts';
-import { strange, unreachable } from './join-errors.ts';
+import { requireClocksInSync } from './clocks.ts';
+import type { NodeKeys } from './identity.ts';
+import { joinUnreachableFault, notKontikiServerFault } from './join-errors.ts';
 
 const TIMEOUT_MS = 5000;
 const ANSWER_BYTES_MAX = 1024 * 1024;
@@ -40,7 +40,7 @@ export interface JoinRequest {
   former?: string;
 }
 
-export interface JoinAnswer {
+export interface JoinResponse {
   clusterId: string;
   /** The assigned Raft member name. Absent if it equals the node name. */
   member?: string;
@@ -50,31 +50,31 @@ export interface JoinAnswer {
   podCidr: string;
   /** The address at which clients reach the API regardless of which servers are up. Absent if there is none. */
   clientAddress?: string;
-  keys: Keys;
+  keys: NodeKeys;
   /** Peer addresses by member. */
   peers: Record<string, string>;
 }
 
-export const hex = (bytes: Uint8Array): string => bytes.toHex();
+export const encodeHex = (bytes: Uint8Array): string => bytes.toHex();
 
 /** Decodes hex. Invalid text yields zero bytes of the same length, which are not a valid key or ciphertext. */
-export const unhex = (text: string): Uint8Array =>
+export const decodeHexOrZeros = (text: string): Uint8Array =>
   /^(?:[\da-f]{2})*$/i.test(text) ? Uint8Array.fromHex(text) : new Uint8Array(text.length >> 1);
 
-export function hashOf(crypto: Crypto, text: string): string {
-  return hex(crypto.sha256(new TextEncoder().encode(text)));
+export function sha256HexOfText(crypto: Crypto, text: string): string {
+  return encodeHex(crypto.sha256(new TextEncoder().encode(text)));
 }
 
-export function createSecret(random: Random): string {
-  return hex(random.bytes(SECRET_BYTES));
+export function createJoinSecret(random: Random): string {
+  return encodeHex(random.bytes(SECRET_BYTES));
 }
 
 export function formatToken(crypto: Crypto, servingAuthorityPem: string, secret: string): string {
-  return `kontiki1.${hashOf(crypto, servingAuthorityPem)}.${secret}`;
+  return `kontiki1.${sha256HexOfText(crypto, servingAuthorityPem)}.${secret}`;
 }
 
 /** Returns the token with the hash of another CA. A text that is not a token is returned unchanged. */
-export function withAuthority(crypto: Crypto, token: string, servingAuthorityPem: string): string {
+export function replaceTokenAuthority(crypto: Crypto, token: string, servingAuthorityPem: string): string {
   const [version, hash, secret, ...rest] = token.split('.');
   if (version !== 'kontiki1' || hash === undefined || secret === undefined || rest.length > 0) return token;
   return formatToken(crypto, servingAuthorityPem, secret);
@@ -100,7 +100,7 @@ function parseToken(token: string): Proof {
 }
 
 /** Quotes and truncates a received value, for the error message that rejects it. */
-export function printable(value: unknown): string {
+export function quoteReceivedValue(value: unknown): string {
   const text = typeof value === 'string' ? value : Object.prototype.toString.call(value);
   return JSON.stringify(text.length > SHOWN_MAX ? `${text.slice(0, SHOWN_MAX)}…` : text);
 }
@@ -110,7 +110,7 @@ export function checkNodeName(name: unknown): string {
   if (typeof name !== 'string' || !NAME.test(name)) {
     throw new Fault(
       'CLUSTER_NODE_NAME',
-      `node name ${printable(name)} is not a DNS-1123 label (lower-case letters, digits and -, at most 63 characters)`,
+      `node name ${quoteReceivedValue(name)} is not a DNS-1123 label (lower-case letters, digits and -, at most 63 characters)`,
       'never',
     );
   }
@@ -131,7 +131,11 @@ export function checkMemberName(name: unknown): string {
 export function checkPeerAddress(address: unknown): string {
   const [, port] = (typeof address === 'string' && PEER_ADDRESS.exec(address)) || [];
   if (port !== undefined && Number(port) >= 1 && Number(port) <= 65_535) return address as string;
-  throw new Fault('CLUSTER_ADDRESS', `peer address ${printable(address)} is not of the form host:port`, 'never');
+  throw new Fault(
+    'CLUSTER_ADDRESS',
+    `peer address ${quoteReceivedValue(address)} is not of the form host:port`,
+    'never',
+  );
 }
 
 /** Checks the body of a join request. Faults: CLUSTER_JOIN_REQUEST, CLUSTER_NODE_NAME. */
@@ -158,7 +162,7 @@ export function parseJoinRequest(body: unknown): JoinRequest {
 /** Creates the fault for a rejected join, with the rejecting node's message. */
 function refusalOf(status: number, body: Uint8Array, server: string): Fault {
   const message = messageIn(body);
-  if (message === undefined) return strange(server, `answers the join with status ${status}`);
+  if (message === undefined) return notKontikiServerFault(server, `answers the join with status ${status}`);
   return new Fault(
     'CLUSTER_JOIN_REFUSED',
     `${server} refused the join (${status}): ${message}`,
@@ -203,10 +207,10 @@ interface Proof {
  * Joins a cluster, on the joiner's side. Faults: CLUSTER_TOKEN, CLUSTER_CLOCK, CLUSTER_JOIN_ADDRESS, CLUSTER_JOIN_REFUSED,
  * HTTP_*.
  */
-export async function joinCluster(joining: Joining): Promise<JoinAnswer> {
+export async function joinCluster(joining: Joining): Promise<JoinResponse> {
   const body = { ...joining.request, nowMs: Math.round(joining.clock.wallMs()) };
   const how = { path: '/cluster/v1/join', body, timeoutMs: 4 * TIMEOUT_MS };
-  return (await askWithToken(joining, parseToken(joining.token), how)) as JoinAnswer;
+  return (await requestWithJoinToken(joining, parseToken(joining.token), how)) as JoinResponse;
 }
 
 /**
@@ -214,15 +218,18 @@ export async function joinCluster(joining: Joining): Promise<JoinAnswer> {
  * undefined on success. Faults: those of `joinCluster`; CLUSTER_JOIN_REFUSED also if the server's release does not
  * support this request.
  */
-export async function troubleFrom(joining: Omit<Joining, 'request'>, address: string): Promise<string | undefined> {
+export async function checkReachableFromCluster(
+  joining: Omit<Joining, 'request'>,
+  address: string,
+): Promise<string | undefined> {
   const how = { path: '/cluster/v1/reach', body: { address }, timeoutMs: 2 * TIMEOUT_MS };
-  return ((await askWithToken(joining, parseToken(joining.token), how)) as { trouble?: string }).trouble;
+  return ((await requestWithJoinToken(joining, parseToken(joining.token), how)) as { trouble?: string }).trouble;
 }
 
 /** Asks whether the token would admit a node in this role, and does not use it up. Faults: those of `joinCluster`. */
 export async function checkToken(joining: Omit<Joining, 'request'>, role: 'server' | 'agent'): Promise<void> {
   const how = { path: '/cluster/v1/reach', body: { role }, timeoutMs: TIMEOUT_MS };
-  await askWithToken(joining, parseToken(joining.token), how);
+  await requestWithJoinToken(joining, parseToken(joining.token), how);
 }
 
 /**
@@ -230,14 +237,14 @@ export async function checkToken(joining: Omit<Joining, 'request'>, role: 'serve
  * use this handshake. The secret is sent only over a connection verified by the CA that the token names. Faults: those
  * of `joinCluster`.
  */
-export async function askWithToken(
+export async function requestWithJoinToken(
   asking: Asking,
   { authorityHash, secret }: Proof,
   { path, body, ...how }: { path: string; body: object; timeoutMs: number } & Pick<HttpFetchOptions, 'serverName'>,
 ): Promise<unknown> {
   const { server } = asking;
   const authorityPem = await authorityOf(asking, authorityHash);
-  const answer = await ask(asking, {
+  const answer = await sendRequest(asking, {
     ...how,
     authorityPem,
     method: 'POST',
@@ -257,7 +264,7 @@ export async function askWithToken(
 /** Fetches the CA certificate over an unverified connection, and checks it against the token's hash. */
 async function authorityOf(asking: Asking, authorityHash: string): Promise<string> {
   const { crypto, clock, server } = asking;
-  const { status, headers, body } = await ask(asking, {
+  const { status, headers, body } = await sendRequest(asking, {
     method: 'GET',
     // During a CA rotation the cluster has several CAs, and returns the one with this hash.
     url: `${server}/cluster/v1/ca?sha256=${authorityHash}`,
@@ -266,12 +273,12 @@ async function authorityOf(asking: Asking, authorityHash: string): Promise<strin
   const authorityPem = new TextDecoder().decode(body);
   if (status === 503 || status === 429 || status === 410) throw refusalOf(status, body, server);
   if (status !== 200 || !authorityPem.startsWith('-----BEGIN CERTIFICATE'))
-    throw strange(server, `answers with status ${status} and no certificate`);
+    throw notKontikiServerFault(server, `answers with status ${status} and no certificate`);
   // Compares clocks before the first verified request: with a wrong clock TLS would only report that the certificate is not yet
   // valid.
   const theirMs = Date.parse(headers['date'] ?? '');
-  if (clock !== undefined && !Number.isNaN(theirMs)) requireSameTime(clock.wallMs() - theirMs, server);
-  if (hashOf(crypto, authorityPem) !== authorityHash) {
+  if (clock !== undefined && !Number.isNaN(theirMs)) requireClocksInSync(clock.wallMs() - theirMs, server);
+  if (sha256HexOfText(crypto, authorityPem) !== authorityHash) {
     throw new Fault(
       'CLUSTER_TOKEN',
       `${server} presents a CA that does not match the token: a wrong address, a token of another cluster, or an intercepted connection`,
@@ -281,13 +288,13 @@ async function authorityOf(asking: Asking, authorityHash: string): Promise<strin
   return authorityPem;
 }
 
-async function ask(
+async function sendRequest(
   { http, server }: Asking,
   request: Omit<HttpFetchOptions, 'bodyBytesMax'>,
 ): Promise<HttpFetchResult> {
   try {
     return await http.fetch({ ...request, isInCluster: true, bodyBytesMax: ANSWER_BYTES_MAX });
   } catch (error) {
-    throw unreachable(server, error);
+    throw joinUnreachableFault(server, error);
   }
 }

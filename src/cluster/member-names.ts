@@ -9,26 +9,28 @@ import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 type Members = Pick<ReplicaStatus, 'voters' | 'learners' | 'removed'>;
 
 /** Returns the node name of a member name. */
-export function nodeOf(member: string): string {
+export function nodeNameOfMember(member: string): string {
   return member.split('.', 1)[0] ?? member;
 }
 
 /** Returns which membership of its node a member is, counting from 1. */
-export function lifeOf(member: string): number {
+export function membershipNumberOf(member: string): number {
   return Number(member.split('.')[1] ?? 1);
 }
 
-export function memberOf(node: string, life: number): string {
+export function formatMemberName(node: string, life: number): string {
   return life === 1 ? node : `${node}.${life}`;
 }
 
 /** Returns a node's current member name. `name` may also be a member name. */
-export function presentMember({ voters, learners }: Omit<Members, 'removed'>, name: string): string | undefined {
+export function findCurrentMember({ voters, learners }: Omit<Members, 'removed'>, name: string): string | undefined {
   const members = [...voters, ...learners];
-  return members.find((id) => id === name) ?? members.find((id) => nodeOf(id) === name);
+  return members.find((id) => id === name) ?? members.find((id) => nodeNameOfMember(id) === name);
 }
 
 /** The node's last removed member; undefined when none was removed. */
-export function lastRemoved({ removed }: Pick<Members, 'removed'>, node: string): string | undefined {
-  return removed.filter((id) => nodeOf(id) === node).toSorted((a, b) => lifeOf(b) - lifeOf(a))[0];
+export function lastRemovedMember({ removed }: Pick<Members, 'removed'>, node: string): string | undefined {
+  return removed
+    .filter((id) => nodeNameOfMember(id) === node)
+    .toSorted((a, b) => membershipNumberOf(b) - membershipNumberOf(a))[0];
 }

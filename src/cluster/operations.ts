@@ -5,10 +5,10 @@
 import { Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
-import { printable } from './join.ts';
-import { lastRemoved, nodeOf, presentMember } from './member-names.ts';
-import type { Records } from './records.ts';
-import { answersNow, LIVE_MS } from './voters.ts';
+import { quoteReceivedValue } from './join.ts';
+import { findCurrentMember, lastRemovedMember, nodeNameOfMember } from './member-names.ts';
+import type { ClusterRecords } from './records.ts';
+import { isMemberRespondingNow, MEMBER_LIVENESS_MS } from './voters.ts';
 
 export const MEMBER_ACTIONS = ['promote', 'demote', 'remove', 'transfer', 'command-version'] as const;
 export type MemberAction = (typeof MEMBER_ACTIONS)[number];
@@ -33,27 +33,35 @@ export function parseMemberRequest(body: unknown): MemberRequest {
   const given = (body ?? {}) as Partial<MemberRequest>;
   if (!MEMBER_ACTIONS.includes(given.action as MemberAction)) {
     const known = MEMBER_ACTIONS.join(', ');
-    throw new Fault('CLUSTER_MEMBER_REQUEST', `action ${printable(given.action)} is none of ${known}`, 'never');
+    throw new Fault(
+      'CLUSTER_MEMBER_REQUEST',
+      `action ${quoteReceivedValue(given.action)} is none of ${known}`,
+      'never',
+    );
   }
   const isNameless = given.name === '' && given.action !== 'transfer';
   if (typeof given.name !== 'string' || given.name.length > NAME_MAX || isNameless)
-    throw new Fault('CLUSTER_MEMBER_REQUEST', `name ${printable(given.name)} is not a member name`, 'never');
+    throw new Fault('CLUSTER_MEMBER_REQUEST', `name ${quoteReceivedValue(given.name)} is not a member name`, 'never');
   if (given.action === 'command-version' && !/^[1-9]\d{0,5}$/.test(given.name))
     throw new Fault(
       'CLUSTER_MEMBER_REQUEST',
-      `command version ${printable(given.name)} is not a positive integer`,
+      `command version ${quoteReceivedValue(given.name)} is not a positive integer`,
       'never',
     );
   if (given.force !== undefined && typeof given.force !== 'boolean')
-    throw new Fault('CLUSTER_MEMBER_REQUEST', `force ${printable(given.force)} is neither true nor false`, 'never');
+    throw new Fault(
+      'CLUSTER_MEMBER_REQUEST',
+      `force ${quoteReceivedValue(given.force)} is neither true nor false`,
+      'never',
+    );
   return { action: given.action as MemberAction, name: given.name, force: given.force === true };
 }
 
 /** Carries out the request. Returns a sentence that says what was done. */
-export async function operate(
+export async function applyMemberRequest(
   options: {
     membership: Membership;
-    records: Records;
+    records: ClusterRecords;
     clock: Clock;
     /** Whether this agent currently responds; absent if that is unknown. */
     isHeard?: (agent: string) => boolean;
@@ -70,13 +78,13 @@ export async function operate(
     await records.release(agent.name);
     return removed(agent.name);
   }
-  const name = presentMember(status, asked) ?? asked;
+  const name = findCurrentMember(status, asked) ?? asked;
   if (action === 'remove') requireStill(status, asked);
   if (action === 'transfer') return await transfer(membership, status, name);
   if (action === 'remove' && name === asked && !isMember(status, name)) {
     // The member is already removed. The request was repeated because its response was lost, perhaps on a link of the
     // removed node.
-    if (lastRemoved(status, nodeOf(name)) !== undefined) return removed(name);
+    if (lastRemovedMember(status, nodeNameOfMember(name)) !== undefined) return removed(name);
     // The node was admitted and never became a member. Its name must become free again, even if its disk is lost.
     if (await records.release(name)) return removed(name);
   }
@@ -103,7 +111,7 @@ export async function operate(
     case 'remove':
       if (status.voters.includes(name)) requireOthers(status, name);
       if (force !== true) {
-        if (await answersNow(options.clock, membership, name)) throw stillThere(name);
+        if (await isMemberRespondingNow(options.clock, membership, name)) throw stillThere(name);
         // Check again, because another voter may have been lost in the meantime.
         if (status.voters.includes(name)) requireOthers(membership.status(), name);
       }
@@ -123,7 +131,7 @@ export async function operate(
  * node mean another one that is lost.
  */
 function stillThere(name: string): Fault {
-  const node = nodeOf(name);
+  const node = nodeNameOfMember(name);
   return refused(
     `${name} runs and answers. Once removed, it is disconnected from the cluster and must rejoin. ` +
       `To remove it anyway: 'kubectl drain ${node} --ignore-daemonsets' moves its Pods, then add --force to this command`,
@@ -131,7 +139,7 @@ function stillThere(name: string): Fault {
 }
 
 function removed(name: string): string {
-  return `${name} was removed; its node can rejoin as ${nodeOf(name)}, and keep its volumes ('kontiki join --anew')`;
+  return `${name} was removed; its node can rejoin as ${nodeNameOfMember(name)}, and keep its volumes ('kontiki join --anew')`;
 }
 
 async function changeVersion(membership: Membership, status: ReplicaStatus, to: number): Promise<string> {
@@ -150,7 +158,7 @@ async function transfer(membership: Membership, status: ReplicaStatus, name: str
     if (!status.voters.includes(name))
       throw refused(`${name} is a standby; only a voter can lead ('kontiki member promote ${name}' first)`);
     const silentMs = status.progress[name]?.lastContactMs ?? Infinity;
-    if (silentMs > LIVE_MS) throw refused(`${name} does not answer; leadership stays with ${status.self}`);
+    if (silentMs > MEMBER_LIVENESS_MS) throw refused(`${name} does not answer; leadership stays with ${status.self}`);
   }
   const leader = await membership.transferLeadership(name === '' ? undefined : name);
   return `${leader} leads now`;
@@ -165,7 +173,7 @@ function isMember({ voters, learners }: ReplicaStatus, name: string): boolean {
  * operator who reads that it is removed might switch it off.
  */
 function requireStill({ leaving }: ReplicaStatus, asked: string): void {
-  const found = leaving.find((id) => id === asked || nodeOf(id) === asked);
+  const found = leaving.find((id) => id === asked || nodeNameOfMember(id) === asked);
   if (found === undefined) return;
   const message = `${found} is being removed, and is needed until the others have agreed on it; ask again in a moment`;
   throw new Fault('CLUSTER_REMOVING', message, 'later');
@@ -189,7 +197,7 @@ function requireOthers(status: ReplicaStatus, name: string): void {
 function requireQuorum(status: ReplicaStatus, next: readonly string[]): void {
   for (const group of [status.voters, next]) {
     const silent = group.filter(
-      (id) => id !== status.self && (status.progress[id]?.lastContactMs ?? Infinity) > LIVE_MS,
+      (id) => id !== status.self && (status.progress[id]?.lastContactMs ?? Infinity) > MEMBER_LIVENESS_MS,
     );
     if (2 * (group.length - silent.length) <= group.length)
       throw refused(

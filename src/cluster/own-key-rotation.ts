@@ -25,19 +25,40 @@ import {
   type TransactionCondition,
 } from '#src/base/store/command.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
-import { hex, unhex } from './join.ts';
-import { nodeOf } from './member-names.ts';
-import { ATTEMPTS_MAX, DEADLINE_MS, getRecord, putRecord, TRUST_KEY, unchanged } from './record-data.ts';
-import { allKeys, keyIdOf, keysAt, openWithAny, ownKeyRecord, type OwnKeyRecord } from './own-key.ts';
-import { FIRST_NAMES, madeMsOf, ROOTS, sealTrust, type Trust, type TrustName } from './pki.ts';
-import type { Records } from './records.ts';
-import { beginRotation, troubleOf } from './rotation.ts';
-import type { OwnKeys } from './identity.ts';
+import { decodeHexOrZeros, encodeHex } from './join.ts';
+import { nodeNameOfMember } from './member-names.ts';
+import {
+  CLUSTER_RECORD_ATTEMPTS_MAX,
+  CLUSTER_RECORD_DEADLINE_MS,
+  getClusterRecord,
+  keyUnchangedCondition,
+  putClusterRecord,
+  TRUST_RECORD_KEY,
+} from './record-data.ts';
+import {
+  allClusterKeys,
+  clusterKeyIdOf,
+  type ClusterKeyRecord,
+  decryptTrustWithAnyKey,
+  keyringForStoreState,
+  readClusterKeyRecord,
+} from './own-key.ts';
+import {
+  encryptTrustWithKey,
+  INITIAL_CA_NAMES,
+  rootCreationMs,
+  TRUST_ROOT_NAMES,
+  type TrustBundle,
+  type TrustName,
+} from './pki.ts';
+import type { ClusterRecords } from './records.ts';
+import { beginRotation, describeAwaitedNode } from './rotation.ts';
+import type { ClusterKeyring } from './identity.ts';
 
 const KEY_BYTES = 32;
 
 /** Describes a group of store records, other than the trust roots, that have a field encrypted with the cluster key. */
-export interface SealedPlace {
+export interface EncryptedRecordGroup {
   prefix: StoreKey;
   /** The name of the encrypted field, whose value is hex. */
   field: string;
@@ -47,7 +68,7 @@ export interface SealedPlace {
   guard: StoreKey;
 }
 
-export interface OwnKeyView {
+export interface ClusterKeyView {
   /** The key's id, as in the header of a backup. */
   id: string;
   /** When the key was created. Absent if that is no longer known. */
@@ -59,26 +80,26 @@ export interface OwnKeyView {
   roots: TrustName[];
 }
 
-export interface OwnKeyRotation {
+export interface ClusterKeyRotation {
   /** Starts rotating the cluster key; the given trust roots are rotated afterwards. Faults: CLUSTER_ROTATING. */
   begin(roots: readonly TrustName[]): Promise<void>;
   /** Advances the rotation by one step, if possible. Only the leader calls this. */
   step(): Promise<void>;
-  view(trust: Trust): OwnKeyView;
+  view(trust: TrustBundle): ClusterKeyView;
 }
 
-export function createOwnKeyRotation(options: {
+export function createClusterKeyRotation(options: {
   crypto: Crypto;
   clock: Clock;
   random: Random;
   log: Log;
-  keys: OwnKeys;
+  keys: ClusterKeyring;
   proposer: Proposer;
   reader: StoreReader;
-  records: Pick<Records, 'localReports'>;
+  records: Pick<ClusterRecords, 'localReports'>;
   membership: Pick<Membership, 'status'>;
-  places: readonly SealedPlace[];
-}): OwnKeyRotation {
+  places: readonly EncryptedRecordGroup[];
+}): ClusterKeyRotation {
   const { crypto, clock, random, keys, reader, records, membership } = options;
   const log = options.log.scope('certificates');
 
@@ -92,33 +113,35 @@ export function createOwnKeyRotation(options: {
    * change.
    */
   async function change(next: (view: StoreView) => Promise<Transaction | undefined>): Promise<boolean> {
-    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
-      const transaction = await next(await reader.confirm({ type: 'linearizable' }, { deadlineMs: DEADLINE_MS }));
+    for (let attempt = 0; attempt < CLUSTER_RECORD_ATTEMPTS_MAX; attempt += 1) {
+      const transaction = await next(
+        await reader.confirm({ type: 'linearizable' }, { deadlineMs: CLUSTER_RECORD_DEADLINE_MS }),
+      );
       if (transaction === undefined) return false;
-      const [result] = await options.proposer.propose([transaction], { deadlineMs: DEADLINE_MS });
+      const [result] = await options.proposer.propose([transaction], { deadlineMs: CLUSTER_RECORD_DEADLINE_MS });
       if (result?.ok === true) return true;
     }
     throw new Fault('CLUSTER_BUSY', "others change the cluster's keys at the same time; try again", 'later');
   }
 
   /** Updates the rotation record, provided that it still refers to the key with this id. */
-  const rewrite = (id: string, next: Partial<NonNullable<OwnKeyRecord['next']>>): Promise<boolean> =>
+  const rewrite = (id: string, next: Partial<NonNullable<ClusterKeyRecord['next']>>): Promise<boolean> =>
     change(async (view) => {
       const record = recordIn(view);
       if (record.next?.id !== id) return undefined;
       const changed = { ...record, next: { ...record.next, ...next } };
       return {
-        conditions: [unchanged(view, CLUSTER_KEY_RECORD)],
-        operations: [putRecord(CLUSTER_KEY_RECORD, changed)],
+        conditions: [keyUnchangedCondition(view, CLUSTER_KEY_RECORD)],
+        operations: [putClusterRecord(CLUSTER_KEY_RECORD, changed)],
       };
     });
 
   const lacking = (id: string): string[] => {
     const reports = records.localReports();
-    const nodes = servers().map(nodeOf);
+    const nodes = servers().map(nodeNameOfMember);
     return nodes
       .filter((node) => id === '' || reports.get(node)?.nextKey !== id)
-      .map((node) => troubleOf(node, reports.get(node)));
+      .map((node) => describeAwaitedNode(node, reports.get(node)));
   };
 
   /**
@@ -126,7 +149,7 @@ export function createOwnKeyRotation(options: {
    * key.
    */
   async function seal(id: string): Promise<void> {
-    const next = allKeys(keys).find((key) => keyIdOf(key) === id);
+    const next = allClusterKeys(keys).find((key) => clusterKeyIdOf(key) === id);
     if (next === undefined) return;
     const isDone = await change(async (view) => {
       const record = recordIn(view);
@@ -136,11 +159,11 @@ export function createOwnKeyRotation(options: {
       const others = options.places.map((place) => resealed({ crypto, keys, next, view }, place));
       return {
         conditions: [
-          ...[CLUSTER_KEY_RECORD, TRUST_KEY].map((key) => unchanged(view, key)),
+          ...[CLUSTER_KEY_RECORD, TRUST_RECORD_KEY].map((key) => keyUnchangedCondition(view, key)),
           ...others.flatMap(({ conditions }) => conditions),
         ],
         operations: [
-          putRecord(CLUSTER_KEY_RECORD, { id, madeMs: nowMs }),
+          putClusterRecord(CLUSTER_KEY_RECORD, { id, madeMs: nowMs }),
           roots,
           ...others.flatMap(({ operations }) => operations),
         ],
@@ -150,12 +173,14 @@ export function createOwnKeyRotation(options: {
   }
 
   async function sealedRoots(view: StoreView, next: string, names: readonly TrustName[]): Promise<StoreOperation> {
-    const { sealed } = getRecord<{ sealed: string }>(view, TRUST_KEY)!;
-    let { trust } = await openWithAny(crypto, keys, sealed);
+    const { sealed } = getClusterRecord<{ sealed: string }>(view, TRUST_RECORD_KEY)!;
+    let { trust } = await decryptTrustWithAnyKey(crypto, keys, sealed);
     for (const name of names)
       if (trust.rotations?.[name] === undefined) trust = await beginRotation(crypto, trust, name, clock.wallMs());
     const counted = { ...trust, changes: (trust.changes ?? 0) + 1 };
-    return putRecord(TRUST_KEY, { sealed: hex(await sealTrust(crypto, unhex(next), counted)) });
+    return putClusterRecord(TRUST_RECORD_KEY, {
+      sealed: encodeHex(await encryptTrustWithKey(crypto, decodeHexOrZeros(next), counted)),
+    });
   }
 
   return {
@@ -166,19 +191,19 @@ export function createOwnKeyRotation(options: {
           throw new Fault('CLUSTER_ROTATING', 'clusterKey is already being rotated', 'never');
         const next = { sinceMs: clock.wallMs(), id: '', members: [], roots: [...roots] };
         return {
-          conditions: [unchanged(view, CLUSTER_KEY_RECORD)],
-          operations: [putRecord(CLUSTER_KEY_RECORD, { ...record, next })],
+          conditions: [keyUnchangedCondition(view, CLUSTER_KEY_RECORD)],
+          operations: [putClusterRecord(CLUSTER_KEY_RECORD, { ...record, next })],
         };
       });
     },
     async step() {
-      const next = ownKeyRecord(reader.local())?.next;
+      const next = readClusterKeyRecord(reader.local())?.next;
       if (next === undefined) return;
       const members = servers();
-      const isHeld = keys.nextClusterKey !== undefined && keyIdOf(keys.nextClusterKey) === next.id;
+      const isHeld = keys.nextClusterKey !== undefined && clusterKeyIdOf(keys.nextClusterKey) === next.id;
       if (!isHeld || next.members.some((member) => !members.includes(member))) {
-        keys.nextClusterKey = hex(random.bytes(KEY_BYTES));
-        await rewrite(next.id, { id: keyIdOf(keys.nextClusterKey), members });
+        keys.nextClusterKey = encodeHex(random.bytes(KEY_BYTES));
+        await rewrite(next.id, { id: clusterKeyIdOf(keys.nextClusterKey), members });
       } else if (members.some((member) => !next.members.includes(member))) await rewrite(next.id, { members });
       else if (lacking(next.id).length === 0) await seal(next.id);
     },
@@ -186,7 +211,7 @@ export function createOwnKeyRotation(options: {
       const view = reader.local();
       const { next, madeMs = bornMs(crypto, trust) } = recordIn(view);
       return {
-        id: keyIdOf(keysAt(keys, view).clusterKey),
+        id: clusterKeyIdOf(keyringForStoreState(keys, view).clusterKey),
         ...(madeMs === undefined ? {} : { madeMs }),
         state: next === undefined ? 'stable' : 'spreading',
         waitsFor: next === undefined ? [] : lacking(next.id),
@@ -197,43 +222,50 @@ export function createOwnKeyRotation(options: {
 }
 
 /** Reads the cluster key record, without the revision that the store inserts into each record. */
-function recordIn(view: StoreView): OwnKeyRecord {
-  const { revision: _own, ...record } = (ownKeyRecord(view) ?? {}) as OwnKeyRecord & { revision?: number };
+function recordIn(view: StoreView): ClusterKeyRecord {
+  const { revision: _own, ...record } = (readClusterKeyRecord(view) ?? {}) as ClusterKeyRecord & { revision?: number };
   return record;
 }
 
 /** Returns when the first cluster key was created, which is when the first trust roots were. */
-function bornMs(crypto: Crypto, trust: Trust): number | undefined {
-  const first = ROOTS.map((root) => ({ root, ...crypto.describeCertificate(trust[root].certificatePem) })).find(
-    ({ root, commonName }) => commonName === FIRST_NAMES[root],
-  );
-  return first && madeMsOf(first);
+function bornMs(crypto: Crypto, trust: TrustBundle): number | undefined {
+  const first = TRUST_ROOT_NAMES.map((root) => ({
+    root,
+    ...crypto.describeCertificate(trust[root].certificatePem),
+  })).find(({ root, commonName }) => commonName === INITIAL_CA_NAMES[root]);
+  return first && rootCreationMs(first);
 }
 
 /** Builds the conditions and operations that re-encrypt one group of records with the next key. Faults: SEAL_BROKEN. */
 function resealed(
-  { crypto, keys, next, view }: { crypto: Crypto; keys: OwnKeys; next: string; view: StoreView },
-  { prefix, field, contextOf, guard }: SealedPlace,
+  { crypto, keys, next, view }: { crypto: Crypto; keys: ClusterKeyring; next: string; view: StoreView },
+  { prefix, field, contextOf, guard }: EncryptedRecordGroup,
 ): { conditions: TransactionCondition[]; operations: StoreOperation[] } {
   const { items } = view.range({ from: prefix, to: `${prefix}~`, ...WHOLE_RANGE });
   const operations = items.map(({ key }) => {
-    const { revision: _own, ...record } = getRecord<Record<string, unknown>>(view, key)!;
+    const { revision: _own, ...record } = getClusterRecord<Record<string, unknown>>(view, key)!;
     const context = contextOf(key.slice(prefix.length));
-    const plain = openNow(crypto, keys, { sealed: unhex(String(record[field])), context });
-    return putRecord(key, { ...record, [field]: hex(crypto.sealNow(unhex(next), plain, context)) });
+    const plain = openNow(crypto, keys, { sealed: decodeHexOrZeros(String(record[field])), context });
+    return putClusterRecord(key, {
+      ...record,
+      [field]: encodeHex(crypto.sealNow(decodeHexOrZeros(next), plain, context)),
+    });
   });
-  return { conditions: [guard, ...items.map(({ key }) => key)].map((key) => unchanged(view, key)), operations };
+  return {
+    conditions: [guard, ...items.map(({ key }) => key)].map((key) => keyUnchangedCondition(view, key)),
+    operations,
+  };
 }
 
 function openNow(
   crypto: Crypto,
-  keys: OwnKeys,
+  keys: ClusterKeyring,
   { sealed, context }: { sealed: Uint8Array; context: string },
 ): Uint8Array {
   let first: unknown;
-  for (const key of allKeys(keys)) {
+  for (const key of allClusterKeys(keys)) {
     try {
-      return crypto.openNow(unhex(key), sealed, context);
+      return crypto.openNow(decodeHexOrZeros(key), sealed, context);
     } catch (error) {
       if (!isFault(error, 'SEAL_BROKEN')) throw error;
       first ??= error;

@@ -9,23 +9,23 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
 import { CLUSTER_KEY_RECORD } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import type { OwnKeys } from './identity.ts';
-import { unhex } from './join.ts';
-import { openTrust, type Trust, TRUST_NAMES, type TrustName } from './pki.ts';
-import { getRecord } from './record-data.ts';
+import type { ClusterKeyring } from './identity.ts';
+import { decodeHexOrZeros } from './join.ts';
+import { decryptTrustWithKey, TRUST_NAMES, type TrustBundle, type TrustName } from './pki.ts';
+import { getClusterRecord } from './record-data.ts';
 
 const ID_DIGITS = 16;
 /** The maximum number of earlier cluster keys that a server keeps. */
 const FORMER_MAX = 8;
 
 /** The cluster key's name in the list of trust roots that users see. */
-export const OWN_KEY_NAME = 'clusterKey';
+export const CLUSTER_KEY_NAME = 'clusterKey';
 /** The name of something that can be rotated without downtime: a trust root or the cluster key. */
-export type Rotated = TrustName | typeof OWN_KEY_NAME;
-export const ROTATED: readonly Rotated[] = [OWN_KEY_NAME, ...TRUST_NAMES];
+export type RotationTarget = TrustName | typeof CLUSTER_KEY_NAME;
+export const ROTATION_TARGETS: readonly RotationTarget[] = [CLUSTER_KEY_NAME, ...TRUST_NAMES];
 
 /** The store record at `CLUSTER_KEY_RECORD`. It is absent while the cluster still uses its first key. */
-export interface OwnKeyRecord {
+export interface ClusterKeyRecord {
   /** The id of the key that encrypts everything in this state. Absent for the first key. */
   id?: string;
   madeMs?: number;
@@ -42,29 +42,29 @@ export interface OwnKeyRecord {
 }
 
 /** Returns an id that identifies a cluster key without revealing it. Backups identify their key in the same way. */
-export function keyIdOf(clusterKey: string): string {
+export function clusterKeyIdOf(clusterKey: string): string {
   return toHex(sha256(new TextEncoder().encode(`kontiki backup key ${clusterKey}`))).slice(0, ID_DIGITS);
 }
 
-export const allKeys = ({ clusterKey, nextClusterKey, formerClusterKeys = [] }: OwnKeys): string[] => [
+export const allClusterKeys = ({ clusterKey, nextClusterKey, formerClusterKeys = [] }: ClusterKeyring): string[] => [
   clusterKey,
   ...(nextClusterKey === undefined ? [] : [nextClusterKey]),
   ...formerClusterKeys,
 ];
 
-export const ownKeyRecord = (view: StoreView): OwnKeyRecord | undefined =>
-  getRecord<OwnKeyRecord>(view, CLUSTER_KEY_RECORD);
+export const readClusterKeyRecord = (view: StoreView): ClusterKeyRecord | undefined =>
+  getClusterRecord<ClusterKeyRecord>(view, CLUSTER_KEY_RECORD);
 
 /** Rearranges the keys to match a store state, so that `clusterKey` is the key that encrypts in that state. */
-export function keysAt<K extends OwnKeys>(keys: K, view: StoreView): K {
-  const id = ownKeyRecord(view)?.id;
-  if (id === undefined || keyIdOf(keys.clusterKey) === id) return keys;
-  const present = allKeys(keys).find((key) => keyIdOf(key) === id);
-  return present === undefined ? keys : withPresent(keys, present);
+export function keyringForStoreState<K extends ClusterKeyring>(keys: K, view: StoreView): K {
+  const id = readClusterKeyRecord(view)?.id;
+  if (id === undefined || clusterKeyIdOf(keys.clusterKey) === id) return keys;
+  const present = allClusterKeys(keys).find((key) => clusterKeyIdOf(key) === id);
+  return present === undefined ? keys : withCurrentClusterKey(keys, present);
 }
 
 /** Returns the keys with `clusterKey` as the current key, and the previous current key among the former ones. */
-export function withPresent<K extends OwnKeys>(keys: K, clusterKey: string): K {
+export function withCurrentClusterKey<K extends ClusterKeyring>(keys: K, clusterKey: string): K {
   const { nextClusterKey, ...rest } = keys;
   if (clusterKey === keys.clusterKey) return keys;
   const former = [keys.clusterKey, ...(keys.formerClusterKeys ?? [])].filter((key) => key !== clusterKey);
@@ -76,15 +76,18 @@ export function withPresent<K extends OwnKeys>(keys: K, clusterKey: string): K {
  * Decrypts the trust roots with any of the server's keys, and returns them with the key that worked. Faults:
  * SEAL_BROKEN.
  */
-export async function openWithAny(
+export async function decryptTrustWithAnyKey(
   crypto: Crypto,
-  keys: OwnKeys,
+  keys: ClusterKeyring,
   sealed: string,
-): Promise<{ trust: Trust; clusterKey: string }> {
+): Promise<{ trust: TrustBundle; clusterKey: string }> {
   let first: unknown;
-  for (const clusterKey of allKeys(keys)) {
+  for (const clusterKey of allClusterKeys(keys)) {
     try {
-      return { trust: await openTrust(crypto, unhex(clusterKey), unhex(sealed)), clusterKey };
+      return {
+        trust: await decryptTrustWithKey(crypto, decodeHexOrZeros(clusterKey), decodeHexOrZeros(sealed)),
+        clusterKey,
+      };
     } catch (error) {
       if (!isFault(error, 'SEAL_BROKEN')) throw error;
       first ??= error;
@@ -94,5 +97,5 @@ export async function openWithAny(
 }
 
 /** Decrypts the trust roots with any of the server's cluster keys. Faults: SEAL_BROKEN. */
-export const openOwnTrust = async (crypto: Crypto, keys: OwnKeys, sealed: string): Promise<Trust> =>
-  (await openWithAny(crypto, keys, sealed)).trust;
+export const decryptTrustBundle = async (crypto: Crypto, keys: ClusterKeyring, sealed: string): Promise<TrustBundle> =>
+  (await decryptTrustWithAnyKey(crypto, keys, sealed)).trust;

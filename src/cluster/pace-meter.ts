@@ -20,7 +20,7 @@ const DELAY_FORGOTTEN_MS = 20_000;
  */
 const DELAYS_PER_ROUND_TRIP = 3;
 
-export interface PaceMeter {
+export interface ReplicaLatencyMeter {
   /** The metered clock and disk ports to pass to the replica. */
   readonly clock: Clock;
   readonly disk: Disk;
@@ -30,7 +30,7 @@ export interface PaceMeter {
   linkMs(measuredMs: number): number;
 }
 
-export function createPaceMeter({ clock, disk }: { clock: Clock; disk: Disk }): PaceMeter {
+export function createReplicaLatencyMeter({ clock, disk }: { clock: Clock; disk: Disk }): ReplicaLatencyMeter {
   const syncsMs: number[] = [];
   let syncs = 0;
   /** The longest recent delay of a timer. */

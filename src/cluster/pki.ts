@@ -9,7 +9,7 @@ import type { CertificateAuthority, Crypto, KeyPair } from '#src/base/ports/cryp
 
 const AUTHORITY_DAYS = 3650;
 /** The lifetime of a node's certificates, unless the setting certificates.lifeMinutes overrides it. */
-export const NODE_DAYS = 30;
+export const NODE_CERTIFICATE_DAYS = 30;
 /**
  * How far every certificate is backdated. Nodes whose clock is behind then accept a new certificate, and certificates
  * issued while the clock was ahead still work after it is corrected. Including its lifetime, a serving certificate
@@ -19,9 +19,9 @@ const BACKDATED_DAYS = 365;
 /** The lifetime of the certificates of tools, which can request a new one. */
 const CLIENT_DAYS = 365;
 
-export const ROOTS = ['peer', 'client', 'serving', 'frontProxy'] as const;
-export type Root = (typeof ROOTS)[number];
-export const TRUST_NAMES = [...ROOTS, 'serviceAccount'] as const;
+export const TRUST_ROOT_NAMES = ['peer', 'client', 'serving', 'frontProxy'] as const;
+export type TrustRootName = (typeof TRUST_ROOT_NAMES)[number];
+export const TRUST_NAMES = [...TRUST_ROOT_NAMES, 'serviceAccount'] as const;
 /** The name of a trust root, or of the signing key of ServiceAccount tokens. */
 export type TrustName = (typeof TRUST_NAMES)[number];
 
@@ -45,7 +45,7 @@ export type Rotation<Pair> =
  * The trust roots with their private keys, which must never leave the servers (voters and standbys). Earlier releases
  * read only the first five fields.
  */
-export interface Trust {
+export interface TrustBundle {
   peer: CertificateAuthority;
   client: CertificateAuthority;
   serving: CertificateAuthority;
@@ -53,7 +53,7 @@ export interface Trust {
   serviceAccount: KeyPair;
   /** The number of changes so far, which identifies the newer of two states. Absent means zero. */
   changes?: number;
-  rotations?: Partial<Record<Root, Rotation<CertificateAuthority>>> & {
+  rotations?: Partial<Record<TrustRootName, Rotation<CertificateAuthority>>> & {
     serviceAccount?: Extract<Rotation<KeyPair>, { state: 'spreading' }>;
   };
   /** The public keys that signed earlier ServiceAccount tokens, newest first. */
@@ -78,8 +78,8 @@ export interface PublicTrust {
   ended?: string[];
 }
 
-export function publicTrust(trust: Trust): PublicTrust {
-  const of = (root: Root): string => {
+export function publicTrust(trust: TrustBundle): PublicTrust {
+  const of = (root: TrustRootName): string => {
     const rotation = trust.rotations?.[root];
     const other = rotation?.state === 'spreading' ? rotation.next.certificatePem : rotation?.former;
     return joinPems([trust[root].certificatePem, ...(other === undefined ? [] : [other])]);
@@ -99,33 +99,37 @@ export function publicTrust(trust: Trust): PublicTrust {
 const SEAL_CONTEXT = 'kontiki trust v1';
 
 /** Encrypts the private keys for the store. Each server node has the key in its data directory. */
-export function sealTrust(crypto: Crypto, clusterKey: Uint8Array, trust: Trust): Promise<Uint8Array> {
+export function encryptTrustWithKey(crypto: Crypto, clusterKey: Uint8Array, trust: TrustBundle): Promise<Uint8Array> {
   return crypto.seal(clusterKey, new TextEncoder().encode(JSON.stringify(trust)), SEAL_CONTEXT);
 }
 
 /** Decrypts the trust roots with the cluster key. Faults: SEAL_BROKEN. */
-export async function openTrust(crypto: Crypto, clusterKey: Uint8Array, sealed: Uint8Array): Promise<Trust> {
-  return JSON.parse(new TextDecoder().decode(await crypto.open(clusterKey, sealed, SEAL_CONTEXT))) as Trust;
+export async function decryptTrustWithKey(
+  crypto: Crypto,
+  clusterKey: Uint8Array,
+  sealed: Uint8Array,
+): Promise<TrustBundle> {
+  return JSON.parse(new TextDecoder().decode(await crypto.open(clusterKey, sealed, SEAL_CONTEXT))) as TrustBundle;
 }
 
-export interface Leaf {
+export interface LeafCertificate {
   certificatePem: string;
   privateKeyPem: string;
 }
 
 /** The common names of a new cluster's CAs. */
-export const FIRST_NAMES: Record<Root, string> = {
+export const INITIAL_CA_NAMES: Record<TrustRootName, string> = {
   peer: 'kontiki-peer-ca',
   client: 'kontiki-client-ca',
   serving: 'kontiki-serving-ca',
   frontProxy: 'kontiki-front-proxy-ca',
 };
 
-export async function createTrust(crypto: Crypto): Promise<Trust> {
+export async function createTrust(crypto: Crypto): Promise<TrustBundle> {
   const [peer, client, serving, frontProxy, serviceAccount] = await Promise.all([
-    ...ROOTS.map((root) =>
+    ...TRUST_ROOT_NAMES.map((root) =>
       crypto.createAuthority({
-        commonName: FIRST_NAMES[root],
+        commonName: INITIAL_CA_NAMES[root],
         validityDays: AUTHORITY_DAYS,
         backdatedDays: BACKDATED_DAYS,
       }),
@@ -144,15 +148,19 @@ export async function createTrust(crypto: Crypto): Promise<Trust> {
 /**
  * Returns when a root was created, according to the clock at that time. Its validity is backdated and starts earlier.
  */
-export const madeMsOf = ({ notBeforeMs, notAfterMs }: { notBeforeMs: number; notAfterMs: number }): number =>
+export const rootCreationMs = ({ notBeforeMs, notAfterMs }: { notBeforeMs: number; notAfterMs: number }): number =>
   Math.max(notBeforeMs, notAfterMs - AUTHORITY_DAYS * 86_400_000);
 
 /** Creates the successor of a root. Each root has a distinct name, so that a certificate shows which one signed it. */
-export async function createSuccessor(crypto: Crypto, trust: Trust, root: Root): Promise<CertificateAuthority> {
+export async function createSuccessorRoot(
+  crypto: Crypto,
+  trust: TrustBundle,
+  root: TrustRootName,
+): Promise<CertificateAuthority> {
   const { commonName } = crypto.describeCertificate(trust[root].certificatePem);
   const number = Number(/-(\d+)$/.exec(commonName)?.[1] ?? 1) + 1;
   return await crypto.createAuthority({
-    commonName: `${FIRST_NAMES[root]}-${number}`,
+    commonName: `${INITIAL_CA_NAMES[root]}-${number}`,
     validityDays: AUTHORITY_DAYS,
     backdatedDays: BACKDATED_DAYS,
   });
@@ -169,7 +177,7 @@ async function issue(
     usages: ('server' | 'client')[];
   },
   { pair, validityDays }: { validityDays: number; pair?: KeyPair },
-): Promise<Leaf> {
+): Promise<LeafCertificate> {
   const { publicKeyPem, privateKeyPem } = pair ?? (await crypto.generateKeyPair());
   const certificatePem = await crypto.issueCertificate(authority, {
     ...subject,
@@ -181,7 +189,12 @@ async function issue(
 }
 
 /** Issues a certificate for links between nodes. The common name is the node's name. */
-export function issuePeer(crypto: Crypto, trust: Trust, node: string, lifeDays = NODE_DAYS): Promise<Leaf> {
+export function issuePeerCertificate(
+  crypto: Crypto,
+  trust: TrustBundle,
+  node: string,
+  lifeDays = NODE_CERTIFICATE_DAYS,
+): Promise<LeafCertificate> {
   const subject = {
     commonName: node,
     organizations: ['kontiki:nodes'],
@@ -194,31 +207,31 @@ export function issuePeer(crypto: Crypto, trust: Trust, node: string, lifeDays =
  * The lifetime of an agent's certificate. It is long because an agent cannot sign a new one, and must be able to
  * reconnect after months without power. A removed agent is kept out by its record, not by expiry.
  */
-export const AGENT_DAYS = AUTHORITY_DAYS;
+export const AGENT_CERTIFICATE_DAYS = AUTHORITY_DAYS;
 
 /** Issues the certificate for an agent's links. Servers allow only a few operations on such links (wire/links.ts). */
-export function issueAgent(crypto: Crypto, trust: Trust, node: string): Promise<Leaf> {
+export function issueAgentCertificate(crypto: Crypto, trust: TrustBundle, node: string): Promise<LeafCertificate> {
   const subject = {
     commonName: node,
     organizations: ['kontiki:agents'],
     usages: ['server' as const, 'client' as const],
   };
-  return issue(crypto, trust.peer, subject, { validityDays: AGENT_DAYS });
+  return issue(crypto, trust.peer, subject, { validityDays: AGENT_CERTIFICATE_DAYS });
 }
 
 /** Issues a certificate for a client of the peer links (wire/admission.ts), which is never accepted as a node. */
-export function issueClient(crypto: Crypto, trust: Trust, name: string): Promise<Leaf> {
+export function issuePeerClientCertificate(crypto: Crypto, trust: TrustBundle, name: string): Promise<LeafCertificate> {
   const subject = { commonName: name, organizations: ['kontiki:clients'], usages: ['client' as const] };
   return issue(crypto, trust.peer, subject, { validityDays: CLIENT_DAYS });
 }
 
-export async function issueServing(
+export async function issueServingCertificate(
   crypto: Crypto,
-  trust: Trust,
+  trust: TrustBundle,
   node: string,
   addresses: { dnsNames: string[]; ipAddresses: string[] },
-  lifeDays = NODE_DAYS,
-): Promise<Leaf> {
+  lifeDays = NODE_CERTIFICATE_DAYS,
+): Promise<LeafCertificate> {
   const subject = {
     commonName: 'kube-apiserver',
     dnsNames: [
@@ -233,14 +246,17 @@ export async function issueServing(
     ipAddresses: ['127.0.0.1', '::1', ...addresses.ipAddresses],
     usages: ['server' as const],
   };
-  return chained(trust, await issue(crypto, trust.serving, subject, { validityDays: lifeDays }));
+  return withCrossSignedRoot(trust, await issue(crypto, trust.serving, subject, { validityDays: lifeDays }));
 }
 
 /**
  * Appends the cross-signed root to a serving certificate during a rotation, so that clients that trust only the former
  * CA accept it.
  */
-export function chained(trust: Trust, { certificatePem, privateKeyPem }: Leaf): Leaf {
+export function withCrossSignedRoot(
+  trust: TrustBundle,
+  { certificatePem, privateKeyPem }: LeafCertificate,
+): LeafCertificate {
   const [own = certificatePem] = splitPemBlocks(certificatePem);
   const rotation = trust.rotations?.serving;
   const crossed = rotation?.state === 'signing' ? [rotation.crossed] : [];
@@ -253,7 +269,11 @@ export const FRONT_PROXY_NAME = 'front-proxy-client';
  * Issues the front-proxy client certificate, which makes aggregated API servers trust the user names in our X-Remote
  * headers.
  */
-export function issueFrontProxy(crypto: Crypto, trust: Trust, lifeDays = NODE_DAYS): Promise<Leaf> {
+export function issueFrontProxy(
+  crypto: Crypto,
+  trust: TrustBundle,
+  lifeDays = NODE_CERTIFICATE_DAYS,
+): Promise<LeafCertificate> {
   return issue(
     crypto,
     trust.frontProxy,
@@ -268,15 +288,15 @@ export const ADMIN_NAME = 'kubernetes-admin';
  * Issues an administrator's certificate for a kubeconfig, in a form that clients in every language can read. By default
  * it is valid as long as its root, because it can be revoked (access.ts).
  */
-export async function issueAdmin(
+export async function issueAdminCertificate(
   crypto: Crypto,
-  trust: Trust,
+  trust: TrustBundle,
   {
     name = ADMIN_NAME,
     lifeDays = AUTHORITY_DAYS,
     group = 'system:masters',
   }: { name?: string; lifeDays?: number; group?: string } = {},
-): Promise<Leaf> {
+): Promise<LeafCertificate> {
   const subject = { commonName: name, organizations: [group], usages: ['client' as const] };
   return await issue(crypto, trust.client, subject, {
     validityDays: lifeDays,

@@ -36,7 +36,7 @@ export function requireReachable({ name, address, addresses }: Move): void {
  * Checks that a joining member and the existing members can reach each other. Faults: CLUSTER_LOOPBACK, also if the
  * existing members use loopback addresses on another machine.
  */
-export function requireCompany(move: Move): void {
+export function requireMutuallyReachable(move: Move): void {
   requireReachable(move);
   const { name, address, addresses } = move;
   if (isLoopbackAddress(address)) return;
@@ -51,7 +51,7 @@ export function requireCompany(move: Move): void {
  * Returns the smallest set of voters to exclude so that all remaining voters are connected to each other. Two voters
  * that both reach the leader, but not each other, cannot elect a new leader if it fails.
  */
-export function cutOff(
+export function poorlyConnectedVoters(
   voters: readonly string[],
   leader: string,
   links: ReadonlyMap<string, ReadonlySet<string>>,

@@ -18,19 +18,19 @@
 import type { StoreOperation, Transaction, TransactionCondition } from '#src/base/store/command.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 
-export const CLUSTER_KEY = '/kontiki/cluster';
-export const TRUST_KEY = '/kontiki/trust';
-export const TOKENS = '/kontiki/join-tokens/';
-export const NODES = '/kontiki/nodes/';
-export const POD_RANGES = '/kontiki/podcidr/';
-export const HELD = '/kontiki/held/';
-export const CERTIFICATES = '/kontiki/certificates/';
-export const DECISIONS = '/kontiki/decisions';
+export const CLUSTER_RECORD_KEY = '/kontiki/cluster';
+export const TRUST_RECORD_KEY = '/kontiki/trust';
+export const JOIN_TOKEN_KEY_PREFIX = '/kontiki/join-tokens/';
+export const NODE_RECORD_KEY_PREFIX = '/kontiki/nodes/';
+export const POD_RANGE_KEY_PREFIX = '/kontiki/podcidr/';
+export const HELD_STANDBY_KEY_PREFIX = '/kontiki/held/';
+export const CERTIFICATE_REPORT_KEY_PREFIX = '/kontiki/certificates/';
+export const MEMBERSHIP_DECISIONS_KEY = '/kontiki/decisions';
 /** The number of membership changes that are kept in the record. */
 export const DECISIONS_MAX = 20;
 
-export const DEADLINE_MS = 10_000;
-export const ATTEMPTS_MAX = 20;
+export const CLUSTER_RECORD_DEADLINE_MS = 10_000;
+export const CLUSTER_RECORD_ATTEMPTS_MAX = 20;
 
 export interface ClusterRecord {
   clusterId: string;
@@ -69,7 +69,7 @@ export interface NodeRecord {
 }
 
 /** The record of a membership change that the leader decided. */
-export interface Decision {
+export interface MembershipDecision {
   /** The time of the decision, by the leader's wall clock. */
   atMs: number;
   reason: string;
@@ -79,20 +79,20 @@ export interface Decision {
  * Builds the operation that writes a record as JSON. The store inserts the revision into every value, here as the
  * `revision` field.
  */
-export function putRecord(key: string, record: object): StoreOperation {
+export function putClusterRecord(key: string, record: object): StoreOperation {
   const text = JSON.stringify(record);
   const head = `${text.slice(0, -1)}${text === '{}' ? '' : ','}"revision":`;
   return { type: 'put', key, head: new TextEncoder().encode(head), tail: new TextEncoder().encode('}') };
 }
 
-export function getRecord<T>(view: StoreView, key: string): T | undefined {
+export function getClusterRecord<T>(view: StoreView, key: string): T | undefined {
   const value = view.get(key);
   return value && (JSON.parse(new TextDecoder().decode(value.bytes)) as T);
 }
 
 /** Builds the operation that allows joins with the secret that has this hash. */
 export function putToken(hash: string): StoreOperation {
-  return putRecord(TOKENS + hash, {});
+  return putClusterRecord(JOIN_TOKEN_KEY_PREFIX + hash, {});
 }
 
 /** Builds the first transaction of a cluster. Its condition fails if the store already contains a cluster. */
@@ -105,20 +105,20 @@ export function bootstrapTransaction(options: {
   others?: StoreOperation[];
 }): Transaction {
   return {
-    conditions: [{ type: 'absent', key: CLUSTER_KEY }],
+    conditions: [{ type: 'absent', key: CLUSTER_RECORD_KEY }],
     operations: [
-      putRecord(CLUSTER_KEY, options.cluster),
-      putRecord(TRUST_KEY, { sealed: options.sealedTrust }),
+      putClusterRecord(CLUSTER_RECORD_KEY, options.cluster),
+      putClusterRecord(TRUST_RECORD_KEY, { sealed: options.sealedTrust }),
       putToken(options.tokenHash),
-      putRecord(NODES + options.node.name, options.node.record),
-      putRecord(`${POD_RANGES}${options.node.record.podIndex}`, { node: options.node.name }),
+      putClusterRecord(NODE_RECORD_KEY_PREFIX + options.node.name, options.node.record),
+      putClusterRecord(`${POD_RANGE_KEY_PREFIX}${options.node.record.podIndex}`, { node: options.node.name }),
       ...(options.others ?? []),
     ],
   };
 }
 
 /** Returns a transaction condition that holds if the key has not been written since this view. */
-export function unchanged(view: StoreView, key: string): TransactionCondition {
+export function keyUnchangedCondition(view: StoreView, key: string): TransactionCondition {
   const value = view.get(key);
   return value ? { type: 'modRevision', key, revision: value.modRevision } : { type: 'absent', key };
 }
@@ -133,22 +133,22 @@ function decode(bytes: Uint8Array): Readonly<NodeRecord> {
   return record;
 }
 
-export function getNode(view: StoreView, name: string): Readonly<NodeRecord> | undefined {
-  const value = view.get(NODES + name);
+export function getNodeRecord(view: StoreView, name: string): Readonly<NodeRecord> | undefined {
+  const value = view.get(NODE_RECORD_KEY_PREFIX + name);
   return value && decode(value.bytes);
 }
 
-export function listNodes(view: StoreView): Map<string, Readonly<NodeRecord>> {
-  const { items } = view.range({ from: NODES, to: `${NODES}~`, ...WHOLE_RANGE });
-  return new Map(items.map(({ key, value }) => [key.slice(NODES.length), decode(value.bytes)]));
+export function listNodeRecords(view: StoreView): Map<string, Readonly<NodeRecord>> {
+  const { items } = view.range({ from: NODE_RECORD_KEY_PREFIX, to: `${NODE_RECORD_KEY_PREFIX}~`, ...WHOLE_RANGE });
+  return new Map(items.map(({ key, value }) => [key.slice(NODE_RECORD_KEY_PREFIX.length), decode(value.bytes)]));
 }
 
 /** Returns the allocated Pod ranges, keyed by their number. */
 export function podRangesOf(view: StoreView): Map<number, { node: string; revision: number }> {
-  const { items } = view.range({ from: POD_RANGES, to: `${POD_RANGES}~`, ...WHOLE_RANGE });
+  const { items } = view.range({ from: POD_RANGE_KEY_PREFIX, to: `${POD_RANGE_KEY_PREFIX}~`, ...WHOLE_RANGE });
   return new Map(
     items.map(({ key, value }) => [
-      Number(key.slice(POD_RANGES.length)),
+      Number(key.slice(POD_RANGE_KEY_PREFIX.length)),
       {
         node: (JSON.parse(new TextDecoder().decode(value.bytes)) as { node: string }).node,
         revision: value.modRevision,

@@ -8,36 +8,42 @@ import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { Fault } from '#src/base/fault.ts';
-import { createAccess, type Access } from './access.ts';
-import { admit, checkStart, type Joiner } from './admission.ts';
-import type { Start } from './identity.ts';
-import { lastRemoved, lifeOf, memberOf, nodeOf, presentMember } from './member-names.ts';
+import { createCertificateRegistry, type ClientCertificateRegistry } from './access.ts';
+import { checkNodeStartAgainstRecord, type JoiningNode, reserveNodeNameAndRange } from './admission.ts';
+import type { NodeStartHistory } from './identity.ts';
 import {
-  ATTEMPTS_MAX,
-  CERTIFICATES,
-  CLUSTER_KEY,
+  findCurrentMember,
+  formatMemberName,
+  lastRemovedMember,
+  membershipNumberOf,
+  nodeNameOfMember,
+} from './member-names.ts';
+import {
+  CERTIFICATE_REPORT_KEY_PREFIX,
+  CLUSTER_RECORD_ATTEMPTS_MAX,
+  CLUSTER_RECORD_DEADLINE_MS,
+  CLUSTER_RECORD_KEY,
   type ClusterRecord,
-  DEADLINE_MS,
-  type Decision,
-  DECISIONS,
   DECISIONS_MAX,
-  getNode,
-  getRecord,
-  HELD,
-  listNodes,
+  getClusterRecord,
+  getNodeRecord,
+  HELD_STANDBY_KEY_PREFIX,
+  keyUnchangedCondition,
+  listNodeRecords,
+  MEMBERSHIP_DECISIONS_KEY,
+  type MembershipDecision,
+  NODE_RECORD_KEY_PREFIX,
   type NodeRecord,
-  NODES,
-  putRecord,
-  TRUST_KEY,
-  unchanged,
+  putClusterRecord,
+  TRUST_RECORD_KEY,
 } from './record-data.ts';
-import { storeNoteOf } from './store-limit.ts';
+import { storeQuotaRecordOf } from './store-limit.ts';
 import type { CertificateReport } from './rotation.ts';
-import { createTokens, type Tokens } from './tokens.ts';
-import type { MemberFacts } from './voters.ts';
+import { createJoinTokenRegistry, type JoinTokenRegistry } from './tokens.ts';
+import type { MemberZonesAndHolds } from './voters.ts';
 
 /** An agent: a node that is not a member of the Raft group, and holds only the objects that concern its Pods. */
-export interface Agent {
+export interface RegisteredAgent {
   name: string;
   /** The agent's name on the links between nodes. */
   member: string;
@@ -48,7 +54,7 @@ export interface Agent {
   isAwaited?: true;
 }
 
-export interface Records {
+export interface ClusterRecords {
   cluster(): Promise<ClusterRecord>;
   sealedTrust(): Promise<string>;
   /**
@@ -63,8 +69,8 @@ export interface Records {
   localReports(): Map<string, CertificateReport>;
   /** Returns one node's certificate report from the local state. */
   localReport(node: string): CertificateReport | undefined;
-  tokens: Tokens;
-  access: Access;
+  tokens: JoinTokenRegistry;
+  access: ClientCertificateRegistry;
   nodes(): Promise<Map<string, NodeRecord>>;
   /** Returns the member name for a node that joins under this name: its current one, or a new one after a removal. */
   nextMember(name: string, members: Pick<ReplicaStatus, 'voters' | 'learners' | 'removed'>): Promise<string>;
@@ -72,7 +78,7 @@ export interface Records {
    * Reserves the name and a free Pod range. A data directory that joins again gets its old range. Faults:
    * CLUSTER_NAME_TAKEN, CLUSTER_FULL.
    */
-  admit(joiner: Joiner, podRanges: number): Promise<NodeRecord>;
+  admit(joiner: JoiningNode, podRanges: number): Promise<NodeRecord>;
   /** Releases the name of a node that was admitted but is not a Raft member. Returns false if the name is unknown. */
   release(name: string): Promise<boolean>;
   /**
@@ -81,7 +87,13 @@ export interface Records {
    */
   registerStart(
     name: string,
-    start: Start & { incarnation: string; peerAddress: string; apiAddress: string; zone: string; run: string },
+    start: NodeStartHistory & {
+      incarnation: string;
+      peerAddress: string;
+      apiAddress: string;
+      zone: string;
+      run: string;
+    },
     storeQuotaBytes?: number,
   ): Promise<void>;
   /** Removes the store quota that a server recorded in this run, because the server no longer holds the state. */
@@ -90,10 +102,10 @@ export interface Records {
   resetStoreReserve(name: string): Promise<void>;
   /** Keeps a member as a standby, or allows the cluster to promote it again. */
   hold(name: string, held: boolean): Promise<void>;
-  note(decision: Decision): Promise<void>;
+  note(decision: MembershipDecision): Promise<void>;
   /** Returns the recorded membership decisions from the local state, oldest first. */
-  localDecisions(): Decision[];
-  localFacts(): MemberFacts;
+  localDecisions(): MembershipDecision[];
+  localFacts(): MemberZonesAndHolds;
   /**
    * Returns each node's reported API address (HOST:PORT) by node name, from the local state. Former members are
    * included.
@@ -102,9 +114,9 @@ export interface Records {
   /** Returns the ids of this cluster's predecessors, from the local state. */
   localFormer(): readonly string[];
   /** The agents that belong to the cluster, from the local state. */
-  localAgents(): Agent[];
+  localAgents(): RegisteredAgent[];
   /** Returns the agent with this node name, or undefined if the node is not an agent. */
-  localAgent(node: string): Agent | undefined;
+  localAgent(node: string): RegisteredAgent | undefined;
   /** The same as `localApiAddresses` for one node. */
   localApiAddress(node: string): string | undefined;
   /**
@@ -114,32 +126,40 @@ export interface Records {
   localBoots(member: string): { boots: number; run: string | undefined; isPast: boolean };
 }
 
-export function createRecords(options: { proposer: Proposer; reader: StoreReader; clock: Clock }): Records {
+export function createClusterRecords(options: {
+  proposer: Proposer;
+  reader: StoreReader;
+  clock: Clock;
+}): ClusterRecords {
   const confirm = (): Promise<StoreView> =>
-    options.reader.confirm({ type: 'linearizable' }, { deadlineMs: DEADLINE_MS });
+    options.reader.confirm({ type: 'linearizable' }, { deadlineMs: CLUSTER_RECORD_DEADLINE_MS });
 
   /** Updates a record, or creates it if it does not exist. */
   async function rewrite<T extends object>(key: string, change: (known: T | undefined) => T): Promise<void> {
-    for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
+    for (let attempt = 0; attempt < CLUSTER_RECORD_ATTEMPTS_MAX; attempt += 1) {
       const view = await confirm();
-      const { revision: _own, ...next } = change(getRecord<T>(view, key)) as T & { revision?: number };
+      const { revision: _own, ...next } = change(getClusterRecord<T>(view, key)) as T & { revision?: number };
       const [result] = await options.proposer.propose(
         [
           {
-            conditions: [unchanged(view, key)],
-            operations: [putRecord(key, next)],
+            conditions: [keyUnchangedCondition(view, key)],
+            operations: [putClusterRecord(key, next)],
           },
         ],
-        { deadlineMs: DEADLINE_MS },
+        { deadlineMs: CLUSTER_RECORD_DEADLINE_MS },
       );
       if (result?.ok) return;
     }
-    throw new Fault('CLUSTER_BUSY', `${ATTEMPTS_MAX} others changed ${key} meanwhile; try again`, 'later');
+    throw new Fault(
+      'CLUSTER_BUSY',
+      `${CLUSTER_RECORD_ATTEMPTS_MAX} others changed ${key} meanwhile; try again`,
+      'later',
+    );
   }
 
   return {
     async cluster() {
-      const record = getRecord<ClusterRecord>(await confirm(), CLUSTER_KEY);
+      const record = getClusterRecord<ClusterRecord>(await confirm(), CLUSTER_RECORD_KEY);
       if (!record)
         throw new Fault(
           'CLUSTER_UNFINISHED',
@@ -149,50 +169,50 @@ export function createRecords(options: { proposer: Proposer; reader: StoreReader
       return record;
     },
     async sealedTrust() {
-      const record = getRecord<{ sealed: string }>(await confirm(), TRUST_KEY);
+      const record = getClusterRecord<{ sealed: string }>(await confirm(), TRUST_RECORD_KEY);
       if (!record) throw new Fault('CLUSTER_UNFINISHED', 'the trust roots are not in the store yet', 'later');
       return record.sealed;
     },
     async changeTrust(change) {
-      for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
+      for (let attempt = 0; attempt < CLUSTER_RECORD_ATTEMPTS_MAX; attempt += 1) {
         const view = await confirm();
-        const record = getRecord<{ sealed: string }>(view, TRUST_KEY);
+        const record = getClusterRecord<{ sealed: string }>(view, TRUST_RECORD_KEY);
         if (!record) throw new Fault('CLUSTER_UNFINISHED', 'the trust roots are not in the store yet', 'later');
         const sealed = await change(record.sealed);
         if (sealed === undefined) return;
         const transaction = {
-          conditions: [unchanged(view, TRUST_KEY)],
-          operations: [putRecord(TRUST_KEY, { sealed })],
+          conditions: [keyUnchangedCondition(view, TRUST_RECORD_KEY)],
+          operations: [putClusterRecord(TRUST_RECORD_KEY, { sealed })],
         };
-        const [result] = await options.proposer.propose([transaction], { deadlineMs: DEADLINE_MS });
+        const [result] = await options.proposer.propose([transaction], { deadlineMs: CLUSTER_RECORD_DEADLINE_MS });
         if (result?.ok) return;
       }
       throw new Fault('CLUSTER_BUSY', 'others change the trust roots at the same time; try again', 'later');
     },
     async report(node, report) {
-      const operations = [putRecord(CERTIFICATES + node, report)];
-      await options.proposer.propose([{ conditions: [], operations }], { deadlineMs: DEADLINE_MS });
+      const operations = [putClusterRecord(CERTIFICATE_REPORT_KEY_PREFIX + node, report)];
+      await options.proposer.propose([{ conditions: [], operations }], { deadlineMs: CLUSTER_RECORD_DEADLINE_MS });
     },
-    tokens: createTokens({ confirm, ...options }),
-    access: createAccess({ confirm, ...options }),
+    tokens: createJoinTokenRegistry({ confirm, ...options }),
+    access: createCertificateRegistry({ confirm, ...options }),
     async nodes() {
-      return listNodes(await confirm());
+      return listNodeRecords(await confirm());
     },
     async nextMember(name, members) {
-      const present = presentMember(members, name);
+      const present = findCurrentMember(members, name);
       if (present !== undefined) return present;
-      const known = getRecord<NodeRecord>(await confirm(), NODES + name);
+      const known = getClusterRecord<NodeRecord>(await confirm(), NODE_RECORD_KEY_PREFIX + name);
       const recorded = known?.member ?? name;
-      const removed = lastRemoved(members, name);
-      const lastLife = removed === undefined ? 0 : lifeOf(removed);
+      const removed = lastRemovedMember(members, name);
+      const lastLife = removed === undefined ? 0 : membershipNumberOf(removed);
       // An agent that has left may have been a server before, and was removed as one.
-      const isOver = known?.left === true || lifeOf(recorded) <= lastLife;
+      const isOver = known?.left === true || membershipNumberOf(recorded) <= lastLife;
       // A node that was admitted and not yet added as a member keeps the name that it was given.
-      return isOver ? memberOf(name, Math.max(lifeOf(recorded), lastLife) + 1) : recorded;
+      return isOver ? formatMemberName(name, Math.max(membershipNumberOf(recorded), lastLife) + 1) : recorded;
     },
     async release(name) {
-      if (getRecord<NodeRecord>(await confirm(), NODES + name) === undefined) return false;
-      await rewrite<NodeRecord>(NODES + name, (known) => ({
+      if (getClusterRecord<NodeRecord>(await confirm(), NODE_RECORD_KEY_PREFIX + name) === undefined) return false;
+      await rewrite<NodeRecord>(NODE_RECORD_KEY_PREFIX + name, (known) => ({
         incarnation: '',
         peerAddress: '',
         podIndex: 0,
@@ -201,10 +221,10 @@ export function createRecords(options: { proposer: Proposer; reader: StoreReader
       }));
       return true;
     },
-    admit: (joiner, podRanges) => admit({ confirm, proposer: options.proposer }, joiner, podRanges),
+    admit: (joiner, podRanges) => reserveNodeNameAndRange({ confirm, proposer: options.proposer }, joiner, podRanges),
     async registerStart(name, { incarnation, peerAddress, apiAddress, zone, boots, runs, run }, storeQuotaBytes) {
-      await rewrite<NodeRecord>(NODES + name, (known) => {
-        checkStart(name, known, { incarnation, boots, runs });
+      await rewrite<NodeRecord>(NODE_RECORD_KEY_PREFIX + name, (known) => {
+        checkNodeStartAgainstRecord(name, known, { incarnation, boots, runs });
         const { isAwaited: _back, ...record } = known ?? {};
         const next = {
           ...(record as NodeRecord),
@@ -215,17 +235,20 @@ export function createRecords(options: { proposer: Proposer; reader: StoreReader
           ...(zone === '' ? {} : { zone }),
         };
         if (storeQuotaBytes === undefined) return next;
-        return { ...next, store: storeNoteOf(known?.store, storeQuotaBytes, options.reader.local().storedBytes) };
+        return {
+          ...next,
+          store: storeQuotaRecordOf(known?.store, storeQuotaBytes, options.reader.local().storedBytes),
+        };
       });
     },
     async forgetStoreNote(name, run) {
-      await rewrite<NodeRecord>(NODES + name, (known) => {
+      await rewrite<NodeRecord>(NODE_RECORD_KEY_PREFIX + name, (known) => {
         const { store: _note, ...record } = known!;
         return record.run === run ? record : known!;
       });
     },
     async resetStoreReserve(name) {
-      await rewrite<NodeRecord>(NODES + name, (known) => {
+      await rewrite<NodeRecord>(NODE_RECORD_KEY_PREFIX + name, (known) => {
         if (known === undefined) throw new Fault('CLUSTER_BUSY', `${name} has left the cluster meanwhile`, 'later');
         const { storedBytes } = options.reader.local();
         if (known.store === undefined || storedBytes > known.store.quotaBytes) return known;
@@ -234,12 +257,19 @@ export function createRecords(options: { proposer: Proposer; reader: StoreReader
     },
     async hold(name, held) {
       const operation: StoreOperation = held
-        ? putRecord(HELD + name, {})
-        : { type: 'deleteRange', from: HELD + name, to: `${HELD + name} `, limit: 1 };
-      await options.proposer.propose([{ conditions: [], operations: [operation] }], { deadlineMs: DEADLINE_MS });
+        ? putClusterRecord(HELD_STANDBY_KEY_PREFIX + name, {})
+        : {
+            type: 'deleteRange',
+            from: HELD_STANDBY_KEY_PREFIX + name,
+            to: `${HELD_STANDBY_KEY_PREFIX + name} `,
+            limit: 1,
+          };
+      await options.proposer.propose([{ conditions: [], operations: [operation] }], {
+        deadlineMs: CLUSTER_RECORD_DEADLINE_MS,
+      });
     },
     async note(decision) {
-      await rewrite<{ decisions: Decision[] }>(DECISIONS, (known) => ({
+      await rewrite<{ decisions: MembershipDecision[] }>(MEMBERSHIP_DECISIONS_KEY, (known) => ({
         decisions: [...(known?.decisions ?? []), decision].slice(-DECISIONS_MAX),
       }));
     },
@@ -251,7 +281,7 @@ export function createRecords(options: { proposer: Proposer; reader: StoreReader
 function localRecords(
   reader: StoreReader,
 ): Pick<
-  Records,
+  ClusterRecords,
   | 'localDecisions'
   | 'localFacts'
   | 'localApiAddresses'
@@ -272,57 +302,69 @@ function localRecords(
   return {
     localTrust() {
       const view = reader.local();
-      const bytes = view.get(TRUST_KEY)?.bytes;
+      const bytes = view.get(TRUST_RECORD_KEY)?.bytes;
       if (bytes === undefined) return undefined;
-      if (trust?.bytes !== bytes) trust = { bytes, sealed: getRecord<{ sealed: string }>(view, TRUST_KEY)!.sealed };
+      if (trust?.bytes !== bytes)
+        trust = { bytes, sealed: getClusterRecord<{ sealed: string }>(view, TRUST_RECORD_KEY)!.sealed };
       return trust.sealed;
     },
     localReports() {
-      const { items } = reader.local().range({ from: CERTIFICATES, to: `${CERTIFICATES}~`, ...WHOLE_RANGE });
+      const { items } = reader
+        .local()
+        .range({ from: CERTIFICATE_REPORT_KEY_PREFIX, to: `${CERTIFICATE_REPORT_KEY_PREFIX}~`, ...WHOLE_RANGE });
       return new Map(
         items.map(({ key, value }) => [
-          key.slice(CERTIFICATES.length),
+          key.slice(CERTIFICATE_REPORT_KEY_PREFIX.length),
           JSON.parse(new TextDecoder().decode(value.bytes)) as CertificateReport,
         ]),
       );
     },
-    localReport: (node) => getRecord<CertificateReport>(reader.local(), CERTIFICATES + node),
-    localDecisions: () => getRecord<{ decisions: Decision[] }>(reader.local(), DECISIONS)?.decisions ?? [],
+    localReport: (node) => getClusterRecord<CertificateReport>(reader.local(), CERTIFICATE_REPORT_KEY_PREFIX + node),
+    localDecisions: () =>
+      getClusterRecord<{ decisions: MembershipDecision[] }>(reader.local(), MEMBERSHIP_DECISIONS_KEY)?.decisions ?? [],
     localFacts() {
       const view = reader.local();
-      const { items } = view.range({ from: HELD, to: `${HELD}~`, ...WHOLE_RANGE });
-      const zones = [...listNodes(view)].flatMap(([name, { member = name, zone }]) =>
+      const { items } = view.range({
+        from: HELD_STANDBY_KEY_PREFIX,
+        to: `${HELD_STANDBY_KEY_PREFIX}~`,
+        ...WHOLE_RANGE,
+      });
+      const zones = [...listNodeRecords(view)].flatMap(([name, { member = name, zone }]) =>
         zone === undefined ? [] : [[member, zone]],
       );
       return {
         zones: Object.fromEntries(zones) as Record<string, string>,
-        held: new Set(items.map(({ key }) => key.slice(HELD.length))),
+        held: new Set(items.map(({ key }) => key.slice(HELD_STANDBY_KEY_PREFIX.length))),
       };
     },
     localApiAddresses: () =>
       Object.fromEntries(
-        [...listNodes(reader.local())].flatMap(([name, { apiAddress }]) =>
+        [...listNodeRecords(reader.local())].flatMap(([name, { apiAddress }]) =>
           apiAddress === undefined ? [] : [[name, apiAddress]],
         ),
       ),
-    localFormer: () => getRecord<ClusterRecord>(reader.local(), CLUSTER_KEY)?.former ?? [],
-    localAgents: () => [...listNodes(reader.local())].flatMap(([name, record]) => agentIn(name, record) ?? []),
-    localAgent: (node) => agentIn(node, getNode(reader.local(), node)),
-    localApiAddress: (node) => getNode(reader.local(), node)?.apiAddress,
+    localFormer: () => getClusterRecord<ClusterRecord>(reader.local(), CLUSTER_RECORD_KEY)?.former ?? [],
+    localAgents: () => [...listNodeRecords(reader.local())].flatMap(([name, record]) => agentIn(name, record) ?? []),
+    localAgent: (node) => agentIn(node, getNodeRecord(reader.local(), node)),
+    localApiAddress: (node) => getNodeRecord(reader.local(), node)?.apiAddress,
     localBoots(member) {
-      const name = nodeOf(member);
-      const record = getNode(reader.local(), name);
+      const name = nodeNameOfMember(member);
+      const record = getNodeRecord(reader.local(), name);
       const recorded = record?.member ?? name;
       if (record !== undefined && record.role === 'agent' && record.left === true)
         return { boots: record.boots ?? 0, run: record.run, isPast: true };
       if (record === undefined || recorded !== member)
-        return { boots: 0, run: undefined, isPast: record !== undefined && lifeOf(recorded) > lifeOf(member) };
+        return {
+          boots: 0,
+          run: undefined,
+          isPast: record !== undefined && membershipNumberOf(recorded) > membershipNumberOf(member),
+        };
       return { boots: record.boots ?? 0, run: record.run, isPast: false };
     },
   };
 }
 
-function agentIn(name: string, record: Readonly<NodeRecord> | undefined): Agent | undefined {
+function agentIn(name: string, record: Readonly<NodeRecord> | undefined): RegisteredAgent | undefined {
   if (record?.role !== 'agent' || record.left === true) return undefined;
   const { member = name, peerAddress, apiAddress, isAwaited } = record;
   return {

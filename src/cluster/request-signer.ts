@@ -3,12 +3,12 @@
  * to its root.
  */
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import type { Keys } from './identity.ts';
-import { openOwnTrust } from './own-key.ts';
-import type { Root, Trust } from './pki.ts';
-import type { Records } from './records.ts';
+import type { NodeKeys } from './identity.ts';
+import { decryptTrustBundle } from './own-key.ts';
+import type { TrustBundle, TrustRootName } from './pki.ts';
+import type { ClusterRecords } from './records.ts';
 
-const ROOT_OF: Readonly<Record<string, Root>> = {
+const ROOT_OF: Readonly<Record<string, TrustRootName>> = {
   'kubernetes.io/kube-apiserver-client': 'client',
   'kubernetes.io/kube-apiserver-client-kubelet': 'client',
   'kubernetes.io/kubelet-serving': 'serving',
@@ -27,21 +27,22 @@ export interface RequestToSign {
  */
 export function createRequestSigner(options: {
   crypto: Crypto;
-  keys: Keys;
-  records: Pick<Records, 'sealedTrust'>;
+  keys: NodeKeys;
+  records: Pick<ClusterRecords, 'sealedTrust'>;
 }): (request: RequestToSign) => Promise<string | undefined> {
   const { crypto, keys, records } = options;
-  const openTrust = async (): Promise<Trust> => await openOwnTrust(crypto, keys, await records.sealedTrust());
-  return (request) => signWith(crypto, openTrust, request);
+  const openTrust = async (): Promise<TrustBundle> =>
+    await decryptTrustBundle(crypto, keys, await records.sealedTrust());
+  return (request) => signCsrWithTrustRoot(crypto, openTrust, request);
 }
 
 /**
  * Signs a request, or returns undefined if it names an unknown signer. Faults: CERTIFICATE_INVALID, and those of
  * `openTrust`.
  */
-export async function signWith(
+export async function signCsrWithTrustRoot(
   crypto: Crypto,
-  openTrust: () => Promise<Trust>,
+  openTrust: () => Promise<TrustBundle>,
   { signerName, requestPem, usages, validityMs }: RequestToSign,
 ): Promise<string | undefined> {
   const root = ROOT_OF[signerName];

@@ -8,15 +8,22 @@
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { Fault } from '#src/base/fault.ts';
 import { hasSurelyExpired, isDueAgain, type ClockReading } from '#src/base/stored-time.ts';
-import { hashOf } from './join.ts';
-import { madeMsOf, createSuccessor, ROOTS, type Root, type Trust, type TrustName } from './pki.ts';
+import { sha256HexOfText } from './join.ts';
+import {
+  rootCreationMs,
+  createSuccessorRoot,
+  TRUST_ROOT_NAMES,
+  type TrustRootName,
+  type TrustBundle,
+  type TrustName,
+} from './pki.ts';
 
 /** The maximum number of earlier ServiceAccount token keys that are still accepted. */
 const FORMER_ACCOUNTS_MAX = 8;
 /** The maximum number of distrusted CAs that are remembered. */
 const ENDED_MAX = 20;
 /** The time that clients outside the nodes, such as aggregated API servers, are given to read the next root. */
-export const SPREAD_MS = 10_000;
+export const ROOT_PROPAGATION_MS = 10_000;
 /** A root is rotated automatically when this fraction of its lifetime is left. */
 const LIFE_LEFT = 1 / 3;
 
@@ -41,7 +48,7 @@ export interface CertificateReport {
 }
 
 /** The cluster state that decides whether a rotation can take its next step. */
-export interface RotationFacts extends ClockReading {
+export interface RotationInputs extends ClockReading {
   /** The clock has not jumped since this node started. */
   isSteadySinceStart?: boolean;
   /** The names of all nodes that are members. */
@@ -53,13 +60,18 @@ export interface RotationFacts extends ClockReading {
    * Returns human-readable names of everything that works only with this CA: kubeconfigs, and Pods that started when it
    * was the only one.
    */
-  dependents: (root: Root, authority: string) => string[];
+  dependents: (root: TrustRootName, authority: string) => string[];
 }
 
 export const authorityName = (crypto: Crypto, pem: string): string => crypto.describeCertificate(pem).commonName;
 
 /** Starts a rotation by generating the next root or key. Faults: CLUSTER_ROTATING. */
-export async function beginRotation(crypto: Crypto, trust: Trust, name: TrustName, nowMs: number): Promise<Trust> {
+export async function beginRotation(
+  crypto: Crypto,
+  trust: TrustBundle,
+  name: TrustName,
+  nowMs: number,
+): Promise<TrustBundle> {
   const running = trust.rotations?.[name];
   if (running !== undefined) {
     const former = running.state === 'signing' ? `; finish it first: 'kontiki certs rotate ${name} --finish'` : '';
@@ -69,12 +81,17 @@ export async function beginRotation(crypto: Crypto, trust: Trust, name: TrustNam
   const rotations =
     name === 'serviceAccount'
       ? { ...trust.rotations, serviceAccount: { ...started, next: await crypto.generateKeyPair() } }
-      : { ...trust.rotations, [name]: { ...started, next: await createSuccessor(crypto, trust, name) } };
+      : { ...trust.rotations, [name]: { ...started, next: await createSuccessorRoot(crypto, trust, name) } };
   return { ...trust, rotations };
 }
 
 /** Makes the next root the one that signs. */
-export async function signWithNext(crypto: Crypto, trust: Trust, name: TrustName, nowMs: number): Promise<Trust> {
+export async function signWithNext(
+  crypto: Crypto,
+  trust: TrustBundle,
+  name: TrustName,
+  nowMs: number,
+): Promise<TrustBundle> {
   const { [name]: running, ...rotations } = trust.rotations ?? {};
   if (running?.state !== 'spreading') return trust;
   if (name === 'serviceAccount') {
@@ -82,7 +99,7 @@ export async function signWithNext(crypto: Crypto, trust: Trust, name: TrustName
     const formerAccounts = [publicKeyPem, ...(trust.formerAccounts ?? [])].slice(0, FORMER_ACCOUNTS_MAX);
     return { ...trust, serviceAccount: trust.rotations!.serviceAccount!.next, rotations, formerAccounts };
   }
-  const next = running.next as Trust[Root];
+  const next = running.next as TrustBundle[TrustRootName];
   const signing = {
     state: 'signing',
     sinceMs: nowMs,
@@ -93,27 +110,27 @@ export async function signWithNext(crypto: Crypto, trust: Trust, name: TrustName
 }
 
 /** Stops trusting the former root. */
-export function distrustFormer(crypto: Crypto, trust: Trust, name: TrustName): Trust {
+export function distrustFormer(crypto: Crypto, trust: TrustBundle, name: TrustName): TrustBundle {
   if (name === 'serviceAccount') return { ...trust, formerAccounts: [] };
   const { [name]: running, ...rotations } = trust.rotations ?? {};
   if (running?.state !== 'signing') return trust;
-  const ended = [hashOf(crypto, running.former), ...(trust.ended ?? [])].slice(0, ENDED_MAX);
+  const ended = [sha256HexOfText(crypto, running.former), ...(trust.ended ?? [])].slice(0, ENDED_MAX);
   return { ...trust, rotations, ended };
 }
 
-export type Step = { step: 'begin' | 'sign' | 'distrust' } | { waitsFor: string[] };
-const NOTHING: Step = { waitsFor: [] };
+export type RotationStep = { step: 'begin' | 'sign' | 'distrust' } | { waitsFor: string[] };
+const NOTHING: RotationStep = { waitsFor: [] };
 
 /**
  * Returns the next step of a root's rotation, or what it is waiting for. With `isFinal`, it does not wait for
  * kubeconfigs.
  */
-export function nextStep(
+export function nextRotationStep(
   crypto: Crypto,
-  trust: Trust,
+  trust: TrustBundle,
   name: TrustName,
-  facts: RotationFacts & { isFinal?: boolean },
-): Step {
+  facts: RotationInputs & { isFinal?: boolean },
+): RotationStep {
   const running = trust.rotations?.[name];
   if (running === undefined)
     return name !== 'serviceAccount' && isOld(crypto, trust, name, facts) ? { step: 'begin' } : NOTHING;
@@ -126,10 +143,12 @@ export function nextStep(
         ? authorityName(crypto, next.certificatePem)
         : crypto.describePublicKey(next.publicKeyPem).keyId;
     const lacking = nodes.filter((node) => reportOf(node)?.trusts.includes(id) !== true);
-    if (lacking.length > 0) return { waitsFor: lacking.map((node) => troubleOf(node, reportOf(node))) };
-    return isDueAgain(running.sinceMs, SPREAD_MS, facts.nowMs) ? { step: 'sign' } : { waitsFor: ['a few seconds'] };
+    if (lacking.length > 0) return { waitsFor: lacking.map((node) => describeAwaitedNode(node, reportOf(node))) };
+    return isDueAgain(running.sinceMs, ROOT_PROPAGATION_MS, facts.nowMs)
+      ? { step: 'sign' }
+      : { waitsFor: ['a few seconds'] };
   }
-  const root = name as Root;
+  const root = name as TrustRootName;
   const former = authorityName(crypto, running.former);
   const isOver = crypto.describeCertificate(running.former).notAfterMs <= facts.nowMs;
   const unrenewed = nodes.filter(
@@ -138,28 +157,29 @@ export function nextStep(
   const dependents = isOver || facts.isFinal === true ? [] : facts.dependents(root, former);
   if (unrenewed.length === 0 && dependents.length === 0) return { step: 'distrust' };
   return {
-    waitsFor: [...unrenewed.map((node) => troubleOf(node, reportOf(node))), ...dependents],
+    waitsFor: [...unrenewed.map((node) => describeAwaitedNode(node, reportOf(node))), ...dependents],
   };
 }
 
-export const troubleOf = (node: string, report: CertificateReport | undefined): string =>
+export const describeAwaitedNode = (node: string, report: CertificateReport | undefined): string =>
   report === undefined ? `node ${node}, which is off or has an earlier release` : `node ${node}`;
 
 /** Returns the time at which a root is rotated automatically. */
 export const renewalOfRoot = (root: { notBeforeMs: number; notAfterMs: number }): number =>
-  root.notAfterMs - LIFE_LEFT * (root.notAfterMs - madeMsOf(root));
+  root.notAfterMs - LIFE_LEFT * (root.notAfterMs - rootCreationMs(root));
 
 /**
  * Whether a root is due for automatic rotation. This normally needs a trusted clock, because a root created while the
  * clock is years ahead would be invalid after the correction. But a root that had already expired when the node started
  * cannot wait, since no client can connect in the meantime.
  */
-function isOld(crypto: Crypto, trust: Trust, root: Root, now: RotationFacts): boolean {
+function isOld(crypto: Crypto, trust: TrustBundle, root: TrustRootName, now: RotationInputs): boolean {
   const certificate = crypto.describeCertificate(trust[root].certificatePem);
   const hasExpired = now.isSteadySinceStart === true && certificate.notAfterMs <= now.nowMs;
   return hasExpired || hasSurelyExpired(renewalOfRoot(certificate), now);
 }
 
 /** Whether any trust root or the ServiceAccount key is being rotated. */
-export const isRotating = ({ rotations }: Trust): boolean =>
-  rotations !== undefined && [...ROOTS, 'serviceAccount' as const].some((name) => rotations[name] !== undefined);
+export const isRotating = ({ rotations }: TrustBundle): boolean =>
+  rotations !== undefined &&
+  [...TRUST_ROOT_NAMES, 'serviceAccount' as const].some((name) => rotations[name] !== undefined);

@@ -10,24 +10,31 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { isInUse } from './access.ts';
-import type { Keys } from './identity.ts';
-import { hex, unhex } from './join.ts';
-import { nodeOf } from './member-names.ts';
-import { openOwnTrust, openWithAny } from './own-key.ts';
-import type { OwnKeyRotation, OwnKeyView } from './own-key-rotation.ts';
-import { FIRST_NAMES, publicTrust, sealTrust, TRUST_NAMES, type Trust, type TrustName } from './pki.ts';
-import type { Records } from './records.ts';
+import { isCertificateInUse } from './access.ts';
+import type { NodeKeys } from './identity.ts';
+import { decodeHexOrZeros, encodeHex } from './join.ts';
+import { nodeNameOfMember } from './member-names.ts';
+import { decryptTrustBundle, decryptTrustWithAnyKey } from './own-key.ts';
+import type { ClusterKeyRotation, ClusterKeyView } from './own-key-rotation.ts';
+import {
+  INITIAL_CA_NAMES,
+  publicTrust,
+  encryptTrustWithKey,
+  TRUST_NAMES,
+  type TrustBundle,
+  type TrustName,
+} from './pki.ts';
+import type { ClusterRecords } from './records.ts';
 import {
   authorityName,
   beginRotation,
   distrustFormer,
   isRotating,
-  nextStep,
+  nextRotationStep,
   renewalOfRoot,
   signWithNext,
   type CertificateView,
-  type RotationFacts,
+  type RotationInputs,
 } from './rotation.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import { type ClockReading, watchClockJumps } from '#src/base/stored-time.ts';
@@ -73,10 +80,10 @@ export interface CertificatesView {
    */
   silent: string[];
   /** The state of the cluster key. Earlier releases do not report it. */
-  clusterKey?: OwnKeyView;
+  clusterKey?: ClusterKeyView;
 }
 
-export interface Rotator {
+export interface TrustRotator {
   start(): void;
   stop(): void;
   view(): Promise<CertificatesView>;
@@ -86,23 +93,23 @@ export interface Rotator {
   finish(names: readonly TrustName[]): Promise<void>;
 }
 
-export function createRotator(options: {
+export function createTrustRotator(options: {
   crypto: Crypto;
   clock: Clock;
   log: Log;
-  keys: Keys;
-  records: Records;
+  keys: NodeKeys;
+  records: ClusterRecords;
   membership: Pick<Membership, 'status'>;
-  ownKey: OwnKeyRotation;
+  ownKey: ClusterKeyRotation;
   /** Returns human-readable names of the running Pods that read the serving CA before this time. */
   podsBefore: (startedMs: number) => Promise<string[]>;
-}): Rotator {
+}): TrustRotator {
   const { crypto, clock, keys, records, membership, ownKey } = options;
   const log = options.log.scope('certificates');
   let seen: string | undefined;
   let quietUntilMs = 0;
 
-  const open = (sealed: string): Promise<Trust> => openOwnTrust(crypto, keys, sealed);
+  const open = (sealed: string): Promise<TrustBundle> => decryptTrustBundle(crypto, keys, sealed);
 
   const watched = watchClockJumps(clock);
   const startMs = clock.monotonicMs();
@@ -112,33 +119,33 @@ export function createRotator(options: {
     return { ...reading, isSteadySinceStart: reading.steadyMs >= runningMs };
   };
 
-  async function change(next: (trust: Trust) => Promise<Trust> | Trust): Promise<void> {
+  async function change(next: (trust: TrustBundle) => Promise<TrustBundle> | TrustBundle): Promise<void> {
     await records.changeTrust(async (sealed) => {
-      const { trust, clusterKey } = await openWithAny(crypto, keys, sealed);
+      const { trust, clusterKey } = await decryptTrustWithAnyKey(crypto, keys, sealed);
       const changed = await next(trust);
       if (changed === trust) return undefined;
       const counted = { ...changed, changes: (trust.changes ?? 0) + 1 };
-      return hex(await sealTrust(crypto, unhex(clusterKey), counted));
+      return encodeHex(await encryptTrustWithKey(crypto, decodeHexOrZeros(clusterKey), counted));
     });
   }
 
-  async function facts({ rotations }: Trust): Promise<RotationFacts> {
+  async function facts({ rotations }: TrustBundle): Promise<RotationInputs> {
     const serving = rotations?.serving;
     const pods = serving?.state === 'signing' ? await options.podsBefore(serving.sinceMs) : [];
     const { voters, learners } = membership.status();
     const access = records.access.local();
     return {
       ...readClock(),
-      nodes: [...new Set([...voters, ...learners].map(nodeOf))],
+      nodes: [...new Set([...voters, ...learners].map(nodeNameOfMember))],
       // An agent that joined but never started gets new keys when it starts.
       agents: records.localAgents().flatMap(({ name, apiAddress }) => (apiAddress === undefined ? [] : [name])),
       reports: records.localReports(),
       dependents(root, authority) {
         if (root !== 'client' && root !== 'serving') return [];
         const kubeconfigs = [...access].flatMap(([fingerprint, record]) => {
-          const { name, authority: signer = FIRST_NAMES.client, servers = [FIRST_NAMES.serving] } = record;
+          const { name, authority: signer = INITIAL_CA_NAMES.client, servers = [INITIAL_CA_NAMES.serving] } = record;
           const isDependent = root === 'client' ? signer === authority : servers.every((one) => one === authority);
-          if (!isDependent || !isInUse(record, clock.wallMs())) return [];
+          if (!isDependent || !isCertificateInUse(record, clock.wallMs())) return [];
           const kept = record.replacedMs === undefined ? ' on ' : ', copies from ';
           const place = record.node === undefined ? '' : kept + record.node;
           return [`kubeconfig ${fingerprint.slice(0, 8)} (${name}${place})`];
@@ -152,7 +159,7 @@ export function createRotator(options: {
     const trust = await open(sealed);
     const known = await facts(trust);
     for (const name of TRUST_NAMES) {
-      const next = nextStep(crypto, trust, name, known);
+      const next = nextRotationStep(crypto, trust, name, known);
       if (!('step' in next)) continue;
       const { nowMs } = known;
       // If the state has changed in the meantime, the step does nothing and the next check decides again.
@@ -171,7 +178,7 @@ export function createRotator(options: {
     quietUntilMs = clock.monotonicMs() + pauseMs;
   }
 
-  async function look(): Promise<void> {
+  async function checkRotations(): Promise<void> {
     const { role } = membership.status();
     const sealed = role === 'leader' ? records.localTrust() : undefined;
     const isQuiet = sealed === seen && clock.monotonicMs() < quietUntilMs;
@@ -183,7 +190,7 @@ export function createRotator(options: {
     }
   }
 
-  const loop = createLoop({ clock, look, pauseMs: CHECK_MS });
+  const loop = createLoop({ clock, look: checkRotations, pauseMs: CHECK_MS });
   return {
     start: () => loop.start(),
     stop: () => loop.stop(),
@@ -231,7 +238,7 @@ export function createRotator(options: {
         const known = { ...(await facts(trust)), isFinal: true };
         let next = trust;
         for (const name of left) {
-          const ready = name === 'serviceAccount' ? undefined : nextStep(crypto, next, name, known);
+          const ready = name === 'serviceAccount' ? undefined : nextRotationStep(crypto, next, name, known);
           if (ready !== undefined && 'waitsFor' in ready)
             throw new Fault(
               'CLUSTER_ROTATING',
@@ -247,7 +254,7 @@ export function createRotator(options: {
   };
 }
 
-const formerOf = (crypto: Crypto, { rotations }: Trust): string =>
+const formerOf = (crypto: Crypto, { rotations }: TrustBundle): string =>
   rotations?.client?.state === 'signing' ? authorityName(crypto, rotations.client.former) : '';
 
 const STEP_MESSAGES = {
@@ -256,8 +263,8 @@ const STEP_MESSAGES = {
   distrust: 'the old trust root is no longer trusted',
 };
 
-function rootView(crypto: Crypto, trust: Trust, name: TrustName, facts: RotationFacts): RootView {
-  const next = nextStep(crypto, trust, name, facts);
+function rootView(crypto: Crypto, trust: TrustBundle, name: TrustName, facts: RotationInputs): RootView {
+  const next = nextRotationStep(crypto, trust, name, facts);
   const waitsFor = 'waitsFor' in next ? next.waitsFor : [];
   const state = trust.rotations?.[name]?.state ?? 'stable';
   const pems = splitPemBlocks(publicTrust(trust)[name]);

@@ -11,9 +11,9 @@ import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.t
 import { errorMessageOf } from '#src/base/fault.ts';
 import { reportOrClearProblem } from '#src/base/problems.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import { nodeOf } from './member-names.ts';
-import type { PaceMeter } from './pace-meter.ts';
-import { LIVE_MS } from './voters.ts';
+import { nodeNameOfMember } from './member-names.ts';
+import type { ReplicaLatencyMeter } from './pace-meter.ts';
+import { MEMBER_LIVENESS_MS } from './voters.ts';
 
 /** The latency at which a disk or a link counts as slow: an eighth of the usual election timeout. */
 const SLOW_MS = 40;
@@ -61,7 +61,7 @@ function betterVoter(leader: Pace, others: readonly Pace[]): Pace | undefined {
 
 /** The human-readable reason for the leadership transfer. */
 function reasonOf(leader: Pace, best: Pace): string {
-  const change = `${nodeOf(best.self)} leads instead of ${nodeOf(leader.self)}`;
+  const change = `${nodeNameOfMember(best.self)} leads instead of ${nodeNameOfMember(leader.self)}`;
   if (leader.isDiskFull === true) return `${change}, whose disk is full`;
   const [slow, fast] = [leader, best].map((one) => Math.max(1, Math.round(writeMs(one))));
   const cause = (leader.usualSyncMs ?? 0) >= (leader.roundTripMs ?? 0) ? 'disk is' : 'links are';
@@ -72,13 +72,13 @@ function reasonOf(leader: Pace, best: Pace): string {
 export function slowDisksOf(members: readonly Pace[]): string[] {
   const slow = members.filter(({ usualSyncMs = 0 }) => usualSyncMs >= SLOW_MS);
   return slow.map(({ self, usualSyncMs = 0 }) => {
-    const name = nodeOf(self);
+    const name = nodeNameOfMember(self);
     return `${name} has a slow disk: a write usually takes ${Math.round(usualSyncMs)} ms there; 'kontiki doctor' says what helps`;
   });
 }
 
 /** Returns the status with `usualSyncMs` corrected to the disk's time alone. */
-export function withDiskTime(status: ReplicaStatus, meter: Pick<PaceMeter, 'diskMs'>): ReplicaStatus {
+export function withDiskTime(status: ReplicaStatus, meter: Pick<ReplicaLatencyMeter, 'diskMs'>): ReplicaStatus {
   return status.usualSyncMs === undefined ? status : { ...status, usualSyncMs: meter.diskMs(status.usualSyncMs) };
 }
 
@@ -95,12 +95,12 @@ export function createBusyMeter(clock: Clock): () => string | undefined {
   };
 }
 
-export interface LeaderWatch {
+export interface SlowLeaderMonitor {
   start(): void;
   stop(): void;
 }
 
-export function createLeaderWatch(options: {
+export function createSlowLeaderMonitor(options: {
   membership: Membership;
   /** Fetches the status of another member. */
   ask: (member: string) => Promise<ReplicaStatus>;
@@ -108,12 +108,12 @@ export function createLeaderWatch(options: {
   isDiskFull?: () => boolean;
   /** Returns a description of the client that sends the most requests to this server. */
   culprit?: () => string | undefined;
-  meter: Pick<PaceMeter, 'diskMs' | 'linkMs'>;
+  meter: Pick<ReplicaLatencyMeter, 'diskMs' | 'linkMs'>;
   clock: Clock;
   log: Log;
   /** Records a decision that was carried out, for operators. */
   note: (reason: string) => Promise<void>;
-}): LeaderWatch {
+}): SlowLeaderMonitor {
   const { membership, meter, clock } = options;
   const log = options.log.scope('leader');
   let unsubscribe: (() => void) | undefined;
@@ -122,7 +122,7 @@ export function createLeaderWatch(options: {
   let restsUntilMs = -Infinity;
   let busyCause = createBusyMeter(clock);
 
-  async function look(): Promise<void> {
+  async function checkLeaderSpeed(): Promise<void> {
     const busy = busyCause();
     const culprit = busy && options.culprit?.();
     reportOrClearProblem(log.problems, BUSY, culprit === undefined ? busy : `${busy}; ${culprit}`);
@@ -140,7 +140,7 @@ export function createLeaderWatch(options: {
   async function moveAway(leader: ReplicaStatus): Promise<void> {
     const fit = leader.voters.filter((id) => {
       const its = leader.progress[id];
-      return id !== leader.self && its?.caughtUp === true && its.lastContactMs <= LIVE_MS;
+      return id !== leader.self && its?.caughtUp === true && its.lastContactMs <= MEMBER_LIVENESS_MS;
     });
     try {
       // A member that does not respond is not considered as the next leader.
@@ -161,7 +161,7 @@ export function createLeaderWatch(options: {
     }
   }
 
-  const loop = createLoop({ clock, look, pauseMs: CHECK_MS });
+  const loop = createLoop({ clock, look: checkLeaderSpeed, pauseMs: CHECK_MS });
 
   function end(): void {
     loop.stop();

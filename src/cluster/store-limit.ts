@@ -3,7 +3,7 @@
  * values applies. Standbys count like voters, since they hold the same state. Pure.
  */
 import type { StoreView } from '#src/base/store/view.ts';
-import { listNodes, type NodeRecord } from './record-data.ts';
+import { listNodeRecords, type NodeRecord } from './record-data.ts';
 
 const MIB = 1024 * 1024;
 /** The memory that a server needs without any objects, including its buffers and the watch history. */
@@ -21,7 +21,7 @@ const USUAL_QUOTA_BYTES_MAX = 1024 * MIB;
 export const QUOTA_BYTES_MAX = 3072 * MIB;
 
 /** Returns the default quota of a server with this much memory. */
-export function usualQuotaBytes(memoryBytes: number): number {
+export function defaultStoreQuotaBytes(memoryBytes: number): number {
   const bytes = Math.floor((memoryBytes - SERVER_BYTES) / MEMORY_PER_STORED_BYTE / MIB) * MIB;
   return Math.min(Math.max(bytes, QUOTA_BYTES_MIN), USUAL_QUOTA_BYTES_MAX);
 }
@@ -31,7 +31,7 @@ export function usualQuotaBytes(memoryBytes: number): number {
  * starts at the state's size, so that the cluster keeps running. A restart never raises that size, or the state would
  * grow by one reserve each time.
  */
-export function storeNoteOf(known: NodeRecord['store'], quotaBytes: number, storedBytes: number) {
+export function storeQuotaRecordOf(known: NodeRecord['store'], quotaBytes: number, storedBytes: number) {
   const foundBytes = known?.quotaBytes === quotaBytes ? Math.min(known.foundBytes, storedBytes) : storedBytes;
   return { quotaBytes, foundBytes };
 }
@@ -41,7 +41,7 @@ export function storeLimitOf(
   view: StoreView,
 ): { quotaBytes: number; reserveFromBytes: number; server: string } | undefined {
   let least: ReturnType<typeof storeLimitOf>;
-  for (const [server, { store, role, left }] of listNodes(view)) {
+  for (const [server, { store, role, left }] of listNodeRecords(view)) {
     if (store === undefined || role === 'agent' || left === true) continue;
     const { quotaBytes, foundBytes } = store;
     const reserveFromBytes = Math.max(quotaBytes, foundBytes);

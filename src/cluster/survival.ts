@@ -4,14 +4,14 @@
  * Pure.
  */
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
-import { cutOff } from './reach.ts';
-import { listOf, LIVE_MS, survivalOf } from './voters.ts';
+import { poorlyConnectedVoters } from './reach.ts';
+import { describeFaultTolerance, formatMemberList, MEMBER_LIVENESS_MS } from './voters.ts';
 
 /** The reason why a voter cannot currently be counted towards a quorum. */
-export type Trouble = 'silent' | 'behind' | 'refilled' | 'stalled' | 'cutOff' | 'full';
+export type VoterUnavailableReason = 'silent' | 'behind' | 'refilled' | 'stalled' | 'cutOff' | 'full';
 
 /** A member's freshly requested report about itself, or 'silent' if it did not respond. */
-export type Statement =
+export type MemberSelfReport =
   | (Pick<ReplicaStatus, 'impaired' | 'diverged' | 'stalled' | 'isDiskFull'> &
       Partial<Pick<ReplicaStatus, 'commitIndex'>>)
   | 'silent';
@@ -26,28 +26,32 @@ const CLOSE_ENTRIES = 64;
  * Returns the problem of each unhealthy voter as the leader sees it. `statements` has the voters' own reports, which
  * are newer and more complete than the last heartbeat. `links` has the members that each voter is connected to.
  */
-export function troublesOf(
+export function findUnavailableVoters(
   leader: LeaderStatus,
-  statements: ReadonlyMap<string, Statement> = new Map(),
+  statements: ReadonlyMap<string, MemberSelfReport> = new Map(),
   links: ReadonlyMap<string, ReadonlySet<string>> = new Map(),
-): Map<string, Trouble> {
-  const troubles = new Map<string, Trouble>();
+): Map<string, VoterUnavailableReason> {
+  const troubles = new Map<string, VoterUnavailableReason>();
   for (const id of new Set([...leader.voters, ...leader.votersOutgoing])) {
     const trouble = troubleOf(id, leader, statements.get(id));
     if (trouble !== undefined) troubles.set(id, trouble);
   }
   for (const group of [leader.voters, leader.votersOutgoing]) {
     const fit = group.filter((id) => !troubles.has(id) || troubles.get(id) === 'full');
-    for (const id of cutOff(fit, leader.self, links)) troubles.set(id, 'cutOff');
+    for (const id of poorlyConnectedVoters(fit, leader.self, links)) troubles.set(id, 'cutOff');
   }
   return troubles;
 }
 
-function troubleOf(id: string, leader: LeaderStatus, statement: Statement | undefined): Trouble | undefined {
+function troubleOf(
+  id: string,
+  leader: LeaderStatus,
+  statement: MemberSelfReport | undefined,
+): VoterUnavailableReason | undefined {
   const { self, progress } = leader;
   const its = progress[id];
   if (statement === 'silent') return 'silent';
-  if (id !== self && (its === undefined || its.lastContactMs > LIVE_MS)) return 'silent';
+  if (id !== self && (its === undefined || its.lastContactMs > MEMBER_LIVENESS_MS)) return 'silent';
   if (statement?.stalled !== undefined) return 'stalled';
   // A damaged member votes only for a candidate that has everything it may have lost, and such a candidate may be missing.
   if (statement?.impaired === true || statement?.diverged === true) return 'refilled';
@@ -63,10 +67,10 @@ function troubleOf(id: string, leader: LeaderStatus, statement: Statement | unde
  */
 const isClose = (
   { commitIndex = Infinity }: LeaderStatus,
-  statement: Exclude<Statement, 'silent'> | undefined,
+  statement: Exclude<MemberSelfReport, 'silent'> | undefined,
 ): boolean => (statement?.commitIndex ?? -Infinity) + CLOSE_ENTRIES >= commitIndex;
 
-const STATES: Record<Trouble, [one: string, several: string]> = {
+const STATES: Record<VoterUnavailableReason, [one: string, several: string]> = {
   silent: ['does not answer', 'do not answer'],
   behind: ['is behind', 'are behind'],
   refilled: ['is being refilled', 'are being refilled'],
@@ -75,7 +79,7 @@ const STATES: Record<Trouble, [one: string, several: string]> = {
   full: ['has a full disk', 'have full disks'],
 };
 
-const ENDS: Record<Trouble, string> = {
+const ENDS: Record<VoterUnavailableReason, string> = {
   silent: 'is back',
   behind: 'has caught up',
   refilled: 'is refilled',
@@ -88,27 +92,28 @@ const ENDS: Record<Trouble, string> = {
  * Describes the failures that the cluster can currently tolerate. `held` are the members that the operator keeps as
  * standbys, which never replace a voter.
  */
-export function survivalNow(
+export function describeCurrentFaultTolerance(
   leader: LeaderStatus,
-  troubles: ReadonlyMap<string, Trouble>,
+  troubles: ReadonlyMap<string, VoterUnavailableReason>,
   held: ReadonlySet<string> = new Set(),
 ): string {
   const { voters, votersOutgoing } = leader;
   const isChanging = votersOutgoing.length > 0;
-  if (troubles.size === 0 && !isChanging) return survivalOf(voters.length);
+  if (troubles.size === 0 && !isChanging) return describeFaultTolerance(voters.length);
   // During a change of voters both the old and the new group must agree (Raft §6).
   const groups = isChanging ? [voters, votersOutgoing] : [voters];
   const spare = Math.min(...groups.map((group) => spareOf(group, troubles)));
   const count = `${voters.length} voter${voters.length === 1 ? '' : 's'}${isChanging ? ' (being changed)' : ''}`;
   const who = [count, ...statesOf(troubles)].join(', ');
   if (spare > 0) return `${who}: survives the loss of ${spare}${troubles.size === 0 ? '' : ' more'}`;
-  const isWriting = lossesSurvived(leader, hindering(leader, troubles)) >= 0;
+  const isWriting = tolerableVoterLosses(leader, hindering(leader, troubles)) >= 0;
   // One or two voters tolerate no failure, even when healthy.
-  if (isWriting && !isChanging && voters.length < 3) return `${who}${survivalOf(voters.length).replace(/^[^:]*/, '')}`;
+  if (isWriting && !isChanging && voters.length < 3)
+    return `${who}${describeFaultTolerance(voters.length).replace(/^[^:]*/, '')}`;
   const what = isWriting ? 'survives no further loss' : 'writes wait';
   /** The number of voters that must recover before this condition ends. */
   const needed = isWriting ? 1 - spare : -spare;
-  const ends = [...endsOf(troubles), ...heirOf(leader, troubles, held)];
+  const ends = [...endsOf(troubles), ...describeReplacement(leader, troubles, held)];
   const until =
     needed > 1
       ? `${needed} of them ${isWriting ? 'are well again' : 'can go on'}`
@@ -121,61 +126,67 @@ export function survivalNow(
  * reach each other still reach the leader, so both matter only after another failure. The latter do count if the leader
  * is no longer a voter, since it is about to step down.
  */
-const hindering = ({ self, voters }: LeaderStatus, troubles: ReadonlyMap<string, Trouble>): Map<string, Trouble> =>
+const hindering = (
+  { self, voters }: LeaderStatus,
+  troubles: ReadonlyMap<string, VoterUnavailableReason>,
+): Map<string, VoterUnavailableReason> =>
   new Map([...troubles].filter(([, its]) => its !== 'full' && (its !== 'cutOff' || !voters.includes(self))));
 
 /**
  * Adds a caveat if the leader has no contact with a majority: it may itself be the isolated node, and the others may
  * have elected a new leader.
  */
-function doubtOf({ self, voters }: LeaderStatus, troubles: ReadonlyMap<string, Trouble>): string {
+function doubtOf({ self, voters }: LeaderStatus, troubles: ReadonlyMap<string, VoterUnavailableReason>): string {
   const silent = voters.filter((id) => troubles.get(id) === 'silent');
   return 2 * silent.length >= voters.length && !troubles.has(self) ? `, or it is ${self} that is cut off` : '';
 }
 
 /** Returns how many more voters can fail. A negative result means that fewer than a majority are healthy. */
-export function lossesSurvived(leader: LeaderStatus, troubles: ReadonlyMap<string, Trouble>): number {
+export function tolerableVoterLosses(
+  leader: LeaderStatus,
+  troubles: ReadonlyMap<string, VoterUnavailableReason>,
+): number {
   const groups = [leader.voters, leader.votersOutgoing].filter((group) => group.length > 0);
   return Math.min(...groups.map((group) => spareOf(group, troubles)));
 }
 
 /** Names the standby that will replace a voter that stays unresponsive (voters.ts). */
-function heirOf(
+function describeReplacement(
   { learners, progress }: LeaderStatus,
-  troubles: ReadonlyMap<string, Trouble>,
+  troubles: ReadonlyMap<string, VoterUnavailableReason>,
   held: ReadonlySet<string>,
 ): string[] {
   if (![...troubles.values()].includes('silent')) return [];
   const heir = learners.find((id) => {
     const its = progress[id];
-    return its !== undefined && its.caughtUp && its.lastContactMs <= LIVE_MS && !held.has(id);
+    return its !== undefined && its.caughtUp && its.lastContactMs <= MEMBER_LIVENESS_MS && !held.has(id);
   });
   return heir === undefined ? [] : [`${heir} votes in its place`];
 }
 
 /** How many voters of the group can be lost before there is no majority. */
-function spareOf(group: readonly string[], troubles: ReadonlyMap<string, Trouble>): number {
+function spareOf(group: readonly string[], troubles: ReadonlyMap<string, VoterUnavailableReason>): number {
   const fit = group.filter((id) => !troubles.has(id)).length;
   return fit - (Math.floor(group.length / 2) + 1);
 }
 
-function byTrouble(troubles: ReadonlyMap<string, Trouble>): [Trouble, string[]][] {
-  return (Object.keys(STATES) as Trouble[])
-    .map((trouble): [Trouble, string[]] => [
+function byTrouble(troubles: ReadonlyMap<string, VoterUnavailableReason>): [VoterUnavailableReason, string[]][] {
+  return (Object.keys(STATES) as VoterUnavailableReason[])
+    .map((trouble): [VoterUnavailableReason, string[]] => [
       trouble,
       [...troubles].filter(([, its]) => its === trouble).map(([id]) => id),
     ])
     .filter(([, ids]) => ids.length > 0);
 }
 
-const statesOf = (troubles: ReadonlyMap<string, Trouble>): string[] =>
-  byTrouble(troubles).map(([trouble, ids]) => `${listOf(ids)} ${STATES[trouble][ids.length === 1 ? 0 : 1]}`);
+const statesOf = (troubles: ReadonlyMap<string, VoterUnavailableReason>): string[] =>
+  byTrouble(troubles).map(([trouble, ids]) => `${formatMemberList(ids)} ${STATES[trouble][ids.length === 1 ? 0 : 1]}`);
 
 /** Describes the recoveries that would let the cluster tolerate one more failure. Any one of them is enough. */
-const endsOf = (troubles: ReadonlyMap<string, Trouble>): string[] =>
+const endsOf = (troubles: ReadonlyMap<string, VoterUnavailableReason>): string[] =>
   byTrouble(troubles).map(([trouble, ids]) => `${ids.join(' or ')} ${ENDS[trouble]}`);
 
-export const NO_LEADER = 'the cluster has no leader at the moment';
+export const NO_LEADER_MESSAGE = 'the cluster has no leader at the moment';
 /** The documentation section with more advice for operators. */
 export const NO_LEADER_PAGE = "'No leader' in docs/repair.md";
 /**
@@ -188,21 +199,21 @@ const MOVED_PAGE = "; 'New addresses' there, if the machines have moved";
  * Explains why this node sees no leader: how many voters are needed, which are missing, what else is in the way, and
  * where to read more. Every command shows this same sentence. `reached` are the members that this node is connected to.
  */
-export function leaderlessOf(
+export function explainNoLeader(
   { self, voters, leaving, hindered }: Pick<ReplicaStatus, 'self' | 'voters' | 'leaving' | 'hindered'>,
   reached: ReadonlySet<string>,
 ): string {
   const see = `see ${NO_LEADER_PAGE}`;
   if (voters.length === 1 && voters[0] === self && leaving.length === 0) {
     const outlook = hindered === undefined ? 'should lead in seconds' : `cannot lead: ${hindered}`;
-    return `${NO_LEADER}: ${self}, its only voter, ${outlook}; ${see}`;
+    return `${NO_LEADER_MESSAGE}: ${self}, its only voter, ${outlook}; ${see}`;
   }
   const needed = Math.floor(voters.length / 2) + 1;
   const names = voters.toSorted();
   const others = leaving.length === 0 ? '' : `; ${leaving.join(', ')} votes too, until its removal is committed`;
   const missing = names.filter((id) => id !== self && !reached.has(id));
   const isEnough = voters.length - missing.length >= needed;
-  const seen = missing.length === 0 ? 'reaches all of them' : `does not reach ${listOf(missing)}`;
+  const seen = missing.length === 0 ? 'reaches all of them' : `does not reach ${formatMemberList(missing)}`;
   // Promise a quick election only if this node is not hindered, because the same cause, such as a shared disk, may
   // hinder all nodes.
   const hope = hindered === undefined ? ', so one should be elected within seconds' : '';
@@ -211,5 +222,5 @@ export function leaderlessOf(
   const hindrance = hindered === undefined ? '' : `; what keeps ${self} from helping: ${hindered}`;
   const rule = `${needed} of its ${voters.length} voters (${names.join(', ')}) have to reach each other${others}`;
   const moved = missing.length >= names.filter((id) => id !== self).length ? MOVED_PAGE : '';
-  return `${NO_LEADER}: ${rule}; ${self} ${seen}${outlook}${hindrance}; ${see}${moved}`;
+  return `${NO_LEADER_MESSAGE}: ${rule}; ${self} ${seen}${outlook}${hindrance}; ${see}${moved}`;
 }

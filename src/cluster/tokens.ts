@@ -8,11 +8,18 @@ import { Fault } from '#src/base/fault.ts';
 import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { hasSurelyExpired, watchClockJumps } from '#src/base/stored-time.ts';
-import { ATTEMPTS_MAX, DEADLINE_MS, getRecord, putRecord, TOKENS, unchanged } from './record-data.ts';
+import {
+  CLUSTER_RECORD_ATTEMPTS_MAX,
+  CLUSTER_RECORD_DEADLINE_MS,
+  getClusterRecord,
+  JOIN_TOKEN_KEY_PREFIX,
+  keyUnchangedCondition,
+  putClusterRecord,
+} from './record-data.ts';
 
-export const TOKENS_MAX = 100;
+export const JOIN_TOKENS_MAX = 100;
 const DAY_MS = 86_400_000;
-export const LIFE_MS_DEFAULT = DAY_MS;
+export const JOIN_TOKEN_DEFAULT_LIFE_MS = DAY_MS;
 const LIFE_MS_MAX = 3650 * DAY_MS;
 /** The length of a token's id, which is the first digits of its hash and cannot be used to join. */
 const ID_DIGITS = 8;
@@ -53,7 +60,7 @@ interface Joiner {
   role?: 'agent' | undefined;
 }
 
-export interface Tokens {
+export interface JoinTokenRegistry {
   /** Allows joins with the secret that has this hash. Removes tokens that have expired. Faults: CLUSTER_TOKENS. */
   allow(hash: string, terms: TokenTerms, nowMs: number): Promise<TokenView>;
   list(): Promise<TokenView[]>;
@@ -71,11 +78,15 @@ export interface Tokens {
   giveBack(hash: string, joiner: Joiner): Promise<void>;
 }
 
-export function createTokens(options: { confirm: () => Promise<StoreView>; proposer: Proposer; clock: Clock }): Tokens {
+export function createJoinTokenRegistry(options: {
+  confirm: () => Promise<StoreView>;
+  proposer: Proposer;
+  clock: Clock;
+}): JoinTokenRegistry {
   const readClock = watchClockJumps(options.clock);
   const { confirm, proposer } = options;
   const write = async (operations: StoreOperation[]): Promise<void> =>
-    void (await proposer.propose([{ conditions: [], operations }], { deadlineMs: DEADLINE_MS }));
+    void (await proposer.propose([{ conditions: [], operations }], { deadlineMs: CLUSTER_RECORD_DEADLINE_MS }));
 
   return {
     async allow(secretHash, { role, ...terms }, nowMs) {
@@ -83,15 +94,17 @@ export function createTokens(options: { confirm: () => Promise<StoreView>; propo
       const known = tokensIn(await confirm());
       const now = { ...readClock(), nowMs };
       const expired = known.filter(({ record }) =>
-        known.length < TOKENS_MAX ? hasSurelyExpired(record.expiresMs ?? Infinity, now) : hasExpired(record, nowMs),
+        known.length < JOIN_TOKENS_MAX
+          ? hasSurelyExpired(record.expiresMs ?? Infinity, now)
+          : hasExpired(record, nowMs),
       );
       const present = known.find((one) => one.hash === hash);
       if (present !== undefined) return viewOf(present);
-      if (known.length - expired.length >= TOKENS_MAX) {
-        const message = `the cluster has ${TOKENS_MAX} join tokens already; withdraw one ('kontiki token list' shows them)`;
+      if (known.length - expired.length >= JOIN_TOKENS_MAX) {
+        const message = `the cluster has ${JOIN_TOKENS_MAX} join tokens already; withdraw one ('kontiki token list' shows them)`;
         throw new Fault('CLUSTER_TOKENS', message, 'never');
       }
-      await write([...expired.map((one) => removal(one.hash)), putRecord(TOKENS + hash, terms)]);
+      await write([...expired.map((one) => removal(one.hash)), putClusterRecord(JOIN_TOKEN_KEY_PREFIX + hash, terms)]);
       return viewOf({ hash, record: terms });
     },
     list: async () => tokensIn(await confirm()).map(viewOf),
@@ -109,7 +122,7 @@ export function createTokens(options: { confirm: () => Promise<StoreView>; propo
     },
     isForAgentsOnly: async (hash) => tokenIn(await confirm(), hash).key.endsWith(FOR_AGENTS),
     async use(hash, { name, incarnation, role }, nowMs) {
-      for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
+      for (let attempt = 0; attempt < CLUSTER_RECORD_ATTEMPTS_MAX; attempt += 1) {
         const view = await confirm();
         const { key, record } = tokenIn(view, hash);
         if (record === undefined) throw refused('the join token is not from this cluster, or was withdrawn');
@@ -123,8 +136,11 @@ export function createTokens(options: { confirm: () => Promise<StoreView>; propo
           throw refused(`the join token was for one node, and ${record.usedByName} has joined with it`);
         const { createdMs, expiresMs } = record;
         const used = { createdMs, expiresMs, isOnce: true, usedBy: incarnation, usedByName: name, usedAs };
-        const transaction = { conditions: [unchanged(view, key)], operations: [putRecord(key, used)] };
-        const [result] = await proposer.propose([transaction], { deadlineMs: DEADLINE_MS });
+        const transaction = {
+          conditions: [keyUnchangedCondition(view, key)],
+          operations: [putClusterRecord(key, used)],
+        };
+        const [result] = await proposer.propose([transaction], { deadlineMs: CLUSTER_RECORD_DEADLINE_MS });
         if (result?.ok) return true;
       }
       throw new Fault('CLUSTER_BUSY', 'others use this join token at the same time; try again', 'later');
@@ -134,15 +150,20 @@ export function createTokens(options: { confirm: () => Promise<StoreView>; propo
       const { key, record } = tokenIn(view, hash);
       if (record?.usedBy !== incarnation) return;
       const { createdMs, expiresMs } = record;
-      const free = putRecord(key, { createdMs, expiresMs, isOnce: true });
-      await proposer.propose([{ conditions: [unchanged(view, key)], operations: [free] }], { deadlineMs: DEADLINE_MS });
+      const free = putClusterRecord(key, { createdMs, expiresMs, isOnce: true });
+      await proposer.propose([{ conditions: [keyUnchangedCondition(view, key)], operations: [free] }], {
+        deadlineMs: CLUSTER_RECORD_DEADLINE_MS,
+      });
     },
   };
 }
 
 function tokenIn(view: StoreView, hash: string): { key: string; record: TokenRecord | undefined } {
-  const key = view.get(TOKENS + hash) === undefined ? TOKENS + hash + FOR_AGENTS : TOKENS + hash;
-  return { key, record: getRecord<TokenRecord>(view, key) };
+  const key =
+    view.get(JOIN_TOKEN_KEY_PREFIX + hash) === undefined
+      ? JOIN_TOKEN_KEY_PREFIX + hash + FOR_AGENTS
+      : JOIN_TOKEN_KEY_PREFIX + hash;
+  return { key, record: getClusterRecord<TokenRecord>(view, key) };
 }
 
 const refused = (why: string): Fault =>
@@ -152,8 +173,8 @@ const hasExpired = ({ expiresMs }: TokenRecord, nowMs: number): boolean =>
   expiresMs !== undefined && expiresMs <= nowMs;
 const removal = (hash: string): StoreOperation => ({
   type: 'deleteRange',
-  from: TOKENS + hash,
-  to: `${TOKENS + hash} `,
+  from: JOIN_TOKEN_KEY_PREFIX + hash,
+  to: `${JOIN_TOKEN_KEY_PREFIX + hash} `,
   limit: 1,
 });
 
@@ -163,9 +184,9 @@ interface Known {
 }
 
 function tokensIn(view: StoreView): Known[] {
-  const { items } = view.range({ from: TOKENS, to: `${TOKENS}~`, ...WHOLE_RANGE });
+  const { items } = view.range({ from: JOIN_TOKEN_KEY_PREFIX, to: `${JOIN_TOKEN_KEY_PREFIX}~`, ...WHOLE_RANGE });
   return items.map(({ key, value }) => ({
-    hash: key.slice(TOKENS.length),
+    hash: key.slice(JOIN_TOKEN_KEY_PREFIX.length),
     record: JSON.parse(new TextDecoder().decode(value.bytes)) as TokenRecord,
   }));
 }
@@ -182,9 +203,9 @@ function viewOf({ hash, record: { createdMs, expiresMs, isOnce, usedByName } }: 
 }
 
 /** Reads the body of a request for a token. `lifeSeconds` 0 means no expiry. Faults: CLUSTER_REQUEST. */
-export function parseTerms(body: unknown, nowMs: number): TokenTerms {
+export function parseJoinTokenTerms(body: unknown, nowMs: number): TokenTerms {
   const {
-    lifeSeconds = LIFE_MS_DEFAULT / 1000,
+    lifeSeconds = JOIN_TOKEN_DEFAULT_LIFE_MS / 1000,
     once = false,
     role = 'server',
   } = (body ?? {}) as {

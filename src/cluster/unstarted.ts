@@ -9,7 +9,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
-import type { Records } from './records.ts';
+import type { ClusterRecords } from './records.ts';
 
 const NOT_REMOVED: ExpiringProblemKind = {
   part: 'membership',
@@ -24,18 +24,18 @@ const NOT_REMOVED: ExpiringProblemKind = {
  * The time after which a member that never started is removed. It is long enough for an operator to find the cause and
  * start the node again.
  */
-export const UNSTARTED_MS = 10 * 60_000;
+export const UNSTARTED_MEMBER_REMOVAL_MS = 10 * 60_000;
 const CHECK_MS = 30_000;
 
-/** Standbys that have not contacted this leader for UNSTARTED_MS and whose process has never registered. */
-export function unstartedIn(
+/** Standbys that have not contacted this leader for UNSTARTED_MEMBER_REMOVAL_MS and whose process has never registered. */
+export function findUnstartedMembers(
   { role, learners, progress }: Pick<ReplicaStatus, 'role' | 'learners' | 'progress'>,
   bootsOf: (member: string) => { boots: number; isPast: boolean },
 ): string[] {
   if (role !== 'leader') return [];
   return learners.filter((id) => {
     const { boots, isPast } = bootsOf(id);
-    return boots === 0 && !isPast && (progress[id]?.lastContactMs ?? 0) >= UNSTARTED_MS;
+    return boots === 0 && !isPast && (progress[id]?.lastContactMs ?? 0) >= UNSTARTED_MEMBER_REMOVAL_MS;
   });
 }
 
@@ -46,16 +46,16 @@ export interface UnstartedSweep {
 
 export function createUnstartedSweep(options: {
   membership: Membership;
-  records: Pick<Records, 'localBoots' | 'note'>;
+  records: Pick<ClusterRecords, 'localBoots' | 'note'>;
   clock: Clock;
   log: Log;
 }): UnstartedSweep {
   const { membership, records, clock } = options;
   const log = options.log.scope('members');
 
-  async function look(): Promise<void> {
-    for (const id of unstartedIn(membership.status(), (member) => records.localBoots(member))) {
-      const reason = `${id} joined but did not start within ${UNSTARTED_MS / 60_000} min; removed`;
+  async function removeUnstartedMembers(): Promise<void> {
+    for (const id of findUnstartedMembers(membership.status(), (member) => records.localBoots(member))) {
+      const reason = `${id} joined but did not start within ${UNSTARTED_MEMBER_REMOVAL_MS / 60_000} min; removed`;
       try {
         await membership.remove(id, reason);
         log.info(reason);
@@ -70,7 +70,7 @@ export function createUnstartedSweep(options: {
     }
   }
 
-  const loop = createLoop({ clock, look, pauseMs: CHECK_MS });
+  const loop = createLoop({ clock, look: removeUnstartedMembers, pauseMs: CHECK_MS });
   return {
     start: () => loop.start(),
     stop: () => loop.stop(),

@@ -24,7 +24,7 @@ const VOTERS_STAY: ExpiringProblemKind = {
 
 export const VOTERS_WANTED_MAX = 5;
 /** A member that has responded within this time counts as alive. */
-export const LIVE_MS = 2000;
+export const MEMBER_LIVENESS_MS = 2000;
 const CHECK_MS = 250;
 /** The check interval while no decision is pending. */
 const CALM_CHECK_MS = 1000;
@@ -61,13 +61,13 @@ export type VoterDecision =
  * Returns the desired number of voters for a number of members. With two members both vote: losing a single voter would
  * lose all data, whereas losing one of two only stops writes.
  */
-export function votersWanted(members: number): number {
+export function desiredVoterCount(members: number): number {
   if (members <= 3) return members;
   return Math.min(VOTERS_WANTED_MAX, members % 2 === 0 ? members - 1 : members);
 }
 
 /** Describes how many failures a cluster with this many voters tolerates. */
-export function survivalOf(voters: number): string {
+export function describeFaultTolerance(voters: number): string {
   const losses = Math.max(0, Math.ceil(voters / 2) - 1);
   if (voters === 1) return '1 voter: if it fails, the cluster is down; add two nodes';
   if (voters === 2)
@@ -80,7 +80,7 @@ export function survivalOf(voters: number): string {
  * automatically: a machine that was switched off over the weekend returns by itself, but a removed member never can
  * (docs/operations.md).
  */
-export function absentOf({ progress }: Pick<ReplicaStatus, 'progress'>): string[] {
+export function describeAbsentMembers({ progress }: Pick<ReplicaStatus, 'progress'>): string[] {
   return Object.entries(progress)
     .filter(([, { lastContactMs }]) => lastContactMs >= ABSENT_MS)
     .map(([id, { lastContactMs }]) => {
@@ -93,7 +93,7 @@ export function absentOf({ progress }: Pick<ReplicaStatus, 'progress'>): string[
 export function decideVoters(view: VoterView): VoterDecision {
   const { leader, voters, standbys, progress } = view;
   const silentMs = (id: string): number => (id === leader ? 0 : (progress[id]?.lastContactMs ?? Infinity));
-  const isLive = (id: string): boolean => silentMs(id) <= LIVE_MS;
+  const isLive = (id: string): boolean => silentMs(id) <= MEMBER_LIVENESS_MS;
   const isLost = (id: string): boolean => silentMs(id) >= view.replaceAfterMs;
   const isFit = (id: string): boolean => isLive(id) && !view.held.has(id) && progress[id]?.caughtUp === true;
   const lost = voters.filter(isLost);
@@ -120,25 +120,25 @@ export function decideVoters(view: VoterView): VoterDecision {
     const replacements = chosen(fit, kept, lost.length, view);
     const shortestMs = Math.min(...lost.map(silentMs));
     const duration = Number.isFinite(shortestMs) ? ` for ${formatHumanDuration(shortestMs)}` : '';
-    const who = `${listOf(lost)} ${lost.length === 1 ? 'has' : 'have'} been unreachable${duration}`;
+    const who = `${formatMemberList(lost)} ${lost.length === 1 ? 'has' : 'have'} been unreachable${duration}`;
     if (replacements.length === lost.length)
-      return propose([...kept, ...replacements], `${who}; promoting ${listOf(replacements)}`);
+      return propose([...kept, ...replacements], `${who}; promoting ${formatMemberList(replacements)}`);
     // Shrink to three voters: three of five tolerate no further failure, whereas three of three tolerate one.
     if (kept.length === 3 && voters.length > 3 && replacements.length === 0)
-      return propose(kept, `${who}; ${listOf(kept)} remain voters`);
+      return propose(kept, `${who}; ${formatMemberList(kept)} remain voters`);
     return {
       type: 'wait',
       obstacle: `no-standby ${lost.join()}`,
       reason: `${who}; no standby is fit to replace ${lost.length === 1 ? 'it' : 'them'}`,
     };
   }
-  const wanted = votersWanted(voters.length + standbys.filter((id) => !view.held.has(id) && !isLost(id)).length);
+  const wanted = desiredVoterCount(voters.length + standbys.filter((id) => !view.held.has(id) && !isLost(id)).length);
   if (voters.length < wanted) return grow(view, fit, wanted, propose);
   if (voters.length > wanted) {
     const out = leastNeeded(view, voters.length - wanted, silentMs);
     return propose(
       voters.filter((id) => !out.includes(id)),
-      `${wanted} voters are enough for ${voters.length + standbys.length} members; ${listOf(out)} stands by`,
+      `${wanted} voters are enough for ${voters.length + standbys.length} members; ${formatMemberList(out)} stands by`,
     );
   }
   return spread(view, fit, propose);
@@ -156,7 +156,7 @@ function grow(view: VoterView, fit: readonly string[], wanted: number, propose: 
   let next = [...voters, ...replacements];
   if (next.length % 2 === 0 && next.length !== wanted) next = next.slice(0, -1);
   if (next.length <= voters.length) return { type: 'none' };
-  return propose(next, `${listOf(next.slice(voters.length))} caught up; ${next.length} voters`);
+  return propose(next, `${formatMemberList(next.slice(voters.length))} caught up; ${next.length} voters`);
 }
 
 /** Replaces one of two voters in the same zone by a standby in a zone without a voter. */
@@ -204,16 +204,19 @@ function leastNeeded(view: VoterView, count: number, silentMs: (id: string) => n
   const crowd = (id: string): number => view.voters.filter((other) => view.zones[other] === view.zones[id]).length;
   return view.voters
     .filter((id) => id !== view.leader)
-    .toSorted((a, b) => Number(silentMs(b) > LIVE_MS) - Number(silentMs(a) > LIVE_MS) || crowd(b) - crowd(a))
+    .toSorted(
+      (a, b) =>
+        Number(silentMs(b) > MEMBER_LIVENESS_MS) - Number(silentMs(a) > MEMBER_LIVENESS_MS) || crowd(b) - crowd(a),
+    )
     .slice(0, count);
 }
 
-export function listOf(ids: readonly string[]): string {
+export function formatMemberList(ids: readonly string[]): string {
   return ids.length <= 1 ? (ids[0] ?? '') : `${ids.slice(0, -1).join(', ')} and ${ids.at(-1)}`;
 }
 
 /** The members' zones and the members held as standbys, from the cluster's records. */
-export interface MemberFacts {
+export interface MemberZonesAndHolds {
   zones: Record<string, string>;
   held: Set<string>;
 }
@@ -236,7 +239,7 @@ export function createVoterManager(options: {
    * Reads the members' zones and holds from the local state, which is fresh enough because the configuration already
    * contains these members.
    */
-  facts: () => MemberFacts;
+  facts: () => MemberZonesAndHolds;
   /** Records a decision that was carried out, for operators. */
   note: (reason: string) => Promise<void>;
   replaceAfterMs: number;
@@ -314,11 +317,15 @@ const POLL_MS = 50;
 const UNDER_WAY_MS = 200;
 
 /**
- * Checks whether a member is responding to this leader right now, waiting up to LIVE_MS for its next response. A recent
+ * Checks whether a member is responding to this leader right now, waiting up to MEMBER_LIVENESS_MS for its next response. A recent
  * response is not enough: a node that lost its disk may restart within seconds, and its old process must not be taken
  * for another running node with the same name. Returns false if this node is not the leader.
  */
-export async function answersNow(clock: Clock, membership: Pick<Membership, 'status'>, id: string): Promise<boolean> {
+export async function isMemberRespondingNow(
+  clock: Clock,
+  membership: Pick<Membership, 'status'>,
+  id: string,
+): Promise<boolean> {
   const askedMs = clock.monotonicMs();
   for (;;) {
     const { self, role, progress } = membership.status();
@@ -326,7 +333,7 @@ export async function answersNow(clock: Clock, membership: Pick<Membership, 'sta
     if (id === self) return true;
     const waitedMs = clock.monotonicMs() - askedMs;
     if ((progress[id]?.lastContactMs ?? Infinity) + UNDER_WAY_MS <= waitedMs) return true;
-    if (waitedMs >= LIVE_MS) return false;
+    if (waitedMs >= MEMBER_LIVENESS_MS) return false;
     await pause(clock, POLL_MS);
   }
 }

@@ -3,10 +3,10 @@
  * to it.
  */
 import type { StoreView } from '#src/base/store/view.ts';
-import { apartText } from '#src/cluster/clocks.ts';
-import { createSecret, hashOf } from '#src/cluster/join.ts';
-import { lastRemoved, lifeOf, memberOf } from '#src/cluster/member-names.ts';
-import { getRecord, putRecord, unchanged } from '#src/cluster/record-data.ts';
+import { formatClockOffset } from '#src/cluster/clocks.ts';
+import { createJoinSecret, sha256HexOfText } from '#src/cluster/join.ts';
+import { formatMemberName, lastRemovedMember, membershipNumberOf } from '#src/cluster/member-names.ts';
+import { getClusterRecord, keyUnchangedCondition, putClusterRecord } from '#src/cluster/record-data.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
@@ -62,13 +62,13 @@ export async function invite(options: Admitting & { random: Random }, lifeMs: nu
     const message = `${INVITES_MAX} invitations are already open; wait until one expires`;
     throw new Fault('FEDERATION_INVITES', message, 'later');
   }
-  const secret = createSecret(options.random);
+  const secret = createJoinSecret(options.random);
   const record: InviteRecord = { expiresMs: Math.round(nowMs + lifeMs) };
   await write(options, {
     conditions: [],
     operations: [
       ...expired.map((hash) => removalOf(INVITES + hash)),
-      putRecord(INVITES + hashOf(options.crypto, secret), record),
+      putClusterRecord(INVITES + sha256HexOfText(options.crypto, secret), record),
     ],
   });
   return secret;
@@ -88,14 +88,14 @@ export async function admit(options: Admitting, request: AdmitRequest): Promise<
   const { clock, crypto, member } = options;
   const aheadMs = request.nowMs - clock.wallMs();
   if (Math.abs(aheadMs) > CLOCK_SKEW_MS) {
-    const message = `the clock of ${request.cluster} is ${apartText(aheadMs)} that of ${member.federation.self}; synchronize both clocks with NTP, then join again`;
+    const message = `the clock of ${request.cluster} is ${formatClockOffset(aheadMs)} that of ${member.federation.self}; synchronize both clocks with NTP, then join again`;
     throw new Fault('FEDERATION_CLOCK', message, 'never');
   }
   const { cluster, certificatePem } = request;
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
     const view = await confirmed(options);
-    const inviteKey = INVITES + hashOf(crypto, request.secret);
-    const used = checkInvite(getRecord<InviteRecord>(view, inviteKey), certificatePem, clock.wallMs());
+    const inviteKey = INVITES + sha256HexOfText(crypto, request.secret);
+    const used = checkInvite(getClusterRecord<InviteRecord>(view, inviteKey), certificatePem, clock.wallMs());
     const known = memberRecords(view);
     const present = known.get(cluster);
     if (present !== undefined && present.certificatePem !== certificatePem) throw nameTaken(cluster);
@@ -105,8 +105,8 @@ export async function admit(options: Admitting, request: AdmitRequest): Promise<
     }
     const record = present ?? newRecord(request, nextMember(member, cluster), clock.wallMs());
     const isWritten = await write(options, {
-      conditions: [unchanged(view, inviteKey), unchanged(view, MEMBERS + cluster)],
-      operations: [putRecord(inviteKey, used), putRecord(MEMBERS + cluster, plain(record))],
+      conditions: [keyUnchangedCondition(view, inviteKey), keyUnchangedCondition(view, MEMBERS + cluster)],
+      operations: [putClusterRecord(inviteKey, used), putClusterRecord(MEMBERS + cluster, plain(record))],
     });
     if (!isWritten) continue;
     await addLearner(options, record.member);
@@ -157,8 +157,8 @@ function plain<T extends object>(record: T): T {
  * lost. With a new id, the votes and acknowledgements of its old disk never count for it.
  */
 function nextMember({ replica }: Member, cluster: ClusterName): string {
-  const last = lastRemoved(replica.members.status(), cluster);
-  return last === undefined ? cluster : memberOf(cluster, lifeOf(last) + 1);
+  const last = lastRemovedMember(replica.members.status(), cluster);
+  return last === undefined ? cluster : formatMemberName(cluster, membershipNumberOf(last) + 1);
 }
 
 async function addLearner({ member, clock }: Admitting, id: string): Promise<void> {
@@ -220,7 +220,7 @@ export async function remove(options: Admitting, cluster: ClusterName): Promise<
       removalOf(MEMBERS + cluster),
       { type: 'deleteRange', from: `${SHARES}${cluster}/`, to: endOf(`${SHARES}${cluster}/`), limit: 10_000 },
       ...former.slice(0, Math.max(0, former.length - REMOVED_MAX + 1)).map((id) => removalOf(REMOVED + id)),
-      putRecord(REMOVED + record.member, tombstone),
+      putClusterRecord(REMOVED + record.member, tombstone),
     ],
   });
 }

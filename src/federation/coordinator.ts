@@ -4,7 +4,7 @@
  * Read next: cluster-member.ts (the member's lifecycle), admission.ts (membership), links/connect.ts.
  */
 import type { StoreReader } from '#src/base/store/view.ts';
-import { getRecord, putRecord, unchanged } from '#src/cluster/record-data.ts';
+import { getClusterRecord, keyUnchangedCondition, putClusterRecord } from '#src/cluster/record-data.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import type { LinkIdentity, LinkKind, TransportLink } from '#src/base/ports/transport.ts';
@@ -182,7 +182,7 @@ export class Coordinator {
       log: ports.log,
       facts: () => this.#facts(),
       keepOthers: (others) =>
-        this.#write([putRecord(OTHERS_KEY, { others: pinned(others, othersOf(this.#options.reader.local())) })]),
+        this.#write([putClusterRecord(OTHERS_KEY, { others: pinned(others, othersOf(this.#options.reader.local())) })]),
       onRemoved: (why) => void this.#removed(why),
     });
     return () => {
@@ -218,8 +218,8 @@ export class Coordinator {
     ports.log.scope('federation').warn('this cluster was removed from its federation', { why });
     // The write is conditional, because the membership may have ended or been replaced in the meantime. If it fails,
     // the other clusters report the removal again.
-    const conditions = [unchanged(reader.local(), SELF_KEY)];
-    const operations = [putRecord(SELF_KEY, { ...plain(self), removed: why })];
+    const conditions = [keyUnchangedCondition(reader.local(), SELF_KEY)];
+    const operations = [putClusterRecord(SELF_KEY, { ...plain(self), removed: why })];
     await proposer.propose([{ conditions, operations }], { deadlineMs: DEADLINE_MS }).catch(() => undefined);
     await this.#member.refresh();
   }
@@ -344,7 +344,7 @@ export class Coordinator {
     if (self === undefined) throw notMember();
     const place = { ...self.place, ...checkPlace(given) };
     const addresses = given['addresses'] === undefined ? {} : { addresses: checkAddresses(given['addresses']) };
-    await this.#write([putRecord(SELF_KEY, { ...plain(self), ...addresses, place })]);
+    await this.#write([putClusterRecord(SELF_KEY, { ...plain(self), ...addresses, place })]);
     const { region = 'none', zone = 'none' } = place;
     return { message: `${self.cluster}: region ${region}, zone ${zone}` };
   }
@@ -373,13 +373,13 @@ export class Coordinator {
 
   async #begin(self: SelfRecord, others: Others): Promise<void> {
     await this.#forget();
-    await this.#write([putRecord(SELF_KEY, self), putRecord(OTHERS_KEY, { others })]);
+    await this.#write([putClusterRecord(SELF_KEY, self), putClusterRecord(OTHERS_KEY, { others })]);
     await this.#member.refresh();
   }
 
   async #forget(): Promise<void> {
     const view = this.#options.reader.local();
-    const keys = [SELF_KEY, OTHERS_KEY].filter((key) => getRecord(view, key) !== undefined);
+    const keys = [SELF_KEY, OTHERS_KEY].filter((key) => getClusterRecord(view, key) !== undefined);
     await this.#write(keys.map((key) => ({ type: 'delete', key })));
     await this.#member.refresh();
     await this.#write(removalOf(this.#options.reader.local(), DISK_PREFIX));

@@ -6,7 +6,7 @@
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
-import { askWithToken, hashOf } from '#src/cluster/join.ts';
+import { requestWithJoinToken, sha256HexOfText } from '#src/cluster/join.ts';
 import type { AdmitAnswer, AdmitRequest } from './requests.ts';
 
 const TIMEOUT_MS = 30_000;
@@ -14,7 +14,7 @@ const INVITATION = /^(federation1\.([0-9a-f]{64})\.([0-9a-f]{32}))@([^:@\s]+)(?:
 const API_PORT = 6443;
 
 export function formatInvitation(crypto: Crypto, servingAuthorityPem: string, secret: string): string {
-  return `federation1.${hashOf(crypto, servingAuthorityPem)}.${secret}`;
+  return `federation1.${sha256HexOfText(crypto, servingAuthorityPem)}.${secret}`;
 }
 
 export interface Invitation {
@@ -51,7 +51,7 @@ export async function askToJoin(
   request: Omit<AdmitRequest, 'secret'>,
 ): Promise<AdmitAnswer> {
   try {
-    return (await askWithToken({ http, crypto, server }, proof, {
+    return (await requestWithJoinToken({ http, crypto, server }, proof, {
       path: '/cluster/v1/federation/admit',
       body: request,
       timeoutMs: TIMEOUT_MS,

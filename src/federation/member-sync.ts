@@ -4,7 +4,7 @@
  * runs no planner.
  */
 import type { StoreView } from '#src/base/store/view.ts';
-import { putRecord, unchanged } from '#src/cluster/record-data.ts';
+import { keyUnchangedCondition, putClusterRecord } from '#src/cluster/record-data.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -67,9 +67,12 @@ export function startMemberSync(options: MemberSyncOptions): () => void {
     if (known?.capacity !== undefined && isAlike(known.capacity, next.capacity)) next.capacity = known.capacity;
     if (known !== undefined && isSame(known, next)) return;
     const key = MEMBERS + membership.cluster;
-    await federation.proposer.propose([{ conditions: [unchanged(view, key)], operations: [putRecord(key, next)] }], {
-      deadlineMs: DEADLINE_MS,
-    });
+    await federation.proposer.propose(
+      [{ conditions: [keyUnchangedCondition(view, key)], operations: [putClusterRecord(key, next)] }],
+      {
+        deadlineMs: DEADLINE_MS,
+      },
+    );
   }
 
   async function storeOthers(view: StoreView): Promise<void> {

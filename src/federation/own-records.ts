@@ -12,7 +12,7 @@
  * Raft group.
  */
 import type { StoreView } from '#src/base/store/view.ts';
-import { getRecord } from '#src/cluster/record-data.ts';
+import { getClusterRecord } from '#src/cluster/record-data.ts';
 import type { Capacity, ClusterName, Place } from './shared-records.ts';
 
 const PREFIX = '/kontiki/federation/';
@@ -84,11 +84,11 @@ export interface Other {
 export type Others = Record<string, Other>;
 
 export function selfOf(view: StoreView): SelfRecord | undefined {
-  return getRecord<SelfRecord>(view, SELF_KEY);
+  return getClusterRecord<SelfRecord>(view, SELF_KEY);
 }
 
 export function othersOf(view: StoreView): Others {
-  return getRecord<{ others: Others }>(view, OTHERS_KEY)?.others ?? {};
+  return getClusterRecord<{ others: Others }>(view, OTHERS_KEY)?.others ?? {};
 }
 
 /** Whether the cluster is an active member of a federation. */

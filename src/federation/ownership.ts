@@ -12,7 +12,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { StoreOperation, Transaction, TransactionCondition } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { getRecord } from '#src/cluster/record-data.ts';
+import { getClusterRecord } from '#src/cluster/record-data.ts';
 import type { ProposalMessage } from '#src/consensus/replica/received.ts';
 import { PROPOSE_METHOD } from '#src/consensus/replica/writes/leader-batch.ts';
 import { decodeCommand, joinItems } from '#src/consensus/store/codec.ts';
@@ -72,7 +72,7 @@ function violationOf(from: ClusterName, operation: StoreOperation, view: StoreVi
     return owner === from ? undefined : `${key} is written by cluster ${owner}`;
   }
   if (!key.startsWith(OBJECTS)) return undefined;
-  const known = getRecord<ObjectOwner>(view, key);
+  const known = getClusterRecord<ObjectOwner>(view, key);
   if (operation.type !== 'put') return known === undefined || known.home === from ? undefined : ofOther(key, known);
   const next = recordOf(operation);
   if (known === undefined || known.home === from)

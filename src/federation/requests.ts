@@ -1,6 +1,6 @@
 /** The requests that clusters exchange during a join, and their validation. */
 import { Fault } from '#src/base/fault.ts';
-import { printable } from '#src/cluster/join.ts';
+import { quoteReceivedValue } from '#src/cluster/join.ts';
 import type { Others } from './own-records.ts';
 import type { ClusterName, Place } from './shared-records.ts';
 
@@ -36,7 +36,7 @@ export interface AdmitAnswer {
 }
 
 function bad(field: string, value: unknown, want: string): never {
-  throw new Fault('FEDERATION_REQUEST', `${field} is ${printable(value)}; it must be ${want}`, 'never');
+  throw new Fault('FEDERATION_REQUEST', `${field} is ${quoteReceivedValue(value)}; it must be ${want}`, 'never');
 }
 
 /** Validates a cluster or federation name. Faults: FEDERATION_REQUEST. */

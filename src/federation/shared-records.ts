@@ -1,6 +1,6 @@
 /**
  * The keys and contents of the records that all clusters of a federation share. Pure. Each record is JSON (`putRecord`
- * and `getRecord` of cluster/record-data.ts write and read it).
+ * and `getClusterRecord` of cluster/record-data.ts write and read it).
  *
  *   members/CLUSTER      a member of the federation, and what it reports about itself
  *   removed/MEMBER       a former member, kept to notify it of its removal
@@ -10,7 +10,7 @@
  *   shares/CLUSTER/…     the status that a cluster reports for its share of an object
  */
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
-import { getRecord } from '#src/cluster/record-data.ts';
+import { getClusterRecord } from '#src/cluster/record-data.ts';
 
 export const MEMBERS = 'members/';
 export const REMOVED = 'removed/';
@@ -78,7 +78,7 @@ export interface InviteRecord {
 /** All records whose keys begin with `prefix`, keyed by the rest of the key. */
 export function recordsIn<T>(view: StoreView, prefix: string): Map<string, T> {
   const { items } = view.range({ from: prefix, to: endOf(prefix), ...WHOLE_RANGE });
-  return new Map(items.map(({ key }) => [key.slice(prefix.length), getRecord<T>(view, key)!]));
+  return new Map(items.map(({ key }) => [key.slice(prefix.length), getClusterRecord<T>(view, key)!]));
 }
 
 /** The records of all members, keyed by cluster name. */

@@ -3,7 +3,7 @@
  * dials the clusters, so it needs no open port.
  */
 import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
-import { hex } from '#src/cluster/join.ts';
+import { encodeHex } from '#src/cluster/join.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
@@ -111,7 +111,7 @@ async function join({ ports, invitation, as, place, release }: WitnessOptions): 
       "this data directory holds no witness yet; name an invitation, as 'kontiki federation invite' prints it";
     throw new Fault('FEDERATION_REQUEST', message, 'never');
   }
-  const key = hex(ports.random.bytes(32));
+  const key = encodeHex(ports.random.bytes(32));
   const authority = await createLinkAuthority(ports.crypto, key);
   const { others, ...membership } = await askToJoin(ports, parseInvitation(invitation), {
     protocol: FEDERATION_PROTOCOL,

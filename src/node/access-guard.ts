@@ -8,7 +8,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Http, HttpClientIdentity, HttpServer, HttpServerIdentity } from '#src/base/ports/http.ts';
-import { type Access, ACCESS_GROUP } from '#src/cluster/access.ts';
+import { ACCESS_GROUP_PREFIX, type ClientCertificateRegistry } from '#src/cluster/access.ts';
 import type { Person } from '#src/server/registry/tokens/person.ts';
 import { createOpenSessions } from './open-sessions.ts';
 
@@ -47,7 +47,7 @@ export function createAccessGuard(options: {
   http: Http;
   clock: Clock;
   log: Log;
-  access: Pick<Access, 'isWithdrawn' | 'withdrawn' | 'used'>;
+  access: Pick<ClientCertificateRegistry, 'isWithdrawn' | 'withdrawn' | 'used'>;
   /** Whether a user has signed out. */
   isSignedOut: (person: Person) => boolean;
 }): AccessGuard {
@@ -80,7 +80,7 @@ export function createAccessGuard(options: {
   function admits(client: HttpClientIdentity | undefined): boolean {
     if (client?.fingerprint === undefined) return true;
     if (access.isWithdrawn(client.fingerprint)) return false;
-    if (client.organizations.some((one) => one === MASTERS || one.startsWith(ACCESS_GROUP))) note(client);
+    if (client.organizations.some((one) => one === MASTERS || one.startsWith(ACCESS_GROUP_PREFIX))) note(client);
     return true;
   }
 

@@ -15,7 +15,7 @@ import {
 } from '#src/api/resources.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Client } from '#src/client/client.ts';
-import { ACCESS_GROUP, type AccessScope, type AccessView } from '#src/cluster/access.ts';
+import { ACCESS_GROUP_PREFIX, type AccessScope, type ClientCertificateView } from '#src/cluster/access.ts';
 
 const RBAC = 'rbac.authorization.k8s.io';
 
@@ -23,7 +23,7 @@ export interface AccessRights {
   /** Checks that a scope can be granted. Faults: CLUSTER_REQUEST when the role or the namespace does not exist. */
   check(scope: AccessScope): Promise<void>;
   grant(scope: AccessScope, group: string): Promise<void>;
-  revoke(withdrawn: readonly Pick<AccessView, 'scope' | 'group'>[]): Promise<void>;
+  revoke(withdrawn: readonly Pick<ClientCertificateView, 'scope' | 'group'>[]): Promise<void>;
 }
 
 export function createAccessRights(client: Client): AccessRights {
@@ -81,6 +81,6 @@ export function createAccessRights(client: Client): AccessRights {
 /** Returns the name of a group's binding: `access:jane:3f9a21bc` is bound by `access-jane-3f9a21bc`. */
 const bindingOf = (group: string): string =>
   `access-${group
-    .slice(ACCESS_GROUP.length)
+    .slice(ACCESS_GROUP_PREFIX.length)
     .toLowerCase()
     .replaceAll(/[^a-z0-9.-]/g, '-')}`;

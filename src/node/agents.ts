@@ -20,11 +20,11 @@ import {
   matchesShape,
   optionalCheck,
 } from '#src/base/shape.ts';
-import { renewedKeys, reportOfAgent } from '#src/cluster/agent-keys.ts';
-import type { Keys } from '#src/cluster/identity.ts';
+import { buildAgentTrustReport, renewAgentKeysIfNeeded } from '#src/cluster/agent-keys.ts';
+import type { NodeKeys } from '#src/cluster/identity.ts';
 import { checkPeerAddress } from '#src/cluster/join.ts';
-import { nodeOf } from '#src/cluster/member-names.ts';
-import type { Agent, Records } from '#src/cluster/records.ts';
+import { nodeNameOfMember } from '#src/cluster/member-names.ts';
+import type { ClusterRecords, RegisteredAgent } from '#src/cluster/records.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { serveCarried } from '#src/server/apiserver/carried.ts';
@@ -65,9 +65,9 @@ export interface AgentDoor {
 
 export function createAgentDoor(options: {
   crypto: Crypto;
-  keys: Keys;
+  keys: NodeKeys;
   wire: Wire;
-  records: Records;
+  records: ClusterRecords;
   membership: Membership;
   clock: Clock;
   log: Log;
@@ -91,12 +91,12 @@ export function createAgentDoor(options: {
     return {
       isLed: leader !== undefined,
       peers: of((member) => addresses[member]),
-      apis: of((member) => records.localApiAddress(nodeOf(member))),
+      apis: of((member) => records.localApiAddress(nodeNameOfMember(member))),
     };
   }
 
   wire.onRequest(REPORT_METHOD, async (from, payload): Promise<Servers> => {
-    const agent = records.localAgent(nodeOf(from));
+    const agent = records.localAgent(nodeNameOfMember(from));
     if (agent?.member !== from) throw new Fault('AGENT_UNKNOWN', `the cluster has no agent '${from}' (yet)`, 'later');
     const report = checkedReport(payload);
     const { boots, run } = records.localBoots(from);
@@ -112,7 +112,7 @@ export function createAgentDoor(options: {
       problems: truncateNodeProblems(parseNodeProblems(report.problems)),
       atMs: clock.monotonicMs(),
     });
-    const keys = await renewedKeys({ ...options, nowMs: clock.wallMs() }, from, report.keys);
+    const keys = await renewAgentKeysIfNeeded({ ...options, nowMs: clock.wallMs() }, from, report.keys);
     if (keys === undefined) void noteCertificate(agent, report);
     const volumes = options.volumesMark();
     const answer = {
@@ -126,8 +126,8 @@ export function createAgentDoor(options: {
   });
 
   /** Records the agent's current certificate, because rotating the root CA that signs it also waits for agents. */
-  async function noteCertificate({ name, member }: Agent, { keys }: AgentReport): Promise<void> {
-    const current = reportOfAgent(options.crypto, options.keys, member, keys);
+  async function noteCertificate({ name, member }: RegisteredAgent, { keys }: AgentReport): Promise<void> {
+    const current = buildAgentTrustReport(options.crypto, options.keys, member, keys);
     const { trusts, certificates } = records.localReport(name) ?? {};
     if (noting.has(member) || deepEqual({ trusts, certificates }, current)) return;
     noting.add(member);
@@ -163,7 +163,7 @@ export function createAgentDoor(options: {
   }
 
   function viewOf(
-    { name, member, peerAddress, apiAddress, isAwaited }: Agent,
+    { name, member, peerAddress, apiAddress, isAwaited }: RegisteredAgent,
     isHeard: boolean,
     version: string | undefined,
   ): AgentView {
@@ -210,7 +210,7 @@ export function openAgentApi(
   { wire, clock }: { wire: Wire; clock: Clock },
   handle: (request: HttpRequest, response: HttpResponse) => void,
 ): void {
-  serveCarried({ peers: wire, clock, nodeOf, handle });
+  serveCarried({ peers: wire, clock, nodeOf: nodeNameOfMember, handle });
 }
 
 /** The validator for each string in a report. Most of a report is stored, so lengths are limited. */

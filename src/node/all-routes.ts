@@ -7,7 +7,7 @@ import { createExamination } from './examination.ts';
 import { clientAddressOf } from './moving-addresses.ts';
 import type { ServerVolumes } from './volumes.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import type { Rotator } from '#src/cluster/rotator.ts';
+import type { TrustRotator } from '#src/cluster/rotator.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import type { LeaderDuties } from './duties.ts';
 import { timeTrouble } from '#src/node/health/why/certificates.ts';
@@ -46,7 +46,7 @@ type Overviewer = ReturnType<typeof createOverview>;
 interface RoutedParts {
   duties: LeaderDuties;
   kubelet: Kubelet;
-  rotator: Rotator;
+  rotator: TrustRotator;
   volumes: ServerVolumes;
   backupRoutes: Route[];
   /** Runs the self-tests of this node. */

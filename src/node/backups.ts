@@ -8,7 +8,7 @@ import { PERSISTENT_VOLUMES, VOLUME_CLAIMS } from '#src/api/resources.ts';
 import { pause } from '#src/base/loop.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
 import { parseYaml } from '#src/server/apiserver/body.ts';
-import { allKeys, keysAt } from '#src/cluster/own-key.ts';
+import { allClusterKeys, keyringForStoreState } from '#src/cluster/own-key.ts';
 import { ASK_METHOD } from '#src/volumes/records/messages.ts';
 import { backupChunks } from '#src/backups/backup.ts';
 import { backupKeyId } from '#src/backups/backup-key.ts';
@@ -79,7 +79,7 @@ export function backupsOf(ground: Ground, volumes: ServerVolumes): Backups {
     },
     bucket: (s3, credentials) => createS3BackupTarget({ settings: s3, credentials, ...ports }),
     ownKey() {
-      const { clusterKey } = keysAt(own.keys, replica.store);
+      const { clusterKey } = keyringForStoreState(own.keys, replica.store);
       return { clusterKey, keyId: backupKeyId(clusterKey) };
     },
   });
@@ -104,7 +104,7 @@ export function backupsOf(ground: Ground, volumes: ServerVolumes): Backups {
     crypto: ports.crypto,
     uuid: () => ports.random.uuid(),
     volumes: work,
-    keys: () => allKeys(own.keys),
+    keys: () => allClusterKeys(own.keys),
     replicated: async () => (await volumes.view()).volumes,
   });
   wire.onRequest(REHEARSAL_METHOD, async (_from, namespace) =>

@@ -8,13 +8,13 @@ import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
 import { chooseRanges, routesHiddenBy } from '#src/cluster/address-ranges.ts';
 import { bootstrapCluster, type ClusterAccess, type NewCluster } from '#src/cluster/cluster.ts';
 import {
-  FORMER,
-  type Identity,
-  JOIN_TOKEN,
-  type Keys,
+  FORMER_INCARNATION_FILE,
+  JOIN_TOKEN_FILE,
   memberNameOf,
+  type NodeKeys,
+  readDiskTextFile,
   readIdentity,
-  readText,
+  type StoredNodeIdentity,
   writeIdentity,
 } from '#src/cluster/identity.ts';
 import { joinCluster } from '#src/cluster/join.ts';
@@ -32,8 +32,8 @@ const RANGE_CONFLICT: ProblemKind = {
 };
 
 export interface NodeIdentity {
-  identity: Identity;
-  keys: Keys;
+  identity: StoredNodeIdentity;
+  keys: NodeKeys;
   /** The new cluster's initial data. Set only on the first node, during its first run. */
   newCluster: NewCluster | undefined;
 }
@@ -81,7 +81,7 @@ export async function bootstrapOrJoin(options: BootstrapOptions): Promise<NodeId
  * Rejects a configured role that differs from the stored one: a server has promised to keep the Raft log, and an agent
  * has no key for it. Faults: CONFIG_INVALID.
  */
-function requireSameRole({ role }: NodeConfig, { role: was }: Identity): void {
+function requireSameRole({ role }: NodeConfig, { role: was }: StoredNodeIdentity): void {
   if (was === role) return;
   const change = `'kontiki role ${role ?? 'server'}' on this machine changes it`;
   throw new Fault(
@@ -188,7 +188,7 @@ function decodeNewCluster(value: unknown): NewCluster {
 
 async function unfinishedBootstrap(
   { ports }: BootstrapOptions,
-  known: { identity: Identity },
+  known: { identity: StoredNodeIdentity },
 ): Promise<NewCluster | undefined> {
   if (!(await ports.disk.exists('birth.json'))) return undefined;
   const file = await ports.disk.open('birth.json');
@@ -215,7 +215,7 @@ export async function writeClusterAccess(
       'kubeconfig',
       kubeconfigText({ ...admin, defaultServer: `https://${server}`, nodes: [] }),
     );
-  await writeFileAtomic(disk, JOIN_TOKEN, `${joinToken}\n`);
+  await writeFileAtomic(disk, JOIN_TOKEN_FILE, `${joinToken}\n`);
   await writeFileAtomic(disk, 'admin.json', `${JSON.stringify(admin)}\n`);
 }
 
@@ -255,7 +255,7 @@ async function incarnationOf(ports: Pick<Ports, 'disk' | 'random'>): Promise<str
 /** Removes the record of the join. This must happen before the replica sends its first message. */
 export async function firstStartSucceeded(disk: Disk): Promise<void> {
   if (!(await disk.exists(JOINING))) return;
-  for (const name of [FORMER, AWAITS_JOIN]) if (await disk.exists(name)) await disk.remove(name);
+  for (const name of [FORMER_INCARNATION_FILE, AWAITS_JOIN]) if (await disk.exists(name)) await disk.remove(name);
   await disk.remove(JOINING);
   await disk.syncDirectory('');
 }
@@ -289,7 +289,7 @@ async function join(
   attemptsMax = JOIN_ATTEMPTS_MAX,
 ): Promise<NodeIdentity> {
   const incarnation = await incarnationOf(ports);
-  const former = (await readText(ports.disk, FORMER))?.trim();
+  const former = (await readDiskTextFile(ports.disk, FORMER_INCARNATION_FILE))?.trim();
   for (let attempt = 1; ; attempt += 1) {
     try {
       const answer = await joinCluster({
@@ -309,7 +309,7 @@ async function join(
       });
       if (answer.role !== config.role)
         throw new Fault('CLUSTER_JOIN_REFUSED', 'the servers run an older release without support for agents', 'never');
-      const identity: Identity = {
+      const identity: StoredNodeIdentity = {
         version: 1,
         clusterId: answer.clusterId,
         nodeName: config.name,

@@ -8,22 +8,22 @@
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
-import { ACCESS_GROUP, parseAccessRequest } from '#src/cluster/access.ts';
-import { issueAdminFor } from '#src/cluster/cluster.ts';
-import type { Keys } from '#src/cluster/identity.ts';
-import { hex, printable } from '#src/cluster/join.ts';
-import { OWN_KEY_NAME, type Rotated, ROTATED } from '#src/cluster/own-key.ts';
-import type { Records } from '#src/cluster/records.ts';
-import type { Rotator } from '#src/cluster/rotator.ts';
+import { ACCESS_GROUP_PREFIX, parseAccessRequest } from '#src/cluster/access.ts';
+import { issueKubeconfigCredentials } from '#src/cluster/cluster.ts';
+import type { NodeKeys } from '#src/cluster/identity.ts';
+import { encodeHex, quoteReceivedValue } from '#src/cluster/join.ts';
+import { CLUSTER_KEY_NAME, ROTATION_TARGETS, type RotationTarget } from '#src/cluster/own-key.ts';
+import type { ClusterRecords } from '#src/cluster/records.ts';
+import type { TrustRotator } from '#src/cluster/rotator.ts';
 import type { Route } from '#src/server/apiserver/route.ts';
 import type { AccessRights } from './access-rights.ts';
 import { clusterRoute, jsonOf, lastPartOf } from './cluster-route.ts';
 
 export function createCertificateRoutes(options: {
   ports: Pick<Ports, 'clock' | 'crypto' | 'random'>;
-  keys: Keys;
-  records: Records;
-  rotator: Rotator;
+  keys: NodeKeys;
+  records: ClusterRecords;
+  rotator: TrustRotator;
   rights: AccessRights;
 }): Route[] {
   const { ports, keys, records, rotator, rights } = options;
@@ -31,7 +31,7 @@ export function createCertificateRoutes(options: {
 
   async function act(body: unknown): Promise<unknown> {
     const { action, roots } = parseRotation(body);
-    const names = roots.filter((name) => name !== OWN_KEY_NAME);
+    const names = roots.filter((name) => name !== CLUSTER_KEY_NAME);
     await rotator[action](names, names.length < roots.length);
     return await rotator.view();
   }
@@ -39,10 +39,10 @@ export function createCertificateRoutes(options: {
   async function give(body: unknown): Promise<unknown> {
     const asked = parseAccessRequest(body);
     const { name, scope } = asked;
-    const group = scope && `${ACCESS_GROUP}${name}:${hex(ports.random.bytes(4))}`;
+    const group = scope && `${ACCESS_GROUP_PREFIX}${name}:${encodeHex(ports.random.bytes(4))}`;
     if (scope !== undefined) await rights.check(scope);
     const at = { crypto, keys, records, nowMs: clock.wallMs() };
-    const made = await issueAdminFor(at, { ...asked, ...(group === undefined ? {} : { group }) });
+    const made = await issueKubeconfigCredentials(at, { ...asked, ...(group === undefined ? {} : { group }) });
     // The binding is created last, so that no permissions are granted to a certificate that was never delivered.
     if (scope !== undefined && group !== undefined) await rights.grant(scope, group);
     const { fingerprint, notAfterMs } = crypto.describeCertificate(made.certificatePem);
@@ -73,22 +73,22 @@ function decoded(part: string): string {
 }
 
 /** Parses the body of a certificate rotation request. Faults: CLUSTER_REQUEST. */
-function parseRotation(body: unknown): { action: 'rotate' | 'finish'; roots: Rotated[] } {
+function parseRotation(body: unknown): { action: 'rotate' | 'finish'; roots: RotationTarget[] } {
   const { action, roots } = (body ?? {}) as { action?: unknown; roots?: unknown };
   if (action !== 'rotate' && action !== 'finish')
-    throw new Fault('CLUSTER_REQUEST', `action ${printable(action)} is neither rotate nor finish`, 'never');
-  const wrong = Array.isArray(roots) ? roots.find((name) => !ROTATED.includes(name as Rotated)) : roots;
+    throw new Fault('CLUSTER_REQUEST', `action ${quoteReceivedValue(action)} is neither rotate nor finish`, 'never');
+  const wrong = Array.isArray(roots) ? roots.find((name) => !ROTATION_TARGETS.includes(name as RotationTarget)) : roots;
   if (!Array.isArray(roots) || roots.length === 0 || wrong !== undefined)
     throw new Fault(
       'CLUSTER_REQUEST',
-      `roots must be a list of ${ROTATED.join(', ')}; ${printable(wrong)} is not`,
+      `roots must be a list of ${ROTATION_TARGETS.join(', ')}; ${quoteReceivedValue(wrong)} is not`,
       'never',
     );
-  if (action === 'finish' && roots.includes(OWN_KEY_NAME))
+  if (action === 'finish' && roots.includes(CLUSTER_KEY_NAME))
     throw new Fault(
       'CLUSTER_REQUEST',
-      `${OWN_KEY_NAME} needs no --finish: the old key no longer encrypts anything`,
+      `${CLUSTER_KEY_NAME} needs no --finish: the old key no longer encrypts anything`,
       'never',
     );
-  return { action, roots: [...new Set(roots as Rotated[])] };
+  return { action, roots: [...new Set(roots as RotationTarget[])] };
 }

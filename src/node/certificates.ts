@@ -7,12 +7,12 @@
 import { parseCidr } from '#src/api/cidr.ts';
 import { splitPemBlocks } from '#src/base/pem.ts';
 import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
-import { signingServing } from '#src/cluster/cluster.ts';
-import { JOIN_TOKEN, readText, writeKeys, type Keys } from '#src/cluster/identity.ts';
-import { withAuthority } from '#src/cluster/join.ts';
-import { chained, issueFrontProxy, publicTrust, type Leaf } from '#src/cluster/pki.ts';
-import type { Records } from '#src/cluster/records.ts';
-import { keyIdOf } from '#src/cluster/own-key.ts';
+import { currentServingAuthority } from '#src/cluster/cluster.ts';
+import { JOIN_TOKEN_FILE, readDiskTextFile, writeKeys, type NodeKeys } from '#src/cluster/identity.ts';
+import { replaceTokenAuthority } from '#src/cluster/join.ts';
+import { withCrossSignedRoot, issueFrontProxy, publicTrust, type LeafCertificate } from '#src/cluster/pki.ts';
+import type { ClusterRecords } from '#src/cluster/records.ts';
+import { clusterKeyIdOf } from '#src/cluster/own-key.ts';
 import { authorityName, type CertificateReport } from '#src/cluster/rotation.ts';
 import { createLoop, pause } from '#src/base/loop.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
@@ -42,19 +42,19 @@ const comparable = (name: string): string =>
 
 /** Updates the join token in the first node's data directory so that it names the CA that currently signs. */
 async function keepJoinToken({ ports: { disk, crypto }, own: { keys } }: Own): Promise<void> {
-  const token = await readText(disk, JOIN_TOKEN);
+  const token = await readDiskTextFile(disk, JOIN_TOKEN_FILE);
   if (token === undefined) return;
-  const next = withAuthority(crypto, token.trim(), signingServing(keys));
-  if (next !== token.trim()) await writeFileAtomic(disk, JOIN_TOKEN, `${next}\n`);
+  const next = replaceTokenAuthority(crypto, token.trim(), currentServingAuthority(keys));
+  if (next !== token.trim()) await writeFileAtomic(disk, JOIN_TOKEN_FILE, `${next}\n`);
 }
 
 export interface NodeCertificates {
   /** Resolves with the API's serving certificate once it is valid and covers this node's addresses. */
-  ready(): Promise<Leaf>;
+  ready(): Promise<LeafCertificate>;
   /** Registers a callback that runs after each change of `own.keys`. */
-  onRenewal(apply: (keys: Keys) => void): void;
+  onRenewal(apply: (keys: NodeKeys) => void): void;
   /** Returns the front-proxy certificate for aggregated API servers, which is issued on first use. */
-  frontProxy(): Promise<Leaf>;
+  frontProxy(): Promise<LeafCertificate>;
   /** Returns how long a renewal has been overdue, or 0 if none is due. */
   overdueMs(): number;
   /** Returns the number of failed renewals since the node started. */
@@ -66,7 +66,7 @@ export interface NodeCertificates {
 export function createNodeCertificates(
   options: Own & {
     addresses: NodeAddresses;
-    records: Pick<Records, 'localTrust' | 'localReports' | 'report'>;
+    records: Pick<ClusterRecords, 'localTrust' | 'localReports' | 'report'>;
     /** Further names and addresses at which clients find the API of this node. */
     otherNames: () => readonly string[];
     followOwnKey: FollowOwnKey;
@@ -79,9 +79,9 @@ export function createNodeCertificates(
   const log = ports.log.scope('certificates');
   const { keys } = own;
   const lifeMs = lifeMsOf(config);
-  const appliers: ((keys: Keys) => void)[] = [];
+  const appliers: ((keys: NodeKeys) => void)[] = [];
   let facts = factsOf(options);
-  let frontProxy: { leaf: Leaf; renewMs: number; signedBy: string } | undefined;
+  let frontProxy: { leaf: LeafCertificate; renewMs: number; signedBy: string } | undefined;
   /** A version of the trust roots that is older than this node's own, seen in a store that is still catching up. */
   let outdated: string | undefined;
   let isWritten = true;
@@ -123,7 +123,7 @@ export function createNodeCertificates(
       quietUntilMs = clock.monotonicMs() + QUIET_MS;
       return;
     }
-    const serving = chained(trust, leaves.serving ?? keys.serving);
+    const serving = withCrossSignedRoot(trust, leaves.serving ?? keys.serving);
     Object.assign(keys, { trust: publicTrust(trust), sealedTrust: sealed, ...leaves, serving });
     facts = factsOf(options);
     // A certificate may spell a name differently from the settings, so pause instead of reissuing it over and over.
@@ -142,7 +142,7 @@ export function createNodeCertificates(
       ...roots.map((pem) => authorityName(crypto, pem)),
       ...splitPemBlocks(trust.serviceAccount).map((pem) => crypto.describePublicKey(pem).keyId),
     ];
-    const nextKey = keys.nextClusterKey === undefined ? {} : { nextKey: keyIdOf(keys.nextClusterKey) };
+    const nextKey = keys.nextClusterKey === undefined ? {} : { nextKey: clusterKeyIdOf(keys.nextClusterKey) };
     const current: CertificateReport = { trusts, certificates: [facts.peer, facts.serving], ...nextKey };
     const text = JSON.stringify(current);
     if (reported === undefined) {

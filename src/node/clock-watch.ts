@@ -3,7 +3,7 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import { aheadOfMost, clockAlarm } from '#src/cluster/clocks.ts';
+import { clockAlarm, medianClockOffsetMs } from '#src/cluster/clocks.ts';
 
 const CLOCK_LOOK_MS = 10_000;
 
@@ -12,7 +12,7 @@ const CLOCK_LOOK_MS = 10_000;
  * reaches no other node.
  */
 export const clockAheadMs = (wire: Pick<Peers, 'states'>): number | undefined =>
-  aheadOfMost(wire.states().flatMap((peer) => peer.clockAheadMs ?? []));
+  medianClockOffsetMs(wire.states().flatMap((peer) => peer.clockAheadMs ?? []));
 
 export interface ClockWatch {
   start(): void;

@@ -5,34 +5,34 @@ import { Fault } from '#src/base/fault.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import type { StoreReader } from '#src/base/store/view.ts';
-import type { Identity, Keys } from '#src/cluster/identity.ts';
-import { unhex } from '#src/cluster/join.ts';
-import { allKeys, keysAt } from '#src/cluster/own-key.ts';
-import { createRecords, type Records } from '#src/cluster/records.ts';
+import type { NodeKeys, StoredNodeIdentity } from '#src/cluster/identity.ts';
+import { decodeHexOrZeros } from '#src/cluster/join.ts';
+import { allClusterKeys, keyringForStoreState } from '#src/cluster/own-key.ts';
+import { type ClusterRecords, createClusterRecords } from '#src/cluster/records.ts';
 import { createSealing, type Sealing } from '#src/server/registry/encryption/encryption.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { NodeConfig } from './config.ts';
 import { type RegistryLinks, registryOf } from './shared-parts.ts';
 
 /** The keys that a helper process needs to serve the API and read the state. */
-export type CompanionKeys = Omit<Keys, 'peer' | 'sealedTrust'>;
+export type CompanionKeys = Omit<NodeKeys, 'peer' | 'sealedTrust'>;
 
 export interface RegistrySettings {
   config: Pick<NodeConfig, 'access' | 'network' | 'podSecurity' | 'times' | 'logLevel'>;
-  identity: Pick<Identity, 'clusterId' | 'ranges'>;
+  identity: Pick<StoredNodeIdentity, 'clusterId' | 'ranges'>;
 }
 
-export function companionKeysOf({ peer: _peer, sealedTrust: _sealed, ...keys }: Keys): CompanionKeys {
+export function companionKeysOf({ peer: _peer, sealedTrust: _sealed, ...keys }: NodeKeys): CompanionKeys {
   return keys;
 }
 
 /** Fills in an empty peer certificate, since a helper process has no peer links. */
-export const withoutPeer = (keys: CompanionKeys): Keys => ({
+export const withoutPeer = (keys: CompanionKeys): NodeKeys => ({
   ...keys,
   peer: { certificatePem: '', privateKeyPem: '' },
 });
 
-export function registrySettingsOf(config: NodeConfig, { clusterId, ranges }: Identity): RegistrySettings {
+export function registrySettingsOf(config: NodeConfig, { clusterId, ranges }: StoredNodeIdentity): RegistrySettings {
   const { access, network, podSecurity, times, logLevel } = config;
   return {
     config: {
@@ -53,7 +53,7 @@ const NO_WRITES: Proposer = {
 export function companionRegistryOf(
   options: RegistrySettings & {
     ports: Pick<Ports, 'clock' | 'random' | 'log' | 'crypto' | 'http' | 'webKeys'>;
-    keys: Keys;
+    keys: NodeKeys;
     reader: StoreReader;
     /**
      * The connection to the server for writes. Its proposer receives plaintext values, which the server encrypts. If
@@ -61,10 +61,10 @@ export function companionRegistryOf(
      */
     server?: { proposer: Proposer; links: RegistryLinks };
   },
-): { registry: Registry; records: Records; isConfidential: Sealing['isWanted'] } {
+): { registry: Registry; records: ClusterRecords; isConfidential: Sealing['isWanted'] } {
   const { ports, config, identity, keys, reader, server } = options;
   const { clock, random, crypto, log } = ports;
-  const records = createRecords({ proposer: NO_WRITES, reader, clock });
+  const records = createClusterRecords({ proposer: NO_WRITES, reader, clock });
   const opened = createSealing({
     clock,
     random,
@@ -73,7 +73,7 @@ export function companionRegistryOf(
     reader,
     proposer: NO_WRITES,
     isNew: false,
-    clusterKeys: (view) => allKeys(keysAt(keys, view)).map(unhex),
+    clusterKeys: (view) => allClusterKeys(keyringForStoreState(keys, view)).map(decodeHexOrZeros),
     // Only the leader's key management uses these, and it never runs here.
     commandVersion: () => 0,
     appliedIndex: () => 0,

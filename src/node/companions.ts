@@ -1,6 +1,6 @@
 /** Creates the components that run as helper processes of a node: the ingress proxy and telemetry. */
 import { createRepeatedReadClient } from '#src/client/rereading.ts';
-import { nodeOf } from '#src/cluster/member-names.ts';
+import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { createRecorder, type Recorder } from '#src/dashboard/past/recorder.ts';
 import type { KnownPlaces } from '#src/kubelet/figures.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
@@ -90,7 +90,7 @@ export function telemetryOf(
         onLeadership: (handle) => replica.members.onLeadership(handle),
         readSettings: (text) => parseYaml(new TextEncoder().encode(text)).value,
       });
-      serveAgents(peers, (member, question) => follower.answerAgent(nodeOf(member), question));
+      serveAgents(peers, (member, question) => follower.answerAgent(nodeNameOfMember(member), question));
       if (maxObjectsMb === 0) return follower;
       recorder = createRecorder({
         ...common,
@@ -128,7 +128,7 @@ const together = (follower: Follower, recorder: Recorder): Follower => ({
 
 export function serversOf({ replica }: Ground): string[] {
   const { voters, votersOutgoing, learners } = replica.members.status();
-  return [...new Set([...voters, ...votersOutgoing, ...learners].map((member) => nodeOf(member)))];
+  return [...new Set([...voters, ...votersOutgoing, ...learners].map((member) => nodeNameOfMember(member)))];
 }
 
 export function ownMetricApisOf({ options, registry, clientOf }: Ground, telemetry: Telemetry): OwnMetricApis {

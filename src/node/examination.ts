@@ -5,8 +5,8 @@
 import { fanOut } from '#src/base/ask-each.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import { clockFinding, type Finding, type Neighbour } from '#src/cluster/findings.ts';
-import { nodeOf } from '#src/cluster/member-names.ts';
+import { clockFinding, type DiagnosticFinding, type ExaminedPeer } from '#src/cluster/findings.ts';
+import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { healthFindings } from './health/findings.ts';
 import type { NodeStatus } from './status.ts';
 
@@ -17,7 +17,7 @@ const SELF_TEST_MS = 4000;
 
 export interface Examination {
   /** The findings of each node, keyed by node name. */
-  nodes: Record<string, Finding[]>;
+  nodes: Record<string, DiagnosticFinding[]>;
 }
 
 export interface Examiner {
@@ -31,11 +31,11 @@ export function createExamination(options: {
   /** Runs the self-tests, and waits for them no longer than this. */
   testNow: (waitMs: number) => Promise<void>;
   /** Runs the checks of the machine; undefined on a simulated machine. */
-  examine: ((neighbours: readonly Neighbour[]) => Promise<Finding[]>) | undefined;
+  examine: ((neighbours: readonly ExaminedPeer[]) => Promise<DiagnosticFinding[]>) | undefined;
 }): Examiner {
   const { wire, status, examine } = options;
 
-  async function findings(): Promise<Finding[]> {
+  async function findings(): Promise<DiagnosticFinding[]> {
     const [machine = []] = await Promise.all([examine?.(neighboursIn(status())), options.testNow(SELF_TEST_MS)]);
     const now = status();
     // The presence of the network tools proves nothing; the self-tests show whether the network works.
@@ -43,16 +43,16 @@ export function createExamination(options: {
     return [...stateFindings(now), ...healthFindings(now), clockFinding(now.clockAheadMs), ...others];
   }
 
-  const ask = async (member: string): Promise<Finding[]> =>
-    (await wire.request(member, METHOD, null, { timeoutMs: EXAMINATION_TIMEOUT_MS })) as Finding[];
+  const ask = async (member: string): Promise<DiagnosticFinding[]> =>
+    (await wire.request(member, METHOD, null, { timeoutMs: EXAMINATION_TIMEOUT_MS })) as DiagnosticFinding[];
 
-  function silenceOf(member: string, error: unknown): Finding {
+  function silenceOf(member: string, error: unknown): DiagnosticFinding {
     if (isFault(error, 'WIRE_NO_METHOD'))
       return { check: 'program', level: 'warning', measured: 'an older release, which does not examine its machine' };
     return {
       check: 'answers',
       level: 'error',
-      measured: `${nodeOf(wire.self)} gets no answer from it: ${errorMessageOf(error)}`,
+      measured: `${nodeNameOfMember(wire.self)} gets no answer from it: ${errorMessageOf(error)}`,
       effect: 'it does not count as a voter, and its Pods are replaced',
       remedy: `start it, or see what 'kontiki doctor' says on that machine; if it runs and its ports can be reached, large packets are lost on the way: try 'ping -M do -s 1472 ${hostOf(member)}', and see 'packets to' in docs/reference/checks.md`,
     };
@@ -70,8 +70,8 @@ export function createExamination(options: {
       const { self } = status().replica;
       const others = membersIn(status()).filter((id) => id !== self);
       const [{ nodes }, { answers, away }] = await Promise.all([own(), fanOut(others, ask)]);
-      for (const { node, answer } of answers) nodes[nodeOf(node)] = answer;
-      for (const { node, error } of away) nodes[nodeOf(node)] = [silenceOf(node, error)];
+      for (const { node, answer } of answers) nodes[nodeNameOfMember(node)] = answer;
+      for (const { node, error } of away) nodes[nodeNameOfMember(node)] = [silenceOf(node, error)];
       return { nodes };
     },
   };
@@ -82,20 +82,27 @@ const membersIn = ({ replica }: NodeStatus): string[] => [
   ...new Set([...replica.voters, ...replica.votersOutgoing, ...replica.learners]),
 ];
 
-function neighboursIn(status: NodeStatus): Neighbour[] {
+function neighboursIn(status: NodeStatus): ExaminedPeer[] {
   const { replica, apis } = status;
   return membersIn(status).flatMap((id) => {
     const peer = replica.addresses[id];
-    const api = apis[nodeOf(id)];
+    const api = apis[nodeNameOfMember(id)];
     if (id === replica.self || peer === undefined) return [];
     const link = status.peers.find(({ name }) => name === id);
-    return [{ name: nodeOf(id), peer, ...(api === undefined ? {} : { api }), ...(link === undefined ? {} : { link }) }];
+    return [
+      {
+        name: nodeNameOfMember(id),
+        peer,
+        ...(api === undefined ? {} : { api }),
+        ...(link === undefined ? {} : { link }),
+      },
+    ];
   });
 }
 
 /** Returns the findings about the node's state, which `kontiki status` also shows. */
-function stateFindings({ ready, unready, leaderless, replica }: NodeStatus): Finding[] {
-  const alarms = replica.alarms.map((alarm): Finding => ({
+function stateFindings({ ready, unready, leaderless, replica }: NodeStatus): DiagnosticFinding[] {
+  const alarms = replica.alarms.map((alarm): DiagnosticFinding => ({
     check: 'alarm',
     level: 'error',
     measured: alarm,

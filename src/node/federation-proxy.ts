@@ -22,8 +22,8 @@ import {
   type OwnApi,
 } from '#src/server/apiserver/far-clusters.ts';
 import type { Client, Identity } from '#src/client/client.ts';
-import { openOwnTrust } from '#src/cluster/own-key.ts';
-import { issueAdmin } from '#src/cluster/pki.ts';
+import { decryptTrustBundle } from '#src/cluster/own-key.ts';
+import { issueAdminCertificate } from '#src/cluster/pki.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { anyVisitorOf, visitorOf, visitorsGroupOf } from '#src/federation/identities.ts';
 import { reachOf } from '#src/federation/workloads/acceptance.ts';
@@ -113,8 +113,11 @@ export class FederationProxy implements FarClusters {
     const nowMs = clock.monotonicMs();
     if (this.#own === undefined || nowMs >= this.#own.untilMs) {
       const made = async (): Promise<OwnApi> => {
-        const trust = await openOwnTrust(crypto, own.keys, await records.sealedTrust());
-        const leaf = await issueAdmin(crypto, trust, { name: 'system:federation', lifeDays: CERTIFICATE_DAYS });
+        const trust = await decryptTrustBundle(crypto, own.keys, await records.sealedTrust());
+        const leaf = await issueAdminCertificate(crypto, trust, {
+          name: 'system:federation',
+          lifeDays: CERTIFICATE_DAYS,
+        });
         const server = `https://${apiAddressOf(options.config)}`;
         return { http, clock, server, authorityPem: own.keys.trust.serving, ...leaf };
       };

@@ -7,8 +7,8 @@ import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { NODES } from '#src/api/resources.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { allKeys } from '#src/cluster/own-key.ts';
-import { getRecord, putRecord } from '#src/cluster/record-data.ts';
+import { allClusterKeys } from '#src/cluster/own-key.ts';
+import { getClusterRecord, putClusterRecord } from '#src/cluster/record-data.ts';
 import { issueLinkCredentials } from '#src/federation/links/credentials.ts';
 import { endedMembership, selfOf, type SelfRecord } from '#src/federation/own-records.ts';
 import { RELAY_ANNOTATION, RelaySupervisor } from '#src/federation/services/relay-keeper.ts';
@@ -62,7 +62,7 @@ export class ServicesPart {
       credentials: async () => {
         const self = selfOf(replica.reads.local());
         if (self === undefined) throw new Error('this cluster has just left its federation');
-        return await issueLinkCredentials(ports.crypto, allKeys(own.keys), self);
+        return await issueLinkCredentials(ports.crypto, allClusterKeys(own.keys), self);
       },
       async announce(port) {
         const body = { metadata: { annotations: { [RELAY_ANNOTATION]: `${advertised}:${port}` } } };
@@ -95,7 +95,7 @@ export class ServicesPart {
     const operation: StoreOperation =
       table === undefined
         ? { type: 'delete', key: TABLE_KEY }
-        : putRecord(TABLE_KEY, { table, bond: membershipText(self) } satisfies TableRecord);
+        : putClusterRecord(TABLE_KEY, { table, bond: membershipText(self) } satisfies TableRecord);
     await writes.propose([{ conditions: [], operations: [operation] }], { deadlineMs: DEADLINE_MS });
   }
 
@@ -103,7 +103,7 @@ export class ServicesPart {
   table(): RelayTable | undefined {
     const view = this.#ground.replica.reads.local();
     const self = this.#membershipIn(view);
-    const record = self && getRecord<TableRecord>(view, TABLE_KEY);
+    const record = self && getClusterRecord<TableRecord>(view, TABLE_KEY);
     return self !== undefined && record?.bond === membershipText(self) ? record.table : undefined;
   }
 

@@ -15,7 +15,7 @@ import type { Route } from '#src/server/apiserver/route.ts';
 import type { FarClusters } from '#src/server/apiserver/far-clusters.ts';
 import type { Identity } from '#src/client/client.ts';
 import { roomOf } from '#src/dashboard/overview.ts';
-import { allKeys, keysAt } from '#src/cluster/own-key.ts';
+import { allClusterKeys, keyringForStoreState } from '#src/cluster/own-key.ts';
 import type { Federation, FederationWork } from '#src/federation/federation.ts';
 import { visitorOf, visitorsGroupOf } from '#src/federation/identities.ts';
 import { SELF_KEY } from '#src/federation/own-records.ts';
@@ -272,7 +272,7 @@ export class FederationPart {
           proposer: replica.writes,
           reader: replica.reads,
           clusterId: own.identity.clusterId,
-          clusterKeys: () => allKeys(keysAt(own.keys, replica.reads.local())),
+          clusterKeys: () => allClusterKeys(keyringForStoreState(own.keys, replica.reads.local())),
           servingAuthorityPem: own.keys.trust.serving,
           release: versionOf(options.host.commit),
           times: options.config.times,

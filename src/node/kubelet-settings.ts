@@ -1,6 +1,6 @@
 /** The settings that the kubelet gets from its node: its name, its share of the host, how often it reports. */
 import type { Service } from '#src/api/objects/service.ts';
-import type { Identity } from '#src/cluster/identity.ts';
+import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
 import type { KubeletConfig } from '#src/kubelet/kubelet.ts';
 import { presumedServices } from '#src/server/registry/first-objects.ts';
 import { capacityOf, MAX_PODS_DEFAULT } from './capacity-settings.ts';
@@ -10,7 +10,7 @@ import { versionInfo } from './version.ts';
 
 export function kubeletSettings(
   { config, host }: NodeOptions,
-  identity: Identity,
+  identity: StoredNodeIdentity,
   addresses: NodeAddresses,
 ): Omit<KubeletConfig, 'limits' | 'answersNames' | 'nameServer' | 'annotations' | 'secondPods'> {
   return {

@@ -4,7 +4,13 @@
  * Read next: bootstrap.ts.
  */
 import { ipv6AddressFor, ipv6PodRangeFor, type Ipv6Ranges } from '#src/api/second-family.ts';
-import { checkUsable, countBoot, memberNameOf, type Identity, type Start } from '#src/cluster/identity.ts';
+import {
+  checkDirectoryUsable,
+  countBoot,
+  memberNameOf,
+  type StoredNodeIdentity,
+  type NodeStartHistory,
+} from '#src/cluster/identity.ts';
 import { nodeAddressOf } from '#src/kubelet/addresses.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 import type { RuntimeInfo } from '#src/base/ports/runtime.ts';
@@ -28,7 +34,7 @@ export interface Links {
   own: NodeIdentity;
   wire: Wire;
   /** The record of this start of the node. */
-  begun: Start & { run: string };
+  begun: NodeStartHistory & { run: string };
   /** The kind of network that the runtime gives to Pods. */
   podNetwork: RuntimeInfo['network'];
 }
@@ -50,7 +56,7 @@ export async function openLinks(
   } & Pick<WireOptions, 'refusal' | 'isKin' | 'onAdmitted' | 'isWithdrawn' | 'guests' | 'dialTimeoutMs'>,
 ): Promise<Links> {
   const { ports, config } = options;
-  await checkUsable(ports.disk);
+  await checkDirectoryUsable(ports.disk);
   const info = await ports.runtime.info();
   const own = await bootstrapOrJoin({
     ports,
@@ -91,7 +97,7 @@ export interface PreparedNetwork {
 
 export async function prepareNetwork(
   options: NodeOptions,
-  identity: Identity,
+  identity: StoredNodeIdentity,
   podNetwork: RuntimeInfo['network'],
 ): Promise<PreparedNetwork> {
   const { ports, config } = options;
@@ -116,7 +122,7 @@ export async function prepareNetwork(
  */
 function nodeNetworkOf(
   { network }: NodeOptions['config'],
-  identity: Identity,
+  identity: StoredNodeIdentity,
   { hostIp, second }: { hostIp: string; second: Ipv6Ranges | undefined },
 ): NodeNetwork {
   const { clusterId, podCidr, ranges } = identity;

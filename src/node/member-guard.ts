@@ -5,8 +5,8 @@
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
-import { followsOn, markCopy } from '#src/cluster/identity.ts';
-import type { Records } from '#src/cluster/records.ts';
+import { continuesSeenStart, markDirectoryAsCopy } from '#src/cluster/identity.ts';
+import type { ClusterRecords } from '#src/cluster/records.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { type Caller, COPY, type Relative, type Wire } from '#src/consensus/wire/wire.ts';
 
@@ -42,7 +42,7 @@ export interface MemberGuard {
 export function createMemberGuard(options: {
   disk: Disk;
   /** The cluster's members and records; undefined until this node knows its cluster. */
-  known: () => { replica: Membership; records: Records } | undefined;
+  known: () => { replica: Membership; records: ClusterRecords } | undefined;
   onFatal: (fault: Fault) => void;
 }): MemberGuard {
   const { disk, known, onFatal } = options;
@@ -61,7 +61,7 @@ export function createMemberGuard(options: {
    */
   async function endAsCopy(why: string): Promise<void> {
     try {
-      await markCopy(disk, why);
+      await markDirectoryAsCopy(disk, why);
     } finally {
       onFatal(
         new Fault('CLUSTER_COPY', `this data directory is a copy of one in use, so the node stops: ${why}`, 'never'),
@@ -84,7 +84,7 @@ export function createMemberGuard(options: {
     const met = meetings.get(name);
     const seen = met !== undefined && met.boots > recorded.boots ? met : recorded;
     const isSame = process.boots === seen.boots && process.incarnation === seen.run;
-    if (isSame || followsOn(process, seen)) return undefined;
+    if (isSame || continuesSeenStart(process, seen)) return undefined;
     return `${name} comes with a data directory of its start ${process.boots}, ${OLDER_COPY} of the one that was seen at start ${seen.boots}`;
   }
 

@@ -4,7 +4,7 @@
  */
 import type { Metrics } from '#src/base/metrics.ts';
 import { storeLimitOf } from '#src/cluster/store-limit.ts';
-import { lossesSurvived, troublesOf } from '#src/cluster/survival.ts';
+import { findUnavailableVoters, tolerableVoterLosses } from '#src/cluster/survival.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { VersionInfo } from '#src/server/apiserver/apiserver.ts';
 
@@ -122,7 +122,7 @@ function exportConsensusMetrics(metrics: Metrics, replica: Replica): void {
     all.voters.set({}, status.voters.length);
     all.learners.set({}, status.learners.length);
     all.alarms.set({}, status.alarms.length);
-    if (status.role === 'leader') all.losses.set({}, lossesSurvived(status, troublesOf(status)));
+    if (status.role === 'leader') all.losses.set({}, tolerableVoterLosses(status, findUnavailableVoters(status)));
     if (status.confirmedAgoMs !== undefined) all.confirmed.set({}, status.confirmedAgoMs / 1000);
     revision.set({}, status.revision);
     compacted.set({}, status.compactedRevision);

@@ -4,7 +4,7 @@
  * nodes' Pods and the machine can all reach. Pure.
  */
 import type { RuntimeInfo } from '#src/base/ports/runtime.ts';
-import type { Identity } from '#src/cluster/identity.ts';
+import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { nodeAddressOf } from '#src/kubelet/addresses.ts';
 import { apiAddressOf, type NodeConfig } from './config.ts';
 import type { NodeOptions } from './options.ts';
@@ -31,7 +31,7 @@ export const servicePortOf = ({ sharedPort, port }: NodeConfig['api']): number =
 
 export function networkAddresses(
   { config, host }: Pick<NodeOptions, 'config' | 'host'>,
-  { podCidr }: Pick<Identity, 'podCidr'>,
+  { podCidr }: Pick<StoredNodeIdentity, 'podCidr'>,
   podNetwork: RuntimeInfo['network'],
 ): NodeAddresses {
   const machine = host.ip ?? config.api.host;

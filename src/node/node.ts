@@ -6,9 +6,9 @@
  * Read next: bootstrap.ts (a new cluster, or join one), parts.ts (the parts of a node).
  */
 import type { Peers } from '#src/base/ports/peers.ts';
-import { issueAdminFor, type ClusterAccess } from '#src/cluster/cluster.ts';
-import { isOutdated as isCredentialOutdated, type Credentials } from '#src/cluster/access.ts';
-import { nodeOf } from '#src/cluster/member-names.ts';
+import { issueKubeconfigCredentials, type ClusterAccess } from '#src/cluster/cluster.ts';
+import { isKubeconfigOutdated, type KubeconfigCertificates } from '#src/cluster/access.ts';
+import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { requireReachable } from '#src/cluster/reach.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import {
@@ -32,7 +32,7 @@ import type { NodeAddresses } from './network-address.ts';
 import { createParts, type Parts } from './parts.ts';
 import { statusOf, type NodeStatus } from './status.ts';
 import { memberNameOf } from '#src/cluster/identity.ts';
-import { createPaceMeter, type PaceMeter } from '#src/cluster/pace-meter.ts';
+import { createReplicaLatencyMeter, type ReplicaLatencyMeter } from '#src/cluster/pace-meter.ts';
 import { FederationPart, type Allied } from './federation.ts';
 import type { Beginning } from './shared-parts.ts';
 import { requireValidPeer } from './own-certificates.ts';
@@ -59,7 +59,7 @@ export interface Node {
   stop(options?: { isGoingDown: boolean }): Promise<void>;
   status(): NodeStatus;
   /** Whether a kubeconfig of this cluster was revoked, or depends on a certificate that is about to expire. */
-  isOutdated(credentials: Credentials): boolean;
+  isOutdated(credentials: KubeconfigCertificates): boolean;
   /** Registers the kubeconfig in this node's data directory, if an earlier release created it. */
   noteKubeconfig(certificatePem: string): Promise<void>;
   /** Issues the credentials for a kubeconfig. Faults: those of a quorum-confirmed read. */
@@ -161,14 +161,17 @@ export function createNode(options: NodeOptions): Node {
     if (!parts) throw notStarted();
     const { own, records } = parts;
     const nowMs = ports.clock.wallMs();
-    return await issueAdminFor({ crypto: ports.crypto, keys: own.keys, records, nowMs }, { node: config.name });
+    return await issueKubeconfigCredentials(
+      { crypto: ports.crypto, keys: own.keys, records, nowMs },
+      { node: config.name },
+    );
   }
 
-  function isOutdated(credentials: Credentials): boolean {
+  function isOutdated(credentials: KubeconfigCertificates): boolean {
     if (!parts) throw notStarted();
     const { own, records } = parts;
     const { crypto, clock } = ports;
-    return isCredentialOutdated({ crypto, keys: own.keys, access: records.access, nowMs: clock.wallMs() }, credentials);
+    return isKubeconfigOutdated({ crypto, keys: own.keys, access: records.access, nowMs: clock.wallMs() }, credentials);
   }
 
   async function noteKubeconfig(certificatePem: string): Promise<void> {
@@ -321,7 +324,7 @@ async function begin({
     guests: federation.guests,
     prepare: (own) => requireValidPeer({ ports, config, own }),
   });
-  const meter = createPaceMeter(ports);
+  const meter = createReplicaLatencyMeter(ports);
   const replica = await joinReplication({ options, own, wire, meter, onFatal });
   // The address is checked before other nodes learn it.
   const member = memberNameOf(own.identity);
@@ -377,7 +380,7 @@ async function joinReplication(from: {
   options: NodeOptions;
   own: NodeIdentity;
   wire: Wire;
-  meter: PaceMeter;
+  meter: ReplicaLatencyMeter;
   onFatal: (fault: Fault) => void;
 }): Promise<Replica> {
   const { options, own, wire, meter, onFatal } = from;
@@ -404,9 +407,9 @@ async function joinReplication(from: {
     onFatal,
   });
   const knownPeers = Object.keys(identity.peers);
-  for (const name of knownPeers) wire.setAddress(name, config.peers[nodeOf(name)] ?? identity.peers[name]);
+  for (const name of knownPeers) wire.setAddress(name, config.peers[nodeNameOfMember(name)] ?? identity.peers[name]);
   for (const [name, address] of Object.entries(config.peers))
-    if (!knownPeers.some((one) => nodeOf(one) === name)) wire.setAddress(name, address);
+    if (!knownPeers.some((one) => nodeNameOfMember(one) === name)) wire.setAddress(name, address);
   return replica;
 }
 
@@ -416,7 +419,7 @@ function withKnownAddresses(wire: Wire, known: Readonly<Record<string, string>>)
   return {
     ...wire,
     setAddress(member, address) {
-      const name = nodeOf(member);
+      const name = nodeNameOfMember(member);
       const better = left.get(name);
       if (address === undefined || better === address) left.delete(name);
       wire.setAddress(member, address === undefined ? undefined : (left.get(name) ?? address));

@@ -6,8 +6,13 @@
 import { fanOut } from '#src/base/ask-each.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import { type Statement, survivalNow, type Trouble, troublesOf } from '#src/cluster/survival.ts';
-import { LIVE_MS } from '#src/cluster/voters.ts';
+import {
+  describeCurrentFaultTolerance,
+  findUnavailableVoters,
+  type MemberSelfReport,
+  type VoterUnavailableReason,
+} from '#src/cluster/survival.ts';
+import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
 import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { NodeStatus } from './status.ts';
 
@@ -55,8 +60,8 @@ export function troublesIn(
   leader: ReplicaStatus,
   nodes: readonly Pick<NodeStatus, 'replica' | 'peers'>[],
   silent: readonly string[],
-): Map<string, Trouble> {
-  const statements = new Map<string, Statement>([
+): Map<string, VoterUnavailableReason> {
+  const statements = new Map<string, MemberSelfReport>([
     ...silent.map((id) => [id, 'silent'] as const),
     ...nodes.map(({ replica }) => [replica.self, replica] as const),
   ]);
@@ -64,12 +69,14 @@ export function troublesIn(
   // releases may lack `heardAgoMs`.
   const linksOf = (peers: NodeStatus['peers']): Set<string> =>
     new Set(
-      peers.filter(({ connected, heardAgoMs = 0 }) => connected && heardAgoMs <= LIVE_MS).map(({ name }) => name),
+      peers
+        .filter(({ connected, heardAgoMs = 0 }) => connected && heardAgoMs <= MEMBER_LIVENESS_MS)
+        .map(({ name }) => name),
     );
   const links = nodes.flatMap(({ replica, peers }: Pick<NodeStatus, 'replica'> & Partial<Pick<NodeStatus, 'peers'>>) =>
     peers === undefined ? [] : [[replica.self, linksOf(peers)] as const],
   );
-  return troublesOf(leader, statements, new Map(links));
+  return findUnavailableVoters(leader, statements, new Map(links));
 }
 
 export function createOverview(options: {
@@ -99,9 +106,10 @@ export function createOverview(options: {
     if (now.role !== 'leader') return { by: self, nodes, silent, older, survival: null };
     const troubles = troublesIn(now, nodes, lost);
     const held = new Set(own.held);
-    const without = (id: string): string => survivalNow(now, new Map([...troubles, [id, 'silent']]), held);
+    const without = (id: string): string =>
+      describeCurrentFaultTolerance(now, new Map([...troubles, [id, 'silent']]), held);
     const ifLost = Object.fromEntries(now.voters.map((id) => [id, without(id)]));
-    return { by: self, nodes, silent, older, survival: survivalNow(now, troubles, held), ifLost };
+    return { by: self, nodes, silent, older, survival: describeCurrentFaultTolerance(now, troubles, held), ifLost };
   }
 
   wire.onRequest(STATUS_METHOD, () => Promise.resolve(status()));

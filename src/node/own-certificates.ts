@@ -5,9 +5,17 @@
  */
 import type { Ports } from '#src/base/ports/ports.ts';
 import { servingNames } from '#src/cluster/cluster.ts';
-import { type Keys, memberNameOf, writeKeys } from '#src/cluster/identity.ts';
-import { openOwnTrust } from '#src/cluster/own-key.ts';
-import { issuePeer, issueServing, madeMsOf, NODE_DAYS, publicTrust, ROOTS, type Trust } from '#src/cluster/pki.ts';
+import { memberNameOf, type NodeKeys, writeKeys } from '#src/cluster/identity.ts';
+import { decryptTrustBundle } from '#src/cluster/own-key.ts';
+import {
+  issuePeerCertificate,
+  issueServingCertificate,
+  NODE_CERTIFICATE_DAYS,
+  publicTrust,
+  rootCreationMs,
+  TRUST_ROOT_NAMES,
+  type TrustBundle,
+} from '#src/cluster/pki.ts';
 import type { CertificateView } from '#src/cluster/rotation.ts';
 import { addressesOf, type NodeIdentity } from './bootstrap.ts';
 import type { NodeConfig } from './config.ts';
@@ -30,7 +38,7 @@ const JITTER = 1 / 15;
 const LIVES_MAX = 1.5;
 
 export const lifeMsOf = ({ certificates }: Pick<NodeConfig, 'certificates'>): number =>
-  certificates === undefined ? NODE_DAYS * DAY_MS : certificates.lifeMinutes * 60_000;
+  certificates === undefined ? NODE_CERTIFICATE_DAYS * DAY_MS : certificates.lifeMinutes * 60_000;
 
 /**
  * Returns the time at which to renew a certificate. The jitter is derived from the fingerprint, so a restart does not
@@ -53,9 +61,9 @@ export interface Own {
  * Decrypts the trust roots. A root that expired while all nodes were off is extended: every node derives the same name
  * and key, so they can connect, and their leader then rotates it.
  */
-export async function openOwn({ ports: { crypto, clock }, own: { keys } }: Own, sealed: string): Promise<Trust> {
-  const trust = await openOwnTrust(crypto, keys, sealed);
-  for (const root of ROOTS)
+export async function openOwn({ ports: { crypto, clock }, own: { keys } }: Own, sealed: string): Promise<TrustBundle> {
+  const trust = await decryptTrustBundle(crypto, keys, sealed);
+  for (const root of TRUST_ROOT_NAMES)
     if (crypto.describeCertificate(trust[root].certificatePem).notAfterMs <= clock.wallMs() + DAY_MS)
       trust[root] = await crypto.extendAuthority(trust[root], EXTENDED_DAYS);
   return trust;
@@ -72,7 +80,7 @@ export async function requireValidPeer(options: Own): Promise<void> {
   if (sealedTrust === undefined || clock.wallMs() < crypto.describeCertificate(peer.certificatePem).notAfterMs) return;
   const trust = await openOwn(options, sealedTrust);
   const lifeDays = lifeMsOf(config) / DAY_MS;
-  own.keys.peer = await issuePeer(crypto, trust, memberNameOf(own.identity), lifeDays);
+  own.keys.peer = await issuePeerCertificate(crypto, trust, memberNameOf(own.identity), lifeDays);
   own.keys.trust = publicTrust(trust);
   await writeKeys(ports.disk, own.keys);
   ports.log.info('the certificate of this node expired while it was down, and has been renewed');
@@ -113,10 +121,10 @@ export async function issueDue(
     addresses,
     otherNames,
   }: Own & { addresses: NodeAddresses; otherNames: () => readonly string[] },
-  trust: Trust,
+  trust: TrustBundle,
   facts: Facts,
   isNamed: boolean,
-): Promise<Partial<Pick<Keys, 'peer' | 'serving'>>> {
+): Promise<Partial<Pick<NodeKeys, 'peer' | 'serving'>>> {
   const lifeMs = lifeMsOf(config);
   const nowMs = clock.wallMs();
   const lifeDays = lifeMs / DAY_MS;
@@ -127,13 +135,13 @@ export async function issueDue(
     if (view.authority !== root.commonName) return true;
     // Either this clock or the clock that created the root is wrong. A certificate with an earlier expiry could already
     // be expired for the other nodes.
-    if (nowMs < madeMsOf(root) - CLOCKS_APART_MS && nowMs < view.renewMs) return false;
+    if (nowMs < rootCreationMs(root) - CLOCKS_APART_MS && nowMs < view.renewMs) return false;
     // If the certificate already expires with its root, a new one would expire at the same time, so nothing is gained.
     const gainMs = Math.min(nowMs + lifeMs, root.notAfterMs) - view.notAfterMs;
     return isDue(view, { nowMs, lifeMs }) && Math.abs(gainMs) > lifeMs * JITTER;
   };
-  const leaves: Partial<Pick<Keys, 'peer' | 'serving'>> = {};
-  if (isToRenew(facts.peer)) leaves.peer = await issuePeer(crypto, trust, memberNameOf(identity), lifeDays);
+  const leaves: Partial<Pick<NodeKeys, 'peer' | 'serving'>> = {};
+  if (isToRenew(facts.peer)) leaves.peer = await issuePeerCertificate(crypto, trust, memberNameOf(identity), lifeDays);
   if (isToRenew(facts.serving) || !isNamed) {
     const host = addressesOf(config);
     const isIp = (name: string): boolean => /^[\d.]+$|:/.test(name);
@@ -146,7 +154,7 @@ export async function issueDue(
       identity.ranges.services,
       identity.podCidr,
     );
-    leaves.serving = await issueServing(crypto, trust, config.name, names, lifeDays);
+    leaves.serving = await issueServingCertificate(crypto, trust, config.name, names, lifeDays);
   }
   return leaves;
 }

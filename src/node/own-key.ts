@@ -7,9 +7,9 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { CLUSTER_KEY_RECORD } from '#src/base/store/command.ts';
 import type { StoreReader } from '#src/base/store/view.ts';
-import type { OwnKeys } from '#src/cluster/identity.ts';
-import type { SealedPlace } from '#src/cluster/own-key-rotation.ts';
-import { allKeys, keyIdOf, keysAt, ownKeyRecord } from '#src/cluster/own-key.ts';
+import type { ClusterKeyring } from '#src/cluster/identity.ts';
+import type { EncryptedRecordGroup } from '#src/cluster/own-key-rotation.ts';
+import { allClusterKeys, clusterKeyIdOf, keyringForStoreState, readClusterKeyRecord } from '#src/cluster/own-key.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { CONTEXT as LINKS_CONTEXT } from '#src/federation/links/credentials.ts';
@@ -17,7 +17,7 @@ import { SELF_KEY } from '#src/federation/own-records.ts';
 import { contextOf as keyContext, OLD_KEYS, SEALING_KEY, SETTINGS } from '#src/server/registry/encryption/keyring.ts';
 
 /** The store records that the cluster key encrypts, besides the trust roots. */
-export const SEALED_PLACES: readonly SealedPlace[] = [
+export const SEALED_PLACES: readonly EncryptedRecordGroup[] = [
   ...[SEALING_KEY, OLD_KEYS].map((prefix) => ({ prefix, field: 'secret', contextOf: keyContext, guard: SETTINGS })),
   { prefix: SELF_KEY, field: 'sealedAuthority', contextOf: () => LINKS_CONTEXT, guard: SELF_KEY },
 ];
@@ -32,7 +32,7 @@ const TIMEOUT_MS = 3000;
 export type FollowOwnKey = () => Promise<boolean>;
 
 export function followOwnKey(options: {
-  keys: OwnKeys;
+  keys: ClusterKeyring;
   reader: Pick<StoreReader, 'local'>;
   membership: Pick<Membership, 'status'>;
   wire: Pick<Wire, 'onRequest' | 'request'>;
@@ -49,11 +49,11 @@ export function followOwnKey(options: {
     const { voters, learners } = membership.status();
     return [...voters, ...learners];
   };
-  const find = (id: string): string | undefined => allKeys(keys).find((key) => keyIdOf(key) === id);
+  const find = (id: string): string | undefined => allClusterKeys(keys).find((key) => clusterKeyIdOf(key) === id);
 
   wire.onRequest(METHOD, async (from, payload): Promise<{ key: string }> => {
     const { id } = (payload ?? {}) as { id?: unknown };
-    const record = ownKeyRecord(reader.local());
+    const record = readClusterKeyRecord(reader.local());
     const isPresent = record?.id === id && membersNow().includes(from);
     const isNext = record?.next?.id === id && record?.next?.members.includes(from) === true;
     const key = typeof id === 'string' && id !== '' && (isPresent || isNext) ? find(id) : undefined;
@@ -67,7 +67,7 @@ export function followOwnKey(options: {
     for (const member of others.toSorted((a, b) => Number(b === leader) - Number(a === leader))) {
       try {
         const { key } = (await wire.request(member, METHOD, { id }, { timeoutMs: TIMEOUT_MS })) as { key: string };
-        if (keyIdOf(key) === id) return key;
+        if (clusterKeyIdOf(key) === id) return key;
       } catch (error) {
         log.debug("this member does not give the cluster's key", { member, why: errorMessageOf(error) });
       }
@@ -78,13 +78,13 @@ export function followOwnKey(options: {
   /** Fetches the keys that the record names. Returns false if a key is still missing and must be requested again. */
   async function follow(): Promise<boolean> {
     const view = reader.local();
-    const { id, next } = ownKeyRecord(view) ?? {};
+    const { id, next } = readClusterKeyRecord(view) ?? {};
     if (id !== undefined && find(id) === undefined) {
       const present = await ask(id);
       if (present === undefined) return false;
       keys.formerClusterKeys = [...(keys.formerClusterKeys ?? []), present];
     }
-    place(keys, keysAt(keys, view));
+    place(keys, keyringForStoreState(keys, view));
     const { self, role } = membership.status();
     // The leader generates the next key itself, so only followers fetch it.
     if (next === undefined || next.id === '' || find(next.id) !== undefined) return true;
@@ -105,7 +105,7 @@ export function followOwnKey(options: {
 }
 
 /** Updates `keys` in place, because every component of the node shares this object. */
-function place(keys: OwnKeys, { clusterKey, nextClusterKey, formerClusterKeys }: OwnKeys): void {
+function place(keys: ClusterKeyring, { clusterKey, nextClusterKey, formerClusterKeys }: ClusterKeyring): void {
   if (clusterKey === keys.clusterKey) return;
   Object.assign(keys, { clusterKey, formerClusterKeys });
   if (nextClusterKey === undefined) delete keys.nextClusterKey;

@@ -10,13 +10,13 @@ import { type AuditLog, createAuditLog } from '#src/server/apiserver/audit/log-f
 import type { Route } from '#src/server/apiserver/route.ts';
 import { createKubeletServer, type KubeletServer } from '#src/server/apiserver/kubelet/kubelet-server.ts';
 import { ZONE_LABEL } from '#src/api/well-known.ts';
-import type { Records } from '#src/cluster/records.ts';
+import type { ClusterRecords } from '#src/cluster/records.ts';
 import { memberNameOf } from '#src/cluster/identity.ts';
-import { createOwnKeyRotation } from '#src/cluster/own-key-rotation.ts';
-import { createRotator, type Rotator } from '#src/cluster/rotator.ts';
-import { createLeaderWatch, type LeaderWatch } from '#src/cluster/slow-leader.ts';
-import { usualQuotaBytes } from '#src/cluster/store-limit.ts';
-import type { PaceMeter } from '#src/cluster/pace-meter.ts';
+import { createClusterKeyRotation } from '#src/cluster/own-key-rotation.ts';
+import { createTrustRotator, type TrustRotator } from '#src/cluster/rotator.ts';
+import { createSlowLeaderMonitor, type SlowLeaderMonitor } from '#src/cluster/slow-leader.ts';
+import { defaultStoreQuotaBytes } from '#src/cluster/store-limit.ts';
+import type { ReplicaLatencyMeter } from '#src/cluster/pace-meter.ts';
 import { createVoterManager, type VoterManager } from '#src/cluster/voters.ts';
 import type { Dns } from '#src/network/dns/dns.ts';
 import type { Ingress } from '#src/network/ingress/ingress.ts';
@@ -83,20 +83,20 @@ export interface Parts {
   telemetry: Telemetry | undefined;
   duties: LeaderDuties;
   voters: VoterManager;
-  records: Records;
+  records: ClusterRecords;
   registration: Registration;
   /** The detector of unreachable nodes. It exists only if there are addresses that one node at a time holds. */
   silence: SilenceWatch | undefined;
   clockWatch: ClockWatch;
   diskRoom: DiskRoom;
-  leaderWatch: LeaderWatch;
+  leaderWatch: SlowLeaderMonitor;
   pressure: PressureWatch;
-  meter: PaceMeter;
+  meter: ReplicaLatencyMeter;
   unstarted: UnstartedSweep;
   federation: FederationPart;
   sealing: SealingWork;
   certificates: NodeCertificates;
-  rotator: Rotator;
+  rotator: TrustRotator;
   agents: AgentDoor;
   volumes: ServerVolumes;
   backups: BackupSchedule;
@@ -118,14 +118,14 @@ export function createParts(beginning: Allied<Beginning>): Parts {
   const duties = dutiesOf(ground, metricApis);
   ground.federation.open(ground);
   const { crypto, log } = ports;
-  const rotator = createRotator({
+  const rotator = createTrustRotator({
     crypto,
     clock,
     log,
     records,
     keys: own.keys,
     membership: replica.members,
-    ownKey: createOwnKeyRotation({
+    ownKey: createClusterKeyRotation({
       crypto,
       clock,
       log,
@@ -224,7 +224,7 @@ export function createParts(beginning: Allied<Beginning>): Parts {
     clockWatch: createClockWatch({ wire, clock, log: ports.log }),
     diskRoom,
     meter: beginning.meter,
-    leaderWatch: createLeaderWatch({
+    leaderWatch: createSlowLeaderMonitor({
       meter: beginning.meter,
       membership: replica.members,
       culprit: () => apiServer.gate.culprit(),
@@ -352,7 +352,7 @@ function registrationOf({ options, own, wire, replica, records, begun, onFatal }
       zone: config.labels[ZONE_LABEL] ?? '',
       ...begun,
     },
-    storeQuotaBytes: config.store?.quotaBytes ?? usualQuotaBytes(ownMemoryOf(config, options.host)),
+    storeQuotaBytes: config.store?.quotaBytes ?? defaultStoreQuotaBytes(ownMemoryOf(config, options.host)),
     onFatal,
   });
 }

@@ -4,7 +4,7 @@
  * NotReady.
  */
 import type { Peers } from '#src/base/ports/peers.ts';
-import { presentMember } from '#src/cluster/member-names.ts';
+import { findCurrentMember } from '#src/cluster/member-names.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 
 /**
@@ -29,6 +29,6 @@ export const isHeard =
   ) =>
   (node: string): boolean => {
     const members = membership.status();
-    const member = agentOf(node) ?? presentMember(members, node);
+    const member = agentOf(node) ?? findCurrentMember(members, node);
     return member !== undefined && (member === members.self || heardNow(wire).has(member));
   };

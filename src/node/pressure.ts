@@ -9,9 +9,9 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { reportOrClearProblem } from '#src/base/problems.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { nodeOf } from '#src/cluster/member-names.ts';
-import { listNodes } from '#src/cluster/record-data.ts';
-import type { Records } from '#src/cluster/records.ts';
+import { nodeNameOfMember } from '#src/cluster/member-names.ts';
+import { listNodeRecords } from '#src/cluster/record-data.ts';
+import type { ClusterRecords } from '#src/cluster/records.ts';
 import { createBusyMeter } from '#src/cluster/slow-leader.ts';
 import { QUOTA_BYTES_MIN, storeLimitOf } from '#src/cluster/store-limit.ts';
 import type { LostLeader, Membership } from '#src/consensus/replica/replica.ts';
@@ -65,7 +65,7 @@ export function createPressureWatch(options: {
   store: StoreView;
   membership: Pick<Membership, 'status'>;
   lostLeaders: () => readonly LostLeader[];
-  records: Pick<Records, 'forgetStoreNote' | 'resetStoreReserve'>;
+  records: Pick<ClusterRecords, 'forgetStoreNote' | 'resetStoreReserve'>;
   /** Returns the client that sends the most requests to this server. */
   culprit: () => string | undefined;
   clock: Clock;
@@ -102,7 +102,7 @@ export function createPressureWatch(options: {
 
   /** A reserve that stayed above the size of an earlier, larger state would let the store outgrow its servers again. */
   async function resetRaisedReserves(): Promise<void> {
-    for (const [name, { store: note }] of listNodes(store))
+    for (const [name, { store: note }] of listNodeRecords(store))
       if (note !== undefined && note.foundBytes > note.quotaBytes && store.storedBytes <= note.quotaBytes)
         await options.records.resetStoreReserve(name);
   }
@@ -125,7 +125,7 @@ export function createPressureWatch(options: {
     const { voters, votersOutgoing, learners } = membership.status();
     const members = [...voters, ...votersOutgoing, ...learners];
     if (members.join() === seenMembers) return;
-    for (const [name, { member = name, store: note, run }] of listNodes(store))
+    for (const [name, { member = name, store: note, run }] of listNodeRecords(store))
       if (note !== undefined && !members.includes(member)) await options.records.forgetStoreNote(name, run);
     seenMembers = members.join();
   }
@@ -163,7 +163,7 @@ function electionsCause(
   if (recent.length < ELECTIONS_MIN) return undefined;
   const [usual] = [...Map.groupBy(recent, ({ cause }) => cause)].toSorted(([, a], [, b]) => b.length - a.length);
   const [cause, those] = usual!;
-  const leaders = [...new Set(those.map(({ leader }) => nodeOf(leader)))].toSorted().join(', ');
+  const leaders = [...new Set(those.map(({ leader }) => nodeNameOfMember(leader)))].toSorted().join(', ');
   const client = cause === 'busy' ? culprit() : undefined;
   const count = `${recent.length} leaders were lost in ${ELECTIONS_WINDOW_MS / 60_000} minutes`;
   return `${count}, ${those.length} of them (${leaders}) because ${CAUSES[cause]}${client === undefined ? '' : `; ${client}`}`;

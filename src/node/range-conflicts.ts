@@ -1,5 +1,5 @@
 /** Detects cluster address ranges that overlap each other or the machine's own network. Pure. */
-import { overlaps, parseRange } from '#src/cluster/address-ranges.ts';
+import { addressRangesOverlap, parseRange } from '#src/cluster/address-ranges.ts';
 
 export interface ClusterRanges {
   pods: string;
@@ -20,14 +20,14 @@ export function rangeConflicts(
 ): { wrong: string[]; doubtful: string[] } {
   const wrong: string[] = [];
   const doubtful: string[] = [];
-  if (overlaps(parseRange(pods), parseRange(services)))
+  if (addressRangesOverlap(parseRange(pods), parseRange(services)))
     wrong.push(
       `the settings 'ranges.pods' (${pods}) and 'ranges.services' (${services}) overlap, so that Services would get addresses of Pods; choose two that do not overlap, ${FREE}`,
     );
   for (const [name, range] of Object.entries({ pods, services }))
     for (const subnet of subnets) {
-      if (!overlaps(parseRange(range), parseRange(subnet))) continue;
-      const isOwn = overlaps(parseRange(range), parseRange(`${subnet.split('/')[0]}/32`));
+      if (!addressRangesOverlap(parseRange(range), parseRange(subnet))) continue;
+      const isOwn = addressRangesOverlap(parseRange(range), parseRange(`${subnet.split('/')[0]}/32`));
       (isOwn ? wrong : doubtful).push(
         `the setting 'ranges.${name}' (${range}) overlaps the network of this machine (${subnet}): ${REACHED}; choose an unused range`,
       );

@@ -5,21 +5,27 @@
  * client mistakes new state for old. The trust roots are kept, so kubeconfigs and Pods' tokens keep working.
  */
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
-import { beginRebuild, endRebuild, writeIdentity, type Identity, type Keys } from '#src/cluster/identity.ts';
-import { issuePeer, issueServing, openTrust, publicTrust } from '#src/cluster/pki.ts';
 import {
-  CLUSTER_KEY,
-  getRecord,
-  listNodes,
-  putRecord,
+  beginRebuild,
+  endRebuild,
+  writeIdentity,
+  type StoredNodeIdentity,
+  type NodeKeys,
+} from '#src/cluster/identity.ts';
+import { decryptTrustWithKey, issuePeerCertificate, issueServingCertificate, publicTrust } from '#src/cluster/pki.ts';
+import {
+  CLUSTER_RECORD_KEY,
+  getClusterRecord,
+  listNodeRecords,
+  putClusterRecord,
   putToken,
-  TRUST_KEY,
+  TRUST_RECORD_KEY,
   type ClusterRecord,
   type NodeRecord,
 } from '#src/cluster/record-data.ts';
 import { issueClusterAccess, podCidrOf, servingNames } from '#src/cluster/cluster.ts';
-import { unhex } from '#src/cluster/join.ts';
-import { ownKeyRecord } from '#src/cluster/own-key.ts';
+import { decodeHexOrZeros } from '#src/cluster/join.ts';
+import { readClusterKeyRecord } from '#src/cluster/own-key.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import { encodeConfiguration } from '#src/consensus/raft/configuration.ts';
 import type { Configuration } from '#src/consensus/raft/types.ts';
@@ -60,18 +66,22 @@ export interface RebuildOptions {
  * Writes the new data directory, which must be empty except for the files that are replaced. Faults:
  * REBUILD_NO_CLUSTER, SEAL_BROKEN, and those of the disk.
  */
-export async function rebuild(options: RebuildOptions): Promise<Identity> {
+export async function rebuild(options: RebuildOptions): Promise<StoredNodeIdentity> {
   const { ports, store, nodeName, peerAddress } = options;
-  const cluster = getRecord<ClusterRecord>(store, CLUSTER_KEY);
-  const sealed = getRecord<{ sealed: string }>(store, TRUST_KEY);
+  const cluster = getClusterRecord<ClusterRecord>(store, CLUSTER_RECORD_KEY);
+  const sealed = getClusterRecord<{ sealed: string }>(store, TRUST_RECORD_KEY);
   if (cluster === undefined || sealed === undefined)
     throw new Fault(
       'REBUILD_NO_CLUSTER',
       'the state holds no cluster: it was taken before the cluster had finished bootstrapping',
       'never',
     );
-  const trust = await openTrust(ports.crypto, unhex(options.clusterKey), unhex(sealed.sealed));
-  const known = getRecord<NodeRecord>(store, `/kontiki/nodes/${nodeName}`);
+  const trust = await decryptTrustWithKey(
+    ports.crypto,
+    decodeHexOrZeros(options.clusterKey),
+    decodeHexOrZeros(sealed.sealed),
+  );
+  const known = getClusterRecord<NodeRecord>(store, `/kontiki/nodes/${nodeName}`);
   // The Pod ranges of the other nodes stay reserved: their Node objects name them, and nodes with the same names may
   // rejoin.
   const record: NodeRecord = {
@@ -92,25 +102,30 @@ export async function rebuild(options: RebuildOptions): Promise<Identity> {
   applyAlone(store, options.term, [
     { type: 'deleteRange', from: '/kontiki/nodes/', to: '/kontiki/nodes0', limit: RECORDS_MAX },
     { type: 'deleteRange', from: '/kontiki/held/', to: '/kontiki/held0', limit: RECORDS_MAX },
-    putRecord(CLUSTER_KEY, {
+    putClusterRecord(CLUSTER_RECORD_KEY, {
       clusterId,
       ranges: cluster.ranges,
       former: [cluster.clusterId, ...(cluster.former ?? [])].slice(0, FORMER_MAX),
     }),
     ...awaitedAgents(store, nodeName),
-    putRecord(`/kontiki/nodes/${nodeName}`, record),
+    putClusterRecord(`/kontiki/nodes/${nodeName}`, record),
     { type: 'deleteRange', from: '/kontiki/certificates/', to: '/kontiki/certificates0', limit: RECORDS_MAX },
     ...settledOwnKey(store),
     putToken(tokenHash),
     accessRecord,
-    putRecord(`/kontiki/podcidr/${record.podIndex}`, { node: nodeName }),
+    putClusterRecord(`/kontiki/podcidr/${record.podIndex}`, { node: nodeName }),
   ]);
   const podCidr = podCidrOf(cluster.ranges.pods, record.podIndex);
   const [peer, serving] = await Promise.all([
-    issuePeer(ports.crypto, trust, nodeName),
-    issueServing(ports.crypto, trust, nodeName, servingNames(options.addresses, cluster.ranges.services, podCidr)),
+    issuePeerCertificate(ports.crypto, trust, nodeName),
+    issueServingCertificate(
+      ports.crypto,
+      trust,
+      nodeName,
+      servingNames(options.addresses, cluster.ranges.services, podCidr),
+    ),
   ]);
-  const identity: Identity = {
+  const identity: StoredNodeIdentity = {
     version: 1,
     clusterId,
     nodeName,
@@ -130,7 +145,7 @@ export async function rebuild(options: RebuildOptions): Promise<Identity> {
     knownRevision: options.knownRevision ?? 0,
   });
   const { clusterKey } = options;
-  const keys: Keys = { peer, serving, trust: publicTrust(trust), clusterKey, sealedTrust: sealed.sealed };
+  const keys: NodeKeys = { peer, serving, trust: publicTrust(trust), clusterKey, sealedTrust: sealed.sealed };
   await writeIdentity(ports.disk, identity, keys);
   await writeClusterAccess(ports.disk, access, options.apiAddress);
   await endRebuild(ports.disk);
@@ -139,10 +154,12 @@ export async function rebuild(options: RebuildOptions): Promise<Identity> {
 
 /** Cancels a pending cluster key rotation, because only the old cluster's servers have the next key. */
 function settledOwnKey(store: Store): StoreOperation[] {
-  const { id, madeMs, next } = ownKeyRecord(store) ?? {};
+  const { id, madeMs, next } = readClusterKeyRecord(store) ?? {};
   if (next === undefined) return [];
   return [
-    id === undefined ? { type: 'delete', key: CLUSTER_KEY_RECORD } : putRecord(CLUSTER_KEY_RECORD, { id, madeMs }),
+    id === undefined
+      ? { type: 'delete', key: CLUSTER_KEY_RECORD }
+      : putClusterRecord(CLUSTER_KEY_RECORD, { id, madeMs }),
   ];
 }
 
@@ -151,11 +168,11 @@ function settledOwnKey(store: Store): StoreOperation[] {
  * with its name and range (agent/servers.ts).
  */
 const awaitedAgents = (store: Store, self: string): StoreOperation[] =>
-  [...listNodes(store)]
+  [...listNodeRecords(store)]
     .filter(([name, { role, left }]) => role === 'agent' && left !== true && name !== self)
     .map(([name, record]) => {
       const { revision: _, ...known } = record as NodeRecord & { revision?: number };
-      return putRecord(`/kontiki/nodes/${name}`, { ...known, isAwaited: true });
+      return putClusterRecord(`/kontiki/nodes/${name}`, { ...known, isAwaited: true });
     });
 
 /** The maximum number of former clusters to remember, for agents that have not yet learned of a restore. */

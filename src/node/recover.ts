@@ -5,8 +5,8 @@
  * The command, which first makes a copy of the directory, is cli/commands/recover.ts.
  */
 import { Fault, isFault } from '#src/base/fault.ts';
-import { beginRebuild, type Identity, memberNameOf } from '#src/cluster/identity.ts';
-import { keysAt } from '#src/cluster/own-key.ts';
+import { beginRebuild, memberNameOf, type StoredNodeIdentity } from '#src/cluster/identity.ts';
+import { keyringForStoreState } from '#src/cluster/own-key.ts';
 import type { SnapshotDamage } from '#src/consensus/store/salvage.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import { removeLog } from '#src/consensus/wal/repair.ts';
@@ -74,7 +74,7 @@ export async function beginAnew(
   best: Held,
   held: readonly Held[],
   ports: Omit<RebuildPorts, 'disk'>,
-): Promise<Identity> {
+): Promise<StoredNodeIdentity> {
   const { disk, identity, keys } = best.opened;
   await beginRebuild(disk);
   await removeLog({ disk, directory: CONSENSUS_DIRECTORY });
@@ -86,7 +86,7 @@ export async function beginAnew(
     nodeName: identity.nodeName,
     peerAddress,
     addresses: /^[\d.]+$/.test(host) ? { dnsNames: [], ipAddresses: [host] } : { dnsNames: [host], ipAddresses: [] },
-    clusterKey: keysAt(keys, best.store).clusterKey,
+    clusterKey: keyringForStoreState(keys, best.store).clusterKey,
     // Later entries may not have been committed, and other nodes may have given clients different results.
     knownRevision: isWhole(best) ? best.store.compactedRevision : 0,
     // The new term is higher than any in these directories; the new cluster id keeps other nodes out.

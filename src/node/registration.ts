@@ -7,7 +7,7 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
-import type { Records } from '#src/cluster/records.ts';
+import type { ClusterRecords } from '#src/cluster/records.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 
@@ -34,7 +34,7 @@ export interface Registration {
 
 interface RegistrationOptions {
   membership: Membership;
-  records: Records;
+  records: ClusterRecords;
   wire: Wire;
   clock: Clock;
   log: Log;

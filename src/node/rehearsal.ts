@@ -8,9 +8,9 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { parseQuantity, quantityMilliValue, quantityWholeValue } from '#src/api/quantity.ts';
 import { validateCreate } from '#src/api/validation.ts';
-import { unhex } from '#src/cluster/join.ts';
-import { createTrust, openTrust, sealTrust } from '#src/cluster/pki.ts';
-import { getRecord, putRecord, TRUST_KEY } from '#src/cluster/record-data.ts';
+import { decodeHexOrZeros } from '#src/cluster/join.ts';
+import { createTrust, decryptTrustWithKey, encryptTrustWithKey } from '#src/cluster/pki.ts';
+import { getClusterRecord, putClusterRecord, TRUST_RECORD_KEY } from '#src/cluster/record-data.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { objectRange } from '#src/server/registry/keys.ts';
 import { objectOf } from '#src/server/registry/raw.ts';
@@ -134,7 +134,7 @@ export async function replaceTrust(options: {
   term: number;
 }): Promise<void> {
   const { store, clusterKey, real, simulated, term } = options;
-  const record = getRecord<{ sealed: string }>(store, TRUST_KEY);
+  const record = getClusterRecord<{ sealed: string }>(store, TRUST_RECORD_KEY);
   if (record === undefined)
     throw new Fault(
       'REHEARSAL_KEY',
@@ -142,7 +142,7 @@ export async function replaceTrust(options: {
       'never',
     );
   try {
-    await openTrust(real, unhex(clusterKey), unhex(record.sealed));
+    await decryptTrustWithKey(real, decodeHexOrZeros(clusterKey), decodeHexOrZeros(record.sealed));
   } catch (error) {
     throw new Fault(
       'REHEARSAL_KEY',
@@ -151,7 +151,9 @@ export async function replaceTrust(options: {
       error,
     );
   }
-  const sealed = toHex(await sealTrust(simulated, unhex(clusterKey), await createTrust(simulated)));
+  const sealed = toHex(
+    await encryptTrustWithKey(simulated, decodeHexOrZeros(clusterKey), await createTrust(simulated)),
+  );
   const hooks = BUILT_IN_KINDS.filter(({ resource }) => WEBHOOKS.includes(resource)).map((kind) =>
     objectRange(kind, undefined),
   );
@@ -159,7 +161,7 @@ export async function replaceTrust(options: {
     store,
     term,
     [
-      putRecord(TRUST_KEY, { sealed }),
+      putClusterRecord(TRUST_RECORD_KEY, { sealed }),
       ...hooks.map((range) => ({ type: 'deleteRange' as const, ...range, limit: OBJECTS_MAX })),
     ],
     'rehearsal',

@@ -3,13 +3,19 @@
  * route table.
  * Read next: cluster-route.ts (how a route is defined), certificate-routes.ts, backups.ts, why.ts, federation.ts.
  */
-import { issueClientFor, joinTokenOf, servingAuthorityOf, createJoinToken, admitNode } from '#src/cluster/cluster.ts';
-import type { Keys } from '#src/cluster/identity.ts';
-import { nodeOf } from '#src/cluster/member-names.ts';
+import {
+  issuePeerClientCredentials,
+  joinTokenOf,
+  servingAuthorityOf,
+  createJoinToken,
+  admitNode,
+} from '#src/cluster/cluster.ts';
+import type { NodeKeys } from '#src/cluster/identity.ts';
+import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { requireReachable } from '#src/cluster/reach.ts';
-import type { Records } from '#src/cluster/records.ts';
+import type { ClusterRecords } from '#src/cluster/records.ts';
 import { ApiError } from '#src/api/api-error.ts';
-import { parseTerms } from '#src/cluster/tokens.ts';
+import { parseJoinTokenTerms } from '#src/cluster/tokens.ts';
 import type { Call, Route } from '#src/server/apiserver/route.ts';
 import type { AccessRights } from './access-rights.ts';
 import { clusterRoute, jsonOf, lastPartOf } from './cluster-route.ts';
@@ -19,7 +25,7 @@ import type { Ports } from '#src/base/ports/ports.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Store } from '#src/consensus/store/store.ts';
-import type { Rotator } from '#src/cluster/rotator.ts';
+import type { TrustRotator } from '#src/cluster/rotator.ts';
 import { createCertificateRoutes } from './certificate-routes.ts';
 import { backupChunks, sendBackup } from '#src/backups/backup.ts';
 import type { Examiner } from './examination.ts';
@@ -27,9 +33,9 @@ import { heardNow } from './peer-liveness.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { Sealing } from '#src/server/registry/encryption/encryption.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
-import { keysAt } from '#src/cluster/own-key.ts';
-import { checkPeerAddress, hashOf, checkMemberName, parseJoinRequest } from '#src/cluster/join.ts';
-import { operate, parseMemberRequest } from '#src/cluster/operations.ts';
+import { keyringForStoreState } from '#src/cluster/own-key.ts';
+import { checkPeerAddress, sha256HexOfText, checkMemberName, parseJoinRequest } from '#src/cluster/join.ts';
+import { applyMemberRequest, parseMemberRequest } from '#src/cluster/operations.ts';
 import { createSecretsRoutes } from './secrets-routes.ts';
 import { leaderlessAt } from './status.ts';
 import type { ServerVolumes } from './volumes.ts';
@@ -39,8 +45,8 @@ const BACKUP_REST_MS = 5;
 
 interface RouteOptions {
   ports: Ports;
-  keys: Keys;
-  records: Records;
+  keys: NodeKeys;
+  records: ClusterRecords;
   membership: Membership;
   wire: Wire;
   status: () => unknown;
@@ -55,7 +61,7 @@ interface RouteOptions {
   imageRoutes: Route[];
   sealing: Sealing;
   kinds: Registry['kinds'];
-  rotator: Rotator;
+  rotator: TrustRotator;
   volumes: Pick<ServerVolumes, 'view' | 'order' | 'beforeRemoval'>;
   backupRoutes: Route[];
   rights: AccessRights;
@@ -87,7 +93,7 @@ export function clusterRoutes(options: RouteOptions): Route[] {
       const body = await jsonOf(request);
       const { action, name } = parseMemberRequest(body);
       const isAccepted = (body as { leaveVolumes?: unknown }).leaveVolumes === true;
-      const volumesLeft = action === 'remove' ? await volumes.beforeRemoval(nodeOf(name), isAccepted) : [];
+      const volumesLeft = action === 'remove' ? await volumes.beforeRemoval(nodeNameOfMember(name), isAccepted) : [];
       return { message: await members.change(body), ...(volumesLeft.length > 0 && { volumesLeft }) };
     }),
     clusterRoute('GET snapshot', 'administrator', ({ response }) => answerBackup(response, options)),
@@ -103,12 +109,16 @@ export function clusterRoutes(options: RouteOptions): Route[] {
     clusterRoute('GET actors', 'administrator', async () => ({ actors: await options.actors() })),
     // Issues a certificate for clients that use the peer links.
     clusterRoute('POST client-certificate', 'administrator', ({ request, identity }) =>
-      issueClientFor({ crypto, keys, records, nowMs: clock.wallMs() }, identity.user, request.client?.fingerprint),
+      issuePeerClientCredentials(
+        { crypto, keys, records, nowMs: clock.wallMs() },
+        identity.user,
+        request.client?.fingerprint,
+      ),
     ),
     // Called when the operator takes the cluster down.
     clusterRoute('POST remove-containers', 'administrator', () => options.removeContainers()),
     ...tokenRoutes(options),
-    ...createSecretsRoutes({ ...options, clusterKey: () => keysAt(keys, options.store()).clusterKey }),
+    ...createSecretsRoutes({ ...options, clusterKey: () => keyringForStoreState(keys, options.store()).clusterKey }),
     ...createCertificateRoutes(options),
     ...options.backupRoutes,
     ...options.imageRoutes,
@@ -143,7 +153,7 @@ async function answerBackup(response: HttpResponse, options: RouteOptions): Prom
   else log.scope('backup').warn('failed to send a complete backup', { why });
 }
 
-function tokenRoutes({ ports, keys, records }: { ports: Ports; keys: Keys; records: Records }): Route[] {
+function tokenRoutes({ ports, keys, records }: { ports: Ports; keys: NodeKeys; records: ClusterRecords }): Route[] {
   const { crypto, random, clock } = ports;
   return [
     clusterRoute('POST join-token', 'administrator', async () => ({
@@ -154,7 +164,10 @@ function tokenRoutes({ ports, keys, records }: { ports: Ports; keys: Keys; recor
       'POST join-tokens',
       'administrator',
       async ({ request }) =>
-        await createJoinToken({ crypto, random, keys, records }, parseTerms(await jsonOf(request), clock.wallMs())),
+        await createJoinToken(
+          { crypto, random, keys, records },
+          parseJoinTokenTerms(await jsonOf(request), clock.wallMs()),
+        ),
     ),
     clusterRoute('DELETE join-tokens/*', 'administrator', async ({ path }) => {
       await records.tokens.withdraw(lastPartOf(path));
@@ -172,17 +185,18 @@ const DIAL_MS = 2000;
  */
 function createReach(options: {
   ports: Pick<Ports, 'clock' | 'crypto' | 'prober'>;
-  records: Pick<Records, 'tokens'>;
+  records: Pick<ClusterRecords, 'tokens'>;
 }): (body: unknown) => Promise<{ trouble?: string }> {
   const { ports, records } = options;
   return async (body) => {
     const { secret, address, role } = (body ?? {}) as { secret?: unknown; address?: unknown; role?: unknown };
     const place = role !== undefined && address === undefined ? undefined : checkPeerAddress(address);
     const isGood =
-      typeof secret === 'string' && (await records.tokens.isGood(hashOf(ports.crypto, secret), ports.clock.wallMs()));
+      typeof secret === 'string' &&
+      (await records.tokens.isGood(sha256HexOfText(ports.crypto, secret), ports.clock.wallMs()));
     if (!isGood)
       throw new Fault('CLUSTER_TOKEN', 'the join token is not from this cluster, or is no longer valid', 'never');
-    if (role === 'server' && (await records.tokens.isForAgentsOnly(hashOf(ports.crypto, secret))))
+    if (role === 'server' && (await records.tokens.isForAgentsOnly(sha256HexOfText(ports.crypto, secret))))
       throw new Fault('CLUSTER_TOKEN', 'the join token admits agents only', 'never');
     if (place === undefined) return {};
     const at = place.lastIndexOf(':');
@@ -211,8 +225,8 @@ interface MemberChanges {
 /** Handles membership changes, which only the leader makes. Any other node forwards the request to it. */
 function createMemberChanges(options: {
   ports: Pick<Ports, 'clock' | 'crypto'>;
-  keys: Keys;
-  records: Records;
+  keys: NodeKeys;
+  records: ClusterRecords;
   membership: Membership;
   wire: Wire;
   /** The shared API address that joining nodes are told, which works whichever servers are up. */
@@ -234,7 +248,10 @@ function createMemberChanges(options: {
   const admit = (body: unknown): Promise<unknown> =>
     admitNode({ crypto, clock, keys, records, membership, clientAddress }, parseJoinRequest(body));
   const change = (body: unknown): Promise<unknown> =>
-    operate({ membership, records, clock, isHeard: (agent) => heardNow(wire).has(agent) }, parseMemberRequest(body));
+    applyMemberRequest(
+      { membership, records, clock, isHeard: (agent) => heardNow(wire).has(agent) },
+      parseMemberRequest(body),
+    );
 
   /**
    * Handles a member's report of its address; the member is identified by its certificate. A follower forwards the

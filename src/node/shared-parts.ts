@@ -16,15 +16,20 @@ import type { StoreView } from '#src/base/store/view.ts';
 import { createCache, type ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { SETTINGS_SECTIONS } from '#src/client/cluster-settings.ts';
-import { createAccountKeys } from '#src/cluster/account-keys.ts';
+import { createServiceAccountKeys } from '#src/cluster/account-keys.ts';
 import { podCidrOf } from '#src/cluster/cluster.ts';
-import type { Identity, Keys, Start } from '#src/cluster/identity.ts';
-import { unhex } from '#src/cluster/join.ts';
-import { presentMember } from '#src/cluster/member-names.ts';
-import { allKeys, keysAt } from '#src/cluster/own-key.ts';
-import type { PaceMeter } from '#src/cluster/pace-meter.ts';
-import { getRecord, listNodes, type NodeRecord, NODES } from '#src/cluster/record-data.ts';
-import { createRecords, type Records } from '#src/cluster/records.ts';
+import type { NodeKeys, NodeStartHistory, StoredNodeIdentity } from '#src/cluster/identity.ts';
+import { decodeHexOrZeros } from '#src/cluster/join.ts';
+import { findCurrentMember } from '#src/cluster/member-names.ts';
+import { allClusterKeys, keyringForStoreState } from '#src/cluster/own-key.ts';
+import type { ReplicaLatencyMeter } from '#src/cluster/pace-meter.ts';
+import {
+  getClusterRecord,
+  listNodeRecords,
+  NODE_RECORD_KEY_PREFIX,
+  type NodeRecord,
+} from '#src/cluster/record-data.ts';
+import { type ClusterRecords, createClusterRecords } from '#src/cluster/records.ts';
 import { storeLimitOf } from '#src/cluster/store-limit.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
@@ -56,9 +61,9 @@ export interface Beginning extends PreparedNetwork {
   own: NodeIdentity;
   wire: Wire;
   replica: Replica;
-  meter: PaceMeter;
+  meter: ReplicaLatencyMeter;
   /** The record of this start of the node. */
-  begun: Start & { run: string };
+  begun: NodeStartHistory & { run: string };
   /** The kind of network that the runtime gives to Pods. */
   podNetwork: RuntimeInfo['network'];
   status: () => NodeStatus;
@@ -73,7 +78,7 @@ export type RegistryLinks = Required<Pick<RegistryPorts, 'measureNode' | 'frontP
 
 /** The context that all components of a server share. */
 export interface Ground extends Beginning {
-  records: Records;
+  records: ClusterRecords;
   registry: Registry;
   registryLinks: RegistryLinks;
   /** Encryption of stored Secrets. */
@@ -94,17 +99,17 @@ export function groundOf<B extends Beginning>(beginning: B): B & Ground {
   const { ports, config } = options;
   const { clock, random, log } = ports;
   const { identity, keys } = own;
-  const records = createRecords({ proposer: replica.writes, reader: replica.reads, clock });
+  const records = createClusterRecords({ proposer: replica.writes, reader: replica.reads, clock });
   const peers = byNodeNames(
     wire,
-    (node) => agentOf(records, node) ?? presentMember(replica.members.status(), node) ?? node,
+    (node) => agentOf(records, node) ?? findCurrentMember(replica.members.status(), node) ?? node,
   );
   const sealing = createSealing({
     clock,
     random,
     log,
     crypto: ports.crypto,
-    clusterKeys: (view) => allKeys(keysAt(keys, view)).map(unhex),
+    clusterKeys: (view) => allClusterKeys(keyringForStoreState(keys, view)).map(decodeHexOrZeros),
     proposer: replica.writes,
     reader: replica.reads,
     isNew: own.newCluster !== undefined,
@@ -169,9 +174,9 @@ export function registryOf({
 }: {
   ports: Pick<Ports, 'clock' | 'random' | 'log' | 'crypto' | 'http' | 'webKeys'>;
   config: Pick<NodeConfig, 'access' | 'network' | 'podSecurity' | 'times'>;
-  identity: Pick<Identity, 'clusterId' | 'ranges'>;
-  keys: Keys;
-  records: Pick<Records, 'sealedTrust' | 'access'>;
+  identity: Pick<StoredNodeIdentity, 'clusterId' | 'ranges'>;
+  keys: NodeKeys;
+  records: Pick<ClusterRecords, 'sealedTrust' | 'access'>;
   sealing: Pick<Sealing, 'proposer' | 'reader'>;
   /** The server's links. Undefined only in a process that forwards the requests which need them to its server. */
   links: RegistryLinks | undefined;
@@ -186,10 +191,10 @@ export function registryOf({
     webKeys,
     proposer: sealing.proposer,
     reader: sealing.reader,
-    tokens: createAccountKeys({ crypto, keys, records }),
+    tokens: createServiceAccountKeys({ crypto, keys, records }),
     isFederated: (view) => isFederated(view, identity.clusterId),
     podCidrOf(view, node) {
-      const record = getRecord<NodeRecord>(view, NODES + node);
+      const record = getClusterRecord<NodeRecord>(view, NODE_RECORD_KEY_PREFIX + node);
       return record && podCidrOf(identity.ranges.pods, record.podIndex);
     },
     storeLimit: storeLimitOf,
@@ -222,7 +227,7 @@ export const SETTINGS_CHECKS: SettingsChecks = {
 };
 
 /** Returns the peer name of the agent that runs the given node; undefined if the node is a server. */
-export const agentOf = (records: Records, node: string): string | undefined => records.localAgent(node)?.member;
+export const agentOf = (records: ClusterRecords, node: string): string | undefined => records.localAgent(node)?.member;
 
 /** Wraps the wire for components that address peers by node name instead of Raft member name. */
 function byNodeNames(wire: Wire, memberOf: (node: string) => string): Peers {
@@ -237,9 +242,9 @@ function byNodeNames(wire: Wire, memberOf: (node: string) => string): Peers {
  * Returns the extra names and addresses for a server's certificate: the shared API address, the setting `api.names`,
  * and the addresses of agents, which forward connections without decrypting them.
  */
-function otherNames(config: NodeConfig, identity: Identity, store: StoreView): string[] {
+function otherNames(config: NodeConfig, identity: StoredNodeIdentity, store: StoreView): string[] {
   const address = clientAddressOf(config, identity);
-  const agents = [...listNodes(store).values()].flatMap(({ role, left, apiAddress = '' }) =>
+  const agents = [...listNodeRecords(store).values()].flatMap(({ role, left, apiAddress = '' }) =>
     role === 'agent' && left !== true && apiAddress !== '' ? [apiAddress.slice(0, apiAddress.lastIndexOf(':'))] : [],
   );
   return [...(address === undefined ? [] : [address.ip]), ...(config.api.names ?? []), ...agents];

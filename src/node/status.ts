@@ -1,13 +1,13 @@
 /** The status of a node and of its cluster as the node sees it, for `kontiki status`. */
 import type { Peers, PeerState } from '#src/base/ports/peers.ts';
 import { clockAlarm } from '#src/cluster/clocks.ts';
-import { presentMember } from '#src/cluster/member-names.ts';
-import type { PaceMeter } from '#src/cluster/pace-meter.ts';
+import { findCurrentMember } from '#src/cluster/member-names.ts';
+import type { ReplicaLatencyMeter } from '#src/cluster/pace-meter.ts';
 import { withDiskTime } from '#src/cluster/slow-leader.ts';
-import type { Decision } from '#src/cluster/record-data.ts';
-import type { Records } from '#src/cluster/records.ts';
-import { leaderlessOf, survivalNow, troublesOf } from '#src/cluster/survival.ts';
-import { absentOf, listOf, LIVE_MS, type VoterManager } from '#src/cluster/voters.ts';
+import type { MembershipDecision } from '#src/cluster/record-data.ts';
+import type { ClusterRecords } from '#src/cluster/records.ts';
+import { describeCurrentFaultTolerance, explainNoLeader, findUnavailableVoters } from '#src/cluster/survival.ts';
+import { describeAbsentMembers, formatMemberList, MEMBER_LIVENESS_MS, type VoterManager } from '#src/cluster/voters.ts';
 import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
@@ -52,7 +52,7 @@ export interface NodeStatus extends Partial<HealthReport> {
   /** The cluster's agents. Nodes of earlier releases do not send this field. */
   agents?: AgentView[];
   /** The most recent membership changes with their reasons, oldest first. */
-  decisions: Decision[];
+  decisions: MembershipDecision[];
   /** On the leader: a membership change that is needed but currently impossible, and the reason. */
   waiting?: string;
   /** On the leader: the members that have been unreachable for a long time, and the remedy. */
@@ -70,11 +70,11 @@ interface StatusSources {
   replica: Membership;
   kubelet: Pick<Kubelet, 'isReady'>;
   wire: Wire;
-  records: Records;
+  records: ClusterRecords;
   voters: VoterManager;
   agents: AgentDoor;
   diskRoom: DiskRoom;
-  meter: PaceMeter;
+  meter: ReplicaLatencyMeter;
   health: Pick<Health, 'report'>;
   clients: string | undefined;
   /** Members that belong to another cluster now (registration.ts). */
@@ -106,7 +106,7 @@ export function statusOf(of: StatusSources): NodeStatus {
     agents: agents.views(),
     decisions: records.localDecisions(),
     ...(waiting === undefined ? {} : { waiting }),
-    absent: absentOf(members),
+    absent: describeAbsentMembers(members),
     zones,
     held: [...held],
     ...of.health.report(),
@@ -138,7 +138,7 @@ function withRoom(members: ReplicaStatus, room: DiskRoom): ReplicaStatus {
  */
 function estrangedFrom(names: readonly string[]): string {
   if (names.length === 0) return '';
-  const cluster = `${listOf(names)} ${names.length === 1 ? 'belongs' : 'belong'} to a recovered or restored cluster`;
+  const cluster = `${formatMemberList(names)} ${names.length === 1 ? 'belongs' : 'belong'} to a recovered or restored cluster`;
   return `; ${cluster}: 'kontiki join TOKEN@HOST:PORT --anew' joins this node to it, with its volumes`;
 }
 
@@ -155,8 +155,10 @@ function clockOf(wire: Wire): Pick<NodeStatus, 'clockAheadMs' | 'clockAlarm'> {
 export function leaderlessAt(membership: Pick<Membership, 'status'>, wire: Pick<Peers, 'states'>): string | undefined {
   const members = membership.status();
   if (members.leader !== undefined) return undefined;
-  const reached = wire.states().filter(({ connected, heardAgoMs = 0 }) => connected && heardAgoMs <= LIVE_MS);
-  return leaderlessOf(members, new Set(reached.map(({ name }) => name)));
+  const reached = wire
+    .states()
+    .filter(({ connected, heardAgoMs = 0 }) => connected && heardAgoMs <= MEMBER_LIVENESS_MS);
+  return explainNoLeader(members, new Set(reached.map(({ name }) => name)));
 }
 
 /** Returns why this node cannot serve now; undefined if it can. */
@@ -174,11 +176,15 @@ export function unreadyReason(replica: Membership, wire: Wire): string | undefin
 
 function survivalOf(members: ReplicaStatus, held: ReadonlySet<string>): string {
   if (members.role === 'leader')
-    return survivalNow(members, troublesOf(members, new Map([[members.self, members]])), held);
+    return describeCurrentFaultTolerance(
+      members,
+      findUnavailableVoters(members, new Map([[members.self, members]])),
+      held,
+    );
   return members.leader === undefined ? 'nobody leads' : `its leader, ${members.leader}, reports its fault tolerance`;
 }
 
 /** Returns the API addresses of current members only, since the address of a removed node is of no use. */
 function apisOf(members: ReplicaStatus, known: Record<string, string>): Record<string, string> {
-  return Object.fromEntries(Object.entries(known).filter(([name]) => presentMember(members, name) !== undefined));
+  return Object.fromEntries(Object.entries(known).filter(([name]) => findCurrentMember(members, name) !== undefined));
 }

@@ -5,7 +5,7 @@
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import { createSha256, toHex } from '#src/base/sha256.ts';
-import type { Identity, Keys } from '#src/cluster/identity.ts';
+import type { NodeKeys, StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { decodeConfiguration } from '#src/consensus/raft/configuration.ts';
 import type { Configuration } from '#src/consensus/raft/types.ts';
 import { notedDivergence } from '#src/consensus/replica/state/refill.ts';
@@ -23,8 +23,8 @@ export interface Leftover {
   /** The path of the directory, for messages. */
   path: string;
   disk: Disk;
-  identity: Identity;
-  keys: Keys;
+  identity: StoredNodeIdentity;
+  keys: NodeKeys;
   place: Place;
 }
 

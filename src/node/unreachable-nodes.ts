@@ -14,7 +14,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Client } from '#src/client/client.ts';
-import { nodeOf, presentMember } from '#src/cluster/member-names.ts';
+import { findCurrentMember, nodeNameOfMember } from '#src/cluster/member-names.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { UNANSWERED } from '#src/network/node-facts.ts';
 import { heardNow } from './peer-liveness.ts';
@@ -90,16 +90,16 @@ export function createSilenceWatch(options: {
     marked ??= await markedBefore(client);
     const heard = heardNow(wire);
     const watched = [...voters, ...learners, ...watchedAgents()];
-    const suspects = watched.filter((id) => id !== self && !heard.has(id) && !marked?.has(nodeOf(id)));
+    const suspects = watched.filter((id) => id !== self && !heard.has(id) && !marked?.has(nodeNameOfMember(id)));
     for (const id of suspects.length === 0 ? [] : await unheardBy(suspects)) {
       // The node may have become reachable again while the others were being marked.
       if (heardNow(wire).has(id)) continue;
-      await mark(nodeOf(id), true, term);
-      marked.add(nodeOf(id));
+      await mark(nodeNameOfMember(id), true, term);
+      marked.add(nodeNameOfMember(id));
     }
     // Removed members are marked too: they get no more updates, yet their Node objects stay Ready for a while.
-    const left = status.removed.map(nodeOf).filter((name) => presentMember(status, name) === undefined);
-    const removed = new Set(left.filter((name) => !agents().some((id) => nodeOf(id) === name)));
+    const left = status.removed.map(nodeNameOfMember).filter((name) => findCurrentMember(status, name) === undefined);
+    const removed = new Set(left.filter((name) => !agents().some((id) => nodeNameOfMember(id) === name)));
     for (const name of removed) {
       if (marked.has(name)) continue;
       await mark(name, true, term).catch((error: unknown) => {
@@ -107,10 +107,10 @@ export function createSilenceWatch(options: {
       });
       marked.add(name);
     }
-    const agentOf = new Map(marked.size === 0 ? [] : agents().map((id) => [nodeOf(id), id]));
+    const agentOf = new Map(marked.size === 0 ? [] : agents().map((id) => [nodeNameOfMember(id), id]));
     for (const name of marked) {
       if (removed.has(name)) continue;
-      const member = presentMember(status, name) ?? agentOf.get(name);
+      const member = findCurrentMember(status, name) ?? agentOf.get(name);
       if (member !== undefined && member !== self && !heard.has(member)) continue;
       if (member !== undefined) await mark(name, false, term);
       marked.delete(name);

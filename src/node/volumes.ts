@@ -25,9 +25,9 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { reportOrClearProblem } from '#src/base/problems.ts';
 import { createEventRecorder } from '#src/client/event-recorder.ts';
-import { nodeOf, presentMember } from '#src/cluster/member-names.ts';
+import { findCurrentMember, nodeNameOfMember } from '#src/cluster/member-names.ts';
 import type { CopiesNow } from '#src/dashboard/storage/answer.ts';
-import type { Keys } from '#src/cluster/identity.ts';
+import type { NodeKeys } from '#src/cluster/identity.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { findInvalidField, isText, optionalCheck } from '#src/base/shape.ts';
 import { createProcessClient, type ProcessClient } from '#src/volumes/records/process-client.ts';
@@ -113,7 +113,7 @@ export interface ServerVolumes {
 /** Creates the client of the volume process; undefined if this node has no such process. */
 export function carrierOf(
   { ports, config }: Pick<NodeOptions, 'ports' | 'config'>,
-  { keys, incarnation, peers, cluster }: { keys: Keys; incarnation: string; peers: Peers; cluster: VolumesCluster },
+  { keys, incarnation, peers, cluster }: { keys: NodeKeys; incarnation: string; peers: Peers; cluster: VolumesCluster },
 ): ProcessClient | undefined {
   const { volumeProcess: process, clock, log } = ports;
   if (process === undefined) return undefined;
@@ -151,7 +151,7 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
     log,
     cluster: clusterId,
     zoneOf: (node) => nodes.get(undefined, node)?.metadata.labels?.[ZONE_LABEL],
-    isAgent: (node) => presentMember(replica.members.status(), node) === undefined,
+    isAgent: (node) => findCurrentMember(replica.members.status(), node) === undefined,
     isClaimed: (id) =>
       volumes
         .list()
@@ -211,7 +211,7 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
   };
   peers.onRequest(
     ASK_METHOD,
-    async (from, question) => (await keeper.answer(nodeOf(from), question as Question)) ?? null,
+    async (from, question) => (await keeper.answer(nodeNameOfMember(from), question as Question)) ?? null,
   );
   const carrier = carrierOf(options, { keys: own.keys, incarnation: own.identity.incarnation, peers, cluster });
 

@@ -4,11 +4,11 @@
  * from the Pod's node (kubelet).
  */
 import type { Peers } from '#src/base/ports/peers.ts';
-import { presentMember } from '#src/cluster/member-names.ts';
+import { findCurrentMember } from '#src/cluster/member-names.ts';
 import type { Explanation } from '#src/node/health/why/read-objects.ts';
 import type { Call } from '#src/server/apiserver/route.ts';
 import { ApiError } from '#src/api/api-error.ts';
-import { LIVE_MS } from '#src/cluster/voters.ts';
+import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
@@ -80,8 +80,8 @@ export function createWhy(options: {
   /** Returns how long the leader has received nothing from a node; undefined if the node is responsive. */
   function silenceOf(node: string): number | undefined {
     const status = membership.status();
-    const heardMs = status.progress[presentMember(status, node) ?? '']?.lastContactMs ?? 0;
-    return heardMs > LIVE_MS ? heardMs : undefined;
+    const heardMs = status.progress[findCurrentMember(status, node) ?? '']?.lastContactMs ?? 0;
+    return heardMs > MEMBER_LIVENESS_MS ? heardMs : undefined;
   }
 
   async function ask(member: string | undefined, question: Question): Promise<Said> {
@@ -116,7 +116,7 @@ export function createWhy(options: {
         controller: async (of) => (await ask(leader(), of)).actor,
         placement: async (pod) => (await ask(leader(), { ...pod, kind: 'Pod' })).placement,
         kubelet: async (node, uid) => {
-          const member = options.agentOf?.(node) ?? presentMember(membership.status(), node);
+          const member = options.agentOf?.(node) ?? findCurrentMember(membership.status(), node);
           return (await ask(member, { kind: KUBELET, namespace: '', name: '', uid })).actor;
         },
       },

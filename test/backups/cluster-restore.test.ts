@@ -12,7 +12,7 @@ import { isRestoreRunning, readClusterRestore, RESTORING_TAINT } from '#src/back
 import { runClusterRestore, type ClusterRestoreResult } from '#src/backups/cluster-restore.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
-import { putRecord } from '#src/cluster/record-data.ts';
+import { putClusterRecord } from '#src/cluster/record-data.ts';
 import type { VolumeView } from '#src/volumes/record.ts';
 import { recordsIn } from '#src/volumes/records/records.ts';
 import { claimText, podSpecText, RestoreWorld } from './restore-world.ts';
@@ -42,11 +42,11 @@ async function lostCluster(): Promise<{ world: RestoreWorld; plan: ClusterRestor
     const id = await world.volumeOf(claim);
     claimOf.set(id, claim);
     const record = { id, bytes: 2 ** 30, wanted: 3, generation: 1, copies: [], snapshots: [] };
-    if (world.copies.has(id)) await propose(world, [putRecord(`/kontiki/volumes/${id}`, record)]);
+    if (world.copies.has(id)) await propose(world, [putClusterRecord(`/kontiki/volumes/${id}`, record)]);
     else await world.patch('PersistentVolume', id, { metadata: { annotations: { [LOCAL_PATH_USED_MARKER]: 'yes' } } });
   }
   const found = { id: 'pvc-found', bytes: 2 ** 30, wanted: 1, generation: 1, copies: [], snapshots: [], isFound: true };
-  await propose(world, [putRecord('/kontiki/volumes/pvc-found', found)]);
+  await propose(world, [putClusterRecord('/kontiki/volumes/pvc-found', found)]);
   const plan = await planClusterRestore({
     store: world.plane.replica.store,
     open: (_key, value) => value,

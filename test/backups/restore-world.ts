@@ -26,7 +26,7 @@ import { found, type Client } from '#src/client/client.ts';
 import { createInformer } from '#src/client/informer.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
-import { putRecord } from '#src/cluster/record-data.ts';
+import { putClusterRecord } from '#src/cluster/record-data.ts';
 import { backupChunks, openBackup } from '#src/backups/backup.ts';
 import { readNamespaceBackup, type NamespaceBackup } from '#src/backups/namespace-backup.ts';
 import type { VolumeContents } from '#src/backups/restore.ts';
@@ -148,7 +148,9 @@ export class RestoreWorld<P extends Plane = ControlPlane> {
 
   async backUp(): Promise<Backup> {
     const { replica, clock } = this.plane;
-    const operations = [...this.copies].map(([id, wanted]) => putRecord(`/kontiki/volumes/${id}`, { id, wanted }));
+    const operations = [...this.copies].map(([id, wanted]) =>
+      putClusterRecord(`/kontiki/volumes/${id}`, { id, wanted }),
+    );
     if (operations.length > 0)
       await this.plane.run(replica.proposer.propose([{ conditions: [], operations }], { deadlineMs: 1000 }));
     const facts = {

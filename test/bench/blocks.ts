@@ -12,7 +12,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
 import { GLIBC_MALLOC_SETTINGS, SERVER_V8_FLAGS } from '#src/cli/local/processes.ts';
-import { createTrust, issuePeer } from '#src/cluster/pki.ts';
+import { createTrust, issuePeerCertificate } from '#src/cluster/pki.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
@@ -160,7 +160,7 @@ async function measureBlocks(directory: string): Promise<void> {
     port,
     founder,
     directory: join(directory, name),
-    identity: { ...(await issuePeer(crypto, trust, name)), authorityPem: trust.peer.certificatePem },
+    identity: { ...(await issuePeerCertificate(crypto, trust, name)), authorityPem: trust.peer.certificatePem },
   });
   let saved = 0;
   const own = await member(await seatOf('a', PORT, true), (message) => {

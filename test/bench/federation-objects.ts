@@ -5,7 +5,7 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { DEPLOYMENTS } from '#src/api/resources.ts';
-import { putRecord } from '#src/cluster/record-data.ts';
+import { putClusterRecord } from '#src/cluster/record-data.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createLog } from '#src/drivers/log/log.ts';
@@ -88,7 +88,7 @@ async function answer(placements: Iterable<[string, PlacementRecord]>, generatio
           available: replicas,
           status,
         };
-        return { conditions: [], operations: [putRecord(`${SHARES}${cluster}/${key}`, share)] };
+        return { conditions: [], operations: [putClusterRecord(`${SHARES}${cluster}/${key}`, share)] };
       }),
     );
     // Yields, because this is the other clusters' work and must not count as a long turn.

@@ -5,7 +5,7 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { createTrust, issuePeer } from '#src/cluster/pki.ts';
+import { createTrust, issuePeerCertificate } from '#src/cluster/pki.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
@@ -43,7 +43,7 @@ export async function inProcess(directory: string, sizes: Sizes, counts: number[
         clusterId: 'bench',
         incarnation: random.uuid(),
         version: 'bench',
-        identity: { ...(await issuePeer(crypto, trust, name)), authorityPem: trust.peer.certificatePem },
+        identity: { ...(await issuePeerCertificate(crypto, trust, name)), authorityPem: trust.peer.certificatePem },
         listen: { host: '127.0.0.1', port: PORT + i },
       });
       closers.push(() => wire.close());

@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { createTrust, issuePeer } from '#src/cluster/pki.ts';
+import { createTrust, issuePeerCertificate } from '#src/cluster/pki.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
@@ -47,7 +47,7 @@ async function startGroup(directory: string, closers: (() => Promise<void>)[]): 
   const replicas: Replica[] = [];
   for (const [i, self] of names.entries()) {
     mkdirSync(join(directory, self), { recursive: true });
-    const identity = { ...(await issuePeer(crypto, trust, self)), authorityPem: trust.peer.certificatePem };
+    const identity = { ...(await issuePeerCertificate(crypto, trust, self)), authorityPem: trust.peer.certificatePem };
     const wire = await createWire({
       transport,
       clock,

@@ -1,6 +1,6 @@
 /** Checks that sessions end when the trust root of their kubeconfig is removed. */
 import test from 'ava';
-import { createAccess } from '#src/cluster/access.ts';
+import { createCertificateRegistry } from '#src/cluster/access.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
@@ -10,7 +10,7 @@ test('removing a trust root ends the sessions of its certificates, which are for
   const { proposer, reader } = memoryReplica();
   const confirm = () => reader.confirm({ type: 'linearizable' }, { deadlineMs: 1000 });
   const hand = byHand();
-  const access = createAccess({ confirm, reader, proposer, clock: hand.clock });
+  const access = createCertificateRegistry({ confirm, reader, proposer, clock: hand.clock });
   await access.register('f1', { name: 'ann', authority: 'old' }, 0);
   await access.register('f2', { name: 'bob', authority: 'new' }, 0);
   await access.withdraw('ann', 1);

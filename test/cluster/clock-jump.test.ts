@@ -1,6 +1,6 @@
 /** Tests certificates, kubeconfigs and join tokens while clocks jump forward and back. */
 import test from 'ava';
-import { createRecords } from '#src/cluster/records.ts';
+import { createClusterRecords } from '#src/cluster/records.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
 import { Stage } from './stage.ts';
@@ -9,7 +9,7 @@ const DAY_MS = 86_400_000;
 
 test('a revoked kubeconfig stays revoked and a join token stays valid after a clock jump made both look expired', async (t) => {
   const { clock, move, jump } = byHand();
-  const { access, tokens } = createRecords({ ...memoryReplica(), clock });
+  const { access, tokens } = createClusterRecords({ ...memoryReplica(), clock });
   const addOthers = async (name: string): Promise<void> => {
     await access.register(name, { name }, clock.wallMs());
     await tokens.allow(name, {}, clock.wallMs());

@@ -1,6 +1,6 @@
 /** Tests how wrong clocks are reported, and when they keep a node from joining. */
 import test from 'ava';
-import { aheadOfMost, apartText, clockAlarm } from '#src/cluster/clocks.ts';
+import { clockAlarm, formatClockOffset, medianClockOffsetMs } from '#src/cluster/clocks.ts';
 import { Stage } from './stage.ts';
 
 const MINUTE_MS = 60_000;
@@ -16,13 +16,13 @@ for (const [others, ahead] of [
   [[-600, -600, -600], 600],
 ] as const)
   test(`aheadOfMost returns ${ahead} when the other clocks are ahead by ${others.join(', ') || 'nothing known'}`, (t) => {
-    t.is(aheadOfMost(others), ahead);
+    t.is(medianClockOffsetMs(others), ahead);
   });
 
 test('apartText describes a clock difference in words, and less than 2 s raises no alarm', (t) => {
-  t.is(apartText(10 * MINUTE_MS), '10 min ahead of');
-  t.is(apartText(-45_000), '45 s behind');
-  t.is(apartText(-5 * 24 * 60 * MINUTE_MS), '5 days behind');
+  t.is(formatClockOffset(10 * MINUTE_MS), '10 min ahead of');
+  t.is(formatClockOffset(-45_000), '45 s behind');
+  t.is(formatClockOffset(-5 * 24 * 60 * MINUTE_MS), '5 days behind');
   t.is(clockAlarm(1999), undefined);
 });
 

@@ -2,17 +2,21 @@
  * Checks that a failed join leaves nothing behind: a node that was admitted but never started is eventually removed.
  */
 import test from 'ava';
-import { UNSTARTED_MS, unstartedIn } from '#src/cluster/unstarted.ts';
+import { findUnstartedMembers, UNSTARTED_MEMBER_REMOVAL_MS } from '#src/cluster/unstarted.ts';
 import { Stage } from './stage.ts';
 
 test('unstartedIn selects only learners that never responded and never registered, and only on the leader', (t) => {
   const progress = Object.fromEntries(
-    ['n2', 'n3', 'n4', 'n5'].map((id) => [id, { matchIndex: 0, caughtUp: false, lastContactMs: UNSTARTED_MS }]),
+    ['n2', 'n3', 'n4', 'n5'].map((id) => [
+      id,
+      { matchIndex: 0, caughtUp: false, lastContactMs: UNSTARTED_MEMBER_REMOVAL_MS },
+    ]),
   );
-  const heard = { matchIndex: 0, caughtUp: false, lastContactMs: UNSTARTED_MS - 1 };
+  const heard = { matchIndex: 0, caughtUp: false, lastContactMs: UNSTARTED_MEMBER_REMOVAL_MS - 1 };
   const status = { role: 'leader', learners: ['n3', 'n4', 'n5'], progress: { ...progress, n5: heard } } as const;
   const bootsOf = (id: string) => ({ boots: id === 'n4' ? 1 : 0, isPast: false });
-  const of = (role: 'leader' | 'follower') => unstartedIn({ ...status, role, learners: [...status.learners] }, bootsOf);
+  const of = (role: 'leader' | 'follower') =>
+    findUnstartedMembers({ ...status, role, learners: [...status.learners] }, bootsOf);
   t.deepEqual(of('leader'), ['n3']);
   t.deepEqual(of('follower'), []);
 });
@@ -27,7 +31,7 @@ test('an admitted node that fails to start is removed after some minutes, and ca
   // The node crashes before it has sent anything to its peers.
   t.is(node.process?.stage, 'starting');
   cluster.crash('n2', 'process');
-  await stage.pass(UNSTARTED_MS - 10_000);
+  await stage.pass(UNSTARTED_MEMBER_REMOVAL_MS - 10_000);
   t.not(stage.members, 'n1');
   await stage.until('given up', () => stage.members === 'n1', 60_000);
   await stage.untilTold(/^n2 joined but did not start within 10 min; removed$/);

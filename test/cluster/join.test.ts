@@ -2,7 +2,7 @@
 import { createServer as createHttpServer } from 'node:http';
 import { createServer, type AddressInfo, type Server } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
-import { formatToken, hex, joinCluster, unhex } from '#src/cluster/join.ts';
+import { decodeHexOrZeros, encodeHex, formatToken, joinCluster } from '#src/cluster/join.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
@@ -106,7 +106,7 @@ test("a join reports clock skew before TLS can fail on the certificate's dates",
 
 test('hex and unhex round-trip a key, and unhex turns invalid text into zeros of the same length', (t) => {
   const key = Uint8Array.of(0, 1, 127, 128, 255);
-  t.is(hex(key), '00017f80ff');
-  t.deepEqual([unhex(hex(key)), unhex('00017F80FF')], [key, key]);
-  t.deepEqual([unhex('0g01'), unhex('12\n3')], [new Uint8Array(2), new Uint8Array(2)]);
+  t.is(encodeHex(key), '00017f80ff');
+  t.deepEqual([decodeHexOrZeros(encodeHex(key)), decodeHexOrZeros('00017F80FF')], [key, key]);
+  t.deepEqual([decodeHexOrZeros('0g01'), decodeHexOrZeros('12\n3')], [new Uint8Array(2), new Uint8Array(2)]);
 });

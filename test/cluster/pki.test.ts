@@ -2,14 +2,14 @@ import test from 'ava';
 import { createPrivateKey, X509Certificate } from 'node:crypto';
 import {
   createTrust,
-  issueAgent,
-  madeMsOf,
-  ROOTS,
-  issueAdmin,
-  issueClient,
+  issueAgentCertificate,
+  rootCreationMs,
+  TRUST_ROOT_NAMES,
+  issueAdminCertificate,
+  issuePeerClientCertificate,
   issueFrontProxy,
-  issuePeer,
-  issueServing,
+  issuePeerCertificate,
+  issueServingCertificate,
 } from '#src/cluster/pki.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 
@@ -23,8 +23,8 @@ test("node certificates are valid for a month, and the administrator's as long a
   const rootsEnd = factsOf(trust.peer).notAfterMs;
   t.true(rootsEnd > Date.now() + 9 * YEAR_MS);
   const own = {
-    peer: await issuePeer(crypto, trust, 'n1'),
-    serving: await issueServing(crypto, trust, 'n1', { dnsNames: [], ipAddresses: [] }),
+    peer: await issuePeerCertificate(crypto, trust, 'n1'),
+    serving: await issueServingCertificate(crypto, trust, 'n1', { dnsNames: [], ipAddresses: [] }),
     frontProxy: await issueFrontProxy(crypto, trust),
   };
   for (const [name, leaf] of Object.entries(own)) {
@@ -35,14 +35,14 @@ test("node certificates are valid for a month, and the administrator's as long a
       'a node whose clock is behind takes it, too',
     );
   }
-  t.true(factsOf(await issueAdmin(crypto, trust)).notAfterMs >= rootsEnd - 60_000);
-  const tool = factsOf(await issueClient(crypto, trust, 'bench'));
+  t.true(factsOf(await issueAdminCertificate(crypto, trust)).notAfterMs >= rootsEnd - 60_000);
+  const tool = factsOf(await issuePeerClientCertificate(crypto, trust, 'bench'));
   t.true(tool.notAfterMs < Date.now() + 2 * YEAR_MS, 'a tool asks again');
 });
 
 test("the administrator's private key is RSA in PKCS #1 form, which every client can read", async (t) => {
   const crypto = createCrypto();
-  const { certificatePem, privateKeyPem } = await issueAdmin(crypto, await createTrust(crypto));
+  const { certificatePem, privateKeyPem } = await issueAdminCertificate(crypto, await createTrust(crypto));
   // fabric8 reads EC keys only if BouncyCastle is installed, and none in PKCS #8.
   t.regex(privateKeyPem, /^-----BEGIN RSA PRIVATE KEY-----\n/);
   t.true(new X509Certificate(certificatePem).checkPrivateKey(createPrivateKey(privateKeyPem)));
@@ -52,13 +52,13 @@ test('every certificate of a new cluster stays valid when the clock is set back 
   const crypto = createCrypto();
   const trust = await createTrust(crypto);
   const all = [
-    ...ROOTS.map((root) => trust[root]),
-    await issueAdmin(crypto, trust),
-    await issuePeer(crypto, trust, 'n1'),
-    await issueAgent(crypto, trust, 'n2'),
-    await issueClient(crypto, trust, 'bench'),
-    await issueServing(crypto, trust, 'n1', { dnsNames: [], ipAddresses: [] }),
+    ...TRUST_ROOT_NAMES.map((root) => trust[root]),
+    await issueAdminCertificate(crypto, trust),
+    await issuePeerCertificate(crypto, trust, 'n1'),
+    await issueAgentCertificate(crypto, trust, 'n2'),
+    await issuePeerClientCertificate(crypto, trust, 'bench'),
+    await issueServingCertificate(crypto, trust, 'n1', { dnsNames: [], ipAddresses: [] }),
   ].map(({ certificatePem }) => crypto.describeCertificate(certificatePem));
   for (const { commonName, notBeforeMs } of all) t.true(notBeforeMs < Date.now() - 360 * DAY_MS, commonName);
-  t.true(Math.abs(madeMsOf(all[0]!) - Date.now()) < 60_000, 'the age of a root does not count that time');
+  t.true(Math.abs(rootCreationMs(all[0]!) - Date.now()) < 60_000, 'the age of a root does not count that time');
 });

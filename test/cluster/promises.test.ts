@@ -6,8 +6,8 @@
 import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { createSimHost } from '#src/cli/sim/event-loop.ts';
-import { putRecord } from '#src/cluster/record-data.ts';
-import { survivalOf } from '#src/cluster/voters.ts';
+import { putClusterRecord } from '#src/cluster/record-data.ts';
+import { describeFaultTolerance } from '#src/cluster/voters.ts';
 import type { RunningNode } from '#src/lab/sim/consensus/group-state.ts';
 import { fullDisk } from '#src/node/disk-space.ts';
 import { createOverview, type Overview } from '#src/node/overview.ts';
@@ -82,7 +82,7 @@ class State {
     while (!isDone && world.nowMs() < endMs) {
       const replica = this.group.leader()?.process.replica;
       this.#writes += 1;
-      const operations = [putRecord('/kontiki/test', { at: this.#writes, pad: 'x'.repeat(500) })];
+      const operations = [putClusterRecord('/kontiki/test', { at: this.#writes, pad: 'x'.repeat(500) })];
       replica?.writes.propose([{ conditions: [], operations }], { deadlineMs: 1000 }).then(
         () => (isDone = true),
         () => undefined, // After a failure the write is retried on another leader.
@@ -234,7 +234,7 @@ function untrue(seed: number, host: SimHost, seen: Map<string, number>): string 
   const after = state.overview();
   const count = after?.nodes[0]?.replica.voters.length ?? 0;
   told.push(`MENDED: ${after?.survival}`);
-  return after?.survival === survivalOf(count) ? undefined : fail('a trouble is told that is over');
+  return after?.survival === describeFaultTolerance(count) ? undefined : fail('a trouble is told that is over');
 }
 
 test('the cluster survives as many losses as its status claims, in random states', async (t) => {

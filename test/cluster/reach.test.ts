@@ -3,8 +3,8 @@
  * reduce fault tolerance.
  */
 import test from 'ava';
-import { cutOff, requireCompany, requireReachable } from '#src/cluster/reach.ts';
-import { survivalNow, troublesOf } from '#src/cluster/survival.ts';
+import { poorlyConnectedVoters, requireMutuallyReachable, requireReachable } from '#src/cluster/reach.ts';
+import { describeCurrentFaultTolerance, findUnavailableVoters } from '#src/cluster/survival.ts';
 
 const real = { a: '192.0.2.1:7443', b: '192.0.2.2:7443', c: '192.0.2.3:7443' };
 const local = { n1: '127.0.0.1:7444', n2: '127.0.0.1:7445' };
@@ -14,11 +14,11 @@ test('a member cannot move to a loopback address while members on other machines
   const message = /'b' says that it is at 127\.0\.0\.1:7443.*a is at 192\.0\.2\.1:7443.*--host/;
   t.throws(() => requireReachable(move), { code: 'CLUSTER_LOOPBACK', message });
   t.throws(() => requireReachable({ ...move, address: 'localhost:7443' }), { code: 'CLUSTER_LOOPBACK' });
-  t.throws(() => requireCompany({ ...move, name: 'd' }), { code: 'CLUSTER_LOOPBACK' });
+  t.throws(() => requireMutuallyReachable({ ...move, name: 'd' }), { code: 'CLUSTER_LOOPBACK' });
 });
 
 test('loopback addresses are allowed when all members share a machine or the member already has one, and moving off one is allowed', (t) => {
-  t.notThrows(() => requireCompany({ name: 'n3', address: '127.0.0.1:7446', addresses: local }));
+  t.notThrows(() => requireMutuallyReachable({ name: 'n3', address: '127.0.0.1:7446', addresses: local }));
   t.notThrows(() => requireReachable({ name: 'n1', address: '192.0.2.1:7444', addresses: local }));
   const before = { ...real, b: '127.0.0.1:7443' };
   t.notThrows(() => requireReachable({ name: 'b', address: '127.0.0.1:7443', addresses: before }));
@@ -28,7 +28,7 @@ test('loopback addresses are allowed when all members share a machine or the mem
 test('a join from another machine fails with a retryable error while the existing members have loopback addresses', (t) => {
   const joiner = { name: 'b', address: real.b, addresses: { a: '127.0.0.1:7443' } };
   t.like(
-    t.throws(() => requireCompany(joiner)),
+    t.throws(() => requireMutuallyReachable(joiner)),
     { code: 'CLUSTER_LOOPBACK', retry: 'later' },
   );
 });
@@ -39,12 +39,12 @@ const linksOf = (all: Record<string, string[]>): Map<string, Set<string>> =>
 test('cutOff excludes the fewest voters, never the leader, and assumes that a voter without a link report is connected', (t) => {
   const five = ['a', 'b', 'c', 'd', 'e'];
   const all = linksOf(Object.fromEntries(five.map((id) => [id, five.filter((other) => other !== id)])));
-  t.deepEqual(cutOff(five, 'a', all), []);
+  t.deepEqual(poorlyConnectedVoters(five, 'a', all), []);
   const lonely = new Map([...all, ['d', new Set(['a'])]] as const);
   for (const id of ['b', 'c', 'e']) lonely.set(id, new Set(five.filter((other) => other !== id && other !== 'd')));
-  t.deepEqual(cutOff(five, 'a', lonely), ['d']);
+  t.deepEqual(poorlyConnectedVoters(five, 'a', lonely), ['d']);
   lonely.delete('d');
-  t.deepEqual(cutOff(five, 'a', lonely), []);
+  t.deepEqual(poorlyConnectedVoters(five, 'a', lonely), []);
 });
 
 test('three voters are not reported as surviving a loss if two of them reach only the leader', (t) => {
@@ -56,7 +56,8 @@ test('three voters are not reported as surviving a loss if two of them reach onl
     learners: [],
     progress: { a: well, b: well },
   };
-  const say = (links: Map<string, Set<string>>): string => survivalNow(leader, troublesOf(leader, new Map(), links));
+  const say = (links: Map<string, Set<string>>): string =>
+    describeCurrentFaultTolerance(leader, findUnavailableVoters(leader, new Map(), links));
   t.is(say(linksOf({ a: ['b', 'c'], b: ['a', 'c'], c: ['a', 'b'] })), '3 voters: survives the loss of 1');
   t.is(
     say(linksOf({ a: ['c'], b: ['c'], c: ['a', 'b'] })),

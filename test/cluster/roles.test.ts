@@ -3,12 +3,12 @@
  * range.
  */
 import test from 'ava';
-import { createRecords } from '#src/cluster/records.ts';
+import { createClusterRecords } from '#src/cluster/records.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 test('a node gets a new member name after each change of its role, and keeps its Pod range', async (t) => {
-  const records = createRecords({ ...memoryReplica(), clock: byHand().clock });
+  const records = createClusterRecords({ ...memoryReplica(), clock: byHand().clock });
   const members = { voters: ['a', 'c'], learners: [] as string[], removed: [] as string[] };
   const join = async (incarnation: string, role?: 'agent'): Promise<[string, number]> => {
     const member = await records.nextMember('c', members);

@@ -3,13 +3,13 @@
  * clusters.
  */
 import test from 'ava';
-import { createAccess } from '#src/cluster/access.ts';
-import { hex } from '#src/cluster/join.ts';
-import { createOwnKeyRotation } from '#src/cluster/own-key-rotation.ts';
-import { createTrust, publicTrust, sealTrust, type TrustName } from '#src/cluster/pki.ts';
-import { putRecord, TRUST_KEY } from '#src/cluster/record-data.ts';
-import { createRecords } from '#src/cluster/records.ts';
-import { createRotator, type RootView } from '#src/cluster/rotator.ts';
+import { createCertificateRegistry } from '#src/cluster/access.ts';
+import { encodeHex } from '#src/cluster/join.ts';
+import { createClusterKeyRotation } from '#src/cluster/own-key-rotation.ts';
+import { createTrust, encryptTrustWithKey, publicTrust, type TrustName } from '#src/cluster/pki.ts';
+import { putClusterRecord, TRUST_RECORD_KEY } from '#src/cluster/record-data.ts';
+import { createClusterRecords } from '#src/cluster/records.ts';
+import { createTrustRotator, type RootView } from '#src/cluster/rotator.ts';
 import type { Membership } from '#src/consensus/replica/replica.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
@@ -29,21 +29,21 @@ async function lab() {
   const replica = memoryReplica();
   const clusterKey = new Uint8Array(32).fill(7);
   const trust = await createTrust(crypto);
-  const sealed = hex(await sealTrust(crypto, clusterKey, trust));
-  replica.apply([{ conditions: [], operations: [putRecord(TRUST_KEY, { sealed })] }]);
-  const records = createRecords({ ...replica, clock });
+  const sealed = encodeHex(await encryptTrustWithKey(crypto, clusterKey, trust));
+  replica.apply([{ conditions: [], operations: [putClusterRecord(TRUST_RECORD_KEY, { sealed })] }]);
+  const records = createClusterRecords({ ...replica, clock });
   const leaf = { certificatePem: '', privateKeyPem: '' };
-  const keys = { peer: leaf, serving: leaf, trust: publicTrust(trust), clusterKey: hex(clusterKey) };
+  const keys = { peer: leaf, serving: leaf, trust: publicTrust(trust), clusterKey: encodeHex(clusterKey) };
   const status = () => ({ role: 'leader', voters: ['a'], learners: [] }) as unknown as ReturnType<Membership['status']>;
   let pods: string[] = [];
   const shared = { crypto, clock, log: memoryLog(), keys, records, membership: { status } };
-  const ownKey = createOwnKeyRotation({
+  const ownKey = createClusterKeyRotation({
     ...shared,
     ...replica,
     random: createSimRandom(createPrng(2)),
     places: [],
   });
-  const rotator = createRotator({
+  const rotator = createTrustRotator({
     ...shared,
     ownKey,
     podsBefore: () => Promise.resolve(pods),
@@ -141,7 +141,7 @@ test('access is revoked by id or name, and a kubeconfig from an earlier release 
   const { proposer, reader } = replica;
   const confirm = () => reader.confirm({ type: 'linearizable' }, { deadlineMs: 1000 });
   const hand = byHand();
-  const access = createAccess({ confirm, proposer, reader, clock: hand.clock });
+  const access = createCertificateRegistry({ confirm, proposer, reader, clock: hand.clock });
   hand.move(DAY_MS);
   await access.used('0123456789', { name: 'kubernetes-admin', expiresMs: 10 * YEAR_MS }, 1000);
   const proposed = () => replica.counts.proposed;

@@ -1,6 +1,6 @@
 /** Checks that leadership moves from a slow disk or slow links to a much faster member, and stays if there is none. */
 import test from 'ava';
-import { createLeaderWatch, slowDisksOf } from '#src/cluster/slow-leader.ts';
+import { createSlowLeaderMonitor, slowDisksOf } from '#src/cluster/slow-leader.ts';
 import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -50,7 +50,7 @@ async function leaderAfter(
   };
   const notes: string[] = [];
   const note = (reason: string): Promise<void> => Promise.resolve(void notes.push(reason));
-  const watch = createLeaderWatch({
+  const watch = createSlowLeaderMonitor({
     membership,
     ask,
     clock,

@@ -3,14 +3,20 @@
  * explanation of why there is no leader.
  */
 import test from 'ava';
-import { leaderlessOf, survivalNow, troublesOf, type Statement, type Trouble } from '#src/cluster/survival.ts';
-import { LIVE_MS } from '#src/cluster/voters.ts';
+import {
+  explainNoLeader,
+  describeCurrentFaultTolerance,
+  findUnavailableVoters,
+  type MemberSelfReport,
+  type VoterUnavailableReason,
+} from '#src/cluster/survival.ts';
+import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
 
-type Progress = Parameters<typeof troublesOf>[0]['progress'];
+type Progress = Parameters<typeof findUnavailableVoters>[0]['progress'];
 
 const namesOf = (count: number): string[] => Array.from({ length: count }, (_, i) => `n${i + 1}`);
 const well = { matchIndex: 100, caughtUp: true, lastContactMs: 90 };
-const gone = { ...well, lastContactMs: LIVE_MS + 1 };
+const gone = { ...well, lastContactMs: MEMBER_LIVENESS_MS + 1 };
 const behind = { ...well, matchIndex: 1, caughtUp: false };
 
 /** Builds the status of the leader n1. Members that are not named are healthy. */
@@ -27,10 +33,14 @@ function leaderOf(
 
 function told(
   status: ReturnType<typeof leaderOf>,
-  statements: Record<string, Statement> = {},
+  statements: Record<string, MemberSelfReport> = {},
   held: string[] = [],
 ): string {
-  return survivalNow(status, troublesOf(status, new Map(Object.entries(statements))), new Set(held));
+  return describeCurrentFaultTolerance(
+    status,
+    findUnavailableVoters(status, new Map(Object.entries(statements))),
+    new Set(held),
+  );
 }
 
 /** The number of losses that a sentence promises. */
@@ -138,27 +148,31 @@ const sentences: [what: string, got: string, want: string][] = [
 for (const [what, got, want] of sentences) test(`survival: ${what}`, (t) => t.is(got, want));
 
 test('survivalNow has a text for every reason why a voter can be unavailable', (t) => {
-  const all: Trouble[] = ['silent', 'behind', 'refilled', 'stalled', 'cutOff', 'full'];
-  for (const trouble of all) t.notRegex(survivalNow(leaderOf(three), new Map([['n2', trouble]])), /undefined/);
+  const all: VoterUnavailableReason[] = ['silent', 'behind', 'refilled', 'stalled', 'cutOff', 'full'];
+  for (const trouble of all)
+    t.notRegex(describeCurrentFaultTolerance(leaderOf(three), new Map([['n2', trouble]])), /undefined/);
 });
 
 test('leaderlessOf explains which voters are needed, which are unreachable, and where the docs continue', (t) => {
   const status = { self: 'b', voters: ['c', 'a', 'b'], leaving: [] };
   t.is(
-    leaderlessOf(status, new Set()),
+    explainNoLeader(status, new Set()),
     "the cluster has no leader at the moment: 2 of its 3 voters (a, b, c) have to reach each other; b does not reach a and c: down, or it is b that is cut off; see 'No leader' in docs/repair.md; 'New addresses' there, if the machines have moved",
   );
-  t.regex(leaderlessOf(status, new Set(['a'])), /b does not reach c, so one should be elected within seconds; see/);
-  t.regex(leaderlessOf(status, new Set(['a', 'c'])), /b reaches all of them, so one should be elected/);
+  t.regex(explainNoLeader(status, new Set(['a'])), /b does not reach c, so one should be elected within seconds; see/);
+  t.regex(explainNoLeader(status, new Set(['a', 'c'])), /b reaches all of them, so one should be elected/);
   const lone = { self: 'b', voters: ['b'], leaving: [] };
-  t.regex(leaderlessOf(lone, new Set()), /: b, its only voter, should lead in seconds; see/);
-  t.regex(leaderlessOf({ ...status, leaving: ['d'] }, new Set()), /; d votes too, until its removal is committed;/);
+  t.regex(explainNoLeader(lone, new Set()), /: b, its only voter, should lead in seconds; see/);
+  t.regex(explainNoLeader({ ...status, leaving: ['d'] }, new Set()), /; d votes too, until its removal is committed;/);
   const full = 'DISK_FULL: free some space';
   t.is(
-    leaderlessOf({ ...lone, hindered: full }, new Set()),
+    explainNoLeader({ ...lone, hindered: full }, new Set()),
     "the cluster has no leader at the moment: b, its only voter, cannot lead: DISK_FULL: free some space; see 'No leader' in docs/repair.md",
   );
   const hindered = { ...status, hindered: full };
-  t.regex(leaderlessOf(hindered, new Set(['a'])), /b does not reach c; what keeps b from helping: DISK_FULL/);
-  t.regex(leaderlessOf(hindered, new Set(['a', 'c'])), /b reaches all of them; what keeps b from helping: DISK_FULL/);
+  t.regex(explainNoLeader(hindered, new Set(['a'])), /b does not reach c; what keeps b from helping: DISK_FULL/);
+  t.regex(
+    explainNoLeader(hindered, new Set(['a', 'c'])),
+    /b reaches all of them; what keeps b from helping: DISK_FULL/,
+  );
 });

@@ -2,7 +2,13 @@
  * Table-driven tests of the pure function that chooses the voters. Each row has a situation and the expected decision.
  */
 import test from 'ava';
-import { absentOf, decideVoters, survivalOf, votersWanted, type VoterView } from '#src/cluster/voters.ts';
+import {
+  decideVoters,
+  describeAbsentMembers,
+  describeFaultTolerance,
+  desiredVoterCount,
+  type VoterView,
+} from '#src/cluster/voters.ts';
 
 interface Situation {
   voters: string;
@@ -132,14 +138,17 @@ test('decideVoters proposes no further change once its decision is applied', (t)
 });
 
 test('votersWanted gives the number of voters for each cluster size, and survivalOf describes their fault tolerance', (t) => {
-  t.deepEqual([1, 2, 3, 4, 5, 6, 7, 9].map(votersWanted), [1, 2, 3, 3, 5, 5, 5, 5]);
-  t.regex(survivalOf(2), /the loss of either stops writes until it is back, and loses nothing; add a third node/);
-  t.is(survivalOf(5), '5 voters: survives the loss of 2');
+  t.deepEqual([1, 2, 3, 4, 5, 6, 7, 9].map(desiredVoterCount), [1, 2, 3, 3, 5, 5, 5, 5]);
+  t.regex(
+    describeFaultTolerance(2),
+    /the loss of either stops writes until it is back, and loses nothing; add a third node/,
+  );
+  t.is(describeFaultTolerance(5), '5 voters: survives the loss of 2');
 });
 
 test('absentOf reports a member that has been unresponsive for hours, and suggests the command to remove it', (t) => {
   const gone = (hours: number): string[] =>
-    absentOf({ progress: { n3: { matchIndex: 1, caughtUp: false, lastContactMs: hours * 3_600_000 } } });
+    describeAbsentMembers({ progress: { n3: { matchIndex: 1, caughtUp: false, lastContactMs: hours * 3_600_000 } } });
   t.deepEqual(gone(0.9), []);
   t.regex(gone(5)[0] ?? '', /^n3 has been silent for 5 h; .* kontiki member remove n3$/);
   t.regex(gone(64)[0] ?? '', /silent for 2 days/);

@@ -3,7 +3,7 @@
  */
 import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
-import { putRecord } from '#src/cluster/record-data.ts';
+import { putClusterRecord } from '#src/cluster/record-data.ts';
 import { PROPOSE_METHOD } from '#src/consensus/replica/writes/leader-batch.ts';
 import { encodeItem } from '#src/consensus/store/codec.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
@@ -13,30 +13,34 @@ import { memoryReplica } from '#test/support/memory-replica.ts';
 
 const WEB = 'objects/apps/Deployment/shop/web';
 const replica = memoryReplica();
-replica.apply([{ conditions: [], operations: [putRecord(WEB, { home: 'a', replicas: 3 })] }]);
+replica.apply([{ conditions: [], operations: [putClusterRecord(WEB, { home: 'a', replicas: 3 })] }]);
 const view = replica.reader.local();
 const refusal = (operation: StoreOperation): string | undefined =>
   ownershipViolation('b', { conditions: [], operations: [operation] }, view);
 
 const ALLOWED: [string, StoreOperation][] = [
-  ['what it tells of itself', putRecord('members/b', {})],
-  ['its exports', putRecord('exports/b/shop/web', {})],
+  ['what it tells of itself', putClusterRecord('members/b', {})],
+  ['its exports', putClusterRecord('exports/b/shop/web', {})],
   ['its share', { type: 'delete', key: `shares/b/${WEB}` }],
-  ['an object of its own', putRecord('objects/v1/Service/shop/web', { home: 'b' })],
-  ['a wish for an object of another', putRecord(WEB, { home: 'a', replicas: 3, edits: [{ replicas: 9 }] })],
-  ['which of its wishes are there', putRecord(WEB, { home: 'a', replicas: 3, edits: [{}], heard: { b: 'x' } })],
-  ['an invitation', putRecord('invites/x', {})],
+  ['an object of its own', putClusterRecord('objects/v1/Service/shop/web', { home: 'b' })],
+  ['a wish for an object of another', putClusterRecord(WEB, { home: 'a', replicas: 3, edits: [{ replicas: 9 }] })],
+  ['which of its wishes are there', putClusterRecord(WEB, { home: 'a', replicas: 3, edits: [{}], heard: { b: 'x' } })],
+  ['an invitation', putClusterRecord('invites/x', {})],
 ];
 const REFUSED: [string, StoreOperation, RegExp][] = [
-  ['the record of another', putRecord('members/a', {}), /written by cluster a/],
+  ['the record of another', putClusterRecord('members/a', {}), /written by cluster a/],
   ['a range of them', { type: 'deleteRange', from: 'members/', to: 'members0', limit: 9 }, /not all its own/],
   ['all', { type: 'deleteRange', from: 'a', to: 'z', limit: 9 }, /not all its own/],
-  ['exports of another', putRecord('exports/a/shop/web', {}), /written by cluster a/],
-  ['relays of another', putRecord('relays/a', { addresses: ['192.0.2.9:1'] }), /written by cluster a/],
-  ['a placement', putRecord('placements/x', {}), /cluster that leads/],
-  ['an object in the name of another', putRecord('objects/v1/Service/shop/web', { home: 'a' }), /would get the home a/],
-  ['another content', putRecord(WEB, { home: 'a', replicas: 9 }), /object of cluster a/],
-  ['a theft', putRecord(WEB, { home: 'b', replicas: 3 }), /object of cluster a/],
+  ['exports of another', putClusterRecord('exports/a/shop/web', {}), /written by cluster a/],
+  ['relays of another', putClusterRecord('relays/a', { addresses: ['192.0.2.9:1'] }), /written by cluster a/],
+  ['a placement', putClusterRecord('placements/x', {}), /cluster that leads/],
+  [
+    'an object in the name of another',
+    putClusterRecord('objects/v1/Service/shop/web', { home: 'a' }),
+    /would get the home a/,
+  ],
+  ['another content', putClusterRecord(WEB, { home: 'a', replicas: 9 }), /object of cluster a/],
+  ['a theft', putClusterRecord(WEB, { home: 'b', replicas: 3 }), /object of cluster a/],
   ['its end', { type: 'delete', key: WEB }, /object of cluster a/],
 ];
 for (const [title, operation] of ALLOWED) test(`allowed: ${title}`, (t) => t.is(refusal(operation), undefined));
@@ -45,7 +49,7 @@ for (const [title, operation, why] of REFUSED) test(`refused: ${title}`, (t) => 
 test("ownershipViolation lets a change based on an outdated revision through, because the store's condition will reject it", (t) => {
   const replica = memoryReplica();
   const write = (replicas: number): unknown =>
-    replica.apply([{ conditions: [], operations: [putRecord(WEB, { home: 'a', replicas })] }]);
+    replica.apply([{ conditions: [], operations: [putClusterRecord(WEB, { home: 'a', replicas })] }]);
   write(3);
   const { revision } = replica.reader.local();
   const wish = (at: number): string | undefined =>
@@ -53,7 +57,7 @@ test("ownershipViolation lets a change based on an outdated revision through, be
       'b',
       {
         conditions: [{ type: 'modRevision', key: WEB, revision: at }],
-        operations: [putRecord(WEB, { home: 'a', replicas: 4, edits: [{}] })],
+        operations: [putClusterRecord(WEB, { home: 'a', replicas: 4, edits: [{}] })],
       },
       replica.reader.local(),
     );
@@ -80,12 +84,12 @@ test("the federation leader rejects a proposal that writes another cluster's rec
     return handlers.get(PROPOSE_METHOD)!('b.2', { items: [item] });
   };
   for (let i = 0; i < 2; i += 1)
-    await t.throwsAsync(propose(putRecord('members/a', {})), {
+    await t.throwsAsync(propose(putClusterRecord('members/a', {})), {
       code: 'FEDERATION_NOT_YOURS',
       message: /cluster b may not/,
     });
   t.is(taken.length, 0);
-  await propose(putRecord('members/b', {}));
+  await propose(putClusterRecord('members/b', {}));
   // A malformed proposal is passed on, because the replica reports that error itself.
   await handlers.get(PROPOSE_METHOD)!('b', null);
   t.is(taken.length, 2);

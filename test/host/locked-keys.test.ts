@@ -3,14 +3,14 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { readIdentity, writeIdentity, type Identity, type Keys } from '#src/cluster/identity.ts';
+import { readIdentity, writeIdentity, type StoredNodeIdentity, type NodeKeys } from '#src/cluster/identity.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
 import { lockedKeys, operatorKey } from '#src/host/locked-keys.ts';
 
 const KEY = new Uint8Array(32).fill(3);
-const identity = { version: 1, clusterId: 'c', nodeName: 'n1' } as Identity;
-const keys = { clusterKey: 'the-cluster-key' } as Keys;
+const identity = { version: 1, clusterId: 'c', nodeName: 'n1' } as StoredNodeIdentity;
+const keys = { clusterKey: 'the-cluster-key' } as NodeKeys;
 
 function directoryOf(t: ExecutionContext): string {
   const directory = mkdtempSync(join(tmpdir(), 'kt-keys-'));

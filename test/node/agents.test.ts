@@ -1,7 +1,7 @@
 /** Tests of servers and an agent that runs Pods for them, as full nodes in virtual time. */
 import test from 'ava';
-import type { Identity, Keys } from '#src/cluster/identity.ts';
-import type { JoinAnswer } from '#src/cluster/join.ts';
+import type { NodeKeys, StoredNodeIdentity } from '#src/cluster/identity.ts';
+import type { JoinResponse } from '#src/cluster/join.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { CertificatesView } from '#src/cluster/rotator.ts';
 import { describeCertificate } from '#src/lab/sim/crypto.ts';
@@ -88,7 +88,7 @@ test('an agent rejoins as a server with a token and its former identity, and get
   await stage.until('a server that is asked', () => stage.asked !== undefined, 5000);
   const { token } = (await stage.call('n1', 'POST', '/cluster/v1/join-tokens', {})).body as { token: string };
   const { disk } = stage.agent.process!;
-  const was = JSON.parse(await settle(stage.cluster.world, readWhole(disk, 'identity.json'))) as Identity;
+  const was = JSON.parse(await settle(stage.cluster.world, readWhole(disk, 'identity.json'))) as StoredNodeIdentity;
   stage.cluster.crash('a1', 'process');
   await stage.pass(5000);
   const asks = (more: object): Promise<{ status: number; body: unknown }> =>
@@ -103,7 +103,7 @@ test('an agent rejoins as a server with a token and its former identity, and get
   t.is((await asks({})).status, 409);
   const { status, body } = await asks({ former: was.incarnation });
   t.is(status, 200, JSON.stringify(body));
-  const answer = body as JoinAnswer;
+  const answer = body as JoinResponse;
   t.like(answer, { member: 'a1.2', podCidr: was.podCidr, role: undefined });
   t.not(answer.keys.clusterKey, '');
 });
@@ -160,7 +160,7 @@ test('an agent restarted without a reachable server keeps its Pods running, and 
   t.true(before.includes(stage.running()[0] ?? ''));
   const keys = JSON.parse(
     await settle(stage.cluster.world, readWhole(stage.cluster.node('n1').process!.disk, 'pki.json')),
-  ) as Keys;
+  ) as NodeKeys;
   const { ipAddresses } = describeCertificate(keys.serving.certificatePem);
   t.true(ipAddresses.includes(stage.agent.host), 'a server that starts now is known at the address of the agent, too');
 });
@@ -183,7 +183,7 @@ test("a server adds a joining agent's address to its serving certificate, with o
   await stage.cluster.up();
   await stage.pass(30_000);
   const { disk, log } = stage.cluster.node('n1').process!;
-  const keys = JSON.parse(await settle(stage.cluster.world, readWhole(disk, 'pki.json'))) as Keys;
+  const keys = JSON.parse(await settle(stage.cluster.world, readWhole(disk, 'pki.json'))) as NodeKeys;
   t.true(describeCertificate(keys.serving.certificatePem).ipAddresses.includes(stage.agent.host));
   t.true(log.lines.filter(({ message }) => message === 'this node has new certificates').length <= 2);
 });

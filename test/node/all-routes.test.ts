@@ -5,7 +5,7 @@
 import test, { type ExecutionContext } from 'ava';
 import type { HttpClientIdentity } from '#src/base/ports/http.ts';
 import { createMetrics } from '#src/base/metrics.ts';
-import { readText } from '#src/cluster/identity.ts';
+import { readDiskTextFile } from '#src/cluster/identity.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { createLogRoutes } from '#src/node/log-routes.ts';
 import { createMetricsRoutes } from '#src/node/metrics-routes.ts';
@@ -175,7 +175,7 @@ test('no server route reveals data of a namespace to an unauthorized user, and e
     t.regex((await ask({ url: `${path}?${QUERIES[0]}` })).text, /c4nary/, `the walk would see a leak at ${path}`);
   const auditLog = async (): Promise<string> => {
     await stage.pass(1000);
-    return (await settle(cluster.world, readText(disk, 'audit/audit.log'))) ?? '';
+    return (await settle(cluster.world, readDiskTextFile(disk, 'audit/audit.log'))) ?? '';
   };
   const paths = [
     '/ui/clusters/x/api',

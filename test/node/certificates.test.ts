@@ -3,7 +3,7 @@
  * locked out.
  */
 import test from 'ava';
-import type { AccessView } from '#src/cluster/access.ts';
+import type { ClientCertificateView } from '#src/cluster/access.ts';
 import type { CertificatesView } from '#src/cluster/rotator.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { settle } from '#test/support/virtual.ts';
@@ -71,13 +71,13 @@ test('a cluster that was off for a year starts again, and no node accepts a revo
   t.regex(tool.certificatePem, /BEGIN CERTIFICATE/);
   const hers = (await stage.call('n2', 'POST', '/cluster/v1/access', { name: 'anna' })).body as typeof lost;
   stage.credentials = hers;
-  const { access } = (await stage.call('n2', 'GET', '/cluster/v1/access')).body as { access: AccessView[] };
+  const { access } = (await stage.call('n2', 'GET', '/cluster/v1/access')).body as { access: ClientCertificateView[] };
   const meant = access.find(({ name }) => name === 'kubernetes-admin');
   t.is(meant?.node, 'n1');
   t.is(typeof meant?.usedMs, 'number');
   const ended = await stage.call('n2', 'DELETE', `/cluster/v1/access/${meant?.id}`);
   t.deepEqual(
-    (ended.body as { withdrawn: AccessView[] }).withdrawn.map(({ name }) => name),
+    (ended.body as { withdrawn: ClientCertificateView[] }).withdrawn.map(({ name }) => name),
     ['kubernetes-admin', 'client:kubernetes-admin'],
     'what a tool got with it, too',
   );
@@ -121,7 +121,7 @@ test("a kubeconfig for one namespace has its Role's permissions there, and none 
   t.is(await make('/api/v1/namespaces/default/configmaps', note), 403);
   t.is((await stage.call('n1', 'GET', '/cluster/v1/access')).status, 403);
   stage.credentials = boss;
-  const { access } = (await stage.call('n1', 'GET', '/cluster/v1/access')).body as { access: AccessView[] };
+  const { access } = (await stage.call('n1', 'GET', '/cluster/v1/access')).body as { access: ClientCertificateView[] };
   t.like(
     access.find(({ name }) => name === 'jane'),
     { id: hers.id, scope: { role: 'writer', namespace: 'team' } },

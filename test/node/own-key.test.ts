@@ -1,8 +1,8 @@
 /** Tests of rotating the cluster key on full nodes in virtual time, while servers and leaders die. */
 import test, { type ExecutionContext } from 'ava';
-import type { Keys } from '#src/cluster/identity.ts';
-import { keyIdOf } from '#src/cluster/own-key.ts';
-import type { OwnKeyView } from '#src/cluster/own-key-rotation.ts';
+import type { NodeKeys } from '#src/cluster/identity.ts';
+import { clusterKeyIdOf } from '#src/cluster/own-key.ts';
+import type { ClusterKeyView } from '#src/cluster/own-key-rotation.ts';
 import type { CertificatesView } from '#src/cluster/rotator.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import { Stage } from '#test/cluster/stage.ts';
@@ -23,7 +23,7 @@ class KeyStage extends Stage {
     return this.call(node, 'POST', '/cluster/v1/certificates', { action: 'rotate', roots });
   }
 
-  async untilKey(node: string, holds: (view: OwnKeyView) => boolean, withinMs = 60_000): Promise<OwnKeyView> {
+  async untilKey(node: string, holds: (view: ClusterKeyView) => boolean, withinMs = 60_000): Promise<ClusterKeyView> {
     for (let passedMs = 0; ; passedMs += 500) {
       const { clusterKey } = await this.view(node);
       if (holds(clusterKey)) return clusterKey;
@@ -32,9 +32,9 @@ class KeyStage extends Stage {
     }
   }
 
-  async keysOn(name: string): Promise<Keys> {
+  async keysOn(name: string): Promise<NodeKeys> {
     const { disk } = this.cluster.node(name).process!;
-    return JSON.parse(await settle(this.cluster.world, readWhole(disk, 'pki.json'))) as Keys;
+    return JSON.parse(await settle(this.cluster.world, readWhole(disk, 'pki.json'))) as NodeKeys;
   }
 
   async secret(node: string): Promise<unknown> {
@@ -54,7 +54,7 @@ async function readWhole(disk: Disk, path: string): Promise<string> {
 /** Returns a check that only this server lacks the next key. */
 const onlyLacks =
   (name: string) =>
-  ({ waitsFor }: OwnKeyView): boolean =>
+  ({ waitsFor }: ClusterKeyView): boolean =>
     waitsFor.length === 1 && waitsFor[0]?.startsWith(`node ${name}`) === true;
 
 async function begun(seed: number, more: { nodes?: number; agents?: number; late?: number } = {}): Promise<KeyStage> {
@@ -70,7 +70,7 @@ test('cluster key rotation waits through leader changes for a server that is dow
   const stage = await begun(21, { agents: 1 });
   const first = await stage.keysOn('n1');
   const before = (await stage.view('n3')).clusterKey;
-  t.like(before, { id: keyIdOf(first.clusterKey), state: 'stable', waitsFor: [] });
+  t.like(before, { id: clusterKeyIdOf(first.clusterKey), state: 'stable', waitsFor: [] });
   t.is(typeof before.madeMs, 'number');
 
   const away = stage.followers.find((name) => name !== 'n3')!;
@@ -107,7 +107,7 @@ test('cluster key rotation waits through leader changes for a server that is dow
   await stage.pass(3000);
   for (const node of SERVERS) {
     const { clusterKey, nextClusterKey, formerClusterKeys } = await stage.keysOn(node);
-    t.deepEqual([keyIdOf(clusterKey), nextClusterKey], [after.id, undefined], node);
+    t.deepEqual([clusterKeyIdOf(clusterKey), nextClusterKey], [after.id, undefined], node);
     t.true(formerClusterKeys?.includes(first.clusterKey), `${node} opens older backups`);
   }
   t.like(await stage.keysOn('a1'), { clusterKey: '', nextClusterKey: undefined, formerClusterKeys: undefined });
@@ -135,14 +135,14 @@ test('removing a server during cluster key rotation replaces the next key that t
   await stage.pass(3000);
   stage.cluster.start(away);
   const { id } = await stage.untilKey(asks, ({ state }) => state === 'stable');
-  t.not(id, keyIdOf(known!));
+  t.not(id, clusterKeyIdOf(known!));
   t.is(await stage.secret(away), btoa('of the database'));
 
   // A server that joins now gets the current key.
   stage.cluster.start('n5');
   await stage.until('n5 is a member', () => stage.members.includes('n5'));
   await stage.pass(2000);
-  t.is(keyIdOf((await stage.keysOn('n5')).clusterKey), id);
+  t.is(clusterKeyIdOf((await stage.keysOn('n5')).clusterKey), id);
   t.is(await stage.secret('n5'), btoa('of the database'));
 });
 

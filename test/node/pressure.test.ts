@@ -3,7 +3,7 @@
  * problems with their cause.
  */
 import test from 'ava';
-import { storeLimitOf, storeNoteOf, usualQuotaBytes } from '#src/cluster/store-limit.ts';
+import { defaultStoreQuotaBytes, storeLimitOf, storeQuotaRecordOf } from '#src/cluster/store-limit.ts';
 import type { Trouble } from '#src/dashboard/answers.ts';
 import { parseNodeConfig } from '#src/node/config.ts';
 import { ELECTIONS_MIN } from '#src/node/pressure.ts';
@@ -99,15 +99,15 @@ test('leadership transfers are not a health problem, but repeatedly unresponsive
 });
 
 test('the default store quota is an eighth of the memory above 256 MiB, clamped to between 8 MiB and 1 GiB', (t) => {
-  const quotas = [128, 512, 2048, 65_536].map((mib) => usualQuotaBytes(mib * MIB) / MIB);
+  const quotas = [128, 512, 2048, 65_536].map((mib) => defaultStoreQuotaBytes(mib * MIB) / MIB);
   t.deepEqual(quotas, [8, 32, 224, 1024]);
 });
 
 test("a restart with the same quota never raises the recorded store size that the quota's reserve is added to", (t) => {
-  const first = storeNoteOf(undefined, 100, 300);
-  t.is(storeNoteOf(first, 100, 320).foundBytes, 300);
-  t.is(storeNoteOf(first, 100, 200).foundBytes, 200);
-  t.is(storeNoteOf(first, 50, 320).foundBytes, 320);
+  const first = storeQuotaRecordOf(undefined, 100, 300);
+  t.is(storeQuotaRecordOf(first, 100, 320).foundBytes, 300);
+  t.is(storeQuotaRecordOf(first, 100, 200).foundBytes, 200);
+  t.is(storeQuotaRecordOf(first, 50, 320).foundBytes, 320);
 });
 
 test('store.quota must be a size with a unit, and an invalid value is rejected with the allowed range', (t) => {

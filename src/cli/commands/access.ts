@@ -1,6 +1,6 @@
 /** `kontiki access`: creates, lists and revokes kubeconfigs for administrators and for users with a role. */
 import { readFileSync } from 'node:fs';
-import type { AccessView } from '#src/cluster/access.ts';
+import type { ClientCertificateView } from '#src/cluster/access.ts';
 import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { type Credentials, serversIn } from '#src/host/kubeconfig-file.ts';
 import { formatTextTable } from '../help.ts';
@@ -71,14 +71,16 @@ export async function accessCommand(args: string[]): Promise<number> {
     console.error(`'kontiki access withdraw ${made.id}' revokes it`);
     if (scope.role !== undefined) await warnOfProcesses(ask);
   } else if (task === 'list') {
-    const { access } = (await ask('GET', PATH)) as { access: AccessView[] };
+    const { access } = (await ask('GET', PATH)) as { access: ClientCertificateView[] };
     if (isJson) console.log(JSON.stringify(access, null, 2));
     else
       console.log(
         formatTextTable([['ID', 'NAME', 'NODE', 'CREATED', 'EXPIRES', 'LAST USED', 'ACCESS'], ...access.map(cellsOf)]),
       );
   } else {
-    const { withdrawn } = (await ask('DELETE', `${PATH}/${encodeURIComponent(name)}`)) as { withdrawn: AccessView[] };
+    const { withdrawn } = (await ask('DELETE', `${PATH}/${encodeURIComponent(name)}`)) as {
+      withdrawn: ClientCertificateView[];
+    };
     if (isJson) console.log(JSON.stringify(withdrawn, null, 2));
     else for (const one of withdrawn) console.log(`${one.id} (${one.name}) is revoked`);
     if (!isJson && withdrawn.some(({ node }) => node !== undefined))
@@ -113,7 +115,17 @@ function scopeIn(flags: ParsedFlags): { role?: string; namespace?: string } {
   return { ...(role ? { role } : {}), ...(namespace ? { namespace } : {}) };
 }
 
-function cellsOf({ id, name, scope, node, madeMs, expiresMs, usedMs, withdrawnMs, replacedMs }: AccessView): string[] {
+function cellsOf({
+  id,
+  name,
+  scope,
+  node,
+  madeMs,
+  expiresMs,
+  usedMs,
+  withdrawnMs,
+  replacedMs,
+}: ClientCertificateView): string[] {
   const day = (ms: number | undefined): string => (ms === undefined ? '-' : new Date(ms).toISOString().slice(0, 10));
   return [
     id,

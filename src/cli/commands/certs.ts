@@ -1,6 +1,6 @@
 /** `kontiki certs`: shows a cluster's certificates and trust roots, and rotates the roots without downtime. */
-import type { OwnKeyView } from '#src/cluster/own-key-rotation.ts';
-import { OWN_KEY_NAME, ROTATED, type Rotated } from '#src/cluster/own-key.ts';
+import type { ClusterKeyView } from '#src/cluster/own-key-rotation.ts';
+import { CLUSTER_KEY_NAME, ROTATION_TARGETS, type RotationTarget } from '#src/cluster/own-key.ts';
 import { TRUST_NAMES, type TrustName } from '#src/cluster/pki.ts';
 import type { CertificatesView, RootView } from '#src/cluster/rotator.ts';
 import { formatTextTable } from '../help.ts';
@@ -66,27 +66,31 @@ export async function certsCommand(args: string[]): Promise<number> {
 }
 
 /** Returns the roots that the command line selects for rotation. Faults: UsageError. */
-function rootsOf({ values, positionals }: ParsedFlags): Rotated[] {
-  const unknown = positionals.find((name) => !ROTATED.includes(name as Rotated));
+function rootsOf({ values, positionals }: ParsedFlags): RotationTarget[] {
+  const unknown = positionals.find((name) => !ROTATION_TARGETS.includes(name as RotationTarget));
   if (unknown !== undefined)
     throw new UsageError(
-      `'${unknown}' is not a trust root; the roots are ${TRUST_NAMES.join(', ')}, and ${OWN_KEY_NAME} is the cluster's own key`,
+      `'${unknown}' is not a trust root; the roots are ${TRUST_NAMES.join(', ')}, and ${CLUSTER_KEY_NAME} is the cluster's own key`,
     );
-  if (values['finish'] === true && positionals.includes(OWN_KEY_NAME))
-    throw new UsageError(`${OWN_KEY_NAME} needs no --finish: the old key no longer encrypts anything`);
+  if (values['finish'] === true && positionals.includes(CLUSTER_KEY_NAME))
+    throw new UsageError(`${CLUSTER_KEY_NAME} needs no --finish: the old key no longer encrypts anything`);
   const isAll = values['all'] === true;
-  if (isAll && positionals.some((name) => name !== OWN_KEY_NAME))
-    throw new UsageError(`give either names or --all; only ${OWN_KEY_NAME} can be combined with --all`);
+  if (isAll && positionals.some((name) => name !== CLUSTER_KEY_NAME))
+    throw new UsageError(`give either names or --all; only ${CLUSTER_KEY_NAME} can be combined with --all`);
   if (!isAll && positionals.length === 0)
-    throw new UsageError(`name trust roots (${TRUST_NAMES.join(', ')}) or ${OWN_KEY_NAME}, or add --all`);
-  return [...(positionals as Rotated[]), ...(isAll ? TRUST_NAMES : [])];
+    throw new UsageError(`name trust roots (${TRUST_NAMES.join(', ')}) or ${CLUSTER_KEY_NAME}, or add --all`);
+  return [...(positionals as RotationTarget[]), ...(isAll ? TRUST_NAMES : [])];
 }
 
 /**
  * Waits until only kubeconfigs and Pods still depend on the old roots. Interrupting the command has no effect, because
  * the leader continues the rotation.
  */
-async function untilReplaced(ask: Ask, roots: readonly Rotated[], isReported: boolean): Promise<CertificatesView> {
+async function untilReplaced(
+  ask: Ask,
+  roots: readonly RotationTarget[],
+  isReported: boolean,
+): Promise<CertificatesView> {
   const untilMs = performance.now() + WAIT_MS;
   let last = '';
   for (;;) {
@@ -104,15 +108,17 @@ const isOfNode = (one: string): boolean => one.startsWith('node ');
 const isReplaced = ({ state, waitsFor }: Looked): boolean =>
   state === 'stable' || (state === 'signing' && waitsFor.length > 0 && !waitsFor.some(isOfNode));
 
-type Looked = RootView | (OwnKeyView & { name: typeof OWN_KEY_NAME });
+type Looked = RootView | (ClusterKeyView & { name: typeof CLUSTER_KEY_NAME });
 
 /** Returns the status of the requested roots. The cluster key comes first, because the other rotations wait for it. */
-const selectedRoots = ({ clusterKey, roots }: CertificatesView, names: readonly Rotated[]): Looked[] => [
-  ...(clusterKey !== undefined && names.includes(OWN_KEY_NAME) ? [{ name: OWN_KEY_NAME, ...clusterKey } as const] : []),
+const selectedRoots = ({ clusterKey, roots }: CertificatesView, names: readonly RotationTarget[]): Looked[] => [
+  ...(clusterKey !== undefined && names.includes(CLUSTER_KEY_NAME)
+    ? [{ name: CLUSTER_KEY_NAME, ...clusterKey } as const]
+    : []),
   ...roots.filter(({ name }) => names.includes(name)),
 ];
 
-function outcomeOfKey({ name, id, state, waitsFor }: OwnKeyView & { name: string }): string {
+function outcomeOfKey({ name, id, state, waitsFor }: ClusterKeyView & { name: string }): string {
   const later = `it waits for ${waitsFor.join(', ') || 'the leader'}`;
   if (state === 'spreading') return `${name}: the rotation continues in the background; ${later}`;
   return `${name}: replaced by ${id}. Backups from now on need this key: 'kontiki secrets key FILE' writes it`;
@@ -134,11 +140,11 @@ const timeOf = (ms: number): string =>
 
 const DAY_MS = 86_400_000;
 
-function textOfKey({ id, madeMs, state, waitsFor }: OwnKeyView): string {
+function textOfKey({ id, madeMs, state, waitsFor }: ClusterKeyView): string {
   const days = madeMs === undefined ? 0 : Math.max(0, Math.floor((Date.now() - madeMs) / DAY_MS));
   const age = madeMs === undefined ? 'created with the cluster' : `made ${dayOf(madeMs)}, ${days} days ago`;
   const next = state === 'stable' ? '' : `; the next one waits for ${waitsFor.join(', ') || 'the leader'}`;
-  return `${OWN_KEY_NAME} ${id}, ${age}${next}`;
+  return `${CLUSTER_KEY_NAME} ${id}, ${age}${next}`;
 }
 
 function textOf({ roots, nodes, silent, clusterKey }: CertificatesView): string {

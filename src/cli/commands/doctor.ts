@@ -1,7 +1,7 @@
 /** `kontiki doctor`: diagnoses problems on the machines of a cluster, or on this machine before it has a node. */
 import { existsSync, readdirSync } from 'node:fs';
 import { dirname, join } from 'node:path';
-import type { Finding } from '#src/cluster/findings.ts';
+import type { DiagnosticFinding } from '#src/cluster/findings.ts';
 import type { Examination } from '#src/node/examination.ts';
 import { isFault, type Fault, errorMessageOf } from '#src/base/fault.ts';
 import { holderPidOf } from '#src/drivers/disk/lock.ts';
@@ -83,19 +83,19 @@ async function examined(layout: ClusterFileLayout): Promise<{ nodes: Examination
  * Examines this machine if its node is unresponsive. Returns undefined if the data directory does not belong to a
  * single node, or if that node is running and examines the machine itself.
  */
-async function examineSilentNode(layout: ClusterFileLayout): Promise<Finding[] | undefined> {
+async function examineSilentNode(layout: ClusterFileLayout): Promise<DiagnosticFinding[] | undefined> {
   const { directory } = layout;
   if (isThere(layout.shapeFile) || !(hasSupervisor(directory) || hasIdentity(directory))) return undefined;
   const isRunning = (await holderPidOf(directory)) !== undefined;
   if (isRunning && (readAgentStatusFile(directory) !== undefined || (await ownNodeAnswers(layout)))) return undefined;
   const supervisor = await findSupervisor(directory);
   const { changedAddressFindings } = await import('../machine/preflight.ts');
-  const moved = await changedAddressFindings(directory, supervisor?.settings).catch((error: unknown): Finding[] => [
-    { check: 'settings', level: 'error', measured: errorMessageOf(error) },
-  ]);
+  const moved = await changedAddressFindings(directory, supervisor?.settings).catch(
+    (error: unknown): DiagnosticFinding[] => [{ check: 'settings', level: 'error', measured: errorMessageOf(error) }],
+  );
   const last = (await supervisor?.lastLogLines(1)) ?? '';
   const log = supervisor?.unit === undefined ? 'its log' : `'journalctl -u ${supervisor.unit.name}'`;
-  const node: Finding = {
+  const node: DiagnosticFinding = {
     check: 'node',
     level: 'error',
     measured: isRunning ? "this machine's node runs, but does not answer" : "this machine's node is not running",
@@ -106,7 +106,7 @@ async function examineSilentNode(layout: ClusterFileLayout): Promise<Finding[] |
 }
 
 /** Warns if the node could be started at boot but is not configured to be. */
-async function bootFindings({ directory }: ClusterFileLayout): Promise<Finding[]> {
+async function bootFindings({ directory }: ClusterFileLayout): Promise<DiagnosticFinding[]> {
   const supervisor = hasSupervisor(directory) ? await findSupervisor(directory) : undefined;
   if (supervisor === undefined) return [];
   const warning = { check: 'boot', level: 'warning', measured: "this machine's node does not start at boot" } as const;
@@ -154,12 +154,12 @@ function lastKnown({ directory }: ClusterFileLayout): Examination['nodes'] {
  * Converts the reason why no node could be queried into a finding. Having no cluster is not an error, because machines
  * are examined before a cluster is created.
  */
-const clusterFinding = ({ code, message }: Fault): Finding =>
+const clusterFinding = ({ code, message }: Fault): DiagnosticFinding =>
   code === 'CLI_NO_CLUSTER'
     ? { check: 'cluster', level: 'ok', measured: 'none yet; these are the results for this machine' }
     : { check: 'cluster', level: 'error', measured: message };
 
-async function examineAlone({ directory }: ClusterFileLayout): Promise<Finding[]> {
+async function examineAlone({ directory }: ClusterFileLayout): Promise<DiagnosticFinding[]> {
   const { examineThisMachine } = await import('../machine/preflight.ts');
   return await examineThisMachine(nearestOf(directory));
 }
@@ -181,7 +181,7 @@ function print(nodes: Examination['nodes'], own: string, isQuiet: boolean): void
     console.log(name);
     for (const finding of shown) for (const line of formatDiagnosticLines(finding, width)) console.log(line);
   }
-  const count = (level: Finding['level']): number => all.filter((finding) => finding.level === level).length;
+  const count = (level: DiagnosticFinding['level']): number => all.filter((finding) => finding.level === level).length;
   const errors = count('error');
   const warnings = count('warning');
   const unknown = count('unknown');

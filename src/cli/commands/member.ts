@@ -2,9 +2,9 @@
  * `kontiki member`, `transfer-leader` and `cluster-version`: show and change the Raft voters, the leader, and the
  * version of the commands in the Raft log.
  */
-import { nodeOf } from '#src/cluster/member-names.ts';
+import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import type { MemberAction } from '#src/cluster/operations.ts';
-import { LIVE_MS } from '#src/cluster/voters.ts';
+import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
 import { formatTextTable } from '../help.ts';
 import {
   nodesByReachability,
@@ -101,9 +101,10 @@ async function change(flags: ParsedFlags, action: MemberAction, name: string): P
   });
   const { message, volumesLeft = [] } = answer as { message: string; volumesLeft?: string[] };
   console.log(flags.values['json'] === true ? JSON.stringify({ message }) : withUserInvocation(message));
-  if (volumesLeft.length > 0) console.error(`keep the disk of ${nodeOf(name)}: it has ${volumesLeft.join(', ')}`);
-  const left = action === 'remove' ? await podsOn(layout, shape, nodeOf(name)) : 0;
-  if (left > 0) console.error(leftBehind(nodeOf(name), left));
+  if (volumesLeft.length > 0)
+    console.error(`keep the disk of ${nodeNameOfMember(name)}: it has ${volumesLeft.join(', ')}`);
+  const left = action === 'remove' ? await podsOn(layout, shape, nodeNameOfMember(name)) : 0;
+  if (left > 0) console.error(leftBehind(nodeNameOfMember(name), left));
   return 0;
 }
 
@@ -202,6 +203,6 @@ function stateOf(seen: {
 }): string {
   if (seen.isLeader) return 'alive';
   if (seen.heardMs !== undefined)
-    return seen.heardMs <= LIVE_MS && !(seen.isSilent && !seen.isHeard) ? 'alive' : 'silent';
+    return seen.heardMs <= MEMBER_LIVENESS_MS && !(seen.isSilent && !seen.isHeard) ? 'alive' : 'silent';
   return seen.isHeard ? 'alive' : seen.isSilent ? 'silent' : 'unknown';
 }

@@ -2,7 +2,7 @@
  * The report of `kontiki recover`: what the surviving data directories contain, and whether their cluster is still
  * running on other machines, in which case no recovery is needed.
  */
-import { type Identity, memberNameOf } from '#src/cluster/identity.ts';
+import { memberNameOf, type StoredNodeIdentity } from '#src/cluster/identity.ts';
 import type { SnapshotDamage } from '#src/consensus/store/salvage.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import type { Held } from '#src/node/recover.ts';
@@ -15,7 +15,10 @@ import { fetchClusterStatusView } from '../local/view.ts';
  * Returns the name of the cluster's leader, found through the kubeconfig in the node's directory, or undefined if no
  * leader can be reached from here.
  */
-export async function findRunningLeader(directory: string, { clusterId }: Identity): Promise<string | undefined> {
+export async function findRunningLeader(
+  directory: string,
+  { clusterId }: StoredNodeIdentity,
+): Promise<string | undefined> {
   const layout = clusterFileLayoutOf(directory);
   if (!isThere(layout.kubeconfig)) return undefined;
   try {

@@ -6,7 +6,7 @@
 import { existsSync, realpathSync } from 'node:fs';
 import { createInterface } from 'node:readline/promises';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import type { Identity } from '#src/cluster/identity.ts';
+import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDataplane } from '#src/drivers/dataplane/dataplane.ts';
@@ -216,7 +216,7 @@ async function beginFrom(
  * rule of its own (a Service without Pods), an old rule would send clients to the wrong Pod. The new cluster's Pods are
  * reconnected afterwards.
  */
-async function removeOldNetwork({ clusterId, podCidr, ranges }: Identity): Promise<void> {
+async function removeOldNetwork({ clusterId, podCidr, ranges }: StoredNodeIdentity): Promise<void> {
   try {
     const { dataplane } = await createDataplane({ log: quietLog() });
     const network = { clusterPodCidr: ranges.pods, serviceCidr: ranges.services };

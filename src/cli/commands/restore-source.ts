@@ -3,8 +3,8 @@ import { statSync } from 'node:fs';
 import { basename, dirname, resolve } from 'node:path';
 import { createInterface } from 'node:readline/promises';
 import { readBackupKey } from '#src/backups/backup-key.ts';
-import type { OwnKeys } from '#src/cluster/identity.ts';
-import { allKeys } from '#src/cluster/own-key.ts';
+import type { ClusterKeyring } from '#src/cluster/identity.ts';
+import { allClusterKeys } from '#src/cluster/own-key.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { readUnlocked } from '#src/host/locked-keys.ts';
@@ -72,7 +72,9 @@ export function readRestoreKeys(given: string, from: string): { keys?: string[] 
   const text = new TextDecoder().decode(readUnlocked(path, createCrypto()));
   const first = readBackupKey(text, path);
   return {
-    keys: [...new Set([first, ...allKeys(JSON.parse(text) as OwnKeys)])].filter((key) => typeof key === 'string'),
+    keys: [...new Set([first, ...allClusterKeys(JSON.parse(text) as ClusterKeyring)])].filter(
+      (key) => typeof key === 'string',
+    ),
   };
 }
 

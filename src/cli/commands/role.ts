@@ -5,7 +5,7 @@
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { FORMER } from '#src/cluster/identity.ts';
+import { FORMER_INCARNATION_FILE } from '#src/cluster/identity.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { fetchAllNodeStatuses, requestWithFailover } from '../local/admin.ts';
@@ -44,7 +44,8 @@ export async function roleCommand(args: string[]): Promise<number> {
   if (role === 'agent') await endMembership(layout, identity.nodeName);
   await whileStopped(supervisor, async () => {
     await prepareJoin({ directory: layout.directory, file }, role, joining);
-    if (role === 'server') await writeClusterFile(join(layout.directory, FORMER), `${identity.incarnation}\n`);
+    if (role === 'server')
+      await writeClusterFile(join(layout.directory, FORMER_INCARNATION_FILE), `${identity.incarnation}\n`);
     for (const name of MEMBERSHIP_FILES) rmSync(join(layout.directory, name), { recursive: true, force: true });
   });
   await startNode(supervisor).catch((error: unknown) => {

@@ -6,7 +6,7 @@ import { dirname, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { FIRST_KEY } from '#src/base/store/view.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { keysAt } from '#src/cluster/own-key.ts';
+import { keyringForStoreState } from '#src/cluster/own-key.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import { outputTo, type Write } from '#src/host/output-file.ts';
@@ -203,7 +203,7 @@ async function saveOffline(directory: string, write: Write): Promise<string> {
         `left out: everything after index ${committed}, ${uncertain === 1 ? 'one entry' : `${uncertain} entries`}. This node did not know it to be committed, ` +
           'but it may have been acknowledged; another node may have more, and a backup of the running cluster has every acknowledged write',
       );
-    const { clusterKey } = keysAt(opened.keys, store);
+    const { clusterKey } = keyringForStoreState(opened.keys, store);
     return formatBackupKeyFile({ clusterId: opened.identity.clusterId, clusterKey });
   } finally {
     await opened.disk.unlock();

@@ -1,10 +1,10 @@
 /** `kontiki status`: shows what the nodes report about the cluster. The exit code is 0 only when they agree on a leader. */
 import { problemText } from '#src/base/problems.ts';
 import { poorLinksOf } from '#src/cluster/findings.ts';
-import { lastRemoved, nodeOf, presentMember } from '#src/cluster/member-names.ts';
+import { findCurrentMember, lastRemovedMember, nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { slowDisksOf } from '#src/cluster/slow-leader.ts';
-import { NO_LEADER } from '#src/cluster/survival.ts';
-import { listOf, LIVE_MS } from '#src/cluster/voters.ts';
+import { NO_LEADER_MESSAGE } from '#src/cluster/survival.ts';
+import { formatMemberList, MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { holderPidOf } from '#src/drivers/disk/lock.ts';
 import { readProblemsFile } from '#src/host/problems-file.ts';
@@ -93,12 +93,12 @@ export async function clusterStatus(layout: ClusterFileLayout, shape: ClusterTop
   const view = await fetchClusterStatusView(layout, shape);
   const { answers, leader, voice } = view;
   const own = shape.nodes.map(({ name }) => name);
-  const members = [...(voice?.replica.voters ?? []), ...(voice?.replica.learners ?? [])].map(nodeOf);
+  const members = [...(voice?.replica.voters ?? []), ...(voice?.replica.learners ?? [])].map(nodeNameOfMember);
   const others = members.filter((name) => !own.includes(name)).map((name) => lineOf(name, view));
   const isAll = shape.partial && voice !== undefined;
   const agents = agentsIn(view).map(agentLine);
   // In a cluster of several machines the leader may be unreachable from here, or run an older release.
-  const named = shape.partial && voice?.replica.leader !== undefined ? nodeOf(voice.replica.leader) : null;
+  const named = shape.partial && voice?.replica.leader !== undefined ? nodeNameOfMember(voice.replica.leader) : null;
   const name = leader?.name ?? named;
   const lines = isAll
     ? [...[...new Set([...members, ...answers.keys()])].toSorted().map((name) => lineOf(name, view)), ...agents]
@@ -141,10 +141,12 @@ async function withStoppedNode(
  */
 function survivalFrom({ voice, silent, older }: ClusterStatusView, leader: string): string | null {
   const voters = voice?.replica.voters ?? [];
-  if (!older.some((id) => nodeOf(id) === leader)) return null;
+  if (!older.some((id) => nodeNameOfMember(id) === leader)) return null;
   const gone = voters.filter((id) => id in silent && !older.includes(id));
   const seen =
-    gone.length === 0 ? `all ${voters.length} voters answer` : `${listOf(gone)} of ${voters.length} voters: no answer`;
+    gone.length === 0
+      ? `all ${voters.length} voters answer`
+      : `${formatMemberList(gone)} of ${voters.length} voters: no answer`;
   return `${leader} leads with an older release, which does not report fault tolerance; ${seen}`;
 }
 
@@ -201,13 +203,13 @@ function lineOf(name: string, view: ClusterStatusView): NodeStatusRow {
   const { answers, leader, voice, silent, older, odd } = view;
   const answer = answers.get(name);
   const address = answer?.apis?.[name] ?? voice?.apis?.[name];
-  const member = voice && presentMember(voice.replica, name);
+  const member = voice && findCurrentMember(voice.replica, name);
   const removed = leader !== undefined && isRemoved(leader.replica, name);
   const heardMs = member === undefined ? undefined : leader?.replica.progress[member]?.lastContactMs;
   const unheard =
     heardMs === undefined
       ? (silent[member ?? ''] ?? 'it does not answer')
-      : heardMs < LIVE_MS
+      : heardMs < MEMBER_LIVENESS_MS
         ? `${leader?.name} heard from it a moment ago, but it does not answer requests: it has just stopped or started, or its machine is busy`
         : `${leader?.name} has not heard from it for ${Math.round(heardMs / 1000)} s`;
   const isOlder = answer === undefined && member !== undefined && older.includes(member);
@@ -269,7 +271,7 @@ function indexesOf(
 }
 
 function isRemoved(replica: ReplicaStatus, name: string): boolean {
-  return presentMember(replica, name) === undefined && lastRemoved(replica, name) !== undefined;
+  return findCurrentMember(replica, name) === undefined && lastRemovedMember(replica, name) !== undefined;
 }
 
 export function removedNodeMessage(name: string): string {
@@ -345,7 +347,8 @@ export async function statusCommand(args: string[]): Promise<number> {
     for (const alert of (alerts ?? []).slice(0, ALERTS_SHOWN)) printLine(`ALERT ${alert}`);
     if ((alerts?.length ?? 0) > ALERTS_SHOWN) printLine(`ALERT and ${(alerts?.length ?? 0) - ALERTS_SHOWN} more`);
     const isExplained = (why: string): boolean =>
-      (status.outage !== null && why.startsWith(NO_LEADER)) || status.alarms.some((alarm) => alarm.endsWith(why));
+      (status.outage !== null && why.startsWith(NO_LEADER_MESSAGE)) ||
+      status.alarms.some((alarm) => alarm.endsWith(why));
     for (const { name, ready, unready } of lines) {
       if (ready === null) printLine(`${name} runs an older release: run this command on its machine`);
       else if (unready !== null && !isExplained(unready)) printLine(`${name} is not ready: ${unready}`);

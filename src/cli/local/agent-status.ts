@@ -5,7 +5,7 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { problemText } from '#src/base/problems.ts';
-import { nodeOf } from '#src/cluster/member-names.ts';
+import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { AGENT_STATUS } from '#src/host/last-addresses.ts';
 import type { AgentStatus } from '#src/node/agent/agent.ts';
 import { startAdvice } from '../machine/machine.ts';
@@ -35,7 +35,7 @@ export function printAgentStatus(agent: AgentStatusFile, directory: string, isJs
     const how = agent.ready ? 'runs Pods' : `is not ready: ${agent.unready ?? 'it has just started'}`;
     console.log(`${name} is an agent, and ${how}${server === undefined ? '' : `; it is connected to ${server}`}`);
     for (const problem of agent.problems ?? []) console.log(`PROBLEM ${name}: ${problemText(problem)}`);
-    const places = Object.entries(apis).map(([member, address]) => `${nodeOf(member)} at https://${address}`);
+    const places = Object.entries(apis).map(([member, address]) => `${nodeNameOfMember(member)} at https://${address}`);
     console.log(`for the whole cluster, ask a server: ${places.join(', ')}`);
   }
   return isRunning && server !== undefined ? 0 : 1;

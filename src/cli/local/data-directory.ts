@@ -12,7 +12,7 @@ import {
   statSync,
 } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
-import { checkUsable, memberNameOf, readIdentity, type Identity } from '#src/cluster/identity.ts';
+import { checkDirectoryUsable, memberNameOf, readIdentity, type StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { createDisk, type DataDirectory } from '#src/drivers/disk/disk.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createLog } from '#src/drivers/log/log.ts';
@@ -58,7 +58,7 @@ export async function openStoppedNodeDirectory(given: string): Promise<OpenedDat
   }
   let name: string;
   try {
-    name = (JSON.parse(readFileSync(file, 'utf8')) as Identity).nodeName;
+    name = (JSON.parse(readFileSync(file, 'utf8')) as StoredNodeIdentity).nodeName;
   } catch (error) {
     throw new Fault('CLUSTER_IDENTITY_BROKEN', `${file} cannot be read: ${errorMessageOf(error)}`, 'never', error);
   }
@@ -83,7 +83,7 @@ export async function openStoppedNodeDirectory(given: string): Promise<OpenedDat
       );
     throw error;
   }
-  await checkUsable(disk);
+  await checkDirectoryUsable(disk);
   const known = await readIdentity(disk, name);
   if (known === undefined) throw new Fault('CLI_NO_DIRECTORY', `${path} has no identity`, 'never');
   const place: Place = {

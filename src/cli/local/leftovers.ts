@@ -5,7 +5,7 @@
  */
 import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import type { Identity } from '#src/cluster/identity.ts';
+import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { removeNodeNetwork, type NodeRemains } from '#src/drivers/dataplane/leftovers.ts';
 import { findTools } from '#src/drivers/dataplane/routed.ts';
@@ -110,9 +110,9 @@ function hideFromHost(directory: string): void {
   unlinkFromHost(join(directory, 'kubelet'));
 }
 
-function identityIn(directory: string): Identity | undefined {
+function identityIn(directory: string): StoredNodeIdentity | undefined {
   const file = join(directory, 'identity.json');
-  return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as Identity) : undefined;
+  return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as StoredNodeIdentity) : undefined;
 }
 
 /** Runs `work` while holding the node's lock, because a supervisor may restart the node at any moment. */

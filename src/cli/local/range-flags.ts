@@ -1,8 +1,8 @@
 /** The flags of `kontiki up` for the address ranges of a new cluster. They become the settings `ranges.pods` and `ranges.services`. */
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { formatRange, nodeRangeCount, overlaps, parseRange } from '#src/cluster/address-ranges.ts';
-import type { Identity } from '#src/cluster/identity.ts';
+import { addressRangesOverlap, formatRange, nodeRangeCount, parseRange } from '#src/cluster/address-ranges.ts';
+import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { type FlagTable, type ParsedFlags, textFlag, UsageError } from '../usage.ts';
 
 export const RANGE_FLAGS = {
@@ -24,7 +24,7 @@ const RANGE = /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!\/)|(?=\/))){4}\/(
 /** Reserved IPv4 ranges: "this network", link-local, and multicast with everything above it. */
 const RESERVED = ['0.0.0.0/8', '169.254.0.0/16', '224.0.0.0/3'];
 
-export type GivenRanges = Partial<Identity['ranges']>;
+export type GivenRanges = Partial<StoredNodeIdentity['ranges']>;
 
 /**
  * Converts the range flags into the `ranges` setting; the result is empty without them. `data` is the first node's
@@ -40,7 +40,7 @@ export function rangeSettings(
     if (flags.values[FLAG_OF[name]] !== undefined) ranges[name] = rangeFlag(flags, FLAG_OF[name]);
   const { pods, services } = ranges;
   if (pods === undefined && services === undefined) return {};
-  if (pods !== undefined && services !== undefined && overlaps(parseRange(pods), parseRange(services)))
+  if (pods !== undefined && services !== undefined && addressRangesOverlap(parseRange(pods), parseRange(services)))
     throw new UsageError(`--pod-range ${pods} and --service-range ${services} overlap; choose two separate ranges`);
   if (pods !== undefined && nodeRangeCount(parseRange(pods)) < nodes)
     throw new UsageError(`--pod-range is ${pods}, but each of the ${nodes} nodes needs a /24; give a larger range`);
@@ -71,7 +71,9 @@ export function requireNoSubnetOverlap(ranges: GivenRanges, subnets: readonly st
   for (const name of NAMES) {
     const range = ranges[name];
     if (range === undefined) continue;
-    const subnet = subnets.find((one) => overlaps(parseRange(range), parseRange(one.replace(/\/\d+$/, '/32'))));
+    const subnet = subnets.find((one) =>
+      addressRangesOverlap(parseRange(range), parseRange(one.replace(/\/\d+$/, '/32'))),
+    );
     if (subnet !== undefined)
       throw new UsageError(
         `--${FLAG_OF[name]} is ${range}, which overlaps the nodes' network ${subnet}; choose an unused range`,
@@ -99,7 +101,7 @@ function rangeFlag(flags: ParsedFlags, flag: string): string {
     throw new UsageError(
       `--${flag} is ${text}, which does not begin at the start of a range; use ${formatRange(range)}`,
     );
-  const reserved = RESERVED.find((one) => overlaps(parseRange(one), range));
+  const reserved = RESERVED.find((one) => addressRangesOverlap(parseRange(one), range));
   if (reserved !== undefined)
     throw new UsageError(`--${flag} is ${text}, which overlaps the reserved ${reserved}; choose a private range`);
   return text;
@@ -107,7 +109,7 @@ function rangeFlag(flags: ParsedFlags, flag: string): string {
 
 function requireKept(ranges: GivenRanges, identityFile: string): void {
   if (!existsSync(identityFile)) return;
-  const { ranges: kept } = JSON.parse(readFileSync(identityFile, 'utf8')) as Identity;
+  const { ranges: kept } = JSON.parse(readFileSync(identityFile, 'utf8')) as StoredNodeIdentity;
   for (const name of NAMES)
     if (ranges[name] !== undefined && ranges[name] !== kept[name])
       throw new UsageError(

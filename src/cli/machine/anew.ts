@@ -6,7 +6,7 @@
 import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
-import type { Identity } from '#src/cluster/identity.ts';
+import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { isThere, writeClusterFile } from '#src/host/cluster-files.ts';
 import { AGENT_STATUS } from '#src/host/last-addresses.ts';
 import { AWAITS_JOIN, MAY_FOUND } from '#src/node/founding.ts';
@@ -40,9 +40,9 @@ export const MEMBERSHIP_FILES = [
 export type JoinTarget = { server: string; token: string };
 
 /** Reads the node's identity file from a data directory. Faults: CLI_NO_NODE. */
-export function readNodeIdentityFile({ directory, shapeFile }: ClusterFileLayout): Identity {
+export function readNodeIdentityFile({ directory, shapeFile }: ClusterFileLayout): StoredNodeIdentity {
   const file = join(directory, NODE_IDENTITY_FILE);
-  if (isThere(file)) return JSON.parse(readFileSync(file, 'utf8')) as Identity;
+  if (isThere(file)) return JSON.parse(readFileSync(file, 'utf8')) as StoredNodeIdentity;
   const what = isThere(shapeFile) ? 'is a local cluster, whose nodes are servers' : 'has no node';
   throw new Fault('CLI_NO_NODE', `${directory} ${what}; name the data directory of a node with --data`, 'never');
 }

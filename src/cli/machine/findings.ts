@@ -1,12 +1,15 @@
 /** Formats diagnostic findings for users: what was measured, what it means, and how to fix it. */
-import type { Finding } from '#src/cluster/findings.ts';
-import { listOf } from '#src/cluster/voters.ts';
+import type { DiagnosticFinding } from '#src/cluster/findings.ts';
+import { formatMemberList } from '#src/cluster/voters.ts';
 import { withUserInvocation } from '../self.ts';
 
 const MARKS = { ok: '✔', warning: '!', error: '✘', unknown: '?' };
 
 /** Formats one finding. `width` is the width of the name column, so that the lines of several nodes align. */
-export function formatDiagnosticLines({ check, level, measured, effect, remedy }: Finding, width: number): string[] {
+export function formatDiagnosticLines(
+  { check, level, measured, effect, remedy }: DiagnosticFinding,
+  width: number,
+): string[] {
   const indent = ' '.repeat(width + 5);
   return [
     `  ${MARKS[level]} ${check.padEnd(width)} ${measured}`,
@@ -15,31 +18,34 @@ export function formatDiagnosticLines({ check, level, measured, effect, remedy }
   ];
 }
 
-export const hasErrors = (findings: readonly Finding[]): boolean => findings.some(({ level }) => level === 'error');
+export const hasErrors = (findings: readonly DiagnosticFinding[]): boolean =>
+  findings.some(({ level }) => level === 'error');
 
 /**
  * Groups findings by machine name. A finding that several machines share is listed once, after each machine's own
  * findings; passed checks stay with each machine.
  */
-export function groupSharedFindings(nodes: Readonly<Record<string, readonly Finding[]>>): Map<string, Finding[]> {
+export function groupSharedFindings(
+  nodes: Readonly<Record<string, readonly DiagnosticFinding[]>>,
+): Map<string, DiagnosticFinding[]> {
   const names = Object.keys(nodes).toSorted();
   const holders = new Map<string, string[]>();
-  const keyOf = (finding: Finding): string => JSON.stringify(finding);
+  const keyOf = (finding: DiagnosticFinding): string => JSON.stringify(finding);
   for (const name of names)
     for (const finding of nodes[name] ?? []) {
       const known = holders.get(keyOf(finding));
       if (known === undefined) holders.set(keyOf(finding), [name]);
       else if (!known.includes(name)) known.push(name);
     }
-  const alone = new Map<string, Finding[]>();
-  const shared = new Map<string, Finding[]>();
-  const add = (to: Map<string, Finding[]>, title: string, finding: Finding): void =>
+  const alone = new Map<string, DiagnosticFinding[]>();
+  const shared = new Map<string, DiagnosticFinding[]>();
+  const add = (to: Map<string, DiagnosticFinding[]>, title: string, finding: DiagnosticFinding): void =>
     void to.set(title, [...(to.get(title) ?? []), finding]);
   for (const name of names)
     for (const finding of nodes[name] ?? []) {
       const having = holders.get(keyOf(finding)) ?? [];
       if (finding.level === 'ok' || having.length < 2) add(alone, name, finding);
-      else if (having[0] === name) add(shared, listOf(having), finding);
+      else if (having[0] === name) add(shared, formatMemberList(having), finding);
     }
   return new Map([...alone, ...shared]);
 }

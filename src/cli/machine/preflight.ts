@@ -5,8 +5,8 @@
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { Fault, isFault } from '#src/base/fault.ts';
-import type { Finding } from '#src/cluster/findings.ts';
-import { troubleFrom } from '#src/cluster/join.ts';
+import type { DiagnosticFinding } from '#src/cluster/findings.ts';
+import { checkReachableFromCluster } from '#src/cluster/join.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { whyNotRouted } from '#src/drivers/dataplane/dataplane.ts';
@@ -36,7 +36,10 @@ export interface NodeSettingsFile {
 }
 
 /** Examines a machine that has no running node. */
-export async function examineThisMachine(data: string, runtime: NodeConfig['runtime'] = 'auto'): Promise<Finding[]> {
+export async function examineThisMachine(
+  data: string,
+  runtime: NodeConfig['runtime'] = 'auto',
+): Promise<DiagnosticFinding[]> {
   const config = { runtime, tunnel: 'auto', electionMs: KUBERNETES_TIMES.electionMinMs };
   return await examineMachine({ data, config, limited: await whyNotRouted() });
 }
@@ -63,7 +66,7 @@ export async function preflightMachine(
 }
 
 /** Reports a finding if the machine no longer has the address that its node used at the last start. */
-export async function changedAddressFindings(data: string, file: string | undefined): Promise<Finding[]> {
+export async function changedAddressFindings(data: string, file: string | undefined): Promise<DiagnosticFinding[]> {
   // A hand-written unit may have no settings file, and its flags are not known here.
   const given = file === undefined ? undefined : (readSettings(file) as Partial<NodeSettingsFile> | null)?.api?.host;
   const host = given ?? lastHostOf(data);
@@ -84,7 +87,7 @@ export function lastHostOf(data: string): string | undefined {
   return isThere(file) ? readTextFile(file).trim().replace(/:\d+$/, '') : undefined;
 }
 
-async function portFindings({ api, peer, join: joining }: NodeSettingsFile): Promise<Finding[]> {
+async function portFindings({ api, peer, join: joining }: NodeSettingsFile): Promise<DiagnosticFinding[]> {
   const places = [
     { ...api, use: 'the API', flag: '--port' },
     { ...peer, use: 'links between nodes', flag: '--peer-port' },
@@ -94,7 +97,12 @@ async function portFindings({ api, peer, join: joining }: NodeSettingsFile): Pro
   return [...taken, ...(await reachedFinding(joining, peer))];
 }
 
-async function ownPortFinding(place: { host: string; port: number; use: string; flag: string }): Promise<Finding> {
+async function ownPortFinding(place: {
+  host: string;
+  port: number;
+  use: string;
+  flag: string;
+}): Promise<DiagnosticFinding> {
   const { host, port, use, flag } = place;
   const trouble = await troubleAt(host, port);
   const check = `port ${port}`;
@@ -119,13 +127,13 @@ async function ownPortFinding(place: { host: string; port: number; use: string; 
 async function reachedFinding(
   { server, token }: NonNullable<NodeSettingsFile['join']>,
   peer: NodeSettingsFile['peer'],
-): Promise<Finding[]> {
+): Promise<DiagnosticFinding[]> {
   const listener = createServer((socket) => socket.destroy());
   await new Promise<void>((resolve) => listener.listen(peer.port, peer.host, resolve));
   const check = 'from others';
   try {
     const ports = { http: createHttp(), crypto: createCrypto(), clock: createClock(), server, token };
-    const trouble = await troubleFrom(ports, peer.advertise);
+    const trouble = await checkReachableFromCluster(ports, peer.advertise);
     if (trouble === undefined) return [{ check, level: 'ok', measured: `${server} reaches ${peer.advertise}` }];
     return [
       {

@@ -1,6 +1,6 @@
 /** Builds the data directory of a new one-node cluster from the state of a backup. */
 import type { BackupHeader } from '#src/backups/backup.ts';
-import type { Identity } from '#src/cluster/identity.ts';
+import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
 import type { Store } from '#src/consensus/store/store.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
@@ -30,7 +30,7 @@ export interface RestoredNode {
 export async function buildRestoredNode(
   directory: string,
   from: { store: Store; header: BackupHeader; clusterKey: string; knownRevision: number; node: RestoredNode },
-): Promise<Identity> {
+): Promise<StoredNodeIdentity> {
   const { store, header, clusterKey, knownRevision, node } = from;
   const { name, host, port, peerPort } = node;
   // Stop any unit that may be waiting for this directory's data.

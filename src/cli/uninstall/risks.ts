@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { isRecord } from '#src/base/is-record.ts';
 import { parseOneDocument } from '#src/base/yaml-document.ts';
 import { memberNameOf } from '#src/cluster/identity.ts';
-import { nodeOf } from '#src/cluster/member-names.ts';
-import { LIVE_MS } from '#src/cluster/voters.ts';
+import { nodeNameOfMember } from '#src/cluster/member-names.ts';
+import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import type { VolumesView } from '#src/node/volumes.ts';
@@ -64,7 +64,7 @@ export async function assessUninstallRisks(
   const member = memberNameOf(identity);
   const isMember = members.includes(member);
   // Another machine has joined under this name, so the cluster's data about that name does not describe this node.
-  if (!isMember && members.some((one) => nodeOf(one) === name)) return { risks: [...local, ...unchecked] };
+  if (!isMember && members.some((one) => nodeNameOfMember(one) === name)) return { risks: [...local, ...unchecked] };
 
   const request = { method: 'GET', path: '/cluster/v1/volumes', body: undefined, timeoutMs: TIMEOUT_MS };
   const { volumes } = (await requestWithFailover(layout, readClusterTopology(layout), request)) as VolumesView;
@@ -99,10 +99,13 @@ export function quorumRisk(
 ): string | undefined {
   if (!voters.includes(member)) return undefined;
   const others = voters.filter((one) => one !== member);
-  if (others.length === 0) return `${nodeOf(member)} is the last voter: the cluster and all its objects end with it`;
-  const silent = others.filter((one) => one !== self && (progress[one]?.lastContactMs ?? Infinity) > LIVE_MS);
+  if (others.length === 0)
+    return `${nodeNameOfMember(member)} is the last voter: the cluster and all its objects end with it`;
+  const silent = others.filter(
+    (one) => one !== self && (progress[one]?.lastContactMs ?? Infinity) > MEMBER_LIVENESS_MS,
+  );
   if (2 * silent.length < others.length) return undefined;
-  return `the cluster has no quorum without ${nodeOf(member)}; bring back ${silent.map(nodeOf).join(', ')} first`;
+  return `the cluster has no quorum without ${nodeNameOfMember(member)}; bring back ${silent.map(nodeNameOfMember).join(', ')} first`;
 }
 
 const namesIn = (folder: string): string[] => (isThere(folder) ? readdirSync(folder) : []);

@@ -2,8 +2,8 @@
  * Decides whether a node may be restarted now. The cluster must keep working without it, and must tolerate the loss of
  * one more voter before and after the restart.
  */
-import { lossesSurvived, survivalNow } from '#src/cluster/survival.ts';
-import { LIVE_MS } from '#src/cluster/voters.ts';
+import { describeCurrentFaultTolerance, tolerableVoterLosses } from '#src/cluster/survival.ts';
+import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
 import { troublesIn } from '#src/node/overview.ts';
 import type { ClusterFileLayout, ClusterTopology } from '../local/layout.ts';
 import { type ClusterStatusView, fetchClusterStatusView } from '../local/view.ts';
@@ -34,13 +34,13 @@ export function assessRestartSafety({
     return named === undefined ? { voters, trouble: 'the cluster has no leader' } : { voters, leader: named };
   const troubles = troublesIn(leader.replica, [...answers.values()], Object.keys(silent));
   const known = { leader: leader.replica.self, voters };
-  const spare = lossesSurvived(leader.replica, troubles);
+  const spare = tolerableVoterLosses(leader.replica, troubles);
   const isFit = voters >= VOTERS_WITH_SPARE ? spare > 0 : troubles.size === 0;
-  if (!isFit) return { ...known, trouble: survivalNow(leader.replica, troubles) };
+  if (!isFit) return { ...known, trouble: describeCurrentFaultTolerance(leader.replica, troubles) };
   // A missing standby does not block the upgrade.
   const behind = leader.replica.learners.filter((id) => {
     const its = leader.replica.progress[id];
-    return its !== undefined && its.lastContactMs <= LIVE_MS && !its.caughtUp;
+    return its !== undefined && its.lastContactMs <= MEMBER_LIVENESS_MS && !its.caughtUp;
   });
   return behind.length === 0 ? known : { ...known, trouble: `${behind.join(', ')} has not caught up` };
 }

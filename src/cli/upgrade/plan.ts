@@ -1,6 +1,6 @@
 /** `kontiki upgrade --plan`: shows what a rolling upgrade of all machines would do. It changes nothing. */
-import type { Finding } from '#src/cluster/findings.ts';
-import { nodeOf } from '#src/cluster/member-names.ts';
+import type { DiagnosticFinding } from '#src/cluster/findings.ts';
+import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
 import { commitOf } from '#src/host/commit.ts';
 import type { Examination } from '#src/node/examination.ts';
@@ -33,7 +33,7 @@ export interface UpgradePlan {
   unavailable: string[];
   /** Problems that should be fixed before the first node is upgraded. */
   before: string[];
-  findings: Record<string, Finding[]>;
+  findings: Record<string, DiagnosticFinding[]>;
 }
 
 type Target = Pick<ReleaseFile, 'version' | 'commandVersionMax'>;
@@ -91,7 +91,7 @@ export function buildUpgradePlan(
   const releaseOf = (name: string): string | null => view.answers.get(name)?.version ?? null;
   const members = [...voters, ...learners].map((id): PlannedNode => {
     const role = id === leader ? 'leader' : voters.includes(id) ? 'voter' : 'standby';
-    return { name: nodeOf(id), role, release: releaseOf(nodeOf(id)) };
+    return { name: nodeNameOfMember(id), role, release: releaseOf(nodeNameOfMember(id)) };
   });
   const isMember = (name: string): boolean => members.some((member) => member.name === name);
   const agents = machines

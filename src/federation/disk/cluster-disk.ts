@@ -15,7 +15,7 @@
  * A sync is atomic, unless it is larger than SYNC_BYTES_MAX.
  */
 import { FIRST_KEY, type StoreReader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
-import { getRecord, putRecord } from '#src/cluster/record-data.ts';
+import { getClusterRecord, putClusterRecord } from '#src/cluster/record-data.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
 import type { Proposer, StoreOperation, TransactionCondition } from '#src/base/store/command.ts';
 import { assert, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
@@ -195,7 +195,7 @@ export async function openClusterDisk(options: ClusterDiskOptions): Promise<Clus
   const { proposer, term, prefix, reader } = options;
   const owner = `${prefix}owner`;
   const fence: TransactionCondition = { type: 'entryTerm', term };
-  const [opened] = await proposer.propose([{ conditions: [fence], operations: [putRecord(owner, { term })] }], {
+  const [opened] = await proposer.propose([{ conditions: [fence], operations: [putClusterRecord(owner, { term })] }], {
     deadlineMs: DEADLINE_MS,
   });
   if (opened?.ok !== true) throw deposed(term);
@@ -320,7 +320,7 @@ class StoredDisk implements ClusterDisk {
     const names = `${prefix}names/`;
     for (const { key } of view.range({ from: names, to: `${names}~`, ...WHOLE_RANGE, uncounted: true }).items) {
       const path = key.slice(names.length);
-      const { revision: _own, ...name } = getRecord<Name & { revision: number }>(view, key)!;
+      const { revision: _own, ...name } = getClusterRecord<Name & { revision: number }>(view, key)!;
       this.#stored.set(path, JSON.stringify(name));
       if ('directory' in name) this.#directories.add(path);
       else {
@@ -428,7 +428,7 @@ class StoredDisk implements ClusterDisk {
     }
     for (const [path, text] of names)
       if (this.#stored.get(path) !== text) {
-        operations.push(putRecord(`${prefix}names/${path}`, JSON.parse(text) as Name));
+        operations.push(putClusterRecord(`${prefix}names/${path}`, JSON.parse(text) as Name));
         this.#stored.set(path, text);
       }
     for (const path of [...this.#stored.keys()])

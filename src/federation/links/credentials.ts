@@ -4,7 +4,7 @@
  */
 import type { CertificateAuthority, Crypto } from '#src/base/ports/crypto.ts';
 import type { LinkIdentity } from '#src/base/ports/transport.ts';
-import { hex, unhex } from '#src/cluster/join.ts';
+import { decodeHexOrZeros, encodeHex } from '#src/cluster/join.ts';
 
 /** The encryption context of the link CA's private key. */
 export const CONTEXT = 'kontiki federation v1';
@@ -19,8 +19,8 @@ export interface SealedAuthority {
 export async function createLinkAuthority(crypto: Crypto, clusterKey: string): Promise<SealedAuthority> {
   const authority = await crypto.createAuthority({ commonName: 'kontiki-federation-ca', validityDays: DAYS });
   const text = new TextEncoder().encode(JSON.stringify(authority));
-  const sealed = await crypto.seal(unhex(clusterKey), text, CONTEXT);
-  return { certificatePem: authority.certificatePem, sealedAuthority: hex(sealed) };
+  const sealed = await crypto.seal(decodeHexOrZeros(clusterKey), text, CONTEXT);
+  return { certificatePem: authority.certificatePem, sealedAuthority: encodeHex(sealed) };
 }
 
 export type LinkCredentials = Omit<LinkIdentity, 'authorityPem'>;
@@ -51,14 +51,14 @@ export async function openLinkAuthority(
   clusterKeys: string | readonly string[],
   { sealedAuthority }: Pick<SealedAuthority, 'sealedAuthority'>,
 ): Promise<CertificateAuthority> {
-  const text = await openWithAny(crypto, [clusterKeys].flat(), unhex(sealedAuthority));
+  const text = await openWithAny(crypto, [clusterKeys].flat(), decodeHexOrZeros(sealedAuthority));
   return JSON.parse(new TextDecoder().decode(text)) as CertificateAuthority;
 }
 
 async function openWithAny(crypto: Crypto, keys: readonly string[], sealed: Uint8Array): Promise<Uint8Array> {
   const [key = '', ...others] = keys;
   try {
-    return await crypto.open(unhex(key), sealed, CONTEXT);
+    return await crypto.open(decodeHexOrZeros(key), sealed, CONTEXT);
   } catch (error) {
     if (others.length === 0) throw error;
     return await openWithAny(crypto, others, sealed);

@@ -12,7 +12,7 @@ import { SERVICE_NAME_LABEL, MULTICLUSTER_SERVICE_LABEL } from '#src/api/well-kn
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { createEventRecorder, type EventRecorder } from '#src/client/event-recorder.ts';
-import { getRecord } from '#src/cluster/record-data.ts';
+import { getClusterRecord } from '#src/cluster/record-data.ts';
 import type { Federation, FederationWork } from '#src/federation/federation.ts';
 import { type ClusterName, endOf, memberRecords } from '#src/federation/shared-records.ts';
 import { Acceptance, acceptCommand, JUDGED_BY } from '#src/federation/workloads/acceptance.ts';
@@ -291,7 +291,7 @@ class ServiceRounds {
     for (const [key, exports] of before)
       if (exports.has(self) && !valid.has(key)) writes.remove(`${EXPORTS}${self}/${key}`);
     const addresses = this.#nodes().flatMap(({ metadata }) => metadata.annotations?.[RELAY_ANNOTATION] ?? []);
-    const known = getRecord<{ addresses: string[] }>(view, RELAYS + self)?.addresses;
+    const known = getClusterRecord<{ addresses: string[] }>(view, RELAYS + self)?.addresses;
     if (!deepEqual(addresses, known)) writes.put(RELAYS + self, { addresses });
   }
 
@@ -432,7 +432,7 @@ class ServiceRounds {
     const others = [...memberRecords(view)].filter(([cluster]) => cluster !== this.#federation.self);
     return Object.fromEntries(
       others.map(([cluster, { certificatePem }]) => {
-        const addresses = getRecord<{ addresses: string[] }>(view, RELAYS + cluster)?.addresses ?? [];
+        const addresses = getClusterRecord<{ addresses: string[] }>(view, RELAYS + cluster)?.addresses ?? [];
         return [cluster, { authorityPem: certificatePem, addresses }];
       }),
     );

@@ -8,7 +8,7 @@
  * which is useless to anyone but that standby cluster (sealed-secrets.ts).
  */
 import type { Clock } from '#src/base/ports/clock.ts';
-import { getRecord } from '#src/cluster/record-data.ts';
+import { getClusterRecord } from '#src/cluster/record-data.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { clusterOfAuthor, type Author } from '#src/federation/identities.ts';
 import { type ClusterName, OBJECTS, PLACEMENTS } from '#src/federation/shared-records.ts';
@@ -67,8 +67,8 @@ export class KeyExchange {
     const objectKey = objectOfKeyId(id);
     if (objectKey === undefined) return { key: earlier.find(id)?.bytes.toBase64() };
     const view = federation.reader.local();
-    const stored = getRecord<StoredRecord>(view, OBJECTS + objectKey);
-    const placement = getRecord<PlacementRecord>(view, PLACEMENTS + objectKey);
+    const stored = getClusterRecord<StoredRecord>(view, OBJECTS + objectKey);
+    const placement = getClusterRecord<PlacementRecord>(view, PLACEMENTS + objectKey);
     const asker = signatures.authorOf(from);
     if (asker === undefined || stored?.access === undefined || stored.sealed?.key !== id) return {};
     if (!(await isSigned(objectKey, stored))) return {};

@@ -14,7 +14,7 @@ import { CONFIG_MAPS } from '#src/api/resources.ts';
 import { FEDERATION_MANAGER } from '#src/api/well-known.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { getRecord } from '#src/cluster/record-data.ts';
+import { getClusterRecord } from '#src/cluster/record-data.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import type { Author } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
@@ -80,7 +80,7 @@ export class KnownClusters {
       if (author === undefined || name === this.#federation.self) continue;
       if (Object.keys(this.#entries).length < ENTRIES_MAX) this.#entries[`first.${name}`] ??= author;
       if (this.signs(name)) continue;
-      const opener = getRecord<Opener>(view, OPENERS + name);
+      const opener = getClusterRecord<Opener>(view, OPENERS + name);
       if (await this.#signatures.verify(name, ['signs', author], opener?.signature)) this.#noteSigner(name);
       else if (opener?.version === 1) earlier.add(name);
     }
@@ -108,7 +108,7 @@ export class KnownClusters {
   async announce(view: StoreView, writes: { put(key: string, record: object): void }): Promise<void> {
     const { self } = this.#federation;
     const author = this.#signatures.authorOf(self);
-    if (author === undefined || getRecord<Opener>(view, OPENERS + self)?.author === author) return;
+    if (author === undefined || getClusterRecord<Opener>(view, OPENERS + self)?.author === author) return;
     const signature = await this.#signatures.sign(['signs', author]);
     writes.put(OPENERS + self, { version: 2, author, signature } satisfies Opener);
   }

@@ -9,7 +9,7 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
-import { getRecord } from '#src/cluster/record-data.ts';
+import { getClusterRecord } from '#src/cluster/record-data.ts';
 import type { Health } from '../placement/health.ts';
 import type { OverridePolicy } from '../placement/overrides.ts';
 import type { PropagationSpec } from '../placement/policy.ts';
@@ -161,7 +161,7 @@ export function records<T extends object>(view: StoreView, prefix: string): Map<
     let record = decoded.get(value.bytes) as T | undefined;
     if (record === undefined) {
       // The `revision` field, which the store adds to each record, is removed.
-      const { revision: _own, ...rest } = getRecord<T & { revision?: unknown }>(view, key)!;
+      const { revision: _own, ...rest } = getClusterRecord<T & { revision?: unknown }>(view, key)!;
       record = rest as unknown as T;
       decoded.set(value.bytes, record);
     }

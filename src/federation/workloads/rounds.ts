@@ -10,7 +10,7 @@ import { sha256, toHex } from '#src/base/sha256.ts';
 import { runInTimeSlices } from '#src/base/slices.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { createEventRecorder, type EventRecorder } from '#src/client/event-recorder.ts';
-import { DEADLINE_MS } from '#src/cluster/record-data.ts';
+import { CLUSTER_RECORD_DEADLINE_MS } from '#src/cluster/record-data.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { groupOf } from '#src/federation/identities.ts';
 import { OBJECTS, SHARES } from '#src/federation/shared-records.ts';
@@ -278,7 +278,10 @@ export class Rounds {
       // for an object that may have been placed here again in the meantime. So a deletion must be confirmed by a
       // majority of the clusters. It follows that a cluster that is cut off from the federation deletes nothing, and
       // keeps running what it has.
-      const view = await this.#federation.reader.confirm({ type: 'linearizable' }, { deadlineMs: DEADLINE_MS });
+      const view = await this.#federation.reader.confirm(
+        { type: 'linearizable' },
+        { deadlineMs: CLUSTER_RECORD_DEADLINE_MS },
+      );
       const { steps } = await this.#planCopies(await this.#read(view), awaiting);
       for (const step of steps.filter((one) => !isApply(one))) {
         await this.#perform(writer, step, refused);

@@ -5,7 +5,7 @@
 import { isFault } from '#src/base/fault.ts';
 import type { StoreOperation, Transaction, TransactionCondition } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { DEADLINE_MS, putRecord } from '#src/cluster/record-data.ts';
+import { CLUSTER_RECORD_DEADLINE_MS, putClusterRecord } from '#src/cluster/record-data.ts';
 import type { Federation } from '#src/federation/federation.ts';
 
 /** The limits of one proposal. A record that is larger gets a proposal of its own. */
@@ -31,7 +31,7 @@ export class SharedWrites {
   }
 
   put(key: string, record: object, ...conditions: TransactionCondition[]): void {
-    this.#add(key, conditions, putRecord(key, record));
+    this.#add(key, conditions, putClusterRecord(key, record));
   }
 
   remove(key: string, ...conditions: TransactionCondition[]): void {
@@ -69,7 +69,7 @@ export class SharedWrites {
     let tooLarge: unknown;
     for (const batch of batchesOf(this.#transactions)) {
       try {
-        const results = await this.#federation.proposer.propose(batch, { deadlineMs: DEADLINE_MS });
+        const results = await this.#federation.proposer.propose(batch, { deadlineMs: CLUSTER_RECORD_DEADLINE_MS });
         isWhole &&= results.every(({ ok }) => ok);
       } catch (error) {
         if (batch.length > 1 || !isFault(error, 'REPLICA_TOO_LARGE')) throw error;

@@ -1,7 +1,7 @@
 /** Checks the speed and the free space of the disk that holds a node's data. */
 import { open, rm, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
-import type { Finding } from '#src/cluster/findings.ts';
+import type { DiagnosticFinding } from '#src/cluster/findings.ts';
 
 /** The number of test syncs. They are few and small, since a running node may be using the disk. */
 const SYNCS = 24;
@@ -45,7 +45,7 @@ export async function syncTimesMs(directory: string): Promise<number[]> {
   return times;
 }
 
-export function diskSyncFinding(timesMs: readonly number[], electionMs: number): Finding {
+export function diskSyncFinding(timesMs: readonly number[], electionMs: number): DiagnosticFinding {
   const sorted = timesMs.toSorted((a, b) => a - b);
   const [median = 0, slowest = 0] = [sorted[Math.floor(sorted.length / 2)], sorted.at(-1)];
   const measured = `a synced write takes ${median.toFixed(1)} ms, the slowest of ${timesMs.length} took ${slowest.toFixed(1)} ms; the election timeout is ${electionMs} ms`;
@@ -79,7 +79,10 @@ export async function roomAt(directory: string): Promise<DiskSpace> {
   return { bytes: blocks * bsize, freeBytes: bavail * bsize, inodes: files, inodesFree: ffree };
 }
 
-export function spaceFinding({ bytes, freeBytes, inodes, inodesFree }: DiskSpace, directory: string): Finding {
+export function spaceFinding(
+  { bytes, freeBytes, inodes, inodesFree }: DiskSpace,
+  directory: string,
+): DiagnosticFinding {
   const check = 'disk-space';
   const measured = `${sizeText(freeBytes)} of ${sizeText(bytes)} free at ${directory}`;
   const remedy = `free some space there ('du -xh ${directory} | sort -h' shows what uses it), or use a larger disk`;

@@ -1,6 +1,6 @@
 /** Checks the container engine that a node would use, from what the engine reports about itself. */
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { Finding } from '#src/cluster/findings.ts';
+import type { DiagnosticFinding } from '#src/cluster/findings.ts';
 import type { NodeConfig } from '#src/node/config.ts';
 
 /** Engine warnings about bridges, which are ignored because Kontiki's Pods are not on a bridge. */
@@ -15,7 +15,7 @@ interface EngineInfo {
 type Runtime = NodeConfig['runtime'];
 
 /** Checks the Docker engine. containerd is not checked here, because the node queries it at startup. */
-export async function engineFinding(runtime: Runtime): Promise<Finding | undefined> {
+export async function engineFinding(runtime: Runtime): Promise<DiagnosticFinding | undefined> {
   if (runtime === 'process' || runtime === 'containerd') return undefined;
   try {
     // The client is imported lazily, because loading it takes a while.
@@ -28,7 +28,7 @@ export async function engineFinding(runtime: Runtime): Promise<Finding | undefin
 }
 
 /** Evaluates the engine's info. `said` is the engine's response, or the error if the request failed. */
-export function judgeEngine(runtime: Runtime, said: unknown): Finding {
+export function judgeEngine(runtime: Runtime, said: unknown): DiagnosticFinding {
   const check = 'container-engine';
   const isForbidden = (said as NodeJS.ErrnoException | null)?.code === 'EACCES';
   if (said instanceof Error) {

@@ -6,7 +6,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { Finding, Neighbour } from '#src/cluster/findings.ts';
+import type { DiagnosticFinding, ExaminedPeer } from '#src/cluster/findings.ts';
 import type { NodeConfig } from '#src/node/config.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
 import { diskSyncFinding, roomAt, SLOW_DISK, spaceFinding, syncTimesMs } from './disk.ts';
@@ -35,7 +35,10 @@ export const examinedOf = ({ runtime, network, times }: NodeConfig): Examined['c
   electionMs: times.electionMinMs,
 });
 
-export async function examineMachine(of: Examined, neighbours: readonly Neighbour[] = []): Promise<Finding[]> {
+export async function examineMachine(
+  of: Examined,
+  neighbours: readonly ExaminedPeer[] = [],
+): Promise<DiagnosticFinding[]> {
   const { data, config, limited } = of;
   const near = neighbours.slice(0, NEIGHBOURS_MAX);
   const found = await Promise.all([
@@ -53,8 +56,8 @@ export async function examineMachine(of: Examined, neighbours: readonly Neighbou
 }
 
 /** Creates the examiner for a running node. Concurrent requests share one examination. */
-export function createExaminer(of: Examined): (neighbours: readonly Neighbour[]) => Promise<Finding[]> {
-  let last: { atMs: number; findings: Promise<Finding[]> } | undefined;
+export function createExaminer(of: Examined): (neighbours: readonly ExaminedPeer[]) => Promise<DiagnosticFinding[]> {
+  let last: { atMs: number; findings: Promise<DiagnosticFinding[]> } | undefined;
   return (neighbours) => {
     if (last === undefined || performance.now() - last.atMs > FRESH_MS)
       last = { atMs: performance.now(), findings: examineMachine(of, neighbours) };
@@ -62,7 +65,7 @@ export function createExaminer(of: Examined): (neighbours: readonly Neighbour[])
   };
 }
 
-const kernelParts = (): Promise<Finding | undefined>[] => [
+const kernelParts = (): Promise<DiagnosticFinding | undefined>[] => [
   part('open-files', () => openFilesFinding(readFileSync('/proc/self/limits', 'utf8'))),
   part('inotify', () => {
     const limit = (name: string): number => Number(readFileSync(`/proc/sys/fs/inotify/max_user_${name}`, 'utf8'));
@@ -83,11 +86,11 @@ function textOf(path: string): string | undefined {
 /** Runs one check. A check that fails or hangs is reported as such, and does not block the others. */
 async function part(
   check: string,
-  look: () => Finding | undefined | Promise<Finding | undefined>,
+  look: () => DiagnosticFinding | undefined | Promise<DiagnosticFinding | undefined>,
   /** The effect and remedy to report if the check times out. */
-  ifLate: Pick<Finding, 'effect' | 'remedy'> = {},
-): Promise<Finding | undefined> {
-  const late = Promise.withResolvers<Finding>();
+  ifLate: Pick<DiagnosticFinding, 'effect' | 'remedy'> = {},
+): Promise<DiagnosticFinding | undefined> {
+  const late = Promise.withResolvers<DiagnosticFinding>();
   const timer = setTimeout(
     () => late.resolve({ check, level: 'warning', measured: `no result within ${PART_MS / 1000} s`, ...ifLate }),
     PART_MS,

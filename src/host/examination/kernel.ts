@@ -2,7 +2,7 @@
  * Checks for kernel limits that crash programs or slow them down. The inputs are the contents of files in /proc and
  * /sys. Pure.
  */
-import type { Finding } from '#src/cluster/findings.ts';
+import type { DiagnosticFinding } from '#src/cluster/findings.ts';
 import { sizeText } from './disk.ts';
 
 /** The minimum open file limit. A node with a few hundred Pods has a link, a log and pipes open for each. */
@@ -21,7 +21,7 @@ const CONTROLLERS = ['cpu', 'memory', 'pids'];
  * Checks the open file limit. `limits` is the content of /proc/self/limits. Node raises its own limit to the hard
  * limit.
  */
-export function openFilesFinding(limits: string): Finding {
+export function openFilesFinding(limits: string): DiagnosticFinding {
   const [, hard = ''] = /^Max open files\s+\S+\s+(\S+)/m.exec(limits) ?? [];
   const measured = `at most ${hard} open files`;
   if (hard === 'unlimited' || !(Number(hard) < OPEN_FILES_MIN)) return { check: 'open-files', level: 'ok', measured };
@@ -34,7 +34,7 @@ export function openFilesFinding(limits: string): Finding {
   };
 }
 
-export function inotifyFinding({ instances, watches }: { instances: number; watches: number }): Finding {
+export function inotifyFinding({ instances, watches }: { instances: number; watches: number }): DiagnosticFinding {
   const measured = `${instances} inotify instances and ${watches} watches for each user`;
   if (instances >= INOTIFY_INSTANCES_MIN && watches >= INOTIFY_WATCHES_MIN)
     return { check: 'inotify', level: 'ok', measured };
@@ -52,7 +52,7 @@ export function inotifyFinding({ instances, watches }: { instances: number; watc
  * Checks swap usage. `swaps` is the content of /proc/swaps, with sizes in KB. Swap that is compressed in RAM (zram) is
  * harmless.
  */
-export function swapFinding(swaps: string): Finding {
+export function swapFinding(swaps: string): DiagnosticFinding {
   const areas = swaps
     .trim()
     .split('\n')
@@ -78,7 +78,7 @@ export function swapFinding(swaps: string): Finding {
  * Checks the cgroup controllers. `controllers` is /sys/fs/cgroup/cgroup.controllers, undefined with cgroup v1; `old` is
  * /proc/cgroups.
  */
-export function cgroupFinding(controllers: string | undefined, old: string): Finding {
+export function cgroupFinding(controllers: string | undefined, old: string): DiagnosticFinding {
   const there =
     controllers?.trim().split(/\s+/) ??
     old.split('\n').flatMap((line) => {
@@ -103,7 +103,7 @@ export function cgroupFinding(controllers: string | undefined, old: string): Fin
  * Checks support for replicated volumes. `missing` is what they need and this machine lacks. Without root many features
  * are unavailable, so that gives no warning.
  */
-export function volumesFinding(missing: string | undefined, isRoot: boolean): Finding {
+export function volumesFinding(missing: string | undefined, isRoot: boolean): DiagnosticFinding {
   const check = 'replicated-volumes';
   if (missing === undefined) return { check, level: 'ok', measured: 'this machine can host them' };
   if (!isRoot) return { check, level: 'ok', measured: missing };

@@ -1,6 +1,6 @@
 /** Checks the quality of the link to another machine: its packet loss and round-trip time. */
 import { networkInterfaces } from 'node:os';
-import { type Finding, isPoorLink, type LinkFacts, type Neighbour } from '#src/cluster/findings.ts';
+import { type DiagnosticFinding, type ExaminedPeer, isPoorLink, type LinkPingStats } from '#src/cluster/findings.ts';
 import { findProgram, run } from '#src/drivers/system/commands.ts';
 
 const PACKETS = 40;
@@ -17,7 +17,7 @@ const ROUND_TRIP_MS_MAX = 100;
  * Checks the link to a member. Undefined for a member on this machine, and if no ping is answered, in which case the
  * port check is more informative.
  */
-export async function linkFinding({ name, peer, link = {} }: Neighbour): Promise<Finding | undefined> {
+export async function linkFinding({ name, peer, link = {} }: ExaminedPeer): Promise<DiagnosticFinding | undefined> {
   const ping = findProgram('ping');
   const host = peer.slice(0, peer.lastIndexOf(':'));
   const isHere = Object.values(networkInterfaces()).some((own) => own?.some(({ address }) => address === host));
@@ -37,7 +37,7 @@ const LOSS = {
 };
 
 /** Evaluates a link from the nodes' own statistics, which come from one ping per second. */
-export function knownLink(name: string, link: LinkFacts): Finding {
+export function knownLink(name: string, link: LinkPingStats): DiagnosticFinding {
   const check = `link to ${name}`;
   const { answers = 0, late = 0, rttMs = 0 } = link;
   const isPoor = isPoorLink(link);
@@ -55,7 +55,7 @@ export function knownLink(name: string, link: LinkFacts): Finding {
 export const PING = 'apt install iputils-ping';
 
 /** Evaluates a link from `said`, the summary that ping prints. */
-export function judgeLink(name: string, said: string): Finding | undefined {
+export function judgeLink(name: string, said: string): DiagnosticFinding | undefined {
   const [, sent, received] = /(\d+) packets transmitted, (\d+)(?: packets)? received/.exec(said) ?? [];
   const [, average] = /= [\d.]+\/([\d.]+)\//.exec(said) ?? [];
   if (sent === undefined || received === undefined || average === undefined) return undefined;

@@ -1,7 +1,7 @@
 /** Checks the requirements of the Pod network on this machine, and whether the machine reaches the other members. */
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
-import type { Finding, Neighbour } from '#src/cluster/findings.ts';
+import type { DiagnosticFinding, ExaminedPeer } from '#src/cluster/findings.ts';
 import { createPaths } from '#src/drivers/dataplane/paths.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { waitFairly } from '#src/drivers/system/fair-wait.ts';
@@ -13,7 +13,7 @@ export const CONNECT_MS = 1500;
  * Checks the Pod network. `limited` is the data plane's reason why Pods have no network of their own; empty if they
  * have one.
  */
-export function networkFinding(limited: string, tunnel: string, has = findProgram): Finding {
+export function networkFinding(limited: string, tunnel: string, has = findProgram): DiagnosticFinding {
   const check = 'pod-network';
   if (limited !== '')
     return {
@@ -43,7 +43,7 @@ export function networkFinding(limited: string, tunnel: string, has = findProgra
 }
 
 /** Checks that a member's ports are reachable, by connecting once to each without sending anything. */
-export async function reachFinding({ name, peer, api }: Neighbour): Promise<Finding> {
+export async function reachFinding({ name, peer, api }: ExaminedPeer): Promise<DiagnosticFinding> {
   const places = [
     { address: peer, use: 'links between nodes' },
     ...(api === undefined ? [] : [{ address: api, use: 'API' }]),
@@ -105,7 +105,7 @@ async function connectOnce(address: string): Promise<string | undefined> {
 }
 
 /** Checks the path MTU to another machine; undefined for a member on this machine, or if it cannot be determined. */
-export async function mtuFinding({ name, peer }: Neighbour): Promise<Finding | undefined> {
+export async function mtuFinding({ name, peer }: ExaminedPeer): Promise<DiagnosticFinding | undefined> {
   const ip = findProgram('ip');
   const path = ip === undefined ? undefined : await createPaths(ip).to(peer.slice(0, peer.lastIndexOf(':')));
   if (path === undefined) return undefined;
@@ -117,7 +117,7 @@ export async function mtuFinding({ name, peer }: Neighbour): Promise<Finding | u
 export function packetFinding(
   name: string,
   { device, mtu, own, isMeasured }: { device: string; mtu: number; own: number; isMeasured: boolean },
-): Finding {
+): DiagnosticFinding {
   const check = `packets to ${name}`;
   if (mtu >= own)
     return isMeasured

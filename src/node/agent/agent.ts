@@ -24,7 +24,7 @@ import {
   type OfflineCachingClient,
 } from '#src/client/remote/remembered.ts';
 import { createRemoteClient } from '#src/client/remote/remote-client.ts';
-import { viewOfKeys } from '#src/cluster/agent-keys.ts';
+import { describeAgentKeys } from '#src/cluster/agent-keys.ts';
 import { writeIdentity } from '#src/cluster/identity.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
@@ -216,7 +216,7 @@ export function createAgent(options: NodeOptions): AgentNode {
         apiAddress: apiAddressOf(config),
         zone: config.labels[ZONE_LABEL] ?? '',
         version,
-        keys: viewOfKeys(crypto, keys),
+        keys: describeAgentKeys(crypto, keys),
         isCarrying: !isRouted,
         ...readiness(),
         problems: truncateNodeProblems(log.problems.list()),

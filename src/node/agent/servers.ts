@@ -13,7 +13,7 @@ import {
 } from '#src/client/remote/link-requests.ts';
 import type { SendRemoteApiRequest } from '#src/client/remote/remote-client.ts';
 import type { AgentKeys } from '#src/cluster/agent-keys.ts';
-import { nodeOf } from '#src/cluster/member-names.ts';
+import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
@@ -203,7 +203,7 @@ export function createServerChoice(options: {
    */
   function lookForHeirs(): void {
     for (const [name, address] of Object.entries(servers.peers))
-      if (servers.peers[nodeOf(name)] === undefined) wire.setAddress(nodeOf(name), address);
+      if (servers.peers[nodeNameOfMember(name)] === undefined) wire.setAddress(nodeNameOfMember(name), address);
   }
 
   const loop = createLoop({
@@ -240,7 +240,7 @@ export function createServerChoice(options: {
     apis: () => candidates().flatMap((name) => servers.apis[name] ?? []),
     reach(node) {
       const of = (members: object = {}): string | undefined =>
-        Object.keys(members).findLast((member) => nodeOf(member) === node);
+        Object.keys(members).findLast((member) => nodeNameOfMember(member) === node);
       const agent = of(servers.agents);
       if (agent !== undefined) wire.setAddress(agent, servers.agents?.[agent]);
       return agent ?? of(servers.peers) ?? node;

@@ -4,7 +4,7 @@
  * Owns: which requests are served here.
  * Read next: feed.ts (the copy), workers.ts (the server side).
  */
-import type { Keys } from '#src/cluster/identity.ts';
+import type { NodeKeys } from '#src/cluster/identity.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type {
   AcceptedConnection,
@@ -72,7 +72,7 @@ export function createApiWorker(options: {
 }): ApiWorker {
   const { ports, send } = options;
   const reader = new FedReader(ports.clock, send);
-  let keys: Keys | undefined;
+  let keys: NodeKeys | undefined;
   let serving: Serving | undefined;
   return {
     take(message, connection) {
@@ -106,7 +106,7 @@ interface Serving {
 
 async function serve(
   given: Pick<Parameters<typeof createApiWorker>[0], 'ports' | 'passage' | 'send'> &
-    WorkerSettings & { keys: Keys; reader: FedReader },
+    WorkerSettings & { keys: NodeKeys; reader: FedReader },
 ): Promise<Serving> {
   const { config, identity, keys, reader, passage, send } = given;
   const log = createLogSender(send, { least: config.logLevel, subsystem: 'apiserver' });

@@ -10,7 +10,7 @@ import { createMetrics, type Metrics } from '#src/base/metrics.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import { createCache } from '#src/client/cache.ts';
-import type { Keys } from '#src/cluster/identity.ts';
+import type { NodeKeys } from '#src/cluster/identity.ts';
 import { encodeItem } from '#src/consensus/store/codec.ts';
 import { FedReader } from '../api-workers/feed.ts';
 import { companionRegistryOf, withoutPeer } from '../companion-registry.ts';
@@ -38,7 +38,7 @@ export function createControllerProcess(options: ProcessOptions): ControllerProc
   const { clock } = ports;
   const reader = new FedReader(clock, send);
   const metrics = createMetrics();
-  let keys: Keys | undefined;
+  let keys: NodeKeys | undefined;
   let manager: ControllerManager | undefined;
   // `manager` is set by then, because the server calls only a process that has reported `ready`.
   const server = createCalls<ServerMethods, ControllerViews>({ clock, send, methods: () => manager!.views });
@@ -51,7 +51,7 @@ export function createControllerProcess(options: ProcessOptions): ControllerProc
     },
   });
 
-  async function begin(settings: ProcessSettings, own: Keys): Promise<void> {
+  async function begin(settings: ProcessSettings, own: NodeKeys): Promise<void> {
     send({ type: 'begun' });
     reports.start();
     await reader.ready;
@@ -87,7 +87,7 @@ export function createControllerProcess(options: ProcessOptions): ControllerProc
 function managerOf(
   given: ProcessOptions & {
     settings: ProcessSettings;
-    keys: Keys;
+    keys: NodeKeys;
     reader: FedReader;
     server: Calls<ServerMethods>;
     metrics: Metrics;

@@ -1,5 +1,5 @@
 /** The health of a node as findings of `kontiki doctor`. Pure. */
-import type { Finding } from '#src/cluster/findings.ts';
+import type { DiagnosticFinding } from '#src/cluster/findings.ts';
 import { isStateOfMember, type HealthReport } from './health.ts';
 
 const LEVELS = { passed: 'ok', failed: 'error', pending: 'unknown', 'not measured': 'unknown' } as const;
@@ -11,8 +11,8 @@ const CHECKS: Readonly<Record<string, string>> = {
   ingress: 'ingress-proxy',
 };
 
-export function healthFindings({ problems = [], selfTests = [] }: Partial<HealthReport>): Finding[] {
-  const tests = selfTests.map(({ name, result, detail }): Finding => ({
+export function healthFindings({ problems = [], selfTests = [] }: Partial<HealthReport>): DiagnosticFinding[] {
+  const tests = selfTests.map(({ name, result, detail }): DiagnosticFinding => ({
     check: CHECKS[name] ?? name,
     level: LEVELS[result],
     measured: detail,
@@ -20,7 +20,7 @@ export function healthFindings({ problems = [], selfTests = [] }: Partial<Health
   const hasFailed = (part: string): boolean => tests.some(({ check, level }) => check === part && level === 'error');
   const found = problems
     .filter((problem) => !isStateOfMember(problem))
-    .map(({ part, sinceMs, cause, effect, remedy, blocks }): Finding => ({
+    .map(({ part, sinceMs, cause, effect, remedy, blocks }): DiagnosticFinding => ({
       check: part,
       level: blocks === 'new-pods' || hasFailed(part) ? 'error' : 'warning',
       measured: `${cause} (since ${new Date(sinceMs).toISOString().slice(0, 19)}Z)`,

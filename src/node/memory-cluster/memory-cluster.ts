@@ -14,14 +14,14 @@ import type { Client } from '#src/client/client.ts';
 import {
   createTrust,
   FRONT_PROXY_NAME,
-  issueAdmin,
+  issueAdminCertificate,
   issueFrontProxy,
-  issueServing,
-  type Leaf,
+  issueServingCertificate,
+  type LeafCertificate,
   publicTrust,
-  type Trust,
+  type TrustBundle,
 } from '#src/cluster/pki.ts';
-import { signWith } from '#src/cluster/request-signer.ts';
+import { signCsrWithTrustRoot } from '#src/cluster/request-signer.ts';
 import { createApiServer } from '#src/server/apiserver/apiserver.ts';
 import { publishAuthentication } from '#src/server/registry/authentication-config.ts';
 import { applyFirstObjects, firstNamespaces, kubernetesService } from '#src/server/registry/first-objects.ts';
@@ -48,7 +48,7 @@ export interface MemoryClusterOptions extends Pick<NodeOptions, 'manifests' | 'd
 export interface MemoryCluster {
   /** The port of the API on 127.0.0.1. */
   port: number;
-  admin: Leaf & { authorityPem: string };
+  admin: LeafCertificate & { authorityPem: string };
   cache: ServerCache;
 }
 
@@ -59,13 +59,13 @@ export async function startMemoryCluster(options: MemoryClusterOptions): Promise
   const trust = await createTrust(crypto);
   // The administrator's certificate is awaited later, because generating its RSA key is slow and runs in another
   // thread.
-  const admin = issueAdmin(crypto, trust);
+  const admin = issueAdminCertificate(crypto, trust);
   const registry = registryOf(ports, trust);
   const client = clientOf(registry, 'system:apiserver', 'system:masters');
   const config = { version: versionInfo(commit), serverAddress: HOST, describe };
   const server = await createApiServer({ ...ports, registry, config }).start({
     listen: [{ host: HOST, port: 0 }],
-    ...(await issueServing(crypto, trust, 'localhost', { dnsNames: [], ipAddresses: [] })),
+    ...(await issueServingCertificate(crypto, trust, 'localhost', { dnsNames: [], ipAddresses: [] })),
     clientAuthorityPem: trust.client.certificatePem,
   });
   const port = server.ports[0]!;
@@ -92,11 +92,11 @@ function isForTests({ apiVersion = '', kind = '', metadata }: KubeObject): boole
 const clientOf = (registry: Registry, user: string, ...groups: string[]): Client =>
   registry.clientFor({ user, groups: [...groups, 'system:authenticated'] });
 
-function registryOf(ports: MemoryClusterOptions['ports'], trust: Trust): Registry {
+function registryOf(ports: MemoryClusterOptions['ports'], trust: TrustBundle): Registry {
   const { crypto } = ports;
   const { publicKeyPem, privateKeyPem } = trust.serviceAccount;
   const replica = new MemoryReplica(ports.clock);
-  let frontProxy: Promise<Leaf> | undefined;
+  let frontProxy: Promise<LeafCertificate> | undefined;
   return createRegistry({
     ...ports,
     proposer: replica,
@@ -113,7 +113,7 @@ function registryOf(ports: MemoryClusterOptions['ports'], trust: Trust): Registr
 
 function startControllers(
   { ports, controllers }: MemoryClusterOptions,
-  { registry, cache, trust }: { registry: Registry; cache: ServerCache; trust: Trust },
+  { registry, cache, trust }: { registry: Registry; cache: ServerCache; trust: TrustBundle },
 ): void {
   // The controllers run as system:masters, because they start before the default roles exist, and a test may delete
   // those roles.
@@ -124,7 +124,7 @@ function startControllers(
     client,
     cache,
     clientOf: (name) => (controllers.includes(name) ? client : undefined),
-    signRequest: (request) => signWith(ports.crypto, () => Promise.resolve(trust), request),
+    signRequest: (request) => signCsrWithTrustRoot(ports.crypto, () => Promise.resolve(trust), request),
     config: { rootCa: trust.serving.certificatePem },
   });
   const scheduler = controllers.includes(SCHEDULER)

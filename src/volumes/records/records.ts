@@ -11,7 +11,7 @@
  * Read next: src/node/volumes.ts (the caller).
  */
 import { type StoreReader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
-import { getRecord, putRecord, unchanged } from '#src/cluster/record-data.ts';
+import { getClusterRecord, keyUnchangedCondition, putClusterRecord } from '#src/cluster/record-data.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import { assert, Fault } from '#src/base/fault.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
@@ -62,7 +62,7 @@ export function createVolumeRecords({ proposer, reader }: { proposer: Proposer; 
     known = {
       mark,
       records: recordsIn(view),
-      places: new Map(places.map(({ key }) => [key.slice(PLACES.length), getRecord<VolumePlace>(view, key)!])),
+      places: new Map(places.map(({ key }) => [key.slice(PLACES.length), getClusterRecord<VolumePlace>(view, key)!])),
     };
     return known;
   }
@@ -78,10 +78,13 @@ export function createVolumeRecords({ proposer, reader }: { proposer: Proposer; 
     assert(new Set(copies.map(({ node }) => node)).size === copies.length, 'invariant: a node has one copy of %', id);
     const { revision: _read, ...stored } = record;
     const isOver = record.isDeleted === true && record.snapshots.length === 0;
-    const operation = isOver ? ({ type: 'delete', key } as const) : putRecord(key, stored);
-    const [result] = await proposer.propose([{ conditions: [unchanged(view, key)], operations: [operation] }], {
-      deadlineMs: DEADLINE_MS,
-    });
+    const operation = isOver ? ({ type: 'delete', key } as const) : putClusterRecord(key, stored);
+    const [result] = await proposer.propose(
+      [{ conditions: [keyUnchangedCondition(view, key)], operations: [operation] }],
+      {
+        deadlineMs: DEADLINE_MS,
+      },
+    );
     if (result?.ok !== true)
       throw new Fault('VOLUME_CHANGED', `the record of the volume ${record.id} was changed meanwhile`, 'later');
     return recordIn(reader.local(), record.id) ?? record;
@@ -115,7 +118,7 @@ export function createVolumeRecords({ proposer, reader }: { proposer: Proposer; 
       });
     },
     async setPlace(node, place) {
-      await proposer.propose([{ conditions: [], operations: [putRecord(PLACES + node, place)] }], {
+      await proposer.propose([{ conditions: [], operations: [putClusterRecord(PLACES + node, place)] }], {
         deadlineMs: DEADLINE_MS,
       });
     },
@@ -128,6 +131,6 @@ export const recordsIn = (view: StoreView): VolumeRecord[] =>
     .items.flatMap(({ key }) => recordIn(view, key.slice(VOLUMES.length)) ?? []);
 
 export function recordIn(view: StoreView, id: string): VolumeRecord | undefined {
-  const record = getRecord<VolumeRecord>(view, VOLUMES + id);
+  const record = getClusterRecord<VolumeRecord>(view, VOLUMES + id);
   return record && { ...record, revision: view.get(VOLUMES + id)!.modRevision };
 }

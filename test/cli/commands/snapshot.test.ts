@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
-import { createTrust, issueAdmin } from '#src/cluster/pki.ts';
+import { createTrust, issueAdminCertificate } from '#src/cluster/pki.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { eventually, MAIN } from '#test/support/lab.ts';
 
@@ -22,7 +22,7 @@ test('interrupting a backup with Ctrl-C while the node does not respond leaves n
   const apiPort = (silent.address() as AddressInfo).port;
   const crypto = createCrypto();
   const trust = await createTrust(crypto);
-  const admin = { ...(await issueAdmin(crypto, trust)), authorityPem: trust.serving.certificatePem };
+  const admin = { ...(await issueAdminCertificate(crypto, trust)), authorityPem: trust.serving.certificatePem };
   const text = kubeconfigText({ ...admin, clusterName: 'kontiki', defaultServer: 'https://127.0.0.1:1', nodes: [] });
   writeFileSync(join(directory, 'kubeconfig'), text);
   writeFileSync(join(directory, 'cluster.json'), JSON.stringify({ nodes: [{ name: 'n1', apiPort, peerPort: 1 }] }));

@@ -4,7 +4,7 @@ import type { ClusterStatusView } from '#src/cli/local/view.ts';
 import { groupSharedFindings } from '#src/cli/machine/findings.ts';
 import { assessRestartSafety } from '#src/cli/upgrade/health.ts';
 import { buildUpgradePlan } from '#src/cli/upgrade/plan.ts';
-import type { Finding } from '#src/cluster/findings.ts';
+import type { DiagnosticFinding } from '#src/cluster/findings.ts';
 import type { NodeStatus } from '#src/node/node.ts';
 
 type Seen = Pick<ClusterStatusView, 'answers' | 'leader' | 'voice' | 'silent'>;
@@ -99,9 +99,9 @@ test('the upgrade plan lists what must be fixed first: an unreadable command ver
 });
 
 test('the upgrade plan merges identical findings from several machines', (t) => {
-  const closed: Finding = { check: 'ports of c', level: 'error', measured: 'no answer', remedy: 'open them' };
-  const ready: Finding = { check: 'node', level: 'ok', measured: 'ready' };
-  const full: Finding = { check: 'disk-space', level: 'warning', measured: '2 GB' };
+  const closed: DiagnosticFinding = { check: 'ports of c', level: 'error', measured: 'no answer', remedy: 'open them' };
+  const ready: DiagnosticFinding = { check: 'node', level: 'ok', measured: 'ready' };
+  const full: DiagnosticFinding = { check: 'disk-space', level: 'warning', measured: '2 GB' };
   const found = { b: [ready, closed], a: [ready, full, closed], c: [ready] };
   t.deepEqual(Object.fromEntries(groupSharedFindings(found)), {
     a: [ready, full],

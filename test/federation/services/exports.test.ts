@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import type { Service } from '#src/api/objects/service.ts';
-import { putRecord } from '#src/cluster/record-data.ts';
+import { putClusterRecord } from '#src/cluster/record-data.ts';
 import { exportsIn } from '#src/federation/services/checked-exports.ts';
 import {
   exportOf,
@@ -75,7 +75,7 @@ test('exportsIn skips malformed export records and those of unknown clusters, an
     ['b/shop/x/../../y', good],
     ['gone/shop/web', good],
   ];
-  const operations = told.map(([key, record]) => putRecord(`exports/${key}`, record));
+  const operations = told.map(([key, record]) => putClusterRecord(`exports/${key}`, record));
   await proposer.propose([{ conditions: [], operations }], { deadlineMs: 1 });
   const found = exportsIn(reader.local(), new Set(['a', 'b']));
   t.deepEqual(

@@ -6,7 +6,7 @@ import { DEPLOYMENTS, PODS } from '#src/api/resources.ts';
 import type { CertificateAuthority } from '#src/base/ports/crypto.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
-import { getRecord, putRecord } from '#src/cluster/record-data.ts';
+import { getClusterRecord, putClusterRecord } from '#src/cluster/record-data.ts';
 import type { Federation, FederationWork } from '#src/federation/federation.ts';
 import type { RelayTable } from '#src/federation/services/relay-table.ts';
 import { shareServices } from '#src/federation/services/service-rounds.ts';
@@ -248,8 +248,8 @@ export async function clusters(
   }
   const all = Object.values(by);
   const found: Clusters = {
-    record: (key) => getRecord<object>(shared.reader.local(), key),
-    share: (key, record) => void shared.apply([{ conditions: [], operations: [putRecord(key, record)] }]),
+    record: (key) => getClusterRecord<object>(shared.reader.local(), key),
+    share: (key, record) => void shared.apply([{ conditions: [], operations: [putClusterRecord(key, record)] }]),
     shared() {
       const { items } = shared.reader.local().range({ from: 'a', to: 'z', ...WHOLE_RANGE });
       return items.map(({ value }) => new TextDecoder().decode(value.bytes)).join('\n');

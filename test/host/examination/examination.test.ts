@@ -4,7 +4,7 @@ import { mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { clockFinding, poorLinksOf, type Finding } from '#src/cluster/findings.ts';
+import { clockFinding, poorLinksOf, type DiagnosticFinding } from '#src/cluster/findings.ts';
 import { diskSyncFinding, spaceFinding, syncTimesMs } from '#src/host/examination/disk.ts';
 import { judgeEngine } from '#src/host/examination/engine.ts';
 import { examineMachine } from '#src/host/examination/examination.ts';
@@ -28,7 +28,7 @@ const pinged = (received: number, averageMs: number): string =>
   `40 packets transmitted, ${received} received, 0% packet loss, time 975ms\nrtt min/avg/max/mdev = 0.034/${averageMs}/9.1/0.01 ms\n`;
 const found = (): string => '/usr/bin/it';
 
-const cases: [title: string, finding: Finding, level: Finding['level'], says: RegExp][] = [
+const cases: [title: string, finding: DiagnosticFinding, level: DiagnosticFinding['level'], says: RegExp][] = [
   ['a quick disk', diskSyncFinding([1, 1, 2], 300), 'ok', /takes 1\.0 ms, the slowest of 3 took 2\.0 ms/],
   ['one slow write', diskSyncFinding([1, 1, 200], 300), 'ok', /200\.0 ms/],
   ['a slow disk', diskSyncFinding([90, 100, 120], 300), 'warning', /times\.electionMinMs to 500/],

@@ -1,8 +1,8 @@
 /** Tests of ServiceAccount tokens: their claims, their audiences, and when they stop being valid. */
 import test from 'ava';
-import { createAccountKeys } from '#src/cluster/account-keys.ts';
-import { hex } from '#src/cluster/join.ts';
-import { createTrust, publicTrust, sealTrust, type Trust } from '#src/cluster/pki.ts';
+import { createServiceAccountKeys } from '#src/cluster/account-keys.ts';
+import { encodeHex } from '#src/cluster/join.ts';
+import { createTrust, encryptTrustWithKey, publicTrust, type TrustBundle } from '#src/cluster/pki.ts';
 import { beginRotation, distrustFormer, signWithNext } from '#src/cluster/rotation.ts';
 import { decodeJwt } from '#src/server/registry/tokens/jwt.ts';
 import { ISSUER, jsonWebKeys } from '#src/server/registry/tokens/tokens.ts';
@@ -333,14 +333,15 @@ test('the audit annotations record the id of an issued token', async (t) => {
 
 test('after a signing key rotation, old tokens stay valid until they expire or the old key is retired', async (t) => {
   const crypto = createSimCrypto({ clock: createWorld().clock(), prng: createPrng(5) });
-  const seal = async (trust: Trust): Promise<string> => hex(await sealTrust(crypto, new Uint8Array(32), trust));
+  const seal = async (trust: TrustBundle): Promise<string> =>
+    encodeHex(await encryptTrustWithKey(crypto, new Uint8Array(32), trust));
   const first = await createTrust(crypto);
   const leaf = { certificatePem: '', privateKeyPem: '' };
   const keys = { peer: leaf, serving: leaf, trust: publicTrust(first), clusterKey: '00'.repeat(32) };
-  const use = async (trust: Trust): Promise<object> =>
+  const use = async (trust: TrustBundle): Promise<object> =>
     Object.assign(keys, { trust: publicTrust(trust), sealedTrust: await seal(trust) });
   await use(first);
-  const tokens = createAccountKeys({ crypto, keys, records: undefined as never });
+  const tokens = createServiceAccountKeys({ crypto, keys, records: undefined as never });
   const f = await apiFixture({ tokens });
   await f.run(f.admin.create(ACCOUNTS, object('v1', 'ServiceAccount', 'builder')));
   const old = await tokenOf(f);
