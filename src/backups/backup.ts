@@ -12,7 +12,7 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { HttpResponse } from '#src/base/ports/http.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { createSha256, toHex } from '#src/base/sha256.ts';
-import type { Store } from '#src/consensus/store/store.ts';
+import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { backupKeyId } from './backup-key.ts';
 import type { ClusterKeyring } from '#src/cluster/identity.ts';
 
@@ -38,7 +38,7 @@ const BACKUP_STALL_MS = 60_000;
 
 /** Yields the backup file in chunks of at most 1 MiB. */
 export async function* backupChunks(
-  store: Store,
+  store: KeyValueStore,
   facts: Omit<BackupHeader, 'format' | 'version' | 'clusterKey' | 'keyId' | 'index' | 'revision'> & {
     keys: ClusterKeyring;
   },

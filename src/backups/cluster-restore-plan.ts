@@ -22,7 +22,7 @@ import { FIRST_KEY, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { isFault } from '#src/base/fault.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import { SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
-import type { Store } from '#src/consensus/store/store.ts';
+import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { objectKey, objectRange } from '#src/server/registry/keys.ts';
 import { objectOf } from '#src/server/registry/raw.ts';
@@ -49,7 +49,7 @@ const OWN_LABEL =
   /^((beta\.)?kubernetes\.io\/(arch|os|hostname)|node-role\.kubernetes\.io\/control-plane|topology\.replicated\.kontiki\/node)$/;
 
 export interface ClusterRestoreInput {
-  store: Store;
+  store: KeyValueStore;
   open: StoreValueDecryptor;
   /** The name of the backup file. `find` returns the backup's content of a volume. */
   backup: string;

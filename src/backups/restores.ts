@@ -15,7 +15,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Client } from '#src/client/client.ts';
 import { readClusterSettingsSection } from '#src/client/cluster-settings.ts';
-import type { Membership } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import type { PersistentVolumeClaim } from '#src/api/objects/storage.ts';
 import type { VolumeView } from '#src/volumes/record.ts';
 import { openBackup, type BackupHeader } from './backup.ts';
@@ -125,7 +125,7 @@ interface Held {
 
 export function createRestoreService(options: {
   wire: Peers;
-  membership: Membership;
+  membership: RaftMembership;
   client: Client;
   clock: Clock;
   crypto: Crypto;

@@ -15,7 +15,7 @@ import { findCurrentMember, nodeNameOfMember } from '#src/cluster/member-names.t
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { Membership } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { isRestoreRunning, RESTORE_REMEDY } from './cluster-restore-record.ts';
 import type { BackupCoverage } from './coverage.ts';
@@ -89,7 +89,7 @@ export function createBackupSchedule(options: {
   client: Client;
   clock: Clock;
   log: Log;
-  membership: Membership;
+  membership: RaftMembership;
   wire: Peers;
   parse: (text: string) => unknown;
   coverage: () => Promise<BackupCoverage>;

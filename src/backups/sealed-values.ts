@@ -3,11 +3,11 @@ import { decodeHexOrZeros } from '#src/cluster/join.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { Keyring } from '#src/server/registry/encryption/keyring.ts';
 import type { StoredValue, StoreKey } from '#src/base/store/command.ts';
-import type { Store } from '#src/consensus/store/store.ts';
+import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { isSealed, keyIdOf, openValue } from '#src/server/registry/encryption/sealed-value.ts';
 
 export type StoreValueDecryptor = (key: StoreKey, value: StoredValue) => StoredValue;
-export function createBackupDecryptor(store: Store, crypto: Crypto, clusterKey: string): StoreValueDecryptor {
+export function createBackupDecryptor(store: KeyValueStore, crypto: Crypto, clusterKey: string): StoreValueDecryptor {
   const keyring = new Keyring(crypto, () => [decodeHexOrZeros(clusterKey)]);
   return (key, value) => {
     if (!isSealed(value)) return value;

@@ -8,7 +8,7 @@ import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import { findCurrentMember } from '#src/cluster/member-names.ts';
-import type { Membership } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import type { VolumeContent } from '#src/volumes/records/volume-content.ts';
 import { restoreClaimFiles, backUpClaimFiles, type LocalPathDirectory } from './claim-files.ts';
 import type { BackupCoverage } from './coverage.ts';
@@ -122,7 +122,7 @@ export function createVolumeBackupService(options: {
   /** The same peer connections as `wire`, addressed by node name. */
   peers: Peers;
   coverage: () => Promise<BackupCoverage>;
-  membership: Membership;
+  membership: RaftMembership;
   ports: Pick<Ports, 'crypto' | 'clock' | 'random'>;
   compression: CompressionCodec | undefined;
   content: VolumeContent | undefined;

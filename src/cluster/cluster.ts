@@ -10,7 +10,7 @@ import { splitPemBlocks } from '#src/base/pem.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import type { Membership } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { putAccessRecord, type AccessRecord, type AccessScope } from './access.ts';
 import { formatRange, nodeRange, nodeRangeCount, parseRange } from './address-ranges.ts';
@@ -182,7 +182,7 @@ interface Admitting {
   clock: Clock;
   keys: NodeKeys;
   records: ClusterRecords;
-  membership: Membership;
+  membership: RaftMembership;
   /**
    * The address at which clients reach the API regardless of which servers are up. It is passed on to the joining node.
    */
@@ -396,7 +396,7 @@ const ADD_PAUSE_MS = 100;
  * Adds a learner, waiting for any other membership change to finish. It is idempotent, because a joining node retries
  * if the response was lost.
  */
-async function addMember(clock: Clock, membership: Membership, id: string, address: string): Promise<void> {
+async function addMember(clock: Clock, membership: RaftMembership, id: string, address: string): Promise<void> {
   for (let attempt = 0; ; attempt += 1) {
     const status = membership.status();
     try {

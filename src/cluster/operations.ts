@@ -4,7 +4,7 @@
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { quoteReceivedValue } from './join.ts';
 import { findCurrentMember, lastRemovedMember, nodeNameOfMember } from './member-names.ts';
 import type { ClusterRecords } from './records.ts';
@@ -60,7 +60,7 @@ export function parseMemberRequest(body: unknown): MemberRequest {
 /** Carries out the request. Returns a sentence that says what was done. */
 export async function applyMemberRequest(
   options: {
-    membership: Membership;
+    membership: RaftMembership;
     records: ClusterRecords;
     clock: Clock;
     /** Whether this agent currently responds; absent if that is unknown. */
@@ -142,7 +142,7 @@ function removed(name: string): string {
   return `${name} was removed; its node can rejoin as ${nodeNameOfMember(name)}, and keep its volumes ('kontiki join --anew')`;
 }
 
-async function changeVersion(membership: Membership, status: ReplicaStatus, to: number): Promise<string> {
+async function changeVersion(membership: RaftMembership, status: ReplicaStatus, to: number): Promise<string> {
   const was = status.commandVersion;
   if (to === was) throw refused(`the cluster's command version is ${was} already`);
   await membership.changeCommandVersion(to);
@@ -151,7 +151,7 @@ async function changeVersion(membership: Membership, status: ReplicaStatus, to: 
     : `the cluster's command version is ${to} now`;
 }
 
-async function transfer(membership: Membership, status: ReplicaStatus, name: string): Promise<string> {
+async function transfer(membership: RaftMembership, status: ReplicaStatus, name: string): Promise<string> {
   if (name !== '') {
     requireMember(status, name);
     if (name === status.self) throw refused(`${name} leads already`);

@@ -15,7 +15,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { type StoreReader, type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
-import type { Membership } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import {
   CLUSTER_KEY_RECORD,
   type Proposer,
@@ -97,7 +97,7 @@ export function createClusterKeyRotation(options: {
   proposer: Proposer;
   reader: StoreReader;
   records: Pick<ClusterRecords, 'localReports'>;
-  membership: Pick<Membership, 'status'>;
+  membership: Pick<RaftMembership, 'status'>;
   places: readonly EncryptedRecordGroup[];
 }): ClusterKeyRotation {
   const { crypto, clock, random, keys, reader, records, membership } = options;

@@ -8,7 +8,7 @@ import { splitPemBlocks } from '#src/base/pem.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import type { Membership } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { isCertificateInUse } from './access.ts';
 import type { NodeKeys } from './identity.ts';
@@ -99,7 +99,7 @@ export function createTrustRotator(options: {
   log: Log;
   keys: NodeKeys;
   records: ClusterRecords;
-  membership: Pick<Membership, 'status'>;
+  membership: Pick<RaftMembership, 'status'>;
   ownKey: ClusterKeyRotation;
   /** Returns human-readable names of the running Pods that read the serving CA before this time. */
   podsBefore: (startedMs: number) => Promise<string[]>;

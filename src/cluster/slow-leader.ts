@@ -7,7 +7,7 @@ import { fanOut } from '#src/base/ask-each.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { reportOrClearProblem } from '#src/base/problems.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
@@ -101,7 +101,7 @@ export interface SlowLeaderMonitor {
 }
 
 export function createSlowLeaderMonitor(options: {
-  membership: Membership;
+  membership: RaftMembership;
   /** Fetches the status of another member. */
   ask: (member: string) => Promise<ReplicaStatus>;
   /** Whether the disk of this node is full. */

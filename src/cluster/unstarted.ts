@@ -8,7 +8,7 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { ClusterRecords } from './records.ts';
 
 const NOT_REMOVED: ExpiringProblemKind = {
@@ -45,7 +45,7 @@ export interface UnstartedSweep {
 }
 
 export function createUnstartedSweep(options: {
-  membership: Membership;
+  membership: RaftMembership;
   records: Pick<ClusterRecords, 'localBoots' | 'note'>;
   clock: Clock;
   log: Log;

@@ -12,7 +12,7 @@ import { createLoop, pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
 
 const VOTERS_STAY: ExpiringProblemKind = {
   part: 'membership',
@@ -232,7 +232,7 @@ export interface VoterManager {
 
 /** Creates the loop that manages the voters. It runs on every node, but acts only on the leader. */
 export function createVoterManager(options: {
-  membership: Membership;
+  membership: RaftMembership;
   clock: Clock;
   log: Log;
   /**
@@ -323,7 +323,7 @@ const UNDER_WAY_MS = 200;
  */
 export async function isMemberRespondingNow(
   clock: Clock,
-  membership: Pick<Membership, 'status'>,
+  membership: Pick<RaftMembership, 'status'>,
   id: string,
 ): Promise<boolean> {
   const askedMs = clock.monotonicMs();

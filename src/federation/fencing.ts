@@ -11,7 +11,7 @@
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import type { Message } from '#src/consensus/raft/types.ts';
+import type { RaftMessage } from '#src/consensus/raft/types.ts';
 import { RAFT_CHANNEL } from '#src/consensus/replica/consensus/outgoing.ts';
 
 /**
@@ -27,14 +27,14 @@ export function fencedPeers(peers: Peers, isHeld: () => Promise<boolean>, log: L
    */
   const confirmed = new Map<string, { term: number; context: number }>();
 
-  function needsProof(to: string, message: Message): boolean {
+  function needsProof(to: string, message: RaftMessage): boolean {
     if (message.type === 'readIndexReply') return true;
     if (message.type !== 'heartbeatReply' || message.context === 0) return false;
     const last = confirmed.get(to);
     return last === undefined || last.term !== message.term || last.context < message.context;
   }
 
-  async function prove(to: string, message: Message): Promise<void> {
+  async function prove(to: string, message: RaftMessage): Promise<void> {
     waiting += 1;
     try {
       if (!(await isHeld())) return;
@@ -50,8 +50,8 @@ export function fencedPeers(peers: Peers, isHeld: () => Promise<boolean>, log: L
   return {
     ...boundTo(peers),
     send(to, channel, message) {
-      if (channel !== RAFT_CHANNEL || !needsProof(to, message as Message)) peers.send(to, channel, message);
-      else if (waiting < WAITING_MAX) void prove(to, message as Message);
+      if (channel !== RAFT_CHANNEL || !needsProof(to, message as RaftMessage)) peers.send(to, channel, message);
+      else if (waiting < WAITING_MAX) void prove(to, message as RaftMessage);
     },
   };
 }

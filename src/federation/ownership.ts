@@ -15,7 +15,7 @@ import type { StoreView } from '#src/base/store/view.ts';
 import { getClusterRecord } from '#src/cluster/record-data.ts';
 import type { ProposalMessage } from '#src/consensus/replica/received.ts';
 import { PROPOSE_METHOD } from '#src/consensus/replica/writes/leader-batch.ts';
-import { decodeCommand, joinItems } from '#src/consensus/store/codec.ts';
+import { decodeCommand, joinBatchItems } from '#src/consensus/store/codec.ts';
 import { boundTo } from './fencing.ts';
 import { type ClusterName, MEMBERS, OBJECTS, PLACEMENTS, REMOVED, SHARES } from './shared-records.ts';
 
@@ -141,7 +141,7 @@ export function ownedPeers(peers: Peers, { clusterOf, view, log, nowMs }: Owners
 function transactionsIn(payload: unknown): Transaction[] {
   const { items = [], version = 1 } = (payload ?? {}) as Partial<ProposalMessage>;
   try {
-    const command = decodeCommand(joinItems(items, version));
+    const command = decodeCommand(joinBatchItems(items, version));
     return command.type === 'batch' ? command.items.flatMap((item) => item.transactions) : [];
   } catch {
     return [];

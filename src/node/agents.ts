@@ -25,7 +25,7 @@ import type { NodeKeys } from '#src/cluster/identity.ts';
 import { checkPeerAddress } from '#src/cluster/join.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import type { ClusterRecords, RegisteredAgent } from '#src/cluster/records.ts';
-import type { Membership } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { serveCarried } from '#src/server/apiserver/carried.ts';
 import { type AgentReport, REPORT_METHOD, type Servers } from './agent-report.ts';
@@ -68,7 +68,7 @@ export function createAgentDoor(options: {
   keys: NodeKeys;
   wire: Wire;
   records: ClusterRecords;
-  membership: Membership;
+  membership: RaftMembership;
   clock: Clock;
   log: Log;
   volumesMark: () => string | undefined;

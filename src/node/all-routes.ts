@@ -36,7 +36,7 @@ import { createWhy } from './why.ts';
 import { serversOf } from './companions.ts';
 import type { Allied } from './federation.ts';
 import { agentOf, type Ground } from './shared-parts.ts';
-import type { Membership } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import type { PolicyReport } from '#actors/scheduler/scheduler.ts';
 
 const BACKUP_CONFIRM_MS = 5000;
@@ -209,7 +209,7 @@ interface Scheduling {
 
 /** GET /cluster/v1/scheduling, on any node: the leader's view of the active and shadow scheduling policies. */
 function createSchedulingView(options: {
-  membership: Membership;
+  membership: RaftMembership;
   wire: Peers;
   policies: () => Promise<PolicyReport[]>;
 }): () => Promise<Scheduling> {

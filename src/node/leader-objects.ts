@@ -12,7 +12,7 @@ import type { Proposer } from '#src/base/store/command.ts';
 import type { ServerCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { FRONT_PROXY_NAME } from '#src/cluster/pki.ts';
-import type { Membership } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import { publishAuthentication } from '#src/server/registry/authentication-config.ts';
 import { giveManifests, isThere, type Manifests } from '#src/server/registry/default-objects.ts';
 import {
@@ -33,7 +33,7 @@ export interface DutiesOptions {
   cache: ServerCache;
   clock: Clock;
   log: Log;
-  membership: Membership;
+  membership: RaftMembership;
   proposer: Proposer;
   quotas: QuotaKeeper;
   disk: Disk;

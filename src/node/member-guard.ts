@@ -7,8 +7,13 @@ import { Fault } from '#src/base/fault.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import { continuesSeenStart, markDirectoryAsCopy } from '#src/cluster/identity.ts';
 import type { ClusterRecords } from '#src/cluster/records.ts';
-import type { Membership } from '#src/consensus/replica/replica.ts';
-import { type Caller, COPY, type Relative, type Wire } from '#src/consensus/wire/wire.ts';
+import type { RaftMembership } from '#src/consensus/replica/replica.ts';
+import {
+  type ConnectingProcess,
+  COPIED_DIRECTORY_REASON,
+  type RelatedClusterProcess,
+  type Wire,
+} from '#src/consensus/wire/wire.ts';
 
 /** The text in a rejection that tells the rejected process to exit. */
 const OLDER_COPY = 'an older copy, which may lack what the node has promised,';
@@ -21,18 +26,18 @@ const OLD_COPY_ADVICE =
   "restore the newest one, or remove this member and rejoin ('kontiki join --anew')";
 export interface MemberGuard {
   /** Returns the reason to reject a peer process, according to this node's local state; undefined if there is none. */
-  refusalOf(name: string, process: Caller): string | undefined;
+  refusalOf(name: string, process: ConnectingProcess): string | undefined;
   /**
    * Whether to accept a process of another cluster. Only agents of the cluster from which this one was restored are
    * accepted.
    */
-  isKin(relative: Relative): boolean;
+  isKin(relative: RelatedClusterProcess): boolean;
   /**
    * Returns the members that now belong to another cluster, because one of the two clusters was restored from the
    * other.
    */
   estranged(): string[];
-  admitted(name: string, process: Caller): void;
+  admitted(name: string, process: ConnectingProcess): void;
   /** Whether the client certificate with this fingerprint was revoked, according to this node's local state. */
   isWithdrawn(fingerprint: string): boolean;
   /** Stops this node if a peer reports that its data directory is a copy. */
@@ -42,7 +47,7 @@ export interface MemberGuard {
 export function createMemberGuard(options: {
   disk: Disk;
   /** The cluster's members and records; undefined until this node knows its cluster. */
-  known: () => { replica: Membership; records: ClusterRecords } | undefined;
+  known: () => { replica: RaftMembership; records: ClusterRecords } | undefined;
   onFatal: (fault: Fault) => void;
 }): MemberGuard {
   const { disk, known, onFatal } = options;
@@ -69,7 +74,7 @@ export function createMemberGuard(options: {
     }
   }
 
-  function refusalOf(name: string, process: Caller): string | undefined {
+  function refusalOf(name: string, process: ConnectingProcess): string | undefined {
     const cluster = known();
     if (cluster === undefined) return undefined;
     const { replica, records } = cluster;
@@ -104,7 +109,7 @@ export function createMemberGuard(options: {
       wire.onDisconnect((name, reason) => {
         if (reason.includes(OLDER_COPY))
           onFatal(new Fault('CLUSTER_OLD_COPY', `${name} refuses this node: ${OLD_COPY_ADVICE}`, 'never'));
-        if (reason.includes(COPY)) void endAsCopy(`${name} says: ${reason}`);
+        if (reason.includes(COPIED_DIRECTORY_REASON)) void endAsCopy(`${name} says: ${reason}`);
       });
     },
   };

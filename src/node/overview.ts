@@ -13,7 +13,7 @@ import {
   type VoterUnavailableReason,
 } from '#src/cluster/survival.ts';
 import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
-import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { NodeStatus } from './status.ts';
 
 export { leaderlessAt } from './status.ts';
@@ -80,7 +80,7 @@ export function troublesIn(
 }
 
 export function createOverview(options: {
-  membership: Membership;
+  membership: RaftMembership;
   wire: Peers;
   status: () => NodeStatus;
 }): () => Promise<Overview> {

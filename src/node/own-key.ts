@@ -10,7 +10,7 @@ import type { StoreReader } from '#src/base/store/view.ts';
 import type { ClusterKeyring } from '#src/cluster/identity.ts';
 import type { EncryptedRecordGroup } from '#src/cluster/own-key-rotation.ts';
 import { allClusterKeys, clusterKeyIdOf, keyringForStoreState, readClusterKeyRecord } from '#src/cluster/own-key.ts';
-import type { Membership } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import { CONTEXT as LINKS_CONTEXT } from '#src/federation/links/credentials.ts';
 import { SELF_KEY } from '#src/federation/own-records.ts';
@@ -34,7 +34,7 @@ export type FollowOwnKey = () => Promise<boolean>;
 export function followOwnKey(options: {
   keys: ClusterKeyring;
   reader: Pick<StoreReader, 'local'>;
-  membership: Pick<Membership, 'status'>;
+  membership: Pick<RaftMembership, 'status'>;
   wire: Pick<Wire, 'onRequest' | 'request'>;
   log: Log;
 }): FollowOwnKey {

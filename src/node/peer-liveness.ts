@@ -5,7 +5,7 @@
  */
 import type { Peers } from '#src/base/ports/peers.ts';
 import { findCurrentMember } from '#src/cluster/member-names.ts';
-import type { Membership } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 
 /**
  * The time without a message after which a member counts as unreachable. Members send one every second, and a busy
@@ -22,7 +22,7 @@ export function heardNow(wire: Pick<Peers, 'states'>): Set<string> {
 /** Returns a predicate that tells whether the named node is currently reachable. */
 export const isHeard =
   (
-    membership: Pick<Membership, 'status'>,
+    membership: Pick<RaftMembership, 'status'>,
     wire: Pick<Peers, 'states'>,
     /** Maps a node name to its agent's peer name. */
     agentOf: (node: string) => string | undefined = () => undefined,

@@ -14,7 +14,7 @@ import { listNodeRecords } from '#src/cluster/record-data.ts';
 import type { ClusterRecords } from '#src/cluster/records.ts';
 import { createBusyMeter } from '#src/cluster/slow-leader.ts';
 import { QUOTA_BYTES_MIN, storeLimitOf } from '#src/cluster/store-limit.ts';
-import type { LostLeader, Membership } from '#src/consensus/replica/replica.ts';
+import type { LostLeader, RaftMembership } from '#src/consensus/replica/replica.ts';
 import { type StoreLimit, WARNING_PART } from '#src/server/registry/store-quota.ts';
 import { largestShare, mebibytes, type StoreShare } from '#src/server/registry/store-usage.ts';
 
@@ -63,7 +63,7 @@ export interface PressureWatch {
 
 export function createPressureWatch(options: {
   store: StoreView;
-  membership: Pick<Membership, 'status'>;
+  membership: Pick<RaftMembership, 'status'>;
   lostLeaders: () => readonly LostLeader[];
   records: Pick<ClusterRecords, 'forgetStoreNote' | 'resetStoreReserve'>;
   /** Returns the client that sends the most requests to this server. */

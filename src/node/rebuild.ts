@@ -28,11 +28,11 @@ import { decodeHexOrZeros } from '#src/cluster/join.ts';
 import { readClusterKeyRecord } from '#src/cluster/own-key.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import { encodeConfiguration } from '#src/consensus/raft/configuration.ts';
-import type { Configuration } from '#src/consensus/raft/types.ts';
+import type { RaftConfiguration } from '#src/consensus/raft/types.ts';
 import { Fault } from '#src/base/fault.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { CLUSTER_KEY_RECORD, type StoreOperation } from '#src/base/store/command.ts';
-import type { Store } from '#src/consensus/store/store.ts';
+import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { openWal } from '#src/consensus/wal/wal.ts';
 import { writeClusterAccess } from './bootstrap.ts';
 import { CONSENSUS_DIRECTORY } from './config.ts';
@@ -44,7 +44,7 @@ export type RebuildPorts = Pick<Ports, 'disk' | 'log' | 'random' | 'crypto' | 'c
 
 export interface RebuildOptions {
   ports: RebuildPorts;
-  store: Store;
+  store: KeyValueStore;
   nodeName: string;
   /** host:port where peers reach the node. */
   peerAddress: string;
@@ -153,7 +153,7 @@ export async function rebuild(options: RebuildOptions): Promise<StoredNodeIdenti
 }
 
 /** Cancels a pending cluster key rotation, because only the old cluster's servers have the next key. */
-function settledOwnKey(store: Store): StoreOperation[] {
+function settledOwnKey(store: KeyValueStore): StoreOperation[] {
   const { id, madeMs, next } = readClusterKeyRecord(store) ?? {};
   if (next === undefined) return [];
   return [
@@ -167,7 +167,7 @@ function settledOwnKey(store: Store): StoreOperation[] {
  * Marks the agents as expected to return. The log depends on no promise of theirs, so they rejoin by themselves, each
  * with its name and range (agent/servers.ts).
  */
-const awaitedAgents = (store: Store, self: string): StoreOperation[] =>
+const awaitedAgents = (store: KeyValueStore, self: string): StoreOperation[] =>
   [...listNodeRecords(store)]
     .filter(([name, { role, left }]) => role === 'agent' && left !== true && name !== self)
     .map(([name, record]) => {
@@ -180,7 +180,7 @@ const FORMER_MAX = 16;
 /** The maximum number of node records removed at once; a cluster has far fewer. */
 const RECORDS_MAX = 100_000;
 
-function freePodIndex(store: Store): number {
+function freePodIndex(store: KeyValueStore): number {
   const { items } = store.range({ from: '/kontiki/podcidr/', to: '/kontiki/podcidr0', ...WHOLE_RANGE });
   const taken = new Set(items.map(({ key }) => Number(key.slice('/kontiki/podcidr/'.length))));
   let index = 0;
@@ -189,7 +189,12 @@ function freePodIndex(store: Store): number {
 }
 
 /** Applies operations without consensus, since no other node has this store. Each call needs its own session. */
-export function applyAlone(store: Store, term: number, operations: StoreOperation[], session = 'rebuild'): void {
+export function applyAlone(
+  store: KeyValueStore,
+  term: number,
+  operations: StoreOperation[],
+  session = 'rebuild',
+): void {
   const commands = [
     encodeCommand({ version: 1, type: 'openSession', session }),
     encodeCommand({
@@ -204,7 +209,7 @@ export function applyAlone(store: Store, term: number, operations: StoreOperatio
 async function writeLog(
   { disk, log }: RebuildPorts,
   what: {
-    store: Store;
+    store: KeyValueStore;
     clusterId: string;
     nodeName: string;
     peerAddress: string;
@@ -213,7 +218,7 @@ async function writeLog(
   },
 ): Promise<void> {
   const { store, clusterId, nodeName, peerAddress, term } = what;
-  const configuration: Configuration = {
+  const configuration: RaftConfiguration = {
     voters: [nodeName],
     votersOutgoing: [],
     learners: [],

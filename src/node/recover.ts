@@ -8,7 +8,7 @@ import { Fault, isFault } from '#src/base/fault.ts';
 import { beginRebuild, memberNameOf, type StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { keyringForStoreState } from '#src/cluster/own-key.ts';
 import type { SnapshotDamage } from '#src/consensus/store/salvage.ts';
-import type { Store } from '#src/consensus/store/store.ts';
+import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { removeLog } from '#src/consensus/wal/repair.ts';
 import { endOf, type Leftover, type ReadLog, readLog, salvagedStoreOf, storeOf } from './stopped-node-data.ts';
 import { CONSENSUS_DIRECTORY, rebuild, type RebuildPorts } from './rebuild.ts';
@@ -16,7 +16,7 @@ import { CONSENSUS_DIRECTORY, rebuild, type RebuildPorts } from './rebuild.ts';
 /** A data directory with the log and state read from it. */
 export interface Held<L extends Leftover = Leftover> {
   opened: L;
-  store: Store;
+  store: KeyValueStore;
   found: ReadLog;
   lastIndex: number;
   lastTerm: number;

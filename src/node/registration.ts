@@ -8,7 +8,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import type { ClusterRecords } from '#src/cluster/records.ts';
-import type { Membership } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 
 const MOVED: ProblemKind = {
@@ -33,7 +33,7 @@ export interface Registration {
 }
 
 interface RegistrationOptions {
-  membership: Membership;
+  membership: RaftMembership;
   records: ClusterRecords;
   wire: Wire;
   clock: Clock;

@@ -16,7 +16,7 @@ import { objectRange } from '#src/server/registry/keys.ts';
 import { objectOf } from '#src/server/registry/raw.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { toHex } from '#src/base/sha256.ts';
-import type { Store } from '#src/consensus/store/store.ts';
+import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { applyAlone } from './rebuild.ts';
 import { createBackupDecryptor, type StoreValueDecryptor } from '#src/backups/sealed-values.ts';
 
@@ -41,7 +41,7 @@ export interface StoredState {
 const WEBHOOKS = ['validatingwebhookconfigurations', 'mutatingwebhookconfigurations'];
 
 /** Reads and summarizes the stored objects. `crypto` and `clusterKey` are those of the real cluster. */
-export function readState(store: Store, crypto: Crypto, clusterKey: string): StoredState {
+export function readState(store: KeyValueStore, crypto: Crypto, clusterKey: string): StoredState {
   const open = createBackupDecryptor(store, crypto, clusterKey);
   const state: StoredState = {
     objects: 0,
@@ -77,7 +77,7 @@ export function readState(store: Store, crypto: Crypto, clusterKey: string): Sto
 }
 
 function* objectsIn(
-  { store, kind, open }: { store: Store; kind: ApiKind; open: StoreValueDecryptor },
+  { store, kind, open }: { store: KeyValueStore; kind: ApiKind; open: StoreValueDecryptor },
   state: StoredState,
 ): Generator<KubeObject> {
   const { items } = store.range({ ...objectRange(kind, undefined), limit: OBJECTS_MAX, bytesMax: Infinity });
@@ -125,7 +125,7 @@ function machineIn({ metadata, status }: Node): StoredState['nodes'][number] {
  * backup's key.
  */
 export async function replaceTrust(options: {
-  store: Store;
+  store: KeyValueStore;
   clusterKey: string;
   /** The crypto that decrypts the real cluster's data. */
   real: Crypto;

@@ -22,9 +22,9 @@ import { clusterRoute, jsonOf, lastPartOf } from './cluster-route.ts';
 import { pause } from '#src/base/loop.ts';
 import type { HttpResponse } from '#src/base/ports/http.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
-import type { Membership } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import type { Store } from '#src/consensus/store/store.ts';
+import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import type { TrustRotator } from '#src/cluster/rotator.ts';
 import { createCertificateRoutes } from './certificate-routes.ts';
 import { backupChunks, sendBackup } from '#src/backups/backup.ts';
@@ -47,7 +47,7 @@ interface RouteOptions {
   ports: Ports;
   keys: NodeKeys;
   records: ClusterRecords;
-  membership: Membership;
+  membership: RaftMembership;
   wire: Wire;
   status: () => unknown;
   overview: () => Promise<unknown>;
@@ -68,7 +68,7 @@ interface RouteOptions {
   name: string;
   clusterId: string;
   clientAddress: string | undefined;
-  store: () => Store;
+  store: () => KeyValueStore;
   /** Resolves when the local state includes all previously acknowledged writes. */
   confirm: () => Promise<unknown>;
 }
@@ -227,7 +227,7 @@ function createMemberChanges(options: {
   ports: Pick<Ports, 'clock' | 'crypto'>;
   keys: NodeKeys;
   records: ClusterRecords;
-  membership: Membership;
+  membership: RaftMembership;
   wire: Wire;
   /** The shared API address that joining nodes are told, which works whichever servers are up. */
   clientAddress: string | undefined;

@@ -8,7 +8,7 @@ import type { MembershipDecision } from '#src/cluster/record-data.ts';
 import type { ClusterRecords } from '#src/cluster/records.ts';
 import { describeCurrentFaultTolerance, explainNoLeader, findUnavailableVoters } from '#src/cluster/survival.ts';
 import { describeAbsentMembers, formatMemberList, MEMBER_LIVENESS_MS, type VoterManager } from '#src/cluster/voters.ts';
-import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import type { AgentDoor, AgentView } from './agents.ts';
@@ -67,7 +67,7 @@ interface StatusSources {
   pid: number;
   version: string;
   clusterId: string;
-  replica: Membership;
+  replica: RaftMembership;
   kubelet: Pick<Kubelet, 'isReady'>;
   wire: Wire;
   records: ClusterRecords;
@@ -113,7 +113,7 @@ export function statusOf(of: StatusSources): NodeStatus {
   };
 }
 
-export function memberStateOf(membership: Membership, wire: Wire, room: DiskRoom): MemberState {
+export function memberStateOf(membership: RaftMembership, wire: Wire, room: DiskRoom): MemberState {
   const { leader, alarms, impaired } = withRoom(membership.status(), room);
   return {
     cutOff: leader === undefined ? leaderlessAt(membership, wire) : undefined,
@@ -152,7 +152,10 @@ function clockOf(wire: Wire): Pick<NodeStatus, 'clockAheadMs' | 'clockAlarm'> {
 }
 
 /** The reason why there is no leader, as seen from this node; undefined when there is one. */
-export function leaderlessAt(membership: Pick<Membership, 'status'>, wire: Pick<Peers, 'states'>): string | undefined {
+export function leaderlessAt(
+  membership: Pick<RaftMembership, 'status'>,
+  wire: Pick<Peers, 'states'>,
+): string | undefined {
   const members = membership.status();
   if (members.leader !== undefined) return undefined;
   const reached = wire
@@ -162,7 +165,7 @@ export function leaderlessAt(membership: Pick<Membership, 'status'>, wire: Pick<
 }
 
 /** Returns why this node cannot serve now; undefined if it can. */
-export function unreadyReason(replica: Membership, wire: Wire): string | undefined {
+export function unreadyReason(replica: RaftMembership, wire: Wire): string | undefined {
   const { self, leader, commitIndex, appliedIndex, voters, learners, removed, diverged, alarms, stalled } =
     replica.status();
   if (diverged) return alarms[0] ?? 'the state of this node is in doubt';

@@ -7,16 +7,16 @@ import type { Disk } from '#src/base/ports/disk.ts';
 import { createSha256, toHex } from '#src/base/sha256.ts';
 import type { NodeKeys, StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { decodeConfiguration } from '#src/consensus/raft/configuration.ts';
-import type { Configuration } from '#src/consensus/raft/types.ts';
-import { notedDivergence } from '#src/consensus/replica/state/refill.ts';
+import type { RaftConfiguration } from '#src/consensus/raft/types.ts';
+import { readDivergenceMarker } from '#src/consensus/replica/state/refill.ts';
 import { decodeCommand, encodeCommand } from '#src/consensus/store/codec.ts';
 import { type SnapshotDamage, SnapshotSalvage } from '#src/consensus/store/salvage.ts';
-import { createStore, SnapshotReader, type Store } from '#src/consensus/store/store.ts';
-import { recoverLog, type Replayed } from '#src/consensus/wal/recovery.ts';
-import { readRepairNote } from '#src/consensus/wal/repair.ts';
-import type { Place } from '#src/consensus/wal/safeguards.ts';
+import { createStore, type KeyValueStore, StoreSnapshotReader } from '#src/consensus/store/store.ts';
+import { recoverLog, type ReplayedWalState } from '#src/consensus/wal/recovery.ts';
+import { readRepairMarker } from '#src/consensus/wal/repair.ts';
+import type { WalContext } from '#src/consensus/wal/safeguards.ts';
 import { salvageLog } from '#src/consensus/wal/salvage.ts';
-import type { Found } from '#src/consensus/wal/segments.ts';
+import type { RecoveredWalContents } from '#src/consensus/wal/segments.ts';
 import { readSnapshotFile, salvageSnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
 
 export interface Leftover {
@@ -25,12 +25,12 @@ export interface Leftover {
   disk: Disk;
   identity: StoredNodeIdentity;
   keys: NodeKeys;
-  place: Place;
+  place: WalContext;
 }
 
-export interface ReadLog extends Replayed {
+export interface ReadLog extends ReplayedWalState {
   /** The log files as a starting node would find them; undefined if they are damaged. */
-  sound: Found | undefined;
+  sound: RecoveredWalContents | undefined;
   /** What is wrong with the log: damage, or earlier damage that the leader had not repaired when the node stopped. */
   trouble: string | undefined;
   /**
@@ -39,7 +39,7 @@ export interface ReadLog extends Replayed {
    */
   repairTo: number | undefined;
   /** The newest readable Raft configuration, even if it comes after the damage in a damaged log. */
-  configuration: Configuration | undefined;
+  configuration: RaftConfiguration | undefined;
   /**
    * The difference that was detected between this state and that of the other replicas. The log itself is still intact.
    */
@@ -50,7 +50,7 @@ export interface ReadLog extends Replayed {
 export async function readLog({ place, disk, path }: Leftover): Promise<ReadLog> {
   const { repairTo, trouble } = await earlierRepair(place, path);
   const names = await disk.list(place.directory);
-  const diverged = await notedDivergence(disk, place.directory);
+  const diverged = await readDivergenceMarker(disk, place.directory);
   try {
     const sound = await recoverLog(place, names);
     return { ...sound, sound, trouble, repairTo, configuration: configurationIn(sound), diverged };
@@ -71,9 +71,9 @@ export async function readLog({ place, disk, path }: Leftover): Promise<ReadLog>
   }
 }
 
-async function earlierRepair(place: Place, path: string): Promise<Pick<ReadLog, 'repairTo' | 'trouble'>> {
+async function earlierRepair(place: WalContext, path: string): Promise<Pick<ReadLog, 'repairTo' | 'trouble'>> {
   try {
-    const note = await readRepairNote(place);
+    const note = await readRepairMarker(place);
     if (note === undefined) return { repairTo: undefined, trouble: undefined };
     if (note.stage === 'refilling')
       return {
@@ -95,11 +95,11 @@ async function earlierRepair(place: Place, path: string): Promise<Pick<ReadLog, 
 }
 
 /** The id of the last entry, or that of the snapshot when no entry follows it. */
-export function endOf({ entries, snapshot }: Replayed): { index: number; term: number } {
+export function endOf({ entries, snapshot }: ReplayedWalState): { index: number; term: number } {
   return entries.at(-1) ?? snapshot?.meta ?? { index: 0, term: 0 };
 }
 
-function configurationIn({ entries, snapshot }: Replayed): Configuration | undefined {
+function configurationIn({ entries, snapshot }: ReplayedWalState): RaftConfiguration | undefined {
   const configured = entries.findLast(({ type }) => type === 'configuration');
   return configured ? decodeConfiguration(configured.data) : snapshot?.meta.configuration;
 }
@@ -118,11 +118,11 @@ export function committedIn(left: Leftover, log: ReadLog): number {
  * Returns the state after applying entries up to `upTo`, or all entries. Faults: WAL_CORRUPT if the snapshot cannot be
  * read.
  */
-export async function storeOf(left: Leftover, log: ReadLog, upTo = Infinity): Promise<Store> {
+export async function storeOf(left: Leftover, log: ReadLog, upTo = Infinity): Promise<KeyValueStore> {
   const store = createStore();
   if (log.snapshot !== undefined) {
     const path = `${left.place.directory}/${log.snapshot.file}`;
-    const reader = new SnapshotReader();
+    const reader = new StoreSnapshotReader();
     try {
       for await (const chunk of readSnapshotFile(left.disk, path, log.snapshot)) reader.push(chunk);
     } catch (error) {
@@ -147,7 +147,7 @@ export async function storeOf(left: Leftover, log: ReadLog, upTo = Infinity): Pr
 export async function salvagedStoreOf(
   left: Leftover,
   log: ReadLog,
-): Promise<{ store: Store; damage: SnapshotDamage } | undefined> {
+): Promise<{ store: KeyValueStore; damage: SnapshotDamage } | undefined> {
   const { snapshot, entries } = log;
   if (snapshot === undefined || !(await left.disk.exists(`${left.place.directory}/${snapshot.file}`))) return undefined;
   const salvage = new SnapshotSalvage();

@@ -15,7 +15,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Client } from '#src/client/client.ts';
 import { findCurrentMember, nodeNameOfMember } from '#src/cluster/member-names.ts';
-import type { Membership } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import { UNANSWERED } from '#src/network/node-facts.ts';
 import { heardNow } from './peer-liveness.ts';
 
@@ -37,7 +37,7 @@ export interface SilenceWatch {
 
 /** Creates the monitor. It runs on every node, but queries other voters and writes conditions only on the leader. */
 export function createSilenceWatch(options: {
-  membership: Membership;
+  membership: RaftMembership;
   wire: Peers;
   client: Client;
   clock: Clock;

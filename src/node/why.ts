@@ -11,7 +11,7 @@ import { ApiError } from '#src/api/api-error.ts';
 import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import type { Membership } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import { explain, type ActorSaid, type Placement, type Sources } from '#src/node/health/why/why.ts';
 
 const TIMEOUT_MS = 1000;
@@ -52,7 +52,7 @@ export interface Why {
 export function createWhy(options: {
   registry: Registry;
   wire: Peers;
-  membership: Membership;
+  membership: RaftMembership;
   /** The controller's report on an object, if this node leads. */
   controller: (of: Question) => Promise<ActorSaid | undefined>;
   placement: (pod: Question) => Promise<Placement | undefined>;

@@ -10,7 +10,7 @@ import { createTrust, encryptTrustWithKey, publicTrust, type TrustName } from '#
 import { putClusterRecord, TRUST_RECORD_KEY } from '#src/cluster/record-data.ts';
 import { createClusterRecords } from '#src/cluster/records.ts';
 import { createTrustRotator, type RootView } from '#src/cluster/rotator.ts';
-import type { Membership } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { byHand } from '#test/support/hand-clock.ts';
@@ -34,7 +34,8 @@ async function lab() {
   const records = createClusterRecords({ ...replica, clock });
   const leaf = { certificatePem: '', privateKeyPem: '' };
   const keys = { peer: leaf, serving: leaf, trust: publicTrust(trust), clusterKey: encodeHex(clusterKey) };
-  const status = () => ({ role: 'leader', voters: ['a'], learners: [] }) as unknown as ReturnType<Membership['status']>;
+  const status = () =>
+    ({ role: 'leader', voters: ['a'], learners: [] }) as unknown as ReturnType<RaftMembership['status']>;
   let pods: string[] = [];
   const shared = { crypto, clock, log: memoryLog(), keys, records, membership: { status } };
   const ownKey = createClusterKeyRotation({

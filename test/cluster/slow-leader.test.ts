@@ -1,7 +1,7 @@
 /** Checks that leadership moves from a slow disk or slow links to a much faster member, and stays if there is none. */
 import test from 'ava';
 import { createSlowLeaderMonitor, slowDisksOf } from '#src/cluster/slow-leader.ts';
-import type { Membership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership, ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
@@ -43,7 +43,7 @@ async function leaderAfter(
       tell(undefined);
       return Promise.resolve(to);
     },
-  } as unknown as Membership;
+  } as unknown as RaftMembership;
   const ask = (id: string): Promise<ReplicaStatus> => {
     const status = statusOf(id);
     return status === undefined ? Promise.reject(new Error('no answer')) : Promise.resolve(status);

@@ -2,7 +2,7 @@
 import test from 'ava';
 
 import type { Peers } from '#src/base/ports/peers.ts';
-import type { Message } from '#src/consensus/raft/types.ts';
+import type { RaftMessage } from '#src/consensus/raft/types.ts';
 import { fencedPeers } from '#src/federation/fencing.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { drained } from '#test/support/virtual.ts';
@@ -14,7 +14,7 @@ function stage(): { sent: string[]; peers: Peers; asked: () => number; answer: (
   const plain = {
     self: 'a',
     send: (to: string, _channel: string, message: unknown) =>
-      void sent.push(`${(message as Message).type ?? 'other'} ${to}`),
+      void sent.push(`${(message as RaftMessage).type ?? 'other'} ${to}`),
   } as Peers;
   const isHeld = (): Promise<boolean> => {
     asked += 1;
@@ -30,10 +30,10 @@ function stage(): { sent: string[]; peers: Peers; asked: () => number; answer: (
 
 test('Raft replies that confirm reads are sent only after checking that no other process has taken over the member', async (t) => {
   const { sent, peers, asked, answer } = stage();
-  const heartbeat = (context: number): Message => ({ type: 'heartbeatReply', term: 3, context });
-  const read: Message = { type: 'readIndexReply', term: 3, id: 1, index: 9 };
+  const heartbeat = (context: number): RaftMessage => ({ type: 'heartbeatReply', term: 3, context });
+  const read: RaftMessage = { type: 'readIndexReply', term: 3, id: 1, index: 9 };
   peers.send('b', 'raft', heartbeat(0));
-  peers.send('b', 'raft', { type: 'voteReply', term: 3, preVote: false, granted: true } satisfies Message);
+  peers.send('b', 'raft', { type: 'voteReply', term: 3, preVote: false, granted: true } satisfies RaftMessage);
   peers.send('b', 'other', {});
   t.deepEqual(sent, ['heartbeatReply b', 'voteReply b', 'other b'], 'they say nothing about the present');
   peers.send('b', 'raft', heartbeat(1));

@@ -14,7 +14,7 @@ import { formatLinkName, parseLinkName, SUFFIX } from '#src/federation/links/nam
 import { linkOver, relay } from '#src/federation/links/relay.ts';
 import type { Others } from '#src/federation/own-records.ts';
 import type { LinkKind, TransportLink } from '#src/base/ports/transport.ts';
-import { openToSelf } from '#src/consensus/wire/wire.ts';
+import { openLoopbackStream } from '#src/consensus/wire/wire.ts';
 import { eventually } from '#test/support/lab.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
@@ -140,7 +140,7 @@ test('a federation link is relayed through a node that is not the leader, and a 
       pass(linkOver(stream, 'somewhere:1'));
       return Promise.resolve();
     };
-    void openToSelf(clock, arrived, null).then((stream) => relay(link, stream));
+    void openLoopbackStream(clock, arrived, null).then((stream) => relay(link, stream));
   });
   introduce(b, a, address);
   introduce(a, b);

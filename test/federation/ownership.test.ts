@@ -5,7 +5,7 @@ import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { putClusterRecord } from '#src/cluster/record-data.ts';
 import { PROPOSE_METHOD } from '#src/consensus/replica/writes/leader-batch.ts';
-import { encodeItem } from '#src/consensus/store/codec.ts';
+import { encodeBatchItem } from '#src/consensus/store/codec.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import { ownedPeers, ownershipViolation } from '#src/federation/ownership.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -80,7 +80,11 @@ test("the federation leader rejects a proposal that writes another cluster's rec
   const taken: unknown[] = [];
   peers.onRequest(PROPOSE_METHOD, async (_from, payload) => await Promise.resolve(taken.push(payload)));
   const propose = (operation: StoreOperation): Promise<unknown> => {
-    const item = encodeItem({ session: 's', sequence: 1, transactions: [{ conditions: [], operations: [operation] }] });
+    const item = encodeBatchItem({
+      session: 's',
+      sequence: 1,
+      transactions: [{ conditions: [], operations: [operation] }],
+    });
     return handlers.get(PROPOSE_METHOD)!('b.2', { items: [item] });
   };
   for (let i = 0; i < 2; i += 1)

@@ -4,12 +4,12 @@
  */
 import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
-import { LEADERLESS_MS } from '#src/consensus/replica/consensus/leader-wait.ts';
+import { LEADERLESS_FAIL_AFTER_MS } from '#src/consensus/replica/consensus/leader-wait.ts';
 import type { Examination } from '#src/node/examination.ts';
 import type { Explanation } from '#src/node/health/why/read-objects.ts';
 import { createOverview, type Overview } from '#src/node/overview.ts';
 import type { NodeStatus } from '#src/node/node.ts';
-import type { Membership } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import { Fault } from '#src/base/fault.ts';
 import { Stage } from '../cluster/stage.ts';
 
@@ -66,7 +66,7 @@ test.serial(
 test('the overview treats a member that lacks the RPC method as an older release, not as unresponsive', async (t) => {
   const replica = { self: 'b', leader: 'a', voters: ['a', 'b', 'c'], votersOutgoing: [], learners: [] };
   const overview = createOverview({
-    membership: { status: () => replica } as unknown as Membership,
+    membership: { status: () => replica } as unknown as RaftMembership,
     wire: {
       onRequest: () => undefined,
       request: (id: string) =>
@@ -149,7 +149,7 @@ test.serial(
       const beganMs = cluster.world.nowMs();
       const answer = await stage.call(left, method, CONFIG_MAPS, body);
       t.true(
-        cluster.world.nowMs() - beganMs < LEADERLESS_MS + 2000,
+        cluster.world.nowMs() - beganMs < LEADERLESS_FAIL_AFTER_MS + 2000,
         `${method} took ${cluster.world.nowMs() - beganMs} ms`,
       );
       t.is(answer.status, 503, method);

@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import { encodeConfiguration } from '#src/consensus/raft/configuration.ts';
-import type { Entry } from '#src/consensus/raft/types.ts';
+import type { RaftEntry } from '#src/consensus/raft/types.ts';
 import { committedIn, endOf, type Leftover, readLog, storeOf } from '#src/node/stopped-node-data.ts';
 import { type Held, isDisputed, look, mostComplete } from '#src/node/recover.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
@@ -26,7 +26,7 @@ async function written(options: { last: number; voters?: string[]; seed?: number
     const transactions = [
       { conditions: [], operations: [{ type: 'put' as const, key: `k${index}`, head: text('a'), tail: text('b') }] },
     ];
-    const entry: Entry =
+    const entry: RaftEntry =
       index === 1
         ? { index, term: 1, type: 'configuration', data: encodeConfiguration(configuration) }
         : {

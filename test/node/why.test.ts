@@ -3,7 +3,7 @@ import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { createWhy } from '#src/node/why.ts';
 import type { ApiError } from '#src/api/api-error.ts';
-import type { Membership } from '#src/consensus/replica/replica.ts';
+import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 
 test('the request limit of `why` applies to each user separately', async (t) => {
@@ -11,7 +11,7 @@ test('the request limit of `why` applies to each user separately', async (t) => 
   const why = createWhy({
     registry: f.registry,
     wire: { onRequest: () => undefined } as unknown as Peers,
-    membership: { status: () => ({ self: 'n1', leader: 'n1' }) } as unknown as Membership,
+    membership: { status: () => ({ self: 'n1', leader: 'n1' }) } as unknown as RaftMembership,
     controller: () => Promise.resolve(undefined),
     placement: () => Promise.resolve(undefined),
     kubelet: () => [],

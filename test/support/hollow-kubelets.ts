@@ -12,7 +12,7 @@ import type { Proposer, StoreOperation, Transaction } from '#src/base/store/comm
 import { decodeValue, splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { objectKey } from '#src/server/registry/keys.ts';
 import { assert } from '#src/base/fault.ts';
-import type { Store } from '#src/consensus/store/store.ts';
+import type { KeyValueStore } from '#src/consensus/store/store.ts';
 
 /** The delay from a Pod's binding to its running container. */
 const START_MS = 1_000;
@@ -32,12 +32,12 @@ export class HollowKubelets {
   running = 0;
   readonly #clock: Clock;
   readonly #proposer: Proposer;
-  readonly #store: Store;
+  readonly #store: KeyValueStore;
   /** The changes that each node's next wave writes, keyed by node and then by object key. */
   readonly #waves = new Map<string, Map<string, Change>>();
   #addresses = 0;
 
-  constructor({ clock, proposer, store }: { clock: Clock; proposer: Proposer; store: Store }) {
+  constructor({ clock, proposer, store }: { clock: Clock; proposer: Proposer; store: KeyValueStore }) {
     this.#clock = clock;
     this.#proposer = proposer;
     this.#store = store;

@@ -3,10 +3,10 @@ import type { Proposer, StoreCommand, Transaction, TransactionResult } from '#sr
 import { Fault } from '#src/base/fault.ts';
 import type { StoreReader } from '#src/base/store/view.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
-import { createStore, type Store } from '#src/consensus/store/store.ts';
+import { createStore, type KeyValueStore } from '#src/consensus/store/store.ts';
 
 export interface MemoryReplica {
-  store: Store;
+  store: KeyValueStore;
   proposer: Proposer;
   reader: StoreReader;
   /** Sets the term of all later entries. */
@@ -34,12 +34,12 @@ export function memoryReplica({ keepsLog = true }: { keepsLog?: boolean } = {}):
   let term = 1;
   let index = 0;
   let sequence = 0;
-  const log: Parameters<Store['apply']>[0][] = [];
-  let stale: Store | undefined;
+  const log: Parameters<KeyValueStore['apply']>[0][] = [];
+  let stale: KeyValueStore | undefined;
   let interference: (() => Promise<unknown>) | undefined;
   const limits = { transactionsMax: Number.POSITIVE_INFINITY };
   const counts = { confirmed: 0, proposed: 0 };
-  const run = (command: StoreCommand): ReturnType<Store['apply']> => {
+  const run = (command: StoreCommand): ReturnType<KeyValueStore['apply']> => {
     index += 1;
     const entry = { index, term, data: encodeCommand(command) };
     if (keepsLog) log.push(entry);

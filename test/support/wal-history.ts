@@ -5,15 +5,15 @@
  */
 import { isDeepStrictEqual } from 'node:util';
 
-import type { Entry, HardState, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import type { HardState, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import type { Prng } from '#src/lab/sim/random.ts';
-import type { Recovered, Wal } from '#src/consensus/wal/wal.ts';
+import type { RecoveredRaftState, Wal } from '#src/consensus/wal/wal.ts';
 import { entries, metaAt } from './wal-lab.ts';
 
-export type LogState = Recovered;
+export type LogState = RecoveredRaftState;
 
 type Call =
-  | { kind: 'append'; hardState?: HardState; entries: Entry[] }
+  | { kind: 'append'; hardState?: HardState; entries: RaftEntry[] }
   | { kind: 'snapshot'; meta: SnapshotMeta; chunks: Uint8Array[] };
 
 export class History {
@@ -55,7 +55,7 @@ export class History {
   }
 
   /** Returns why the recovered state is impossible, or undefined if it is valid. */
-  complaint({ doubt: _ofATornWrite, ...recovered }: Recovered): string | undefined {
+  complaint({ doubt: _ofATornWrite, ...recovered }: RecoveredRaftState): string | undefined {
     const possible = this.#states.slice(this.#acknowledged);
     if (possible.some((state) => isDeepStrictEqual(state, recovered))) return undefined;
     const show = ({ hardState, snapshot, entries: list }: LogState): string =>

@@ -1,10 +1,10 @@
 /** Test fixture: a write-ahead log on a simulated disk, across crashes. Each `start` is the node's next incarnation. */
-import type { Entry, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import type { RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { createWorld, type NodeClock, type World } from '#src/lab/sim/clock.ts';
 import { createSimDisk, type DiskMedium, type SimDisk, type SimDiskOptions } from '#src/lab/sim/disk.ts';
 import { createSimLog, type SimLog } from '#src/lab/sim/log.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
-import { openWal, type Recovered, type Wal, type WalOptions } from '#src/consensus/wal/wal.ts';
+import { openWal, type RecoveredRaftState, type Wal, type WalOptions } from '#src/consensus/wal/wal.ts';
 import { nativeSha256, runFor, settle } from './virtual.ts';
 
 export interface Lab {
@@ -14,7 +14,7 @@ export interface Lab {
   disk: SimDisk;
   log: SimLog;
   run: <T>(promise: Promise<T>) => Promise<T>;
-  open(options?: Partial<WalOptions>): Promise<{ wal: Wal; recovered: Recovered }>;
+  open(options?: Partial<WalOptions>): Promise<{ wal: Wal; recovered: RecoveredRaftState }>;
   /** Ends this incarnation and mounts the surviving data for the next one. */
   crash(kind?: 'power' | 'process'): void;
 }
@@ -52,7 +52,7 @@ export function walOptions(lab: Pick<WalOptions, 'disk' | 'log'>): WalOptions {
 }
 
 /** Builds the entries `from` to `to`, with data that contains their index and term. */
-export function entries(from: number, to: number, options: { term?: number; bytes?: number } = {}): Entry[] {
+export function entries(from: number, to: number, options: { term?: number; bytes?: number } = {}): RaftEntry[] {
   const { term = 1, bytes = 20 } = options;
   return Array.from({ length: to - from + 1 }, (_, i) => {
     const data = new Uint8Array(bytes).fill((from + i) & 0xff);

@@ -24,7 +24,7 @@ import type { BackupTarget } from '#src/backups/target.ts';
 import { findVolumeBackupIndex } from '#src/backups/volume-work.ts';
 import { assert, Fault, isFault } from '#src/base/fault.ts';
 import { isInFuture } from '#src/base/stored-time.ts';
-import type { Store } from '#src/consensus/store/store.ts';
+import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
@@ -98,7 +98,7 @@ interface Loaded extends ClusterRestorePlan {
   backup: string;
   header: BackupHeader;
   clusterKey: string;
-  store: Store;
+  store: KeyValueStore;
   node: string;
 }
 

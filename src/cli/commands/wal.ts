@@ -1,7 +1,7 @@
 /**
  * `kontiki wal dump|verify`: prints or verifies the write-ahead log of a stopped node. Both subcommands are read-only.
  */
-import type { Entry } from '#src/consensus/raft/types.ts';
+import type { RaftEntry } from '#src/consensus/raft/types.ts';
 import { decodeConfiguration } from '#src/consensus/raft/configuration.ts';
 import { isFault } from '#src/base/fault.ts';
 import { decodeCommand } from '#src/consensus/store/codec.ts';
@@ -22,7 +22,7 @@ import {
   requireSubcommand,
   UsageError,
 } from '../usage.ts';
-import type { Found } from '#src/consensus/wal/segments.ts';
+import type { RecoveredWalContents } from '#src/consensus/wal/segments.ts';
 
 const SHOWN_DEFAULT = 100;
 
@@ -83,11 +83,11 @@ interface Described {
   what: string[];
 }
 
-function describe({ index, term, type, data }: Entry): Described {
+function describe({ index, term, type, data }: RaftEntry): Described {
   return { index, term, type, bytes: data.length, what: contents(type, data) };
 }
 
-function contents(type: Entry['type'], data: Uint8Array): string[] {
+function contents(type: RaftEntry['type'], data: Uint8Array): string[] {
   if (type === 'noop') return [];
   if (type === 'configuration') {
     const { voters, votersOutgoing, learners, reason } = decodeConfiguration(data);
@@ -182,7 +182,7 @@ function printDamage({ path }: OpenedDataDirectory, log: ReadLog): number {
   return 1;
 }
 
-async function checkSnapshot({ disk, place }: OpenedDataDirectory, { snapshot }: Found): Promise<void> {
+async function checkSnapshot({ disk, place }: OpenedDataDirectory, { snapshot }: RecoveredWalContents): Promise<void> {
   if (snapshot !== undefined) await verifySnapshotFile(disk, `${place.directory}/${snapshot.file}`, snapshot);
 }
 
@@ -201,7 +201,7 @@ function factsOf({ sound, repairTo, trouble }: ReadLog): unknown {
   };
 }
 
-function printLog({ hardState, snapshot, entries, segments, end, epoch }: Found): void {
+function printLog({ hardState, snapshot, entries, segments, end, epoch }: RecoveredWalContents): void {
   const { currentTerm, votedFor, commitIndex } = hardState;
   console.log(
     formatTextTable([

@@ -22,7 +22,7 @@ import { CONSENSUS_DIRECTORY } from '#src/node/rebuild.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { isThere } from '#src/host/cluster-files.ts';
-import type { Place } from '#src/consensus/wal/safeguards.ts';
+import type { WalContext } from '#src/consensus/wal/safeguards.ts';
 
 /** The subdirectories of a data directory that belong to containers: volumes, sockets and log file names. */
 const OF_CONTAINERS = ['runtime', 'volumes', 'kubelet', 'logs'];
@@ -86,7 +86,7 @@ export async function openStoppedNodeDirectory(given: string): Promise<OpenedDat
   await checkDirectoryUsable(disk);
   const known = await readIdentity(disk, name);
   if (known === undefined) throw new Fault('CLI_NO_DIRECTORY', `${path} has no identity`, 'never');
-  const place: Place = {
+  const place: WalContext = {
     disk,
     log: quietLog(),
     directory: CONSENSUS_DIRECTORY,

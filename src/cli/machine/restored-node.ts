@@ -1,7 +1,7 @@
 /** Builds the data directory of a new one-node cluster from the state of a backup. */
 import type { BackupHeader } from '#src/backups/backup.ts';
 import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
-import type { Store } from '#src/consensus/store/store.ts';
+import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
@@ -29,7 +29,7 @@ export interface RestoredNode {
  */
 export async function buildRestoredNode(
   directory: string,
-  from: { store: Store; header: BackupHeader; clusterKey: string; knownRevision: number; node: RestoredNode },
+  from: { store: KeyValueStore; header: BackupHeader; clusterKey: string; knownRevision: number; node: RestoredNode },
 ): Promise<StoredNodeIdentity> {
   const { store, header, clusterKey, knownRevision, node } = from;
   const { name, host, port, peerPort } = node;

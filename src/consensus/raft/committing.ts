@@ -8,11 +8,11 @@ import {
   nextConfiguration,
   quorumIndex,
 } from './configuration.ts';
-import type { Core } from './core.ts';
-import type { Proposal } from './options.ts';
-import type { Configuration, ConfigurationChange, Entry } from './types.ts';
+import type { RaftCoreState } from './core.ts';
+import type { RaftProposalResult } from './options.ts';
+import type { ConfigurationChange, RaftConfiguration, RaftEntry } from './types.ts';
 
-export function append(core: Core, entries: Entry[]): void {
+export function appendLeaderEntries(core: RaftCoreState, entries: RaftEntry[]): void {
   core.log.append(entries);
   for (const entry of entries) {
     core.unstable.push(entry);
@@ -32,7 +32,7 @@ export function append(core: Core, entries: Entry[]): void {
  * configurations in the removed entries, and adjusts disk writes that are still in flight, so that their completion
  * cannot mark the replacing entries as durable.
  */
-export function takeEntries(core: Core, entries: readonly Entry[]): boolean {
+export function acceptReplicatedEntries(core: RaftCoreState, entries: readonly RaftEntry[]): boolean {
   const firstNew = core.safeguards.firstConflict(core.log, entries);
   if (firstNew < 0) return false;
   const fresh = entries.slice(firstNew);
@@ -49,9 +49,11 @@ export function takeEntries(core: Core, entries: readonly Entry[]): boolean {
   return true;
 }
 
-function appendConfiguration(core: Core, configuration: Configuration): Proposal {
+function appendConfiguration(core: RaftCoreState, configuration: RaftConfiguration): RaftProposalResult {
   const index = core.log.lastIndex + 1;
-  append(core, [{ index, term: core.currentTerm, type: 'configuration', data: encodeConfiguration(configuration) }]);
+  appendLeaderEntries(core, [
+    { index, term: core.currentTerm, type: 'configuration', data: encodeConfiguration(configuration) },
+  ]);
   return { accepted: true, firstIndex: index, term: core.currentTerm };
 }
 
@@ -64,7 +66,7 @@ function appendConfiguration(core: Core, configuration: Configuration): Proposal
  * term. An entry of an older term can be on a majority and still be overwritten by a later leader (Raft §5.4.2, figure
  * 8), so it commits only indirectly, through a newer entry.
  */
-export function advanceCommit(core: Core): void {
+export function advanceCommit(core: RaftCoreState): void {
   const { safeguards } = core;
   const index = quorumIndex(safeguards.decidingVoters(core.configuration), (id) =>
     id === core.id ? safeguards.ownMatchIndex(core) : (core.progress.get(id)?.matchIndex ?? 0),
@@ -80,7 +82,7 @@ export function advanceCommit(core: Core): void {
   commitTo(core, index);
 }
 
-export function commitTo(core: Core, index: number): void {
+export function commitTo(core: RaftCoreState, index: number): void {
   if (index <= core.commitIndex) return;
   assert(index <= core.log.lastIndex, 'commit % is past the log end %', index, core.log.lastIndex);
   const before = core.commitIndex;
@@ -92,19 +94,19 @@ export function commitTo(core: Core, index: number): void {
   core.uncommittedBytes = Math.max(0, core.uncommittedBytes);
   core.appendDue = true;
   if (core.commitIndex >= core.termStartIndex) core.reads.termCommitted();
-  goOnWithChange(core);
+  continueMembershipChange(core);
 }
 
 /**
  * Continues a membership change once its configuration is committed: leaves the joint configuration, or steps down if
  * the leader has removed itself.
  */
-export function goOnWithChange(core: Core): void {
+export function continueMembershipChange(core: RaftCoreState): void {
   if (core.log.configurationIndex > core.commitIndex) return;
   if (!isJoint(core.configuration)) {
     // Step down even during a leadership transfer, which has the same goal and whose transferee may no longer be a
     // voter.
-    if (core.safeguards.isRemoved(core)) leaveOffice(core);
+    if (core.safeguards.isRemoved(core)) stepDownAfterRemoval(core);
     return;
   }
   // During a transfer, do not append: the next leader leaves the joint configuration, or this one does if the transfer
@@ -117,7 +119,7 @@ export function goOnWithChange(core: Core): void {
  * Steps down after the leader has removed itself. It first sends the commit index to all members, and asks an
  * up-to-date voter to campaign.
  */
-function leaveOffice(core: Core): void {
+function stepDownAfterRemoval(core: RaftCoreState): void {
   core.mark('raft: leader removed itself');
   core.replication.sendToAll();
   const heir = core.configuration.voters.find((id) => core.progress.get(id)?.matchIndex === core.log.lastIndex);
@@ -126,7 +128,7 @@ function leaveOffice(core: Core): void {
 }
 
 /** Implements `Raft.proposeConfiguration`. */
-export function changeConfiguration(core: Core, change: ConfigurationChange): Proposal {
+export function changeConfiguration(core: RaftCoreState, change: ConfigurationChange): RaftProposalResult {
   const reason = core.safeguards.refusalOfChange(core);
   if (reason !== undefined) {
     core.mark(
@@ -140,3 +142,10 @@ export function changeConfiguration(core: Core, change: ConfigurationChange): Pr
   if (changedVoters(next) > 1) core.mark('raft: several voters changed at once');
   return appendConfiguration(core, next);
 }
+
+/** @deprecated Earlier releases exported these names, and users' modules may import them. */
+export {
+  appendLeaderEntries as append,
+  acceptReplicatedEntries as takeEntries,
+  continueMembershipChange as goOnWithChange,
+};

@@ -1,6 +1,6 @@
 /** Pure functions on Raft configurations: quorums, the configuration after a change, and the encoding in the log. */
 import { assert, Fault } from '#src/base/fault.ts';
-import type { Configuration, ConfigurationChange, NodeId } from './types.ts';
+import type { ConfigurationChange, NodeId, RaftConfiguration } from './types.ts';
 
 export const MEMBERS_MAX = 64;
 export const VOTERS_MAX = 7;
@@ -12,7 +12,7 @@ export const REASON_LENGTH_MAX = 200;
  */
 export const REMOVED_MAX = 256;
 
-export const EMPTY_CONFIGURATION: Configuration = { voters: [], votersOutgoing: [], learners: [], addresses: {} };
+export const EMPTY_CONFIGURATION: RaftConfiguration = { voters: [], votersOutgoing: [], learners: [], addresses: {} };
 
 /** Returns true if `holds` is true for a majority of these voters; without voters it returns false. */
 function majority(voters: NodeId[], holds: (id: NodeId) => boolean): boolean {
@@ -22,7 +22,7 @@ function majority(voters: NodeId[], holds: (id: NodeId) => boolean): boolean {
 }
 
 /** Returns true if `holds` is true for a quorum: in a joint configuration, for both majorities (Raft §6). */
-export function hasQuorum(configuration: Configuration, holds: (id: NodeId) => boolean): boolean {
+export function hasQuorum(configuration: RaftConfiguration, holds: (id: NodeId) => boolean): boolean {
   return (
     majority(configuration.voters, holds) &&
     (configuration.votersOutgoing.length === 0 || majority(configuration.votersOutgoing, holds))
@@ -30,14 +30,14 @@ export function hasQuorum(configuration: Configuration, holds: (id: NodeId) => b
 }
 
 /** Returns true if so many voters have refused that a quorum can no longer be reached. */
-export function isLost(configuration: Configuration, refused: (id: NodeId) => boolean): boolean {
+export function isQuorumImpossible(configuration: RaftConfiguration, refused: (id: NodeId) => boolean): boolean {
   return !hasQuorum(configuration, (id) => !refused(id));
 }
 
 /**
  * Returns the highest index that a majority has; in a joint configuration, the lower of the two majorities' indexes.
  */
-export function quorumIndex(configuration: Configuration, matchOf: (id: NodeId) => number): number {
+export function quorumIndex(configuration: RaftConfiguration, matchOf: (id: NodeId) => number): number {
   const incoming = majorityIndex(configuration.voters, matchOf);
   return configuration.votersOutgoing.length === 0
     ? incoming
@@ -49,29 +49,29 @@ function majorityIndex(voters: NodeId[], matchOf: (id: NodeId) => number): numbe
   return sorted[Math.floor(sorted.length / 2)] ?? 0;
 }
 
-export function isVoter(configuration: Configuration, id: NodeId): boolean {
+export function isVoter(configuration: RaftConfiguration, id: NodeId): boolean {
   return configuration.voters.includes(id) || configuration.votersOutgoing.includes(id);
 }
 
-export function membersOf(configuration: Configuration): NodeId[] {
+export function configurationMembers(configuration: RaftConfiguration): NodeId[] {
   return [...new Set([...configuration.voters, ...configuration.votersOutgoing, ...configuration.learners])];
 }
 
-export function isJoint(configuration: Configuration): boolean {
+export function isJoint(configuration: RaftConfiguration): boolean {
   return configuration.votersOutgoing.length > 0;
 }
 
 /** How many voters a joint configuration adds and removes; 0 when the configuration is not joint. */
-export function changedVoters({ voters, votersOutgoing }: Configuration): number {
+export function changedVoters({ voters, votersOutgoing }: RaftConfiguration): number {
   if (votersOutgoing.length === 0) return 0;
   const added = voters.filter((id) => !votersOutgoing.includes(id));
   return added.length + votersOutgoing.filter((id) => !voters.includes(id)).length;
 }
 
 /** Returns the configuration that follows a joint configuration. */
-export function leaveJoint(configuration: Configuration): Configuration {
+export function leaveJoint(configuration: RaftConfiguration): RaftConfiguration {
   const next = { ...configuration, votersOutgoing: [] };
-  const members = new Set(membersOf(next));
+  const members = new Set(configurationMembers(next));
   return { ...next, addresses: Object.fromEntries(Object.entries(next.addresses).filter(([id]) => members.has(id))) };
 }
 
@@ -88,13 +88,13 @@ function refuse(message: string): never {
  * addresses affect no quorum and take one step. A removed id is never accepted again, because a node with a new disk
  * could otherwise vote twice in one term under the same id.
  */
-export function nextConfiguration(before: Configuration, change: ConfigurationChange): Configuration {
+export function nextConfiguration(before: RaftConfiguration, change: ConfigurationChange): RaftConfiguration {
   assert(!isJoint(before), 'a change while another is under way');
   const { reason: _old, ...rest } = before;
   const { reason } = change;
   if ((reason?.length ?? 0) > REASON_LENGTH_MAX)
     refuse(`a reason of ${reason?.length} characters; the limit is ${REASON_LENGTH_MAX}`);
-  const current: Configuration = reason === undefined ? rest : { ...rest, reason };
+  const current: RaftConfiguration = reason === undefined ? rest : { ...rest, reason };
   const { voters, learners } = current;
   if (change.type === 'setVoters') {
     const wanted = new Set(change.voters);
@@ -106,9 +106,9 @@ export function nextConfiguration(before: Configuration, change: ConfigurationCh
   const without = (list: NodeId[]): NodeId[] => list.filter((member) => member !== id);
   switch (change.type) {
     case 'addLearner':
-      if (membersOf(current).includes(id)) refuse(`'${id}' is a member already`);
+      if (configurationMembers(current).includes(id)) refuse(`'${id}' is a member already`);
       if (current.removed?.includes(id)) refuse(`'${id}' was removed, and ids never come back; join under another id`);
-      if (membersOf(current).length >= MEMBERS_MAX) refuse(`a cluster has at most ${MEMBERS_MAX} members`);
+      if (configurationMembers(current).length >= MEMBERS_MAX) refuse(`a cluster has at most ${MEMBERS_MAX} members`);
       return { ...current, learners: [...learners, id], addresses: { ...current.addresses, [id]: change.address } };
     case 'promote':
       if (!learners.includes(id)) refuse(`'${id}' is no learner`);
@@ -128,11 +128,11 @@ export function nextConfiguration(before: Configuration, change: ConfigurationCh
   }
 }
 
-function requireMember(configuration: Configuration, id: NodeId): void {
-  if (!membersOf(configuration).includes(id)) refuse(`'${id}' is no member`);
+function requireMember(configuration: RaftConfiguration, id: NodeId): void {
+  if (!configurationMembers(configuration).includes(id)) refuse(`'${id}' is no member`);
 }
 
-function joint(before: Configuration, voters: NodeId[], learners: NodeId[]): Configuration {
+function joint(before: RaftConfiguration, voters: NodeId[], learners: NodeId[]): RaftConfiguration {
   if (voters.length === 0) {
     const last = before.voters.map((id) => `'${id}'`).join(', ');
     refuse(`${last} is the last voter; a cluster without voters cannot decide anything`);
@@ -143,11 +143,14 @@ function joint(before: Configuration, voters: NodeId[], learners: NodeId[]): Con
   return { ...before, voters, votersOutgoing: before.voters, learners };
 }
 
-export function encodeConfiguration(configuration: Configuration): Uint8Array {
+export function encodeConfiguration(configuration: RaftConfiguration): Uint8Array {
   const { voters, votersOutgoing, learners, addresses, reason, removed } = configuration;
   return new TextEncoder().encode(JSON.stringify({ voters, votersOutgoing, learners, addresses, reason, removed }));
 }
 
-export function decodeConfiguration(data: Uint8Array): Configuration {
-  return JSON.parse(new TextDecoder().decode(data)) as Configuration;
+export function decodeConfiguration(data: Uint8Array): RaftConfiguration {
+  return JSON.parse(new TextDecoder().decode(data)) as RaftConfiguration;
 }
+
+/** @deprecated Earlier releases exported these names, and users' modules may import them. */
+export { isQuorumImpossible as isLost, configurationMembers as membersOf };

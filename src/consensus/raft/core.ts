@@ -5,29 +5,29 @@
  */
 import { assert } from '#src/base/fault.ts';
 import { hasQuorum } from './configuration.ts';
-import { newDoubt, type Doubt } from './doubt.ts';
+import { createTornWriteDoubt, type TornWriteDoubt } from './doubt.ts';
 import type { RaftLog } from './log.ts';
 import type { RaftMark } from './marks.ts';
-import { type RaftMutation, safeguardsWith } from './mutations.ts';
+import { type RaftMutation, raftSafeguardsWith } from './mutations.ts';
 import { checkedRules } from './rule-answers.ts';
-import type { Safeguards } from './safeguards.ts';
-import type { Progress } from './progress.ts';
+import type { RaftSafeguards } from './safeguards.ts';
+import type { FollowerProgress } from './progress.ts';
 import { ReadRounds } from './reads.ts';
-import { Replication, Outbox } from './replication.ts';
+import { LogReplicator, RaftOutbox } from './replication.ts';
 import { memberOf, ticksOf, TODAYS_RULES, type Member, type RaftRules } from './rules.ts';
-import type { Configuration, Entry, Message, NodeId, Role, HardState, SnapshotMeta } from './types.ts';
+import type { RaftConfiguration, RaftEntry, RaftMessage, NodeId, RaftRole, HardState, SnapshotMeta } from './types.ts';
 
 /**
  * The number of read ids per process, and the number of processes that can be told apart. Their product stays below
  * 2^53.
  */
-export const READ_IDS = 2 ** 32;
+export const READ_IDS_PER_PROCESS = 2 ** 32;
 const READ_BASES = 2 ** 20;
 const INQUIRIES = 2 ** 31;
 /**
  * The value of `votedFor` when this member may have voted but does not know for whom. It is not a valid member name.
  */
-export const SOMEBODY = '?';
+export const UNKNOWN_VOTE_RECIPIENT = '?';
 
 export interface RaftConfig {
   /** The minimum time without hearing from a leader before an election starts, in ticks. */
@@ -94,7 +94,7 @@ export interface RaftOptions {
   recovered: {
     hardState: HardState | undefined;
     snapshot: SnapshotMeta | undefined;
-    entries: Entry[];
+    entries: RaftEntry[];
     /** The highest index that this member may have acknowledged before its disk lost entries (see `impaired`). */
     repairTo?: number | undefined;
     /** The highest term that a lost entry can have. The default is the member's current term. */
@@ -106,11 +106,11 @@ export interface RaftOptions {
   mark?: ((mark: RaftMark) => void) | undefined;
 }
 
-export class Core {
+export class RaftCoreState {
   readonly id: NodeId;
   readonly config: RaftConfig;
   readonly log: RaftLog;
-  role: Role = 'follower';
+  role: RaftRole = 'follower';
   currentTerm: number;
   votedFor: NodeId | undefined;
   leader: NodeId | undefined;
@@ -122,7 +122,7 @@ export class Core {
   readonly randomBelow: (bound: number) => number;
   readonly mark: (mark: RaftMark) => void;
   readonly rules: RaftRules;
-  readonly safeguards: Safeguards;
+  readonly safeguards: RaftSafeguards;
   /**
    * True if this member, as a candidate, requests and accepts missing entries from voters. Voters of some older
    * releases send them on request.
@@ -158,7 +158,7 @@ export class Core {
   repairTerm: number;
 
   /** Set while it is unknown whether a torn last write contained an acknowledged entry (doubt.ts). */
-  doubt: Doubt | undefined;
+  doubt: TornWriteDoubt | undefined;
   /** True if the doubt about the last write was not resolved in time, so this member votes anyway. */
   doubtGivenUp = false;
 
@@ -185,11 +185,11 @@ export class Core {
    * process cannot match (docs/developers/raft-traps.md A3.5).
    */
   readonly readBase: number;
-  readonly replication: Replication;
+  readonly replication: LogReplicator;
 
   // The outgoing messages and confirmed reads for the next Ready.
-  readonly outbox = new Outbox();
-  unstable: Entry[] = [];
+  readonly outbox = new RaftOutbox();
+  unstable: RaftEntry[] = [];
   hardStateDirty = false;
   appendDue = false;
   heartbeatDue = false;
@@ -205,7 +205,7 @@ export class Core {
     this.electionTicks = options.config.electionTimeoutTicks;
     this.heartbeatTimeout = options.config.heartbeatTicks;
     this.repairTo = repairTo ?? 0;
-    this.safeguards = safeguardsWith(options.config.mutations);
+    this.safeguards = raftSafeguardsWith(options.config.mutations);
     // After a restart, refuse votes for one lease period, because this member may have confirmed the lease of a leader
     // that it no longer remembers.
     if (options.config.readMode === 'lease' && hardState !== undefined)
@@ -214,10 +214,10 @@ export class Core {
     this.mark = options.mark ?? (() => undefined);
     this.rules = { ...TODAYS_RULES, ...checkedRules(options.config.rules) };
     this.takesMissing = options.config.rules?.completes !== undefined;
-    this.readBase = options.randomBelow(READ_BASES) * READ_IDS;
+    this.readBase = options.randomBelow(READ_BASES) * READ_IDS_PER_PROCESS;
     this.log = this.safeguards.openLog(snapshot, entries);
     this.member = memberOf(this);
-    this.replication = new Replication({
+    this.replication = new LogReplicator({
       log: this.log,
       limits: this.config,
       outbox: this.outbox,
@@ -232,12 +232,12 @@ export class Core {
     const doubt = this.safeguards.doubtOf(options.recovered.doubt);
     if (doubt !== undefined) {
       const { doubtTicks: untilTick = Infinity } = this.config;
-      this.doubt = newDoubt(doubt, options.randomBelow(INQUIRIES), untilTick);
+      this.doubt = createTornWriteDoubt(doubt, options.randomBelow(INQUIRIES), untilTick);
       // The torn write's term had a leader, and this member's vote in that term may have been lost with the write. It
       // must not vote again in that term.
       if (doubt.term > this.currentTerm || (doubt.term === this.currentTerm && this.votedFor === undefined)) {
         this.currentTerm = doubt.term;
-        this.votedFor = SOMEBODY;
+        this.votedFor = UNKNOWN_VOTE_RECIPIENT;
       }
     }
     this.appliedIndex = snapshot?.index ?? 0;
@@ -265,11 +265,11 @@ export class Core {
       );
   }
 
-  get progress(): ReadonlyMap<NodeId, Progress> {
+  get progress(): ReadonlyMap<NodeId, FollowerProgress> {
     return this.replication.progress;
   }
 
-  get configuration(): Configuration {
+  get configuration(): RaftConfiguration {
     return this.log.configuration;
   }
 
@@ -317,7 +317,7 @@ export class Core {
   }
 
   /** Returns true if the rules grant a candidate the vote that safety allows. */
-  favours(id: NodeId, { term, lastLogIndex, lastLogTerm, preVote }: Message & { type: 'vote' }): boolean {
+  favours(id: NodeId, { term, lastLogIndex, lastLogTerm, preVote }: RaftMessage & { type: 'vote' }): boolean {
     return this.rules.favours(this.member, { id, term, lastLogIndex, lastLogTerm, preVote });
   }
 
@@ -371,7 +371,7 @@ export class Core {
    * disruption that pre-vote prevents. A message from an older term is never processed. Appends, heartbeats and vote
    * requests get a rejection with the current term, so that a stale leader or candidate steps down.
    */
-  admitTerm(from: NodeId, message: Message): boolean {
+  admitTerm(from: NodeId, message: RaftMessage): boolean {
     if (message.term > this.currentTerm) {
       if (!this.safeguards.mayEndTerm(this, from, message)) {
         this.mark('raft: vote refused under a live leader');
@@ -439,7 +439,7 @@ class Writes {
    * at the same indexes. Matching by index alone would then report the new entries as durable before they are written,
    * and a power failure could lose an entry that was counted towards a quorum (docs/developers/raft-traps.md A3.15).
    */
-  end(readyId: number, log: RaftLog, isStillInLog: Safeguards['isStillInLog']): number {
+  end(readyId: number, log: RaftLog, isStillInLog: RaftSafeguards['isStillInLog']): number {
     let ownVoteTerm = 0;
     while ((this.#underWay[0]?.readyId ?? Infinity) <= readyId) {
       const done = this.#underWay.shift();
@@ -462,3 +462,6 @@ class Writes {
     return overtaken.length > 0;
   }
 }
+
+/** @deprecated Earlier releases exported these names, and users' modules may import them. */
+export { READ_IDS_PER_PROCESS as READ_IDS, UNKNOWN_VOTE_RECIPIENT as SOMEBODY, RaftCoreState as Core };

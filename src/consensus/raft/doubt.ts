@@ -20,13 +20,13 @@
  */
 import type { RaftLog } from './log.ts';
 import type { RaftMark } from './marks.ts';
-import type { Outbox } from './replication.ts';
-import type { Message, NodeId } from './types.ts';
+import type { RaftOutbox } from './replication.ts';
+import type { NodeId, RaftMessage } from './types.ts';
 
 type EntryId = { index: number; term: number };
 
 /** The state of the doubt about a torn write that may have been acknowledged. */
-export interface Doubt {
+export interface TornWriteDoubt {
   /** The last entry that may have been committed with this member's acknowledgement. */
   index: number;
   term: number;
@@ -46,19 +46,19 @@ export interface Doubt {
   candidate?: NodeId;
 }
 
-export function newDoubt({ index, term }: EntryId, inquiry: number, untilTick: number): Doubt {
+export function createTornWriteDoubt({ index, term }: EntryId, inquiry: number, untilTick: number): TornWriteDoubt {
   return { index, term, inquiry, answeredRounds: 0, untilTick, asked: new Set(), lacking: new Map() };
 }
 
 /** The parts of the core that this file uses. It cannot import the core, which imports this file. */
-export interface Doubter {
+export interface TornWriteDoubtContext {
   readonly id: NodeId;
   readonly log: RaftLog;
   readonly currentTerm: number;
   readonly commitIndex: number;
   readonly tick: number;
   readonly impaired: boolean;
-  readonly outbox: Outbox;
+  readonly outbox: RaftOutbox;
   readonly mark: (mark: RaftMark) => void;
   readonly safeguards: {
     remainingDoubt(longest: EntryId): EntryId;
@@ -66,14 +66,14 @@ export interface Doubter {
     unheardMax(voters: number): number;
     votersToHear(named: readonly NodeId[]): readonly NodeId[];
   };
-  doubt: Doubt | undefined;
+  doubt: TornWriteDoubt | undefined;
   doubtGivenUp: boolean;
 }
 
 type LogEnd = { lastLogIndex: number; lastLogTerm: number };
 
-export function endsBefore(
-  { index, term }: Pick<Doubt, 'index' | 'term'>,
+export function logEndsBefore(
+  { index, term }: Pick<TornWriteDoubt, 'index' | 'term'>,
   { lastLogIndex, lastLogTerm }: LogEnd,
 ): boolean {
   return lastLogTerm < term || (lastLogTerm === term && lastLogIndex < index);
@@ -86,13 +86,13 @@ export function endsBefore(
  * deadlock. A sole voter has nobody to ask, so it has no doubt. An empty log names no voters although there are some,
  * so its doubt remains.
  */
-export function isInDoubt(core: Doubter): boolean {
+export function isLastWriteInDoubt(core: TornWriteDoubtContext): boolean {
   const { doubt, log } = core;
   if (doubt === undefined) return false;
   const end = { lastLogIndex: log.lastIndex, lastLogTerm: log.lastTerm };
   const voters = votersOf(core);
   const isAlone = voters.length === 1 && voters[0] === core.id;
-  if (!isAlone && endsBefore(doubt, end)) return true;
+  if (!isAlone && logEndsBefore(doubt, end)) return true;
   core.doubt = undefined;
   return false;
 }
@@ -101,7 +101,7 @@ export function isInDoubt(core: Doubter): boolean {
  * Asks all voters where their logs end, instead of campaigning. Returns true if the wait has timed out and the doubt is
  * given up.
  */
-export function inquire(core: Doubter): boolean {
+export function queryVoterLogEnds(core: TornWriteDoubtContext): boolean {
   const { doubt } = core;
   if (doubt === undefined) return true;
   if (core.tick >= doubt.untilTick) {
@@ -114,15 +114,15 @@ export function inquire(core: Doubter): boolean {
   return false;
 }
 
-function beginRound(core: Doubter, doubt: Doubt): void {
+function beginRound(core: TornWriteDoubtContext, doubt: TornWriteDoubt): void {
   doubt.inquiry += 1;
   doubt.lacking.clear();
   doubt.asked.clear();
   const voters = votersOf(core);
-  ask(core, doubt, voters.length === 0 && doubt.candidate !== undefined ? [doubt.candidate] : voters);
+  sendInquiries(core, doubt, voters.length === 0 && doubt.candidate !== undefined ? [doubt.candidate] : voters);
 }
 
-function ask(core: Doubter, doubt: Doubt, voters: readonly NodeId[]): void {
+function sendInquiries(core: TornWriteDoubtContext, doubt: TornWriteDoubt, voters: readonly NodeId[]): void {
   for (const to of voters) {
     if (to === core.id || doubt.asked.has(to)) continue;
     doubt.asked.add(to);
@@ -139,7 +139,7 @@ function ask(core: Doubter, doubt: Doubt, voters: readonly NodeId[]): void {
 }
 
 /** The voters of every configuration in this log that may be in force. */
-function votersOf({ log, commitIndex }: Doubter): NodeId[] {
+function votersOf({ log, commitIndex }: TornWriteDoubtContext): NodeId[] {
   const all = log
     .configurationsSince(commitIndex)
     .flatMap(({ voters, votersOutgoing }) => [...voters, ...votersOutgoing]);
@@ -150,9 +150,9 @@ function votersOf({ log, commitIndex }: Doubter): NodeId[] {
  * Builds the response to an inquiry about this member's log. A member that has lost entries reports no log end, because
  * it does not know what it had.
  */
-export function answerTo(
-  core: Doubter,
-  { inquiry }: Message & { type: 'vote' },
+export function buildInquiryResponse(
+  core: TornWriteDoubtContext,
+  { inquiry }: RaftMessage & { type: 'vote' },
 ): Partial<LogEnd> & { inquiry?: number; voters?: NodeId[] } {
   if (inquiry === undefined) return {};
   if (core.impaired) return { inquiry };
@@ -160,14 +160,18 @@ export function answerTo(
 }
 
 /** Handles a response to an inquiry. Returns true if it resolves the doubt. */
-export function onAnswer(core: Doubter, from: NodeId, message: Message & { type: 'voteReply' }): boolean {
+export function onInquiryResponse(
+  core: TornWriteDoubtContext,
+  from: NodeId,
+  message: RaftMessage & { type: 'voteReply' },
+): boolean {
   const { doubt, safeguards } = core;
   const { inquiry, lastLogIndex, lastLogTerm, voters = [] } = message;
   if (doubt === undefined || doubt.inquiry !== inquiry || !doubt.asked.has(from)) return false;
   if (lastLogIndex === undefined || lastLogTerm === undefined) return false;
-  if (!endsBefore(doubt, { lastLogIndex, lastLogTerm })) return false;
+  if (!logEndsBefore(doubt, { lastLogIndex, lastLogTerm })) return false;
   doubt.lacking.set(from, { index: lastLogIndex, term: lastLogTerm });
-  ask(core, doubt, safeguards.votersToHear(voters));
+  sendInquiries(core, doubt, safeguards.votersToHear(voters));
   if (doubt.asked.size - doubt.lacking.size > safeguards.unheardMax(doubt.asked.size + 1)) return false;
   doubt.answeredRounds += 1;
   if (doubt.answeredRounds < safeguards.inquiryRounds()) {
@@ -177,10 +181,22 @@ export function onAnswer(core: Doubter, from: NodeId, message: Message & { type:
   const ends = [...doubt.lacking.values()].sort((a, b) => b.term - a.term || b.index - a.index);
   Object.assign(doubt, safeguards.remainingDoubt(ends[0]!));
   doubt.asked.clear();
-  if (isInDoubt(core)) {
+  if (isLastWriteInDoubt(core)) {
     core.mark('raft: doubt about the last write lowered to the longest log');
     return false;
   }
   core.mark('raft: doubt about the last write settled by the others');
   return true;
 }
+
+/** @deprecated Earlier releases exported these names, and users' modules may import them. */
+export {
+  type TornWriteDoubt as Doubt,
+  createTornWriteDoubt as newDoubt,
+  type TornWriteDoubtContext as Doubter,
+  logEndsBefore as endsBefore,
+  isLastWriteInDoubt as isInDoubt,
+  queryVoterLogEnds as inquire,
+  buildInquiryResponse as answerTo,
+  onInquiryResponse as onAnswer,
+};

@@ -1,33 +1,33 @@
 /** Elections: when a member campaigns, who votes for it, and how votes are counted (Raft §5.2, §5.4.1; Ongaro thesis §9.6). */
-import { takeEntries } from './committing.ts';
+import { acceptReplicatedEntries } from './committing.ts';
 import { becomeLeader } from './leading.ts';
-import { isLost, isVoter, membersOf } from './configuration.ts';
-import type { Core } from './core.ts';
-import { answerTo, inquire, isInDoubt, onAnswer } from './doubt.ts';
+import { configurationMembers, isQuorumImpossible, isVoter } from './configuration.ts';
+import type { RaftCoreState } from './core.ts';
+import { buildInquiryResponse, isLastWriteInDoubt, onInquiryResponse, queryVoterLogEnds } from './doubt.ts';
 import { ticksOf } from './rules.ts';
-import type { Message, NodeId } from './types.ts';
+import type { NodeId, RaftMessage } from './types.ts';
 
 /** Advances the election timer of a member that is not the leader, and starts an election when it expires. */
-export function tickElection(core: Core): void {
+export function tickElection(core: RaftCoreState): void {
   core.electionElapsed += 1;
   if (core.electionElapsed < core.electionTimeout + core.restTicks) return;
   core.resetElection();
   // Forget the unresponsive leader even if this member does not campaign; otherwise it would refuse its vote to the
   // others (docs/developers/raft-traps.md A3.11).
   core.leader = undefined;
-  if (!isInDoubt(core) || inquire(core)) stand(core);
+  if (!isLastWriteInDoubt(core) || queryVoterLogEnds(core)) campaignIfAllowed(core);
 }
 
-function stand(core: Core): void {
+function campaignIfAllowed(core: RaftCoreState): void {
   if (!mayCampaign(core) || core.tick < core.promisedTick || !core.rules.stands(core.member)) return;
-  campaign(core, core.rules.asksFirst(core.member) ? 'pre' : 'real');
+  startElection(core, core.rules.asksFirst(core.member) ? 'pre' : 'real');
 }
 
 /**
  * Shortens the election wait because the link to the leader has closed. A closed link is only a hint, so pre-vote still
  * decides.
  */
-export function hastenElection(core: Core): void {
+export function hastenElection(core: RaftCoreState): void {
   const wait = core.rules.lostLinkWait(core.member);
   if (wait === undefined) return;
   const ticks = core.electionTicks;
@@ -44,7 +44,7 @@ export function hastenElection(core: Core): void {
  * Starts an election. `pre` is a pre-vote, which asks whether this member would be elected; `transfer` means that the
  * leader asked it to campaign.
  */
-export function campaign(core: Core, kind: 'pre' | 'real' | 'transfer'): void {
+export function startElection(core: RaftCoreState, kind: 'pre' | 'real' | 'transfer'): void {
   core.leader = undefined;
   core.votes.clear();
   core.campaignTransfer = kind === 'transfer';
@@ -65,15 +65,15 @@ export function campaign(core: Core, kind: 'pre' | 'real' | 'transfer'): void {
   // true after a power failure, because voters decide by them. And a member whose disk hangs would otherwise be elected
   // again and again without being able to lead.
   const isWritten = core.log.persistedIndex === core.log.lastIndex && core.writes.areDone;
-  for (const to of membersOf(core.configuration))
+  for (const to of configurationMembers(core.configuration))
     if (to !== core.id && isVoter(core.configuration, to)) askForVote(core, to, isWritten);
   countVotes(core);
 }
 
 /** Sends a vote request. `agreedIndex` is the index up to which this log is known to match the voter's. */
-function askForVote(core: Core, to: NodeId, isWritten: boolean, agreedIndex = core.commitIndex): void {
+function askForVote(core: RaftCoreState, to: NodeId, isWritten: boolean, agreedIndex = core.commitIndex): void {
   const preVote = core.role === 'preCandidate';
-  const message: Message = {
+  const message: RaftMessage = {
     type: 'vote',
     term: preVote ? core.currentTerm + 1 : core.currentTerm,
     preVote,
@@ -91,12 +91,12 @@ function askForVote(core: Core, to: NodeId, isWritten: boolean, agreedIndex = co
  * So may a member that an uncommitted entry removes from the voters: it may be the only one with that entry, and then
  * nobody else could be elected (Ongaro thesis §4.2.2).
  */
-export function mayCampaign(core: Core): boolean {
-  if (!core.safeguards.isWhole(core) || isInDoubt(core)) return false;
+export function mayCampaign(core: RaftCoreState): boolean {
+  if (!core.safeguards.isWhole(core) || isLastWriteInDoubt(core)) return false;
   return core.log.configurationsSince(core.commitIndex).some((one) => isVoter(one, core.id));
 }
 
-export function onVote(core: Core, from: NodeId, message: Message & { type: 'vote' }): void {
+export function onVoteRequest(core: RaftCoreState, from: NodeId, message: RaftMessage & { type: 'vote' }): void {
   if (core.doubt !== undefined) core.doubt.candidate = from;
   const fits = core.safeguards.isUpToDate(core.log, message);
   if (!fits) {
@@ -112,7 +112,7 @@ export function onVote(core: Core, from: NodeId, message: Message & { type: 'vot
       term: granted ? message.term : core.currentTerm,
       preVote: true,
       granted,
-      ...answerTo(core, message),
+      ...buildInquiryResponse(core, message),
     });
     return;
   }
@@ -126,7 +126,7 @@ export function onVote(core: Core, from: NodeId, message: Message & { type: 'vot
     core.votedFor = from;
     core.resetElection();
   }
-  const reply: Message = { type: 'voteReply', term: core.currentTerm, preVote: false, granted };
+  const reply: RaftMessage = { type: 'voteReply', term: core.currentTerm, preVote: false, granted };
   core.safeguards.sendPromise(core.outbox, from, reply);
 }
 
@@ -139,12 +139,17 @@ export function onVote(core: Core, from: NodeId, message: Message & { type: 'vot
  * every committed entry that it may conflict with, so nothing committed is replaced (docs/developers/raft-traps.md
  * A3.30).
  */
-function sendMissing(core: Core, to: NodeId, message: Message & { type: 'vote' }): boolean {
+function sendMissing(core: RaftCoreState, to: NodeId, message: RaftMessage & { type: 'vote' }): boolean {
   const { log } = core;
   const { preVote, term, lastLogIndex, lastLogTerm, commitIndex, inquiry } = message;
   if (commitIndex === undefined || inquiry !== undefined || core.hearsLeader) return false;
   // A log that may have lost entries cannot stand in for a leader's log.
-  if (!core.safeguards.isWhole(core) || isInDoubt(core) || !membersOf(core.configuration).includes(to)) return false;
+  if (
+    !core.safeguards.isWhole(core) ||
+    isLastWriteInDoubt(core) ||
+    !configurationMembers(core.configuration).includes(to)
+  )
+    return false;
   // The logs match up to the candidate's last entry, or at least up to the index that the candidate reports.
   const agreed = log.matches(lastLogIndex, lastLogTerm) ? lastLogIndex : commitIndex;
   const prevIndex = Math.max(agreed, log.firstIndex - 1);
@@ -165,7 +170,7 @@ function sendMissing(core: Core, to: NodeId, message: Message & { type: 'vote' }
 }
 
 /** Handles missing entries that a voter has sent to this candidate, and then requests the vote again. */
-export function onMissing(core: Core, from: NodeId, message: Message & { type: 'missing' }): void {
+export function onMissingEntries(core: RaftCoreState, from: NodeId, message: RaftMessage & { type: 'missing' }): void {
   const { log, safeguards } = core;
   const { prevIndex, prevTerm, entries } = message;
   if ((core.role !== 'preCandidate' && core.role !== 'candidate') || !mayCampaign(core)) return;
@@ -187,7 +192,7 @@ export function onMissing(core: Core, from: NodeId, message: Message & { type: '
       return;
     }
     if (at <= log.lastIndex) core.mark('raft: candidate cut entries for those of a voter');
-    takeEntries(core, entries);
+    acceptReplicatedEntries(core, entries);
     core.mark('raft: candidate was sent the entries that it lacked');
     // The truncation may have removed the configuration that made this member a voter.
     if (!mayCampaign(core)) {
@@ -198,10 +203,11 @@ export function onMissing(core: Core, from: NodeId, message: Message & { type: '
   askForVote(core, from, false, safeguards.agreedIndex(core, entries));
 }
 
-export function onVoteReply(core: Core, from: NodeId, message: Message & { type: 'voteReply' }): void {
+export function onVoteReply(core: RaftCoreState, from: NodeId, message: RaftMessage & { type: 'voteReply' }): void {
   if (message.inquiry !== undefined) {
     // This member sent an inquiry instead of campaigning. If the response resolves its doubt, it may campaign now.
-    if (onAnswer(core, from, message) && core.role === 'follower' && !core.hearsLeader) stand(core);
+    if (onInquiryResponse(core, from, message) && core.role === 'follower' && !core.hearsLeader)
+      campaignIfAllowed(core);
     return;
   }
   if (message.preVote ? core.role !== 'preCandidate' : core.role !== 'candidate') return;
@@ -211,12 +217,15 @@ export function onVoteReply(core: Core, from: NodeId, message: Message & { type:
   countVotes(core);
 }
 
-export function countVotes(core: Core): void {
+export function countVotes(core: RaftCoreState): void {
   if (core.quorum((id) => core.votes.get(id) === true)) {
-    if (core.role === 'preCandidate') campaign(core, 'real');
+    if (core.role === 'preCandidate') startElection(core, 'real');
     else if (core.role === 'candidate' && core.safeguards.isOwnVoteWritten(core)) becomeLeader(core);
-  } else if (isLost(core.configuration, (id) => core.votes.get(id) === false)) {
+  } else if (isQuorumImpossible(core.configuration, (id) => core.votes.get(id) === false)) {
     core.mark('raft: election lost');
     core.becomeFollower(core.currentTerm, undefined);
   }
 }
+
+/** @deprecated Earlier releases exported these names, and users' modules may import them. */
+export { startElection as campaign, onVoteRequest as onVote, onMissingEntries as onMissing };

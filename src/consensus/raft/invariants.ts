@@ -4,12 +4,12 @@
  */
 import { assert } from '#src/base/fault.ts';
 import { hasQuorum, isVoter } from './configuration.ts';
-import type { Core } from './core.ts';
+import type { RaftCoreState } from './core.ts';
 import type { NodeId } from './types.ts';
 import type { RaftView } from './view.ts';
 
 /** Asserts the invariants of one node's state. It is cheap enough to run after every step. Throws AssertionFailure. */
-export function checkState(raft: Core): void {
+export function checkRaftInvariants(raft: RaftCoreState): void {
   const { log, commitIndex, appliedIndex, handedIndex } = raft;
   assert(appliedIndex <= handedIndex, 'applied % is past what was handed out %', appliedIndex, handedIndex);
   assert(handedIndex <= commitIndex, 'handed out % is past commit %', handedIndex, commitIndex);
@@ -126,3 +126,6 @@ export function isDurableOnQuorum(
     return node.log.persistedIndex >= index && (node.log.termAt(index) ?? term) === term;
   });
 }
+
+/** @deprecated Earlier releases exported these names, and users' modules may import them. */
+export { checkRaftInvariants as checkState };

@@ -3,15 +3,15 @@
  * leadership (thesis §3.10).
  */
 import { assert } from '#src/base/fault.ts';
-import { advanceCommit, append, goOnWithChange } from './committing.ts';
+import { advanceCommit, appendLeaderEntries, continueMembershipChange } from './committing.ts';
 import { isJoint } from './configuration.ts';
 import { answerReads, confirmReads, holdsLease } from './confirming.ts';
-import type { Core } from './core.ts';
-import { accept } from './progress.ts';
+import type { RaftCoreState } from './core.ts';
+import { recordAppendAccepted } from './progress.ts';
 import type { Waiting } from './rules.ts';
-import type { Message, NodeId } from './types.ts';
+import type { NodeId, RaftMessage } from './types.ts';
 
-export function becomeLeader(core: Core): void {
+export function becomeLeader(core: RaftCoreState): void {
   if (isJoint(core.configuration)) core.mark('raft: elected in a joint configuration');
   core.role = 'leader';
   core.leader = core.id;
@@ -29,24 +29,26 @@ export function becomeLeader(core: Core): void {
   // (Raft §5.4.2), so they commit only through an entry of its own term. Without the no-op, they would stay uncommitted
   // until a client happened to write. Reads also wait for this entry (§8): before it commits, the leader's commit index
   // may be behind a write that its predecessor acknowledged.
-  append(core, [{ index: core.termStartIndex, term: core.currentTerm, type: 'noop', data: new Uint8Array() }]);
+  appendLeaderEntries(core, [
+    { index: core.termStartIndex, term: core.currentTerm, type: 'noop', data: new Uint8Array() },
+  ]);
   core.heartbeatDue = true;
 }
 
 /** Returns true if a quorum has responded recently enough for this member to remain leader at `tick` (check-quorum). */
-export function hearsQuorum(core: Core, tick: number): boolean {
+export function hasRecentQuorumContact(core: RaftCoreState, tick: number): boolean {
   return core.quorum((id) => id === core.id || core.hears(id, tick - core.tick));
 }
 
 /** Advances the leader's timers by one tick. `isQuorumSure` means that the caller has already verified the quorum. */
-export function tickLeader(core: Core, isQuorumSure: boolean): void {
+export function tickLeader(core: RaftCoreState, isQuorumSure: boolean): void {
   core.heartbeatElapsed += 1;
   if (core.heartbeatElapsed >= core.heartbeatTimeout) {
     core.heartbeatElapsed = 0;
     core.heartbeatDue = true;
     restWhenIdle(core);
   }
-  if (!isQuorumSure && !hearsQuorum(core, core.tick)) {
+  if (!isQuorumSure && !hasRecentQuorumContact(core, core.tick)) {
     core.mark('raft: leader stepped down without a quorum');
     core.becomeFollower(core.currentTerm, undefined);
     return;
@@ -55,7 +57,7 @@ export function tickLeader(core: Core, isQuorumSure: boolean): void {
     core.transferElapsed += 1;
     if (core.transferElapsed >= core.electionTicks) {
       core.mark('raft: transfer timed out');
-      endTransfer(core);
+      endLeadershipTransfer(core);
     }
   }
 }
@@ -69,7 +71,7 @@ export function tickLeader(core: Core, isQuorumSure: boolean): void {
  * and reads 69 from each. That accounts for 8 to 12 of its 19 wake-ups, since responses may arrive together. On a
  * virtual machine, Node.js uses 0.14 ms of CPU time per wake-up, even if nothing is due.
  */
-function restWhenIdle(core: Core): void {
+function restWhenIdle(core: RaftCoreState): void {
   const { restingHeartbeatTicks = 0, heartbeatTicks, electionTimeoutTicks, readMode } = core.config;
   const isAnnounced = core.restTicks > 0;
   core.restTicks = readMode !== 'lease' && isIdle(core) && core.rules.rests(core.member) ? restingHeartbeatTicks : 0;
@@ -83,7 +85,7 @@ function restWhenIdle(core: Core): void {
  * Returns true if nothing was written since the last heartbeat, no read or transfer is pending, and all live members
  * have the whole log.
  */
-function isIdle(core: Core): boolean {
+function isIdle(core: RaftCoreState): boolean {
   const { lastIndex } = core.log;
   if (core.heartbeatIndex !== lastIndex || core.commitIndex !== lastIndex) return false;
   if (core.transferee !== undefined || core.reads.areWaiting) return false;
@@ -91,7 +93,7 @@ function isIdle(core: Core): boolean {
   return true;
 }
 
-function finishTransfer(core: Core, to: NodeId): void {
+function finishTransfer(core: RaftCoreState, to: NodeId): void {
   if (core.safeguards.mayTakeOver(core, to)) core.outbox.send(to, { type: 'timeoutNow', term: core.currentTerm });
   else core.mark('raft: transfer waited for the heir');
 }
@@ -100,7 +102,11 @@ function finishTransfer(core: Core, to: NodeId): void {
  * Returns since when, and for how many ticks, entries or reads have been held back for batching, in the form that the
  * rules take.
  */
-function waitingSince(core: Core, since: number | undefined, count: number): { since: number; waiting: Waiting } {
+function waitingSince(
+  core: RaftCoreState,
+  since: number | undefined,
+  count: number,
+): { since: number; waiting: Waiting } {
   const from = since ?? core.tick;
   return { since: from, waiting: { count, ticks: core.tick - from } };
 }
@@ -109,7 +115,7 @@ function waitingSince(core: Core, since: number | undefined, count: number): { s
  * Returns true if this turn's reads should be confirmed now rather than batched. Reads that the rules allow without
  * confirmation are answered here.
  */
-function takesReads(core: Core): boolean {
+function takesReads(core: RaftCoreState): boolean {
   const count = core.reads.nextCount;
   if (count === 0) return true;
   const { since, waiting } = waitingSince(core, core.holdsReadsSince, count);
@@ -120,7 +126,7 @@ function takesReads(core: Core): boolean {
 }
 
 /** Returns true if new entries should be sent now rather than batched. */
-function sendsNow(core: Core): boolean {
+function sendsNow(core: RaftCoreState): boolean {
   const count = core.log.lastIndex - core.commitIndex;
   if (!core.appendDue || count === 0) return core.appendDue;
   const { since, waiting } = waitingSince(core, core.holdsSendsSince, count);
@@ -130,7 +136,7 @@ function sendsNow(core: Core): boolean {
 }
 
 /** Sends everything that has accumulated in this turn: entries, heartbeats and responses to reads. */
-export function sendAppends(core: Core): void {
+export function sendAppends(core: RaftCoreState): void {
   const readsNow = takesReads(core);
   if (readsNow && holdsLease(core)) {
     const requests = core.reads.takeNext();
@@ -150,7 +156,7 @@ export function sendAppends(core: Core): void {
   core.heartbeatDue = false;
 }
 
-export function onAppendReply(core: Core, from: NodeId, message: Message & { type: 'appendReply' }): void {
+export function onAppendReply(core: RaftCoreState, from: NodeId, message: RaftMessage & { type: 'appendReply' }): void {
   const progress = core.progress.get(from);
   if (core.role !== 'leader' || !progress) return;
   progress.contactTick = core.tick;
@@ -166,13 +172,13 @@ export function onAppendReply(core: Core, from: NodeId, message: Message & { typ
     core.log.lastIndex,
   );
   const wasProbing = progress.replication.state !== 'replicate';
-  if (accept(progress, message.index, message.generation)) advanceCommit(core);
+  if (recordAppendAccepted(progress, message.index, message.generation)) advanceCommit(core);
   if (core.role !== 'leader') return;
   if (progress.nextIndex <= core.log.lastIndex || wasProbing) core.replication.send(from, progress);
   if (core.transferee === from) finishTransfer(core, from);
 }
 
-export function onHeartbeatReply(core: Core, from: NodeId, context: number): void {
+export function onHeartbeatReply(core: RaftCoreState, from: NodeId, context: number): void {
   const progress = core.progress.get(from);
   if (core.role !== 'leader' || !progress) return;
   progress.contactTick = core.tick;
@@ -185,15 +191,22 @@ export function onHeartbeatReply(core: Core, from: NodeId, context: number): voi
  * Ends a leadership transfer; see `Raft.keepLeadership`. The lease stays disabled, because the transferee may still
  * campaign.
  */
-export function endTransfer(core: Core): void {
+export function endLeadershipTransfer(core: RaftCoreState): void {
   core.transferee = undefined;
-  goOnWithChange(core);
+  continueMembershipChange(core);
 }
 
 /** Starts a leadership transfer; see `Raft.transferLeadership`. */
-export function beginTransfer(core: Core, to: NodeId): void {
+export function beginLeadershipTransfer(core: RaftCoreState, to: NodeId): void {
   core.transferee = to;
   core.transferElapsed = 0;
   core.leaseGivenUp = core.safeguards.isLeaseGivenUp(core);
   finishTransfer(core, to);
 }
+
+/** @deprecated Earlier releases exported these names, and users' modules may import them. */
+export {
+  hasRecentQuorumContact as hearsQuorum,
+  endLeadershipTransfer as endTransfer,
+  beginLeadershipTransfer as beginTransfer,
+};

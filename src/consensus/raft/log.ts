@@ -4,24 +4,24 @@
  */
 import { assert } from '#src/base/fault.ts';
 import { decodeConfiguration, EMPTY_CONFIGURATION } from './configuration.ts';
-import type { Configuration, Entry, SnapshotMeta } from './types.ts';
+import type { RaftConfiguration, RaftEntry, SnapshotMeta } from './types.ts';
 
 export class RaftLog {
   /** The index and term of the entry before the first one in memory: the snapshot's last entry, or (0, 0). */
   #offset: number;
   #offsetTerm: number;
-  #entries: Entry[];
+  #entries: RaftEntry[];
   /**
    * Each configuration with the index at which it takes effect, in ascending order. They are truncated together with
    * the log.
    */
-  #configurations: { index: number; configuration: Configuration }[];
+  #configurations: { index: number; configuration: RaftConfiguration }[];
   /** The index up to which entries are durable on disk. */
   persistedIndex: number;
   /** The total size of the entry data in memory. */
   bytes = 0;
 
-  constructor(snapshot: SnapshotMeta | undefined, entries: Entry[]) {
+  constructor(snapshot: SnapshotMeta | undefined, entries: RaftEntry[]) {
     this.#offset = snapshot?.index ?? 0;
     this.#offsetTerm = snapshot?.term ?? 0;
     this.#entries = [];
@@ -46,7 +46,7 @@ export class RaftLog {
     return this.#entries.at(-1)?.term ?? this.#offsetTerm;
   }
 
-  get configuration(): Configuration {
+  get configuration(): RaftConfiguration {
     return this.#configurations.at(-1)?.configuration ?? EMPTY_CONFIGURATION;
   }
 
@@ -55,14 +55,14 @@ export class RaftLog {
   }
 
   /** Returns the configuration in force at an index, for a snapshot at that index. */
-  configurationAt(index: number): { index: number; configuration: Configuration } {
+  configurationAt(index: number): { index: number; configuration: RaftConfiguration } {
     const found = this.#configurations.findLast((entry) => entry.index <= index);
     assert(found, 'no configuration is known at index %', index);
     return found;
   }
 
   /** Returns the configuration in force at an index, and all later configurations. */
-  configurationsSince(index: number): Configuration[] {
+  configurationsSince(index: number): RaftConfiguration[] {
     const first = Math.max(
       0,
       this.#configurations.findLastIndex((entry) => entry.index <= index),
@@ -80,12 +80,12 @@ export class RaftLog {
     return this.termAt(index) === term;
   }
 
-  entryAt(index: number): Entry | undefined {
+  entryAt(index: number): RaftEntry | undefined {
     return this.#entries[index - this.#offset - 1];
   }
 
   /** Entries [from, to], as many as fit into `bytesMax`, at least one. */
-  slice(from: number, to: number, bytesMax: number): Entry[] {
+  slice(from: number, to: number, bytesMax: number): RaftEntry[] {
     assert(from >= this.firstIndex, 'entry % is compacted away; the first is %', from, this.firstIndex);
     const start = from - this.#offset - 1;
     let end = start;
@@ -102,7 +102,7 @@ export class RaftLog {
     return this.#entries.slice(index - this.#offset).reduce((sum, { data }) => sum + data.length, 0);
   }
 
-  append(entries: Entry[]): void {
+  append(entries: RaftEntry[]): void {
     for (const entry of entries) {
       assert(entry.index === this.lastIndex + 1, 'entry % does not follow %', entry.index, this.lastIndex);
       assert(entry.term >= this.lastTerm, 'entry % has term % after term %', entry.index, entry.term, this.lastTerm);

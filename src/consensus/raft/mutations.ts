@@ -4,13 +4,13 @@
  */
 import { isJoint, isVoter } from './configuration.ts';
 import { RaftLog } from './log.ts';
-import type { Outbox } from './replication.ts';
-import { SAFEGUARDS, type Safeguards } from './safeguards.ts';
-import type { Entry, Message, NodeId } from './types.ts';
+import type { RaftOutbox } from './replication.ts';
+import { RAFT_SAFEGUARDS, type RaftSafeguards } from './safeguards.ts';
+import type { NodeId, RaftEntry, RaftMessage } from './types.ts';
 
 /** A buggy log that treats entries as durable as soon as they are in memory. */
 class TrustingLog extends RaftLog {
-  override append(entries: Entry[]): void {
+  override append(entries: RaftEntry[]): void {
     super.append(entries);
     this.persistedIndex = this.lastIndex;
   }
@@ -22,7 +22,7 @@ class ForgetfulLog extends RaftLog {
   }
 }
 
-function sendEarly(type: Message['type'], outbox: Outbox, to: NodeId, message: Message): void {
+function sendEarly(type: RaftMessage['type'], outbox: RaftOutbox, to: NodeId, message: RaftMessage): void {
   if (message.type === type) outbox.send(to, message);
   else outbox.sendAfterPersist(to, message);
 }
@@ -49,7 +49,7 @@ const MISTAKES = {
   'read-answer-of-old-life': { isOfThisProcess: () => true },
   /** A membership change is accepted while another is in progress, or before an entry of the term is committed. */
   'change-before-commit': {
-    refusalOfChange: (core) => (isJoint(core.configuration) ? SAFEGUARDS.refusalOfChange(core) : undefined),
+    refusalOfChange: (core) => (isJoint(core.configuration) ? RAFT_SAFEGUARDS.refusalOfChange(core) : undefined),
   },
   /** A configuration stays in force after its entry is truncated. */
   'configuration-not-rolled-back': { openLog: (snapshot, entries) => new ForgetfulLog(snapshot, entries) },
@@ -64,7 +64,7 @@ const MISTAKES = {
   /** A pre-candidate raises its term. */
   'pre-vote-raises-term': {
     beginPreVote(core) {
-      SAFEGUARDS.beginPreVote(core);
+      RAFT_SAFEGUARDS.beginPreVote(core);
       core.currentTerm += 1;
       core.votedFor = undefined;
       core.hardStateDirty = true;
@@ -72,7 +72,7 @@ const MISTAKES = {
   },
   /** A member that is not a voter according to its own log refuses to vote. */
   'learner-refuses-vote': {
-    mayVote: (core, message) => isVoter(core.configuration, core.id) && SAFEGUARDS.mayVote(core, message),
+    mayVote: (core, message) => isVoter(core.configuration, core.id) && RAFT_SAFEGUARDS.mayVote(core, message),
   },
   /** A vote is granted to a candidate with a shorter log. */
   'vote-for-shorter-log': { isUpToDate: () => true },
@@ -126,12 +126,15 @@ const MISTAKES = {
   'vote-within-lease': { promisedTicks: () => 0 },
   /** A new leader sends its first entry to learners, too, before a majority has it. */
   'learner-ahead-of-voters': { waitsForCommit: () => false },
-} satisfies Record<string, Partial<Safeguards>>;
+} satisfies Record<string, Partial<RaftSafeguards>>;
 
 export type RaftMutation = keyof typeof MISTAKES;
 export const RAFT_MUTATIONS = Object.keys(MISTAKES) as readonly RaftMutation[];
 
 /** Returns the safeguards for a core with these bugs planted. */
-export function safeguardsWith(mutations: ReadonlySet<RaftMutation> = new Set()): Safeguards {
-  return Object.assign({}, SAFEGUARDS, ...[...mutations].map((name) => MISTAKES[name])) as Safeguards;
+export function raftSafeguardsWith(mutations: ReadonlySet<RaftMutation> = new Set()): RaftSafeguards {
+  return Object.assign({}, RAFT_SAFEGUARDS, ...[...mutations].map((name) => MISTAKES[name])) as RaftSafeguards;
 }
+
+/** @deprecated Earlier releases exported these names, and users' modules may import them. */
+export { raftSafeguardsWith as safeguardsWith };

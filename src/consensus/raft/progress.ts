@@ -7,16 +7,16 @@ import { assert } from '#src/base/fault.ts';
  * - replicate: the match index is known; many messages are in flight, and nextIndex runs ahead.
  * - snapshot: the member needs compacted entries; nothing is sent until it has a snapshot.
  */
-export type Replication =
+export type ReplicationState =
   | { state: 'probe'; sent: boolean }
   | { state: 'replicate'; inflight: { lastIndex: number; bytes: number }[]; inflightBytes: number }
   | { state: 'snapshot'; pendingIndex: number };
 
-export interface Progress {
+export interface FollowerProgress {
   matchIndex: number;
   /** The index of the next entry to send. It is always above matchIndex. */
   nextIndex: number;
-  replication: Replication;
+  replication: ReplicationState;
   /**
    * Counts how often replication was restarted. Rejections of messages from an earlier generation are ignored; on a
    * network that reorders messages, each of them would otherwise cause everything to be resent.
@@ -34,7 +34,7 @@ export interface Progress {
   sentCommit: number;
 }
 
-export function newProgress(nextIndex: number, tick: number): Progress {
+export function createFollowerProgress(nextIndex: number, tick: number): FollowerProgress {
   return {
     matchIndex: 0,
     nextIndex,
@@ -48,21 +48,25 @@ export function newProgress(nextIndex: number, tick: number): Progress {
   };
 }
 
-export function becomeProbe(progress: Progress): void {
+export function becomeProbe(progress: FollowerProgress): void {
   progress.generation += 1;
   progress.replication = { state: 'probe', sent: false };
   progress.nextIndex = progress.matchIndex + 1;
 }
 
 /** Returns the index after which the member may still need log entries. */
-export function neededAfter({ replication, matchIndex, nextIndex }: Progress): number {
+export function logNeededAfterIndex({ replication, matchIndex, nextIndex }: FollowerProgress): number {
   if (replication.state === 'snapshot') return replication.pendingIndex;
   // After a snapshot was sent, the member has not responded yet and matchIndex is still the old one.
   return replication.state === 'probe' ? nextIndex - 1 : matchIndex;
 }
 
 /** Records that the member accepted an append up to `index`. Returns true if matchIndex advanced. */
-export function accept(progress: Progress, index: number, generation = progress.generation): boolean {
+export function recordAppendAccepted(
+  progress: FollowerProgress,
+  index: number,
+  generation = progress.generation,
+): boolean {
   const isNews = index > progress.matchIndex;
   progress.matchIndex = Math.max(progress.matchIndex, index);
   progress.nextIndex = Math.max(progress.nextIndex, index + 1);
@@ -87,7 +91,7 @@ export function accept(progress: Progress, index: number, generation = progress.
  * Lowers matchIndex to `agreeIndex` because the member has lost acknowledged entries after it. Returns true if anything
  * changed.
  */
-export function forget(progress: Progress, agreeIndex: number): boolean {
+export function recordEntriesLost(progress: FollowerProgress, agreeIndex: number): boolean {
   if (progress.replication.state === 'snapshot' || agreeIndex >= progress.matchIndex) return false;
   progress.matchIndex = agreeIndex;
   becomeProbe(progress);
@@ -95,7 +99,7 @@ export function forget(progress: Progress, agreeIndex: number): boolean {
 }
 
 /** Handles a rejected append by probing further back. Returns false if the rejection is stale. */
-export function reject(progress: Progress, rejectedIndex: number, agreeIndex: number): boolean {
+export function recordAppendRejected(progress: FollowerProgress, rejectedIndex: number, agreeIndex: number): boolean {
   const { state } = progress.replication;
   // The rejection concerns a message from before the snapshot; the snapshot transfer decides how replication continues.
   if (state === 'snapshot') return false;
@@ -108,9 +112,21 @@ export function reject(progress: Progress, rejectedIndex: number, agreeIndex: nu
   return true;
 }
 
-export function mayReceive(progress: Progress, limits: { messagesMax: number; bytesMax: number }): boolean {
+export function canSendAppend(progress: FollowerProgress, limits: { messagesMax: number; bytesMax: number }): boolean {
   const { replication } = progress;
   if (replication.state === 'probe') return !replication.sent;
   if (replication.state === 'snapshot') return false;
   return replication.inflight.length < limits.messagesMax && replication.inflightBytes < limits.bytesMax;
 }
+
+/** @deprecated Earlier releases exported these names, and users' modules may import them. */
+export {
+  type ReplicationState as Replication,
+  type FollowerProgress as Progress,
+  createFollowerProgress as newProgress,
+  logNeededAfterIndex as neededAfter,
+  recordAppendAccepted as accept,
+  recordEntriesLost as forget,
+  recordAppendRejected as reject,
+  canSendAppend as mayReceive,
+};

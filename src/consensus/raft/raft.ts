@@ -1,6 +1,6 @@
 /**
  * The consensus core: Raft (Ongaro and Ousterhout 2014) with pre-vote, check-quorum, pipelining, ReadIndex, learners,
- * joint consensus and leadership transfer. It takes inputs and produces a `Ready`, and has no socket, file, clock or
+ * joint consensus and leadership transfer. It takes inputs and produces a `RaftReady`, and has no socket, file, clock or
  * randomness of its own.
  * Owns: term, vote, log, roles, and each member's replication progress.
  * Imports: std. Never: the meaning of an entry's data, how messages travel, when a disk has synced (the core is
@@ -10,12 +10,18 @@
  * which safety depends, invariants.ts checks the invariants, and docs/developers/internals.md describes a failover.
  */
 import { assert } from '#src/base/fault.ts';
-import { advanceCommit, append, changeConfiguration, commitTo, takeEntries } from './committing.ts';
-import { onReadIndexReply, takeRead } from './confirming.ts';
 import {
-  beginTransfer,
-  endTransfer,
-  hearsQuorum,
+  acceptReplicatedEntries,
+  advanceCommit,
+  appendLeaderEntries,
+  changeConfiguration,
+  commitTo,
+} from './committing.ts';
+import { enqueueReadIndexRequest, onReadIndexReply } from './confirming.ts';
+import {
+  beginLeadershipTransfer,
+  endLeadershipTransfer,
+  hasRecentQuorumContact,
   onAppendReply,
   onHeartbeatReply,
   sendAppends,
@@ -23,25 +29,33 @@ import {
 } from './leading.ts';
 import { decodeConfiguration } from './configuration.ts';
 import {
-  campaign,
   countVotes,
   hastenElection,
   mayCampaign,
-  onMissing,
-  onVote,
+  onMissingEntries,
   onVoteReply,
+  onVoteRequest,
+  startElection,
   tickElection,
 } from './elections.ts';
-import { checkState } from './invariants.ts';
-import type { Proposal } from './options.ts';
+import { checkRaftInvariants } from './invariants.ts';
+import type { RaftProposalResult } from './options.ts';
 import { becomeProbe } from './progress.ts';
-import type { Configuration, ConfigurationChange, Entry, Message, NodeId, Ready, SnapshotMeta } from './types.ts';
+import type {
+  ConfigurationChange,
+  NodeId,
+  RaftConfiguration,
+  RaftEntry,
+  RaftMessage,
+  RaftReady,
+  SnapshotMeta,
+} from './types.ts';
 import { RaftView } from './view.ts';
-import { type Core, type RaftOptions, ELECTION_STRETCH_MAX } from './core.ts';
+import { type RaftCoreState, type RaftOptions, ELECTION_STRETCH_MAX } from './core.ts';
 
 export { bootstrapState } from './options.ts';
 export { ELECTION_STRETCH_MAX, RAFT_DEFAULTS } from './core.ts';
-export type { Proposal } from './options.ts';
+export type { RaftProposalResult } from './options.ts';
 export type { RaftConfig } from './core.ts';
 export type { RaftOptions } from './core.ts';
 export type { RaftRules } from './rules.ts';
@@ -52,7 +66,7 @@ export class Raft extends RaftView {
 
   constructor(options: RaftOptions) {
     super(options);
-    checkState(this.core);
+    checkRaftInvariants(this.core);
   }
 
   /** Advances the logical clock by `count` ticks. One call with many ticks is equivalent to many calls with one. */
@@ -60,13 +74,13 @@ export class Raft extends RaftView {
     const { core } = this;
     // No response arrives between these ticks, so a quorum that counts as alive after the last tick does so after each
     // one.
-    const isQuorumSure = count > 1 && core.role === 'leader' && hearsQuorum(core, core.tick + count);
+    const isQuorumSure = count > 1 && core.role === 'leader' && hasRecentQuorumContact(core, core.tick + count);
     for (let i = 0; i < count; i += 1) {
       core.tick += 1;
       if (core.role === 'leader') tickLeader(core, isQuorumSure);
       else tickElection(core);
     }
-    checkState(core);
+    checkRaftInvariants(core);
   }
 
   /**
@@ -104,19 +118,19 @@ export class Raft extends RaftView {
     core.electionTicks = Math.min(Math.max(base, Math.round(ticks)), base * ELECTION_STRETCH_MAX);
   }
 
-  receive(from: NodeId, message: Message): void {
+  receive(from: NodeId, message: RaftMessage): void {
     const { core } = this;
     if (message.type === 'missing' && !core.takesMissing) return;
     if (!core.admitTerm(from, message)) return;
     switch (message.type) {
       case 'vote':
-        onVote(core, from, message);
+        onVoteRequest(core, from, message);
         break;
       case 'voteReply':
         onVoteReply(core, from, message);
         break;
       case 'missing':
-        onMissing(core, from, message);
+        onMissingEntries(core, from, message);
         break;
       case 'append':
         onAppend(core, from, message);
@@ -133,20 +147,20 @@ export class Raft extends RaftView {
       case 'timeoutNow':
         // The leader requested this election, so it skips pre-vote, and voters do not refuse it because of the live
         // leader.
-        if (mayCampaign(core) && core.role !== 'leader') campaign(core, 'transfer');
+        if (mayCampaign(core) && core.role !== 'leader') startElection(core, 'transfer');
         break;
       case 'readIndex':
-        if (core.role === 'leader') takeRead(core, from, message.id);
+        if (core.role === 'leader') enqueueReadIndexRequest(core, from, message.id);
         break;
       case 'readIndexReply':
         onReadIndexReply(core, message);
         break;
     }
-    checkState(core);
+    checkRaftInvariants(core);
   }
 
   /** Append commands to the leader's log, in order. */
-  propose(data: Uint8Array[]): Proposal {
+  propose(data: Uint8Array[]): RaftProposalResult {
     const { core } = this;
     if (core.role !== 'leader') return { accepted: false, reason: 'notLeader', leader: core.leader };
     if (core.transferee !== undefined) return { accepted: false, reason: 'transferring', leader: core.id };
@@ -157,7 +171,7 @@ export class Raft extends RaftView {
       return { accepted: false, reason: 'overloaded', leader: core.id };
     }
     const firstIndex = core.log.lastIndex + 1;
-    append(
+    appendLeaderEntries(
       core,
       data.map((item, i) => ({ index: firstIndex + i, term: core.currentTerm, type: 'command', data: item })),
     );
@@ -173,7 +187,7 @@ export class Raft extends RaftView {
    * majorities that do not overlap, and each could commit its own entries (Ongaro 2015, the single-server bug).
    * Committing an entry of this term first ensures that no such change can win any more.
    */
-  proposeConfiguration(change: ConfigurationChange): Proposal {
+  proposeConfiguration(change: ConfigurationChange): RaftProposalResult {
     const { core } = this;
     if (core.role !== 'leader') return { accepted: false, reason: 'notLeader', leader: core.leader };
     if (core.transferee !== undefined) return { accepted: false, reason: 'transferring', leader: core.id };
@@ -186,7 +200,7 @@ export class Raft extends RaftView {
    */
   readIndex(id: number): boolean {
     const { core } = this;
-    if (core.role === 'leader') takeRead(core, core.id, id);
+    if (core.role === 'leader') enqueueReadIndexRequest(core, core.id, id);
     else if (core.leader === undefined) return false;
     else core.outbox.send(core.leader, { type: 'readIndex', term: core.currentTerm, id: core.readBase + id });
     return true;
@@ -197,13 +211,13 @@ export class Raft extends RaftView {
     const { core } = this;
     if (core.role !== 'leader' || to === core.id || !core.configuration.voters.includes(to) || !core.progress.has(to))
       return false;
-    beginTransfer(core, to);
+    beginLeadershipTransfer(core, to);
     return true;
   }
 
   /** Aborts the leadership transfer in progress, so that proposals are accepted again. */
   keepLeadership(): void {
-    if (this.core.transferee !== undefined) endTransfer(this.core);
+    if (this.core.transferee !== undefined) endLeadershipTransfer(this.core);
   }
 
   /** Notifies the core that the writes of this Ready, and of all earlier ones, are durable. */
@@ -216,7 +230,7 @@ export class Raft extends RaftView {
       countVotes(core);
     }
     if (core.role === 'leader') advanceCommit(core);
-    checkState(core);
+    checkRaftInvariants(core);
   }
 
   applied(index: number): void {
@@ -253,7 +267,7 @@ export class Raft extends RaftView {
   snapshotInstalled(from: NodeId, meta: SnapshotMeta): void {
     const { core } = this;
     onSnapshotInstalled(core, from, meta);
-    checkState(core);
+    checkRaftInvariants(core);
   }
 
   /**
@@ -282,13 +296,13 @@ export class Raft extends RaftView {
   }
 
   /** Returns the work that the caller must do now, or undefined if there is none. */
-  ready(): Ready | undefined {
+  ready(): RaftReady | undefined {
     return this.#readies.next(this.core);
   }
 }
 
 /** Decodes the configuration in a log entry, for status output and tests. */
-export function configurationOf(entry: Entry): Configuration {
+export function configurationInEntry(entry: RaftEntry): RaftConfiguration {
   assert(entry.type === 'configuration', `entry ${entry.index} holds no configuration`);
   return decodeConfiguration(entry.data);
 }
@@ -296,10 +310,10 @@ export function configurationOf(entry: Entry): Configuration {
 /** Collects the results of one event-loop turn into a Ready. */
 class Readies {
   #id = 0;
-  #told: Ready['soft'];
+  #told: RaftReady['soft'];
 
   /** Returns the work that the caller must do now, or undefined if there is none. */
-  next(core: Core): Ready | undefined {
+  next(core: RaftCoreState): RaftReady | undefined {
     if (core.role === 'leader') sendAppends(core);
     const committedTo = Math.min(core.commitIndex, core.log.persistedIndex);
     const committed =
@@ -319,7 +333,7 @@ class Readies {
       const ownVoteTerm = core.votedFor === core.id ? core.currentTerm : 0;
       core.writes.begin({ readyId: this.#id, last: last && { index: last.index, term: last.term }, ownVoteTerm });
     }
-    const ready: Ready = {
+    const ready: RaftReady = {
       id: this.#id,
       hardState: durable
         ? { currentTerm: core.currentTerm, votedFor: core.votedFor, commitIndex: core.commitIndex }
@@ -341,7 +355,7 @@ class Readies {
  * Handles an append from the leader. This and the following functions are the follower's side of appends, heartbeats
  * and snapshots (Raft §5.3, §7).
  */
-function onAppend(core: Core, from: NodeId, message: Message & { type: 'append' }): void {
+function onAppend(core: RaftCoreState, from: NodeId, message: RaftMessage & { type: 'append' }): void {
   core.followLeader(from);
   const { prevIndex, prevTerm } = message;
   const generation = message.generation === undefined ? {} : { generation: message.generation };
@@ -351,33 +365,33 @@ function onAppend(core: Core, from: NodeId, message: Message & { type: 'append' 
   if (prevIndex >= core.commitIndex && !core.log.matches(prevIndex, prevTerm)) {
     const hintIndex = core.log.lastIndexOfTermAtMost(Math.min(prevIndex, core.log.lastIndex), prevTerm);
     const hintTerm = core.log.termAt(hintIndex) ?? 0;
-    answer(core, from, { rejected: true, index: prevIndex, hintIndex, hintTerm, ...generation });
+    sendAppendReply(core, from, { rejected: true, index: prevIndex, hintIndex, hintTerm, ...generation });
     return;
   }
-  const isNews = takeEntries(core, entries);
+  const isNews = acceptReplicatedEntries(core, entries);
   const lastNew = Math.max(core.commitIndex, prevIndex + message.entries.length);
   if (!isNews && message.entries.length > 0 && lastNew < core.log.lastIndex) core.mark('raft: late append cut nothing');
   commitTo(core, Math.min(message.commitIndex, lastNew));
-  answer(core, from, { rejected: false, index: lastNew, ...generation });
+  sendAppendReply(core, from, { rejected: false, index: lastNew, ...generation });
 }
 
-function answer(
-  core: Core,
+function sendAppendReply(
+  core: RaftCoreState,
   to: NodeId,
   what: { rejected: boolean; index: number; hintIndex?: number; hintTerm?: number; generation?: number },
 ): void {
-  const reply: Message = { type: 'appendReply', term: core.currentTerm, hintIndex: 0, hintTerm: 0, ...what };
+  const reply: RaftMessage = { type: 'appendReply', term: core.currentTerm, hintIndex: 0, hintTerm: 0, ...what };
   if (what.rejected && core.impaired) reply.impaired = true;
   core.safeguards.sendPromise(core.outbox, to, reply);
 }
 
 /** Tells the leader that the logs may match up to `hintIndex`, so that it resends the entries after it. */
-function refuseFrom(core: Core, from: NodeId, hintIndex: number): void {
+function refuseFrom(core: RaftCoreState, from: NodeId, hintIndex: number): void {
   const hintTerm = core.log.termAt(hintIndex) ?? 0;
-  answer(core, from, { rejected: true, index: hintIndex + 1, hintIndex, hintTerm });
+  sendAppendReply(core, from, { rejected: true, index: hintIndex + 1, hintIndex, hintTerm });
 }
 
-function onHeartbeat(core: Core, from: NodeId, message: Message & { type: 'heartbeat' }): void {
+function onHeartbeat(core: RaftCoreState, from: NodeId, message: RaftMessage & { type: 'heartbeat' }): void {
   core.followLeader(from, message.restTicks);
   // A heartbeat's commit index never exceeds what this member has acknowledged. So if that entry is missing here, the
   // disk has lost data that it had reported as durable. The member then marks itself as impaired and stops trusting the
@@ -397,24 +411,24 @@ function onHeartbeat(core: Core, from: NodeId, message: Message & { type: 'heart
 /**
  * Returns true if the heartbeat's last committed entry is missing from this log, or a different entry is at its index.
  */
-function lacks(core: Core, { commitIndex, commitTerm }: Message & { type: 'heartbeat' }): boolean {
+function lacks(core: RaftCoreState, { commitIndex, commitTerm }: RaftMessage & { type: 'heartbeat' }): boolean {
   if (commitIndex <= core.commitIndex) return false;
   return commitIndex > core.log.lastIndex || (commitTerm !== undefined && !core.log.matches(commitIndex, commitTerm));
 }
 
 /** Implements `Raft.offersSnapshot`. */
-function onSnapshotOffer(core: Core, from: NodeId, meta: SnapshotMeta): boolean {
+function onSnapshotOffer(core: RaftCoreState, from: NodeId, meta: SnapshotMeta): boolean {
   core.followLeader(from);
   // If the log already has the snapshot's last entry, the offer only shows that this entry is committed.
   if (core.log.matches(meta.index, meta.term)) commitTo(core, meta.index);
   if (core.safeguards.isNewer(core, meta)) return true;
   core.mark('raft: snapshot offered but superseded');
-  answer(core, from, { rejected: false, index: core.commitIndex });
+  sendAppendReply(core, from, { rejected: false, index: core.commitIndex });
   return false;
 }
 
 /** Updates the log and the indexes after a received snapshot is durable and has been restored. */
-function onSnapshotInstalled(core: Core, from: NodeId, meta: SnapshotMeta): void {
+function onSnapshotInstalled(core: RaftCoreState, from: NodeId, meta: SnapshotMeta): void {
   if (core.safeguards.isNewer(core, meta)) {
     const fits = core.log.matches(meta.index, meta.term);
     if (!fits && core.log.lastIndex > meta.index) core.mark('raft: log replaced by an installed snapshot');
@@ -428,5 +442,8 @@ function onSnapshotInstalled(core: Core, from: NodeId, meta: SnapshotMeta): void
     core.handedIndex = meta.index;
     core.appliedIndex = meta.index;
   }
-  answer(core, from, { rejected: false, index: core.commitIndex });
+  sendAppendReply(core, from, { rejected: false, index: core.commitIndex });
 }
+
+/** @deprecated Earlier releases exported these names, and users' modules may import them. */
+export { configurationInEntry as configurationOf };

@@ -1,9 +1,16 @@
 /** Replicates the leader's log to the members, with appends, probes and heartbeats (Raft §5.3). */
-import { membersOf } from './configuration.ts';
+import { configurationMembers } from './configuration.ts';
 import type { RaftLog } from './log.ts';
 import type { RaftMark } from './marks.ts';
-import { becomeProbe, forget, mayReceive, newProgress, reject, type Progress } from './progress.ts';
-import type { Message, NodeId, Ready } from './types.ts';
+import {
+  becomeProbe,
+  recordEntriesLost,
+  canSendAppend,
+  createFollowerProgress,
+  recordAppendRejected,
+  type FollowerProgress,
+} from './progress.ts';
+import type { NodeId, RaftMessage, RaftReady } from './types.ts';
 
 export interface ReplicationLimits {
   /** The maximum bytes of entry data in one append message. A single entry may exceed it. */
@@ -14,7 +21,7 @@ export interface ReplicationLimits {
 }
 
 /** The leader's current state, as its messages carry it. */
-export interface Office {
+export interface LeaderState {
   readonly id: NodeId;
   readonly currentTerm: number;
   readonly commitIndex: number;
@@ -28,13 +35,13 @@ type CommitFor = (
   matchIndex: number,
 ) => { commitIndex: number; commitTerm?: number };
 
-export class Replication {
+export class LogReplicator {
   /** The replication progress of each member other than the leader. Empty if this member is not the leader. */
-  readonly progress = new Map<NodeId, Progress>();
+  readonly progress = new Map<NodeId, FollowerProgress>();
   readonly #log: RaftLog;
   readonly #limits: ReplicationLimits;
-  readonly #outbox: Outbox;
-  readonly #office: Office;
+  readonly #outbox: RaftOutbox;
+  readonly #office: LeaderState;
   readonly #mark: (mark: RaftMark) => void;
   readonly #commitFor: CommitFor;
   readonly #waits: (id: NodeId) => boolean;
@@ -42,8 +49,8 @@ export class Replication {
   constructor(options: {
     log: RaftLog;
     limits: ReplicationLimits;
-    outbox: Outbox;
-    office: Office;
+    outbox: RaftOutbox;
+    office: LeaderState;
     mark: (mark: RaftMark) => void;
     commitFor: CommitFor;
     /** Returns true if the given member must not be sent entries yet (safeguards.ts). */
@@ -60,10 +67,10 @@ export class Replication {
 
   /** Updates the progress map to match the configuration: a new member is probed, and a removed one is dropped. */
   syncMembers(tick: number): void {
-    const members = new Set(membersOf(this.#log.configuration));
+    const members = new Set(configurationMembers(this.#log.configuration));
     for (const id of members) {
       if (id !== this.#office.id && !this.progress.has(id))
-        this.progress.set(id, newProgress(this.#log.lastIndex + 1, tick));
+        this.progress.set(id, createFollowerProgress(this.#log.lastIndex + 1, tick));
     }
     for (const id of this.progress.keys()) if (!members.has(id)) this.progress.delete(id);
   }
@@ -86,11 +93,11 @@ export class Replication {
    * Sends the entries that the member lacks, as far as flow control allows, or just the commit index if the member does
    * not have it.
    */
-  send(to: NodeId, progress: Progress): void {
+  send(to: NodeId, progress: FollowerProgress): void {
     if (this.#waits(to)) return;
     const log = this.#log;
     const { inflightMessagesMax: messagesMax, inflightBytesMax: bytesMax, appendBytesMax } = this.#limits;
-    while (mayReceive(progress, { messagesMax, bytesMax })) {
+    while (canSendAppend(progress, { messagesMax, bytesMax })) {
       const { nextIndex, replication } = progress;
       const prevTerm = log.termAt(nextIndex - 1);
       if (prevTerm === undefined || nextIndex < log.firstIndex) {
@@ -119,7 +126,7 @@ export class Replication {
   }
 
   /** Handles a rejected append by restarting replication where the logs may match. */
-  refused(from: NodeId, progress: Progress, message: Message & { type: 'appendReply' }): void {
+  refused(from: NodeId, progress: FollowerProgress, message: RaftMessage & { type: 'appendReply' }): void {
     // Ignore the rejection of an append from before the last probe, because the entries after it have already been
     // resent.
     const { generation = progress.generation } = message;
@@ -128,9 +135,9 @@ export class Replication {
     const agree = this.#log.lastIndexOfTermAtMost(message.hintIndex, message.hintTerm);
     // Terms are skipped only down to the snapshot's last entry. A member with an older entry at that index needs the snapshot.
     const kept = (this.#log.termAt(agree) ?? 0) > message.hintTerm ? agree - 1 : agree;
-    if (message.impaired === true && forget(progress, kept))
+    if (message.impaired === true && recordEntriesLost(progress, kept))
       this.#mark('raft: leader forgot what a damaged member had');
-    if (reject(progress, message.index, agree)) {
+    if (recordAppendRejected(progress, message.index, agree)) {
       this.#mark('raft: append refused, and probed further back');
       this.send(from, progress);
     } else if (message.impaired === true) this.send(from, progress);
@@ -140,7 +147,7 @@ export class Replication {
    * Resumes replication after a member has answered a heartbeat, so that a lost message or response cannot pause it
    * forever.
    */
-  heard(from: NodeId, progress: Progress, tick: number): void {
+  heard(from: NodeId, progress: FollowerProgress, tick: number): void {
     // When a new leader's first heartbeat is answered, its first entries have only just been sent, so do not send them
     // again.
     const isFirst = tick - progress.sinceTick < this.#limits.heartbeatTicks && progress.generation === 1;
@@ -149,7 +156,7 @@ export class Replication {
     if (progress.matchIndex < this.#log.lastIndex) this.send(from, progress);
   }
 
-  snapshotSent(progress: Progress, ok: boolean): void {
+  snapshotSent(progress: FollowerProgress, ok: boolean): void {
     if (progress.replication.state !== 'snapshot') return;
     const { pendingIndex } = progress.replication;
     if (ok) {
@@ -171,7 +178,7 @@ export class Replication {
    * A3.25). If the empty append is accepted, everything in flight has arrived. If it is rejected, the response shows
    * where to restart.
    */
-  #askForMatch(to: NodeId, progress: Progress, tick: number): void {
+  #askForMatch(to: NodeId, progress: FollowerProgress, tick: number): void {
     const prevIndex = progress.nextIndex - 1;
     // Probe at most once per heartbeat interval: reads cause many heartbeat responses per tick, and under write load
     // something is always in flight.
@@ -187,20 +194,20 @@ export class Replication {
 
   #sendAppend(
     to: NodeId,
-    what: Pick<Message & { type: 'append' }, 'prevIndex' | 'prevTerm' | 'entries' | 'generation'>,
+    what: Pick<RaftMessage & { type: 'append' }, 'prevIndex' | 'prevTerm' | 'entries' | 'generation'>,
   ): void {
     const { currentTerm: term, commitIndex } = this.#office;
     this.#outbox.send(to, { type: 'append', term, ...what, commitIndex });
   }
 }
 
-export type Outgoing = Pick<Ready, 'messages' | 'messagesAfterPersist' | 'reads' | 'snapshotsFor'>;
+export type RaftOutboxContent = Pick<RaftReady, 'messages' | 'messagesAfterPersist' | 'reads' | 'snapshotsFor'>;
 
 /**
  * Collects the part of the next Ready other than the log: messages, confirmed reads, and members that need a snapshot.
  */
-export class Outbox {
-  #content: Outgoing = empty();
+export class RaftOutbox {
+  #content: RaftOutboxContent = empty();
 
   get isEmpty(): boolean {
     const { messages, messagesAfterPersist, reads, snapshotsFor } = this.#content;
@@ -208,7 +215,7 @@ export class Outbox {
   }
 
   /** Queues a message that may be sent before this member's disk has synced. */
-  send(to: NodeId, message: Message): void {
+  send(to: NodeId, message: RaftMessage): void {
     this.#content.messages.push({ to, message });
   }
 
@@ -216,11 +223,11 @@ export class Outbox {
    * Queues a message that makes a promise, such as a vote or an acknowledgement. It is sent only once all earlier
    * writes are durable.
    */
-  sendAfterPersist(to: NodeId, message: Message): void {
+  sendAfterPersist(to: NodeId, message: RaftMessage): void {
     this.#content.messagesAfterPersist.push({ to, message });
   }
 
-  confirmRead(read: Ready['reads'][number]): void {
+  confirmRead(read: RaftReady['reads'][number]): void {
     this.#content.reads.push(read);
   }
 
@@ -236,13 +243,21 @@ export class Outbox {
     this.#content.snapshotsFor = [];
   }
 
-  take(): Outgoing {
+  take(): RaftOutboxContent {
     const content = this.#content;
     this.#content = empty();
     return content;
   }
 }
 
-function empty(): Outgoing {
+function empty(): RaftOutboxContent {
   return { messages: [], messagesAfterPersist: [], reads: [], snapshotsFor: [] };
 }
+
+/** @deprecated Earlier releases exported these names, and users' modules may import them. */
+export {
+  type LeaderState as Office,
+  LogReplicator as Replication,
+  type RaftOutboxContent as Outgoing,
+  RaftOutbox as Outbox,
+};

@@ -5,12 +5,12 @@
  * is deliberately unsafe. A rule that is not given has the default below.
  * Read next: rule-answers.ts (the valid return values).
  */
-import type { NodeId, Role } from './types.ts';
+import type { NodeId, RaftRole } from './types.ts';
 
 /** The view of a member that is passed to its rules. */
 export interface Member {
   readonly id: NodeId;
-  readonly role: Role;
+  readonly role: RaftRole;
   readonly currentTerm: number;
   readonly lastIndex: number;
   readonly lastTerm: number;

@@ -4,23 +4,23 @@
  * must find every such bug.
  */
 import { isJoint, isVoter } from './configuration.ts';
-import { type Doubter, endsBefore, isInDoubt } from './doubt.ts';
+import { isLastWriteInDoubt, logEndsBefore, type TornWriteDoubtContext } from './doubt.ts';
 import { RaftLog } from './log.ts';
-import type { Progress } from './progress.ts';
-import type { Outbox, Replication } from './replication.ts';
-import type { Configuration, Entry, Message, NodeId, Role, SnapshotMeta } from './types.ts';
+import type { FollowerProgress } from './progress.ts';
+import type { LogReplicator, RaftOutbox } from './replication.ts';
+import type { NodeId, RaftConfiguration, RaftEntry, RaftMessage, RaftRole, SnapshotMeta } from './types.ts';
 
-type Vote = Message & { type: 'vote' };
+type Vote = RaftMessage & { type: 'vote' };
 type EntryId = { index: number; term: number };
 
 /**
  * The parts of the core that the safeguards use; core.ts documents each field. This file cannot import the core, which
  * imports it.
  */
-interface State extends Doubter {
+interface State extends TornWriteDoubtContext {
   readonly config: { readonly leaseMs?: number };
-  readonly configuration: Configuration;
-  role: Role;
+  readonly configuration: RaftConfiguration;
+  role: RaftRole;
   currentTerm: number;
   votedFor: NodeId | undefined;
   hardStateDirty: boolean;
@@ -31,18 +31,18 @@ interface State extends Doubter {
   readonly repairTerm: number;
   readonly transferee: NodeId | undefined;
   readonly leaseGivenUp: boolean;
-  readonly progress: ReadonlyMap<NodeId, Progress>;
-  readonly replication: Replication;
+  readonly progress: ReadonlyMap<NodeId, FollowerProgress>;
+  readonly replication: LogReplicator;
   readonly writes: { cutFrom(index: number, log: RaftLog): boolean };
   favours(id: NodeId, message: Vote): boolean;
   quorum(holds: (id: NodeId) => boolean): boolean;
   becomeFollower(term: number, leader: NodeId | undefined): void;
 }
 
-export const SAFEGUARDS = {
+export const RAFT_SAFEGUARDS = {
   // ── the disk ────────────────────────────────────────────────────────────────────────────────
 
-  openLog: (snapshot: SnapshotMeta | undefined, entries: Entry[]): RaftLog => new RaftLog(snapshot, entries),
+  openLog: (snapshot: SnapshotMeta | undefined, entries: RaftEntry[]): RaftLog => new RaftLog(snapshot, entries),
   /**
    * Sends a vote or an acknowledgement only once what it promises is on disk. Other members act on such a message
    * irrevocably: a candidate becomes leader, or a leader commits an entry and answers its client. If the message left
@@ -50,7 +50,7 @@ export const SAFEGUARDS = {
    * second candidate in the same term, producing two leaders, or lack an entry that was counted towards a quorum, so
    * that a later leader is elected without it (docs/developers/raft-traps.md A3.1).
    */
-  sendPromise: (outbox: Outbox, to: NodeId, message: Message): void => outbox.sendAfterPersist(to, message),
+  sendPromise: (outbox: RaftOutbox, to: NodeId, message: RaftMessage): void => outbox.sendAfterPersist(to, message),
   /** Returns the leader's own match index. The leader counts its own copy of an entry only once it is on disk. */
   ownMatchIndex: ({ log }: State): number => log.persistedIndex,
   /**
@@ -100,7 +100,7 @@ export const SAFEGUARDS = {
    * Whether a message may raise this member's term. A candidate cannot end a live leader's term unless that leader
    * asked it to (thesis §4.2.3).
    */
-  mayEndTerm: (core: State, from: NodeId, message: Message): boolean =>
+  mayEndTerm: (core: State, from: NodeId, message: RaftMessage): boolean =>
     message.type !== 'vote' || message.transfer || core.favours(from, message),
   /** The election restriction of Raft §5.4.1, which ensures that a leader has every committed entry. */
   isUpToDate: (log: RaftLog, { lastLogIndex, lastLogTerm }: Vote): boolean => log.isUpToDate(lastLogIndex, lastLogTerm),
@@ -127,7 +127,7 @@ export const SAFEGUARDS = {
    * Returns the index after which the voter's next batch starts. It must advance with each batch, or a conflict more
    * than one batch ahead would never be reached.
    */
-  agreedIndex: ({ commitIndex }: State, batch: readonly Entry[]): number =>
+  agreedIndex: ({ commitIndex }: State, batch: readonly RaftEntry[]): number =>
     Math.max(commitIndex, batch.at(-1)?.index ?? 0),
   /**
    * Whether this member's log is intact. A member that has lost entries does not campaign until the leader has resent
@@ -138,7 +138,7 @@ export const SAFEGUARDS = {
   // ── committing ──────────────────────────────────────────────────────────────────────────────
 
   /** Returns the voters whose majority decides; in a joint configuration, both groups (Raft §6). */
-  decidingVoters: (configuration: Configuration): Configuration => configuration,
+  decidingVoters: (configuration: RaftConfiguration): RaftConfiguration => configuration,
   /**
    * Whether an entry is of the current term. An entry of an older term can still be overwritten even if a majority has
    * it (Raft §5.4.2, figure 8).
@@ -172,7 +172,7 @@ export const SAFEGUARDS = {
    * Returns the position of the first entry that the log lacks or conflicts with, or -1. The log is truncated only at a
    * real conflict, so a delayed, shorter message truncates nothing (Raft §5.3).
    */
-  firstConflict: (log: RaftLog, entries: readonly Entry[]): number =>
+  firstConflict: (log: RaftLog, entries: readonly RaftEntry[]): number =>
     entries.findIndex(({ index, term }) => !log.matches(index, term)),
   /**
    * Whether a snapshot is ahead of this member's commit index. A snapshot may be out of date by the time it arrives
@@ -180,7 +180,8 @@ export const SAFEGUARDS = {
    */
   isNewer: ({ commitIndex }: State, { index }: SnapshotMeta): boolean => index > commitIndex,
   /** Resumes replication to a member that responds, because an earlier message or its response may have been lost. */
-  resend: (core: State, to: NodeId, progress: Progress): void => core.replication.heard(to, progress, core.tick),
+  resend: (core: State, to: NodeId, progress: FollowerProgress): void =>
+    core.replication.heard(to, progress, core.tick),
 
   // ── changes of members ──────────────────────────────────────────────────────────────────────
 
@@ -197,7 +198,7 @@ export const SAFEGUARDS = {
    * Returns the configuration to which a change applies. It includes the removed ids, which may never return: a copy of
    * their disk would vote twice (A3.12).
    */
-  configurationToChange: (configuration: Configuration): Configuration => configuration,
+  configurationToChange: (configuration: RaftConfiguration): RaftConfiguration => configuration,
   /** Whether the leader has removed itself from the voters and must step down. */
   isRemoved: ({ configuration, id }: State): boolean => !isVoter(configuration, id),
   /**
@@ -237,14 +238,14 @@ export const SAFEGUARDS = {
   promisedTicks: (ticks: number): number => ticks,
 };
 
-export type Safeguards = typeof SAFEGUARDS;
+export type RaftSafeguards = typeof RAFT_SAFEGUARDS;
 
 /**
  * Returns true if voting for an up-to-date log cannot endanger an entry or a lease that this member has acknowledged.
  */
 function mayVote(core: State, message: Vote): boolean {
   const { transfer } = message;
-  if (isInDoubt(core) && core.doubt !== undefined && endsBefore(core.doubt, message)) {
+  if (isLastWriteInDoubt(core) && core.doubt !== undefined && logEndsBefore(core.doubt, message)) {
     core.mark('raft: no vote for a log that ends before a write that was cut off');
     return false;
   }
@@ -266,3 +267,6 @@ function hasLostEntries(core: State, { lastLogTerm, lastLogIndex }: Vote): boole
   const { repairTerm, repairTo } = core;
   return lastLogTerm > repairTerm || (lastLogTerm === repairTerm && lastLogIndex >= repairTo);
 }
+
+/** @deprecated Earlier releases exported these names, and users' modules may import them. */
+export { RAFT_SAFEGUARDS as SAFEGUARDS, type RaftSafeguards as Safeguards };

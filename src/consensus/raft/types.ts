@@ -5,7 +5,7 @@
  */
 export type NodeId = string;
 
-export type Entry = {
+export type RaftEntry = {
   index: number;
   term: number;
   /** `configuration` entries hold an encoded Configuration and take effect on append (Ongaro thesis §4.1). */
@@ -28,7 +28,7 @@ export type HardState = {
  * The members of a Raft group. While `votersOutgoing` is not empty, the configuration is joint and both majorities are
  * needed (Raft §6).
  */
-export type Configuration = {
+export type RaftConfiguration = {
   voters: NodeId[];
   votersOutgoing: NodeId[];
   learners: NodeId[];
@@ -47,13 +47,13 @@ export type SnapshotMeta = {
   /** The last entry the snapshot replaces. */
   index: number;
   term: number;
-  configuration: Configuration;
+  configuration: RaftConfiguration;
   /** The index of the entry that established `configuration`. */
   configurationIndex: number;
 };
 
 /** The Raft messages between nodes. Each carries the sender's term. */
-export type Message =
+export type RaftMessage =
   | {
       type: 'vote';
       term: number;
@@ -96,7 +96,7 @@ export type Message =
       term: number;
       prevIndex: number;
       prevTerm: number;
-      entries: Entry[];
+      entries: RaftEntry[];
       /** The index and term of the sender's last log entry. */
       lastLogIndex: number;
       lastLogTerm: number;
@@ -106,7 +106,7 @@ export type Message =
       term: number;
       prevIndex: number;
       prevTerm: number;
-      entries: Entry[];
+      entries: RaftEntry[];
       commitIndex: number;
       /** The number of times that the leader has restarted replication to this member. The response echoes it. */
       generation?: number;
@@ -156,7 +156,7 @@ export type Message =
   | { type: 'readIndex'; term: number; id: number }
   | { type: 'readIndexReply'; term: number; id: number; index: number };
 
-export type Role = 'follower' | 'preCandidate' | 'candidate' | 'leader';
+export type RaftRole = 'follower' | 'preCandidate' | 'candidate' | 'leader';
 
 export type ConfigurationChange = (
   | { type: 'addLearner'; id: NodeId; address: string }
@@ -175,7 +175,7 @@ export type ConfigurationChange = (
 };
 
 /** The work that the caller must do now. Readies must be persisted in the order in which they were produced. */
-export type Ready = {
+export type RaftReady = {
   /** An ascending id, to be passed to `persisted`. */
   id: number;
   /**
@@ -184,17 +184,26 @@ export type Ready = {
    */
   hardState: HardState | undefined;
   /** The entries to append. If the log already has an entry at such an index, it is truncated there first. */
-  entries: Entry[];
+  entries: RaftEntry[];
   /** Messages that may be sent immediately, before this member's disk has synced. */
-  messages: { to: NodeId; message: Message }[];
+  messages: { to: NodeId; message: RaftMessage }[];
   /** Messages that may be sent only once this Ready and all earlier ones are durable. */
-  messagesAfterPersist: { to: NodeId; message: Message }[];
+  messagesAfterPersist: { to: NodeId; message: RaftMessage }[];
   /** Entries to apply, in order; call `applied` afterwards. */
-  committed: Entry[];
+  committed: RaftEntry[];
   /** Confirmed reads, each of which may be answered once its `index` is applied. */
   reads: { id: number; index: number }[];
   /** The members that need compacted entries. Send each a snapshot, then call `snapshotSent`. */
   snapshotsFor: NodeId[];
   /** The volatile state. Present only if the role, the leader or the term has changed. */
-  soft: { role: Role; leader: NodeId | undefined; term: number } | undefined;
+  soft: { role: RaftRole; leader: NodeId | undefined; term: number } | undefined;
+};
+
+/** @deprecated Earlier releases exported these names, and users' modules may import them. */
+export {
+  type RaftEntry as Entry,
+  type RaftConfiguration as Configuration,
+  type RaftMessage as Message,
+  type RaftRole as Role,
+  type RaftReady as Ready,
 };

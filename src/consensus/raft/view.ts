@@ -1,16 +1,16 @@
 /** A read-only view of a Raft member, for the replica, its status, and the simulator's checkers. */
 import { holdsLease } from './confirming.ts';
-import { Core, type RaftOptions, type RaftConfig } from './core.ts';
-import { isInDoubt } from './doubt.ts';
+import { RaftCoreState, type RaftOptions, type RaftConfig } from './core.ts';
+import { isLastWriteInDoubt } from './doubt.ts';
 import type { RaftLog } from './log.ts';
-import type { Progress } from './progress.ts';
-import type { Configuration, NodeId, Role } from './types.ts';
+import type { FollowerProgress } from './progress.ts';
+import type { NodeId, RaftConfiguration, RaftRole } from './types.ts';
 
 export class RaftView {
-  protected readonly core: Core;
+  protected readonly core: RaftCoreState;
 
   constructor(options: RaftOptions) {
-    this.core = new Core(options);
+    this.core = new RaftCoreState(options);
   }
 
   get id(): NodeId {
@@ -22,7 +22,7 @@ export class RaftView {
   get log(): RaftLog {
     return this.core.log;
   }
-  get role(): Role {
+  get role(): RaftRole {
     return this.core.role;
   }
   get currentTerm(): number {
@@ -45,10 +45,10 @@ export class RaftView {
     return this.core.appliedIndex;
   }
   /** The replication progress of each member other than the leader. Only the leader has any. */
-  get progress(): ReadonlyMap<NodeId, Progress> {
+  get progress(): ReadonlyMap<NodeId, FollowerProgress> {
     return this.core.progress;
   }
-  get configuration(): Configuration {
+  get configuration(): RaftConfiguration {
     return this.core.configuration;
   }
   /** The target of the leadership transfer in progress. Proposals are rejected meanwhile. */
@@ -79,7 +79,7 @@ export class RaftView {
 
   /** The last entry of the torn final write before this start, or undefined once that doubt is resolved. */
   get doubt(): { index: number; term: number } | undefined {
-    return isInDoubt(this.core) ? this.core.doubt : undefined;
+    return isLastWriteInDoubt(this.core) ? this.core.doubt : undefined;
   }
 
   /**

@@ -5,16 +5,16 @@
 import { RAFT_MUTATIONS, type RaftMutation } from '#src/consensus/raft/raft.ts';
 import { STORE_MUTATIONS, type StoreMutation } from '#src/consensus/store/store.ts';
 import { WAL_MUTATIONS, type WalMutation } from '#src/consensus/wal/mutations.ts';
-import type { Consensus } from './consensus/consensus.ts';
-import type { Members } from './members/members.ts';
-import type { Reads } from './reads/reads.ts';
-import type { Writes } from './writes/writes.ts';
+import type { RaftDriver } from './consensus/consensus.ts';
+import type { MembershipManager } from './members/members.ts';
+import type { ReplicaReader } from './reads/reads.ts';
+import type { ReplicaWriter } from './writes/writes.ts';
 
 interface Parts {
-  readonly consensus: Consensus;
-  readonly writes: Writes;
-  readonly reads: Reads;
-  readonly members: Members;
+  readonly consensus: RaftDriver;
+  readonly writes: ReplicaWriter;
+  readonly reads: ReplicaReader;
+  readonly members: MembershipManager;
 }
 
 const MISTAKES = {
@@ -55,11 +55,11 @@ const MISTAKES = {
   },
 } satisfies Record<string, (parts: Parts) => void>;
 
-export type OwnMutation = keyof typeof MISTAKES;
+export type ReplicaComponentMutation = keyof typeof MISTAKES;
 /** The name of any planted bug that the simulator must find in a replica. */
-export type ReplicaMutation = RaftMutation | StoreMutation | OwnMutation | WalMutation;
+export type ReplicaMutation = RaftMutation | StoreMutation | ReplicaComponentMutation | WalMutation;
 
-const OWN_MUTATIONS = Object.keys(MISTAKES) as readonly OwnMutation[];
+const OWN_MUTATIONS = Object.keys(MISTAKES) as readonly ReplicaComponentMutation[];
 export const REPLICA_MUTATIONS: readonly ReplicaMutation[] = [
   ...RAFT_MUTATIONS,
   ...STORE_MUTATIONS,
@@ -67,6 +67,6 @@ export const REPLICA_MUTATIONS: readonly ReplicaMutation[] = [
   ...WAL_MUTATIONS,
 ];
 
-export function plantMistakes(parts: Parts, mutations: ReadonlySet<ReplicaMutation> = new Set()): void {
+export function plantReplicaBugs(parts: Parts, mutations: ReadonlySet<ReplicaMutation> = new Set()): void {
   for (const name of OWN_MUTATIONS) if (mutations.has(name)) MISTAKES[name](parts);
 }

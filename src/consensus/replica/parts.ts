@@ -11,11 +11,11 @@ import type { Disk } from '#src/base/ports/disk.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import type { Store } from '#src/consensus/store/store.ts';
+import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import type { Wal } from '#src/consensus/wal/wal.ts';
 import type { ReplicaSettings } from './settings.ts';
 
-export interface Shared {
+export interface ReplicaContext {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly random: Random;
@@ -30,7 +30,7 @@ export interface Shared {
   /** The Raft core. Every component may read it, but only `consensus.drive` changes it. */
   readonly raft: Raft;
   readonly wal: Wal;
-  readonly store: Store;
+  readonly store: KeyValueStore;
 
   /** True from `start` until the replica stops. */
   readonly isRunning: boolean;

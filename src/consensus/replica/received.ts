@@ -5,7 +5,7 @@
  * well-formed lies.
  */
 import { MEMBERS_MAX, REASON_LENGTH_MAX, REMOVED_MAX } from '#src/consensus/raft/configuration.ts';
-import type { Message, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import type { RaftMessage, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import {
   type FieldChecks,
@@ -20,7 +20,7 @@ import {
   oneOfCheck,
   optionalCheck,
 } from '#src/base/shape.ts';
-import { checkItem, type CommandRange } from '#src/consensus/store/codec.ts';
+import { checkEncodedBatchItem, type CommandRange } from '#src/consensus/store/codec.ts';
 import type { CommandVersion } from '#src/base/store/command.ts';
 import type { SnapshotOffer } from '#src/consensus/wal/wal.ts';
 
@@ -34,7 +34,7 @@ const ITEMS_MAX = 65_536;
  * A message of the state comparison. `report` goes to the leader; `diverged` goes to a member whose state at the index
  * differs from the majority's.
  */
-export type CheckMessage =
+export type StateCheckMessage =
   | { type: 'report'; index: number; term: number; hash: string }
   | { type: 'diverged'; index: number; term: number; hash: string; expected: string };
 
@@ -50,7 +50,7 @@ export type ProposalMessage = {
  * The command versions that a member supports. `hold` is set if an operator has lowered the version, so that this
  * member blocks any higher one.
  */
-export type Release = { commands: CommandRange; hold?: number };
+export type SupportedCommandVersions = { commands: CommandRange; hold?: number };
 
 /** The header of a snapshot stream. */
 export type SnapshotHeader = { term: number; meta: SnapshotMeta } & SnapshotOffer;
@@ -64,7 +64,7 @@ const ENTRY: FieldChecks = {
   data: isBytes,
 };
 
-const RAFT: Readonly<Record<Message['type'], FieldChecks>> = {
+const RAFT: Readonly<Record<RaftMessage['type'], FieldChecks>> = {
   vote: {
     term: isNonNegativeInteger,
     preVote: isFlag,
@@ -121,7 +121,7 @@ const RAFT: Readonly<Record<Message['type'], FieldChecks>> = {
   readIndexReply: { term: isNonNegativeInteger, id: isNonNegativeInteger, index: isNonNegativeInteger },
 };
 
-const CHECK: Readonly<Record<CheckMessage['type'], FieldChecks>> = {
+const CHECK: Readonly<Record<StateCheckMessage['type'], FieldChecks>> = {
   report: { index: isNonNegativeInteger, term: isNonNegativeInteger, hash: isText(HASH_MAX) },
   diverged: {
     index: isNonNegativeInteger,
@@ -186,24 +186,27 @@ function judgedBy<T>(what: string, value: unknown, shapes: Readonly<Record<strin
   return judged(`${what} '${String(type)}'`, value, shape);
 }
 
-export const checkedRaft = (value: unknown): Message => judgedBy('a message of consensus', value, RAFT);
-export const checkedCheck = (value: unknown): CheckMessage => judgedBy('a message about states', value, CHECK);
+export const validateRaftMessage = (value: unknown): RaftMessage => judgedBy('a message of consensus', value, RAFT);
+export const validateStateCheckMessage = (value: unknown): StateCheckMessage =>
+  judgedBy('a message about states', value, CHECK);
 
 /**
  * Validates a proposal, including its items. A committed entry that cannot be decoded would stop every member, and
  * would do so again at every restart.
  */
-export function checkedProposal(value: unknown): ProposalMessage {
+export function validateProposalMessage(value: unknown): ProposalMessage {
   const message = judged<ProposalMessage>('a proposal', value, PROPOSAL);
   try {
-    for (const item of message.items) checkItem(item, message.version ?? 1);
+    for (const item of message.items) checkEncodedBatchItem(item, message.version ?? 1);
   } catch (error) {
     throw new Fault('REPLICA_MESSAGE', `an item of a proposal is malformed: ${errorMessageOf(error)}`, 'never', error);
   }
   return message;
 }
 
-export const checkedSnapshot = (value: unknown): SnapshotHeader => judged('the offer of a snapshot', value, SNAPSHOT);
-export const checkedRelease = (value: unknown): Release => judged('the answer about a release', value, RELEASE);
-export const checkedRefill = (value: unknown): RefillHeader =>
+export const validateSnapshotHeader = (value: unknown): SnapshotHeader =>
+  judged('the offer of a snapshot', value, SNAPSHOT);
+export const validateSupportedVersions = (value: unknown): SupportedCommandVersions =>
+  judged('the answer about a release', value, RELEASE);
+export const validateRefillHeader = (value: unknown): RefillHeader =>
   judged('the request for a state', value, { atLeast: isNonNegativeInteger });

@@ -14,14 +14,19 @@ import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { CommandRange } from '#src/consensus/store/codec.ts';
 import {
   createStore,
-  SnapshotReader,
-  type Store,
+  type KeyValueStore,
   STORE_MUTATIONS,
   type StoreMutation,
+  StoreSnapshotReader,
 } from '#src/consensus/store/store.ts';
-import { openWal, type Recovered, type Wal, type WalOptions } from '#src/consensus/wal/wal.ts';
+import { openWal, type RecoveredRaftState, type Wal, type WalOptions } from '#src/consensus/wal/wal.ts';
 import type { ReplicaMutation } from './mutations.ts';
-import { LEASE_OF_ELECTION, type ReplicaSettings, RESTING_HEARTBEATS, settingsFor } from './settings.ts';
+import {
+  IDLE_HEARTBEAT_FACTOR,
+  LEADER_LEASE_FRACTION,
+  type ReplicaSettings,
+  resolveReplicaSettings,
+} from './settings.ts';
 
 export interface ReplicaConfig {
   /** Settings that differ from DEFAULT_SETTINGS. */
@@ -58,11 +63,11 @@ export interface ReplicaOptions {
 }
 
 /** The log, store and Raft core as recovered from disk at startup. */
-export interface Found {
+export interface RecoveredReplica {
   wal: Wal;
-  store: Store;
+  store: KeyValueStore;
   raft: Raft;
-  recovered: Recovered;
+  recovered: RecoveredRaftState;
 }
 
 /**
@@ -73,9 +78,9 @@ export async function recoverReplica(
   options: Omit<ReplicaOptions, 'ports' | 'peers' | 'onFatal'> & {
     ports: Pick<Ports, 'clock' | 'disk' | 'log'> & { random: Pick<Ports['random'], 'below'> };
   },
-): Promise<Found> {
+): Promise<RecoveredReplica> {
   const { ports, self, config } = options;
-  const settings = settingsFor(ports.clock, config.settings);
+  const settings = resolveReplicaSettings(ports.clock, config.settings);
   const mutations = options.mutations ?? new Set();
   const walOptions: WalOptions = {
     disk: ports.disk,
@@ -105,11 +110,11 @@ export async function recoverReplica(
       electionSpread: settings.electionSpread,
       heartbeatTicks: ticks(settings.heartbeatMs),
       // One idle heartbeat may be lost without failing check-quorum, which allows two election timeouts for a response.
-      restingHeartbeatTicks: Math.min(RESTING_HEARTBEATS * ticks(settings.heartbeatMs), ticks(settings.electionMs)),
+      restingHeartbeatTicks: Math.min(IDLE_HEARTBEAT_FACTOR * ticks(settings.heartbeatMs), ticks(settings.electionMs)),
       appendBytesMax: settings.appendBytesMax,
       uncommittedBytesMax: settings.uncommittedBytesMax,
       readMode: settings.reads,
-      leaseMs: settings.electionMs * LEASE_OF_ELECTION,
+      leaseMs: settings.electionMs * LEADER_LEASE_FRACTION,
       doubtTicks: ticks(settings.doubtMs),
       rules: config.rules,
       mutations: raftMutations(mutations),
@@ -122,7 +127,11 @@ export async function recoverReplica(
 }
 
 /** On the first node's first start, writes the group's configuration as the first log entry. */
-async function bootstrapped(wal: Wal, recovered: Recovered, config: ReplicaConfig): Promise<Recovered> {
+async function bootstrapped(
+  wal: Wal,
+  recovered: RecoveredRaftState,
+  config: ReplicaConfig,
+): Promise<RecoveredRaftState> {
   const fresh = wal.lastIndex === 0 && recovered.hardState.currentTerm === 0;
   if (config.bootstrap === undefined || !fresh) return recovered;
   const { voters, addresses } = config.bootstrap;
@@ -135,7 +144,10 @@ async function bootstrapped(wal: Wal, recovered: Recovered, config: ReplicaConfi
  * Opens the log and restores the store, continuing despite damage that other members can repair
  * (docs/developers/raft-traps.md A3.18).
  */
-async function openAndRestore(options: WalOptions, store: Store): Promise<{ wal: Wal; recovered: Recovered }> {
+async function openAndRestore(
+  options: WalOptions,
+  store: KeyValueStore,
+): Promise<{ wal: Wal; recovered: RecoveredRaftState }> {
   const opened = await openWal({ ...options, repair: { distrustSnapshots: false } });
   try {
     await restoreStore(opened.wal, store, opened.recovered);
@@ -150,11 +162,11 @@ async function openAndRestore(options: WalOptions, store: Store): Promise<{ wal:
   return repaired;
 }
 
-async function restoreStore(wal: Wal, store: Store, recovered: Recovered): Promise<void> {
+async function restoreStore(wal: Wal, store: KeyValueStore, recovered: RecoveredRaftState): Promise<void> {
   if (recovered.snapshot === undefined) return;
   const saved = await wal.openSnapshot();
   if (saved === undefined) return;
-  const reader = new SnapshotReader({ commands: store.commands });
+  const reader = new StoreSnapshotReader({ commands: store.commands });
   for await (const chunk of saved.read()) reader.push(chunk, { isGiven: true });
   store.install(reader);
 }

@@ -17,28 +17,28 @@ import type { StoreReader } from '#src/base/store/view.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import type { Store } from '#src/consensus/store/store.ts';
+import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import type { Wal } from '#src/consensus/wal/wal.ts';
-import { Consensus } from './consensus/consensus.ts';
+import { RaftDriver } from './consensus/consensus.ts';
 import type { LostLeader } from './consensus/lost-leaders.ts';
-import { plantMistakes } from './mutations.ts';
-import type { ReplicaMark, Shared } from './parts.ts';
-import { Members, type Membership } from './members/members.ts';
-import { type Found, recoverReplica, type ReplicaOptions } from './recovery.ts';
-import { Reads } from './reads/reads.ts';
-import { settingsFor, type ReplicaSettings } from './settings.ts';
-import { notedDivergence } from './state/refill.ts';
-import type { Moment } from './state/retention.ts';
-import { State } from './state/state.ts';
-import { Writes } from './writes/writes.ts';
+import { plantReplicaBugs } from './mutations.ts';
+import type { ReplicaContext, ReplicaMark } from './parts.ts';
+import { MembershipManager, type RaftMembership } from './members/members.ts';
+import { type RecoveredReplica, recoverReplica, type ReplicaOptions } from './recovery.ts';
+import { ReplicaReader } from './reads/reads.ts';
+import { resolveReplicaSettings, type ReplicaSettings } from './settings.ts';
+import { readDivergenceMarker } from './state/refill.ts';
+import type { RevisionAtTime } from './state/retention.ts';
+import { ReplicaStateMachine } from './state/state.ts';
+import { ReplicaWriter } from './writes/writes.ts';
 
 export { type ReplicaSettings, settingsForMemory } from './settings.ts';
 export type { LostLeader } from './consensus/lost-leaders.ts';
-export type { Membership } from './members/members.ts';
+export type { RaftMembership } from './members/members.ts';
 export type { ReplicaStatus } from './members/status.ts';
 export type { ReplicaOptions } from './recovery.ts';
 export { REPLICA_MUTATIONS, type ReplicaMutation } from './mutations.ts';
-export { type Found, recoverReplica } from './recovery.ts';
+export { type RecoveredReplica, recoverReplica } from './recovery.ts';
 
 /** The interval for checking deadlines, retries and periodic work. */
 const HOUSEKEEPING_MS = 20;
@@ -50,24 +50,24 @@ const CLOSE_TIMEOUT_MS = 2000;
 
 /** The interface through which a node uses its member of the Raft group. */
 export interface Replica {
-  readonly writes: Pick<Writes, 'propose' | 'proposeEncoded'>;
-  readonly reads: Pick<Reads, keyof StoreReader>;
-  readonly members: Pick<Members, keyof Membership>;
+  readonly writes: Pick<ReplicaWriter, 'propose' | 'proposeEncoded'>;
+  readonly reads: Pick<ReplicaReader, keyof StoreReader>;
+  readonly members: Pick<MembershipManager, keyof RaftMembership>;
   /** The state machine itself, for backups and checkers that need its hashes and applied index. */
-  readonly store: Store;
+  readonly store: KeyValueStore;
   /** The consensus core itself, for checkers that compare nodes. */
   readonly raft: Raft;
   /**
    * Operations that remove old data from disk and memory, and the snapshot receiver, which the simulator's search
    * inspects.
    */
-  readonly state: Pick<State, 'purge' | 'forgetHistory' | 'snapshotReceiver'>;
+  readonly state: Pick<ReplicaStateMachine, 'purge' | 'forgetHistory' | 'snapshotReceiver'>;
   /** False before `start`, and from the moment that the replica fails or begins to stop. */
   readonly isRunning: boolean;
   /**
    * Returns samples of the store's past revisions, oldest first: one for each second in which something was written.
    */
-  moments(): readonly Moment[];
+  moments(): readonly RevisionAtTime[];
   /** Returns the leader losses that this process has observed, oldest first. */
   lostLeaders(): readonly LostLeader[];
   /** Starts ticking, voting and responding to other members. */
@@ -88,10 +88,10 @@ export interface Replica {
  */
 export async function createReplica(options: ReplicaOptions): Promise<Replica> {
   const found = await recoverReplica(options);
-  return new Member(options, found, await notedDivergence(options.ports.disk, options.directory));
+  return new Member(options, found, await readDivergenceMarker(options.ports.disk, options.directory));
 }
 
-class Member implements Replica, Shared {
+class Member implements Replica, ReplicaContext {
   readonly self: NodeId;
   readonly clock: Clock;
   readonly random: Random;
@@ -103,19 +103,23 @@ class Member implements Replica, Shared {
   readonly mark: (mark: ReplicaMark) => void;
   readonly raft: Raft;
   readonly wal: Wal;
-  readonly store: Store;
-  readonly consensus: Consensus;
-  readonly writes: Writes;
-  readonly reads: Reads;
-  readonly state: State;
-  readonly members: Members;
+  readonly store: KeyValueStore;
+  readonly consensus: RaftDriver;
+  readonly writes: ReplicaWriter;
+  readonly reads: ReplicaReader;
+  readonly state: ReplicaStateMachine;
+  readonly members: MembershipManager;
   readonly #onFatal: (fault: Fault) => void;
   /** The reason why an earlier process distrusted its state, or undefined if it did not. */
   readonly #diverged: string | undefined;
   #stage: 'created' | 'running' | 'stopped' = 'created';
   #tickedAt = 0;
 
-  constructor(options: ReplicaOptions, { wal, store, raft, recovered }: Found, diverged: string | undefined) {
+  constructor(
+    options: ReplicaOptions,
+    { wal, store, raft, recovered }: RecoveredReplica,
+    diverged: string | undefined,
+  ) {
     const { clock, random, disk, log } = options.ports;
     this.self = options.self;
     this.clock = clock;
@@ -124,19 +128,19 @@ class Member implements Replica, Shared {
     this.log = log.scope('replica');
     this.directory = options.directory;
     this.peers = options.peers;
-    this.settings = settingsFor(clock, options.config.settings);
+    this.settings = resolveReplicaSettings(clock, options.config.settings);
     this.mark = options.mark ?? (() => undefined);
     this.raft = raft;
     this.wal = wal;
     this.store = store;
     this.#onFatal = options.onFatal;
     this.#diverged = diverged;
-    this.members = new Members(this);
-    this.consensus = new Consensus(this, recovered);
-    this.writes = new Writes(this);
-    this.reads = new Reads(this);
-    this.state = new State(this);
-    plantMistakes(this, options.mutations);
+    this.members = new MembershipManager(this);
+    this.consensus = new RaftDriver(this, recovered);
+    this.writes = new ReplicaWriter(this);
+    this.reads = new ReplicaReader(this);
+    this.state = new ReplicaStateMachine(this);
+    plantReplicaBugs(this, options.mutations);
   }
 
   get isRunning(): boolean {
@@ -151,7 +155,7 @@ class Member implements Replica, Shared {
     this.consensus.start();
   }
 
-  moments(): readonly Moment[] {
+  moments(): readonly RevisionAtTime[] {
     return this.state.moments;
   }
 

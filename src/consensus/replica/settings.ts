@@ -7,7 +7,7 @@ export interface ReplicaSettings {
   heartbeatMs: number;
   /**
    * How linearizable reads are confirmed: by one heartbeat round for each turn's reads, or under the leader's lease. A
-   * lease relies on clocks that run at about the same speed (`LEASE_OF_ELECTION`) and never stop. Real machines' clocks
+   * lease relies on clocks that run at about the same speed (`LEADER_LEASE_FRACTION`) and never stop. Real machines' clocks
    * can stop, so they always use a heartbeat round. All members must use the same mode.
    */
   reads: 'index' | 'lease';
@@ -67,7 +67,7 @@ export interface ReplicaSettings {
   appendBytesMax: number;
 }
 
-export const DEFAULT_SETTINGS: ReplicaSettings = {
+export const DEFAULT_REPLICA_SETTINGS: ReplicaSettings = {
   tickMs: 10,
   heartbeatMs: 50,
   electionMs: 250,
@@ -96,7 +96,7 @@ export const DEFAULT_SETTINGS: ReplicaSettings = {
 /** Returns the memory limits that suit a server with this much memory. From 8 GiB on, they equal the defaults. */
 export function settingsForMemory(memoryBytes: number): Partial<ReplicaSettings> {
   const within = (name: 'retainBytes' | 'trailingBytes' | 'snapshotBytes' | 'laggingBytes', part: number): number =>
-    Math.min(DEFAULT_SETTINGS[name], Math.floor(memoryBytes * part));
+    Math.min(DEFAULT_REPLICA_SETTINGS[name], Math.floor(memoryBytes * part));
   return {
     retainBytes: within('retainBytes', 1 / 32),
     trailingBytes: within('trailingBytes', 1 / 64),
@@ -107,8 +107,8 @@ export function settingsForMemory(memoryBytes: number): Partial<ReplicaSettings>
 }
 
 /** Returns the settings with their defaults. Lease reads are disabled unless the clock never stops. */
-export function settingsFor(clock: Clock, given: Partial<ReplicaSettings> = {}): ReplicaSettings {
-  const settings = { ...DEFAULT_SETTINGS, ...given };
+export function resolveReplicaSettings(clock: Clock, given: Partial<ReplicaSettings> = {}): ReplicaSettings {
+  const settings = { ...DEFAULT_REPLICA_SETTINGS, ...given };
   return clock.neverStops === true ? settings : { ...settings, reads: 'index' };
 }
 
@@ -116,13 +116,13 @@ export function settingsFor(clock: Clock, given: Partial<ReplicaSettings> = {}):
  * The factor by which the heartbeat interval grows while the cluster is idle. Heartbeats are most of what wakes an idle
  * node.
  */
-export const RESTING_HEARTBEATS = 4;
+export const IDLE_HEARTBEAT_FACTOR = 4;
 
 /**
  * The duration of a leader lease, as a fraction of the shortest election timeout. The remaining quarter allows for
  * clock drift.
  */
-export const LEASE_OF_ELECTION = 0.75;
+export const LEADER_LEASE_FRACTION = 0.75;
 
 /** The maximum size of one log entry. A single larger transaction gets an entry of its own. */
 export const ENTRY_BYTES_MAX = 1024 * 1024;
@@ -189,22 +189,22 @@ export const APPLY_SLICE_MS = 8;
  * The fraction of a small disk that the event history may use. The history is part of each snapshot, and two snapshots
  * must fit next to the log.
  */
-export const RETAIN_PART_OF_SCARCE = 1 / 32;
+export const SMALL_DISK_HISTORY_FRACTION = 1 / 32;
 export const RETAIN_BYTES_MIN = 1024 * 1024;
 /** Under load, the leader checks whether to compact each time that this fraction of `retainBytes` has been written. */
-export const RETAIN_SLACK = 1 / 8;
+export const COMPACTION_CHECK_FRACTION = 1 / 8;
 /** The interval and maximum number of retention samples. Together they cover the longest retention time. */
-export const SAMPLE_INTERVAL_MS = 1000;
-export const SAMPLES_MAX = 3600;
+export const RETENTION_SAMPLE_INTERVAL_MS = 1000;
+export const RETENTION_SAMPLES_MAX = 3600;
 /** The shortest timer delay: a shorter one could vanish when added to the time, and the timer would refire forever. */
-export const REST_MS = 0.1;
+export const TIMER_DELAY_MS_MIN = 0.1;
 /**
  * Once a member has been unresponsive for this long, the entries that it needs may be dropped from memory, and it is
  * then sent a snapshot.
  */
-export const AWAY_MS = 60_000;
+export const UNREACHABLE_MEMBER_RETAIN_MS = 60_000;
 /** The maximum size of the log without a snapshot, however large the state is. */
-export const LOG_BYTES_MAX = 512 * 1024 * 1024;
+export const RAFT_LOG_BYTES_MAX = 512 * 1024 * 1024;
 /**
  * The bytes of a received snapshot that are checked, decoded and written in one event-loop turn, which takes a few ms.
  */
@@ -220,39 +220,39 @@ export const SNAPSHOT_IDLE_PART = 1 / 4;
 /**
  * Two snapshots must fit on the disk while a new one is written. The log may use this fraction of the remaining space
  * before a snapshot is due; the rest is for writes in the meantime. Free space is checked after every
- * `SPACE_LOOK_BYTES` of log, or `SPACE_LOOK_PART` of the last snapshot's size if that is more.
+ * `DISK_SPACE_CHECK_BYTES` of log, or `DISK_SPACE_CHECK_FRACTION` of the last snapshot's size if that is more.
  */
-export const LOG_PART_OF_SPACE = 1 / 4;
-export const SPACE_LOOK_BYTES = 1024 * 1024;
-export const SPACE_LOOK_PART = 1 / 8;
+export const LOG_DISK_SPACE_FRACTION = 1 / 4;
+export const DISK_SPACE_CHECK_BYTES = 1024 * 1024;
+export const DISK_SPACE_CHECK_FRACTION = 1 / 8;
 /** The replica counts as idle if fewer than this many bytes are written in SNAPSHOT_IDLE_MS. */
 export const SNAPSHOT_IDLE_WRITES = 256 * 1024;
-/** The pause between snapshot chunks on an idle replica, used instead of `SNAPSHOT_REST_MS`. */
-export const SNAPSHOT_IDLE_REST_MS = 1;
+/** The pause between snapshot chunks on an idle replica, used instead of `SNAPSHOT_CHUNK_PAUSE_MS`. */
+export const SNAPSHOT_IDLE_CHUNK_PAUSE_MS = 1;
 /**
  * The pause between two chunks (256 KiB, a few ms of work) of a snapshot that is being taken. A snapshot may take
  * seconds, but a write must not.
  */
-export const SNAPSHOT_REST_MS = 4;
+export const SNAPSHOT_CHUNK_PAUSE_MS = 4;
 /**
  * The interval at which the leader asks members for their supported versions, while the cluster's command version is
  * below its own.
  */
-export const RELEASE_POLL_MS = 2000;
-export const RELEASE_ASK_TIMEOUT_MS = 1000;
+export const VERSION_POLL_INTERVAL_MS = 2000;
+export const VERSION_QUERY_TIMEOUT_MS = 1000;
 /** The interval at which the leader checks for expired store leases. LEASE_TTL_MS_MIN is a few of these intervals. */
-export const LEASE_LOOK_MS = 200;
+export const LEASE_EXPIRY_CHECK_MS = 200;
 /** The maximum number of leases that one proposal revokes. The next check revokes more. */
 export const LEASE_REVOKES_MAX = 256;
 export const LEASE_REVOKE_DEADLINE_MS = 2000;
 /** The deadline for writing the per-kind compaction floors (store/floors.ts) before the history is compacted. */
-export const FLOORS_DEADLINE_MS = 5000;
+export const COMPACTION_FLOORS_DEADLINE_MS = 5000;
 /** How long a state comparison waits for the members' reports. */
-export const CHECK_ROUND_MS = 10_000;
+export const STATE_CHECK_TIMEOUT_MS = 10_000;
 /** The maximum number of state comparisons in progress, and of remembered reports. */
-export const CHECK_ROUNDS_MAX = 8;
+export const STATE_CHECK_ROUNDS_MAX = 8;
 /** The pause between two chunks while hashing the whole state. */
-export const CHECK_REPORT_REST_MS = 15;
+export const DEEP_HASH_CHUNK_PAUSE_MS = 15;
 /** The delay before a diverged member requests the leader's state again. */
 export const REFILL_RETRY_MS = 200;
 /**
@@ -265,7 +265,7 @@ export const REFILL_TIMEOUT_MS = 60_000;
  * it rejects every other snapshot.
  */
 export const SNAPSHOT_STALL_MS = 10_000;
-export const SNAPSHOT_ANSWER_MS = 60_000;
+export const SNAPSHOT_ACK_TIMEOUT_MS = 60_000;
 /** The maximum size of a received snapshot. Only one is received at a time. */
 export const SNAPSHOT_BYTES_MAX = 4 * 1024 * 1024 * 1024;
 /**

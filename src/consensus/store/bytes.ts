@@ -134,7 +134,7 @@ const PIECE_BYTES_MAX = ARENA_BYTES / 8;
  * An allocator for many small, short-lived pieces with similar lifetimes. V8 accounts for off-heap memory per buffer:
  * above a threshold, each new buffer triggers heap marking, which takes milliseconds.
  */
-export class Arena {
+export class ByteArena {
   #memory = EMPTY;
 
   /** Returns space for one piece. Before the next call, `keep` must report how much of it was used. */

@@ -19,7 +19,7 @@ const WORDS_FROM_BYTES = 32;
  * Computes a value's checksum. It always changes if one bit flips, and nearly always if more do. It is a signed 32-bit
  * integer, which V8 stores inline. `shared` is an existing 32-bit view of the whole buffer that holds the bytes.
  */
-export function checksum(bytes: Uint8Array, shared?: Int32Array): number {
+export function inMemoryValueChecksum(bytes: Uint8Array, shared?: Int32Array): number {
   // Avoid destructuring such as `[a, b] = [c, d]`, which is slow until V8 has optimized the function; startup calls
   // this for every value.
   let lane0 = bytes.length;

@@ -13,7 +13,7 @@
  * length-prefixed, so that a leader can concatenate the proposers' encoded items without decoding them.
  */
 import { Fault, assert, assertUnreachable } from '#src/base/fault.ts';
-import { ByteReader, ByteWriter, type Arena } from './bytes.ts';
+import { ByteReader, ByteWriter, type ByteArena } from './bytes.ts';
 import type { BatchItem, CommandVersion, StoreCommand, Transaction } from '#src/base/store/command.ts';
 import { SEQUENCES_MAX } from './sessions.ts';
 import { writeTransaction, readTransaction, skipTransactions } from './transaction-codec.ts';
@@ -33,7 +33,7 @@ export const ITEM_HEADER_BYTES = 4;
 export type CommandRange = { min: number; max: number };
 
 /** Returns the lowest command version that supports everything that these transactions use. */
-export function versionNeeded(transactions: readonly Transaction[]): CommandVersion {
+export function commandVersionNeeded(transactions: readonly Transaction[]): CommandVersion {
   for (const { conditions, operations } of transactions) {
     for (const { type } of conditions) if (type === 'leaseRenewed') return 2;
     for (const operation of operations) {
@@ -57,17 +57,17 @@ export function versionNeeded(transactions: readonly Transaction[]): CommandVers
   return 1;
 }
 
-/** Encode one batch item, to be joined by `joinItems`. */
-export function encodeItem(item: BatchItem): Uint8Array {
+/** Encode one batch item, to be joined by `joinBatchItems`. */
+export function encodeBatchItem(item: BatchItem): Uint8Array {
   const writer = new ByteWriter(sizeHint(item.transactions));
   writeItem(writer, item);
   return writer.take();
 }
 
 /**
- * Encodes transactions back to back for `assembleItem`, so that their size is known before they get a sequence number.
+ * Encodes transactions back to back for `assembleBatchItem`, so that their size is known before they get a sequence number.
  */
-export function encodeTransactions(transactions: readonly Transaction[], arena?: Arena): Uint8Array {
+export function encodeTransactions(transactions: readonly Transaction[], arena?: ByteArena): Uint8Array {
   const hint = sizeHint(transactions);
   const writer = new ByteWriter(arena?.room(hint) ?? hint);
   for (const transaction of transactions) writeTransaction(writer, transaction);
@@ -92,7 +92,7 @@ export function checkTransactions(bytes: Uint8Array, count: number): number {
  * Verifies, without decoding them, that `bytes` are a valid proposer's item for an entry of this version. Invalid bytes
  * cause an assertion failure.
  */
-export function checkItem(bytes: Uint8Array, version: CommandVersion): void {
+export function checkEncodedBatchItem(bytes: Uint8Array, version: CommandVersion): void {
   const reader = new ByteReader(bytes);
   reader.skip(reader.varint());
   const sequence = reader.varint();
@@ -102,7 +102,7 @@ export function checkItem(bytes: Uint8Array, version: CommandVersion): void {
 }
 
 /** Builds one batch item from outputs of `encodeTransactions`. `count` is the total number of transactions in them. */
-export function assembleItem(options: {
+export function assembleBatchItem(options: {
   session: string;
   sequence: number;
   count: number;
@@ -119,7 +119,7 @@ export function assembleItem(options: {
 /**
  * Builds the data of a batch entry from encoded items, in order. `version` is the highest version that any item needs.
  */
-export function joinItems(items: readonly Uint8Array[], version: CommandVersion = 1): Uint8Array {
+export function joinBatchItems(items: readonly Uint8Array[], version: CommandVersion = 1): Uint8Array {
   let length = BATCH_HEADER_BYTES;
   for (const item of items) length += ITEM_HEADER_BYTES + item.length;
   const joined = new ByteWriter(length);
@@ -133,7 +133,7 @@ export function joinItems(items: readonly Uint8Array[], version: CommandVersion 
 }
 
 export function encodeCommand(command: StoreCommand): Uint8Array {
-  if (command.type === 'batch') return joinItems(command.items.map(encodeItem), command.version);
+  if (command.type === 'batch') return joinBatchItems(command.items.map(encodeBatchItem), command.version);
   const writer = new ByteWriter();
   switch (command.type) {
     case 'openSession':
@@ -167,7 +167,7 @@ export function isSetVersion(data: Uint8Array): boolean {
 }
 
 /** Returns true if a release that supports this version range can apply the entry. */
-export function isKnown(data: Uint8Array, range: CommandRange): boolean {
+export function isCommandVersionSupported(data: Uint8Array, range: CommandRange): boolean {
   return data[0] !== undefined && data[0] >= range.min && data[0] <= range.max;
 }
 
@@ -199,7 +199,7 @@ export function decodeCommand(data: Uint8Array, range: CommandRange = COMMAND_VE
       const items: BatchItem[] = [];
       while (reader.remaining > 0) {
         const length = reader.u32();
-        items.push(decodeItem(reader.raw(length), version));
+        items.push(decodeBatchItem(reader.raw(length), version));
       }
       return { version, type: 'batch', items };
     }
@@ -216,7 +216,7 @@ export function decodeCommand(data: Uint8Array, range: CommandRange = COMMAND_VE
   }
 }
 
-export function decodeItem(
+export function decodeBatchItem(
   bytes: Uint8Array,
   version: CommandVersion = COMMAND_VERSIONS.max as CommandVersion,
 ): BatchItem {

@@ -24,7 +24,7 @@ const OF = `${PREFIX}of`;
  * The maximum number of kinds with their own floor. Above it, the kinds that have been quiet longest lose theirs and
  * count as written.
  */
-export const FLOORS_MAX = 4096;
+export const COMPACTION_FLOORS_MAX = 4096;
 /** The maximum number of restores that are tracked. Above it, everything before the last restore is forgotten. */
 const LIVES_MAX = 64;
 
@@ -77,7 +77,7 @@ function isOfLostLife(counters: Counters, revision: number): boolean {
  * Returns the transaction that updates the floors before history is compacted up to `through`, or undefined if they are
  * already up to date.
  */
-export function floorsThrough(state: StoreState, through: number): Transaction | undefined {
+export function buildFloorsTransaction(state: StoreState, through: number): Transaction | undefined {
   const raised = raisedFloors(state, through);
   if (raised === undefined) return undefined;
   const operations = [...raised].map(([key, revision]): StoreOperation => {
@@ -127,7 +127,7 @@ function forgetQuietest(counters: Counters, raised: Map<StoreKey, number>): void
   const floors = new Map<StoreKey, number>();
   for (const from of [counters, raised])
     for (const [key, value] of from) if (key.startsWith(OF)) floors.set(key, value);
-  const tooMany = floors.size - FLOORS_MAX;
+  const tooMany = floors.size - COMPACTION_FLOORS_MAX;
   if (tooMany <= 0) return;
   const quietest = [...floors].sort(([, a], [, b]) => a - b).slice(0, tooMany);
   for (const [key, value] of quietest) {
@@ -141,7 +141,7 @@ function forgetQuietest(counters: Counters, raised: Map<StoreKey, number>): void
  * Returns the counters for a restored cluster that starts at revision `begins` with this state. Up to `known`, the old
  * and the restored cluster have the same history; writes that clients saw after it may be lost.
  */
-export function countersOfNextLife(
+export function floorCountersAfterRestore(
   state: StoreState,
   { known, begins }: { known: number; begins: number },
 ): [StoreKey, number][] {

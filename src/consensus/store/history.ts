@@ -8,7 +8,7 @@ import type { VersionEvent } from './version.ts';
 /** The array is shifted down once at least this many slots at its front are empty and they make up most of it. */
 const EMPTY_PLACES_MAX = 4096;
 
-export class History {
+export class StoreEventHistory {
   #events: (VersionEvent | undefined)[] = [];
   /** The number of empty slots at the front of the array. */
   #head = 0;

@@ -4,16 +4,16 @@
  */
 import { assert } from '#src/base/fault.ts';
 import { keyValueStateBytes, type StoreKey } from '#src/base/store/command.ts';
-import type { KeyRecord, Version } from './version.ts';
+import type { IndexedKey, KeyVersion } from './version.ts';
 
 /** A chunk with more keys than this is split in two. 100,000 keys make about 300 chunks. */
 const CHUNK_KEYS_MAX = 512;
 
-type Chunk = { records: KeyRecord[]; live: number; bytes: number };
+type Chunk = { records: IndexedKey[]; live: number; bytes: number };
 
 /** A record's contribution to its chunk's key and byte counts. A tombstone contributes nothing. */
-const liveOf = ({ latest }: KeyRecord): number => (latest.deleted ? 0 : 1);
-const bytesOf = ({ key, latest }: KeyRecord): number =>
+const liveOf = ({ latest }: IndexedKey): number => (latest.deleted ? 0 : 1);
+const bytesOf = ({ key, latest }: IndexedKey): number =>
   latest.deleted ? 0 : keyValueStateBytes(key, latest.bytes.length);
 
 export class KeyIndex {
@@ -21,7 +21,7 @@ export class KeyIndex {
    * The keys that have been written or looked up. Keys loaded from a snapshot are first found by binary search: hashing
    * them all would take a tenth of the time to read a snapshot, and most are not needed soon.
    */
-  readonly #known = new Map<StoreKey, KeyRecord>();
+  readonly #known = new Map<StoreKey, IndexedKey>();
   readonly #chunks: Chunk[] = [{ records: [], live: 0, bytes: 0 }];
   /** The index of the chunk that was searched last. */
   #last = 0;
@@ -38,7 +38,7 @@ export class KeyIndex {
     return this.#size;
   }
 
-  get(key: StoreKey): KeyRecord | undefined {
+  get(key: StoreKey): IndexedKey | undefined {
     const known = this.#known.get(key);
     if (known !== undefined || this.#known.size === this.#size) return known;
     const { records } = this.#chunks[this.#chunkOf(key)]!;
@@ -49,13 +49,13 @@ export class KeyIndex {
   }
 
   /** Add a key that does not exist yet. It counts as live unless its latest version is a tombstone. */
-  insert(record: KeyRecord): void {
+  insert(record: IndexedKey): void {
     this.load(record);
     this.#known.set(record.key, record);
   }
 
   /** Like `insert`, for a key from a snapshot, which is not added to the lookup Map. */
-  load(record: KeyRecord): void {
+  load(record: IndexedKey): void {
     // A snapshot's keys arrive in order, so one comparison is usually enough.
     const end = this.#chunks.length - 1;
     const last = this.#chunks[end]!.records.at(-1);
@@ -87,14 +87,14 @@ export class KeyIndex {
   }
 
   /** Replaces a key's newest version. */
-  setLatest(record: KeyRecord, version: Version): void {
+  setLatest(record: IndexedKey, version: KeyVersion): void {
     const chunk = this.#chunks[this.#chunkOf(record.key)]!;
     this.#count(chunk, record, -1);
     record.latest = version;
     this.#count(chunk, record, 1);
   }
 
-  #count(chunk: Chunk, record: KeyRecord, sign: 1 | -1): void {
+  #count(chunk: Chunk, record: IndexedKey, sign: 1 | -1): void {
     const bytes = sign * bytesOf(record);
     chunk.live += sign * liveOf(record);
     chunk.bytes += bytes;
@@ -131,7 +131,7 @@ export class KeyIndex {
   }
 
   /** Visit keys in [from, to) in order, tombstones included, until `visit` returns false. It must not change the index. */
-  scan(from: StoreKey, to: StoreKey | undefined, visit: (record: KeyRecord) => boolean): void {
+  scan(from: StoreKey, to: StoreKey | undefined, visit: (record: IndexedKey) => boolean): void {
     for (let at = this.#chunkOf(from); at < this.#chunks.length; at++) {
       const { records } = this.#chunks[at]!;
       for (let place = lowerBound(records, from); place < records.length; place++) {
@@ -183,7 +183,7 @@ export class KeyIndex {
 }
 
 /** Returns the position of the first record at or above `key`. */
-function lowerBound(records: readonly KeyRecord[], key: StoreKey): number {
+function lowerBound(records: readonly IndexedKey[], key: StoreKey): number {
   let low = 0;
   let high = records.length;
   while (low < high) {

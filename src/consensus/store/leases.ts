@@ -18,22 +18,22 @@ export const LEASE_ID_LENGTH_MAX = 128;
 export const LEASE_TTL_MS_MIN = 1000;
 export const LEASE_TTL_MS_MAX = 7 * 24 * 3600 * 1000;
 
-export type Lease = {
+export type StoreLease = {
   readonly ttlMs: number;
   /** The index of the entry that granted or last renewed the lease. */
   renewedAt: number;
   readonly keys: Set<StoreKey>;
 };
 
-export class Leases {
-  readonly #leases = new Map<LeaseId, Lease>();
+export class StoreLeaseTable {
+  readonly #leases = new Map<LeaseId, StoreLease>();
   readonly #byKey = new Map<StoreKey, LeaseId>();
 
   get size(): number {
     return this.#leases.size;
   }
 
-  get(id: LeaseId): Lease | undefined {
+  get(id: LeaseId): StoreLease | undefined {
     return this.#leases.get(id);
   }
 
@@ -42,7 +42,7 @@ export class Leases {
     return this.#byKey.get(key);
   }
 
-  [Symbol.iterator](): IterableIterator<[LeaseId, Lease]> {
+  [Symbol.iterator](): IterableIterator<[LeaseId, StoreLease]> {
     return this.#leases.entries();
   }
 
@@ -62,7 +62,7 @@ export class Leases {
     this.#leases.delete(id);
   }
 
-  restore(id: LeaseId, lease: Lease): void {
+  restore(id: LeaseId, lease: StoreLease): void {
     this.#leases.set(id, lease);
     for (const key of lease.keys) this.#byKey.set(key, id);
   }

@@ -2,11 +2,11 @@
  * Bugs that tests and the simulator can plant in the store (docs/developers/raft-traps.md). Each replaces a safeguard.
  */
 import type { BatchItemOutcome, StoreOperation, Transaction } from '#src/base/store/command.ts';
-import { isKnown } from './codec.ts';
-import { UNKNOWN } from './outcome.ts';
-import { type Safeguards, SAFEGUARDS } from './safeguards.ts';
+import { isCommandVersionSupported } from './codec.ts';
+import { UNKNOWN_ITEM_OUTCOME } from './outcome.ts';
+import { STORE_SAFEGUARDS, type StoreSafeguards } from './safeguards.ts';
 import type { VersionEvent } from './version.ts';
-import { type Watch, WatchHub } from './watch.ts';
+import { type StoreWatchImpl, WatchHub } from './watch.ts';
 
 /** One event in this many is not delivered. */
 const LOST_EVENT_EVERY = 61;
@@ -14,7 +14,7 @@ const LOST_EVENT_EVERY = 61;
 class LossyHub extends WatchHub {
   #pushes = 0;
 
-  protected override deliver(watch: Watch, event: VersionEvent): void {
+  protected override deliver(watch: StoreWatchImpl, event: VersionEvent): void {
     if (++this.#pushes % LOST_EVENT_EVERY !== 0) super.deliver(watch, event);
   }
 }
@@ -26,14 +26,14 @@ class HastyHub extends WatchHub {
 }
 
 /** A planted bug that makes an entry's result depend on how often this node was read. */
-function swaying(): Pick<Safeguards, 'latestOf' | 'transactionsOf'> {
+function swaying(): Pick<StoreSafeguards, 'latestOf' | 'transactionsOf'> {
   let reads = 0;
   const longer = (operation: StoreOperation): StoreOperation =>
     operation.type === 'put' ? { ...operation, tail: Uint8Array.of(...operation.tail, 0x20) } : operation;
   return {
     latestOf(state, key) {
       reads++;
-      return SAFEGUARDS.latestOf(state, key);
+      return STORE_SAFEGUARDS.latestOf(state, key);
     },
     transactionsOf: (transactions: Transaction[]) =>
       reads % 2 === 0 ? transactions : transactions.map((one) => ({ ...one, operations: one.operations.map(longer) })),
@@ -42,7 +42,7 @@ function swaying(): Pick<Safeguards, 'latestOf' | 'transactionsOf'> {
 
 const MISTAKES = {
   /** A repeated sequence is executed again. */
-  'no-dedup': () => ({ isAnswered: (known): known is BatchItemOutcome => known === UNKNOWN }),
+  'no-dedup': () => ({ isAnswered: (known): known is BatchItemOutcome => known === UNKNOWN_ITEM_OUTCOME }),
   /** A watch misses an event now and then. */
   'lost-watch-event': () => ({ openHub: (state, mark) => new LossyHub(state, mark) }),
   /** A bookmark reports a revision whose event has not been delivered yet (etcd #15220). */
@@ -52,7 +52,7 @@ const MISTAKES = {
   /** After a snapshot is installed, its last revision is issued again. */
   'revision-reset-after-install': () => ({
     restore(reader) {
-      const state = SAFEGUARDS.restore(reader);
+      const state = STORE_SAFEGUARDS.restore(reader);
       if (state.history.next > state.history.first) state.undo();
       return state;
     },
@@ -62,14 +62,16 @@ const MISTAKES = {
   /** An entry of an unknown command version is skipped. */
   'apply-skips-unknown-version': () => ({
     readCommand: (data, commands) =>
-      isKnown(data, commands) ? SAFEGUARDS.readCommand(data, commands) : { version: 1, type: 'batch', items: [] },
+      isCommandVersionSupported(data, commands)
+        ? STORE_SAFEGUARDS.readCommand(data, commands)
+        : { version: 1, type: 'batch', items: [] },
   }),
-} satisfies Record<string, () => Partial<Safeguards>>;
+} satisfies Record<string, () => Partial<StoreSafeguards>>;
 
 export type StoreMutation = keyof typeof MISTAKES;
 export const STORE_MUTATIONS = Object.keys(MISTAKES) as readonly StoreMutation[];
 
 /** Returns the safeguards for a store with these bugs planted. */
-export function safeguardsWith(mutations: ReadonlySet<StoreMutation> = new Set()): Safeguards {
-  return Object.assign({}, SAFEGUARDS, ...[...mutations].map((name) => MISTAKES[name]())) as Safeguards;
+export function storeSafeguardsWith(mutations: ReadonlySet<StoreMutation> = new Set()): StoreSafeguards {
+  return Object.assign({}, STORE_SAFEGUARDS, ...[...mutations].map((name) => MISTAKES[name]())) as StoreSafeguards;
 }

@@ -5,7 +5,7 @@
 import type { BatchItemOutcome, TransactionResult } from '#src/base/store/command.ts';
 import type { ByteReader, ByteWriter } from './bytes.ts';
 
-export const UNKNOWN: BatchItemOutcome = { type: 'unknown' };
+export const UNKNOWN_ITEM_OUTCOME: BatchItemOutcome = { type: 'unknown' };
 
 export function writeOutcome(writer: ByteWriter, outcome: BatchItemOutcome): void {
   writer.byte(outcome.type === 'done' ? 1 : 0);
@@ -25,7 +25,7 @@ export function writeOutcome(writer: ByteWriter, outcome: BatchItemOutcome): voi
 }
 
 /** Skips an outcome without decoding it, and returns its number of results. */
-export function passOutcome(reader: ByteReader): number {
+export function skipEncodedOutcome(reader: ByteReader): number {
   if (reader.byte() === 0) return 0;
   const results = reader.varint();
   for (let left = results; left > 0; left--) {
@@ -42,7 +42,7 @@ export function passOutcome(reader: ByteReader): number {
 }
 
 export function readOutcome(reader: ByteReader): BatchItemOutcome {
-  if (reader.byte() === 0) return UNKNOWN;
+  if (reader.byte() === 0) return UNKNOWN_ITEM_OUTCOME;
   const results: TransactionResult[] = [];
   for (let left = reader.varint(); left > 0; left--) results.push(readResult(reader));
   return { type: 'done', results };

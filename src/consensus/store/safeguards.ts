@@ -6,12 +6,12 @@
 import type { BatchItemOutcome, StoreCommand, StoreKey, Transaction } from '#src/base/store/command.ts';
 import { type CommandRange, decodeCommand } from './codec.ts';
 import type { StoreMark } from './marks.ts';
-import type { SnapshotReader } from './snapshot.ts';
+import type { StoreSnapshotReader } from './snapshot.ts';
 import { isDeletion, type StoreState } from './state.ts';
-import type { Version } from './version.ts';
+import type { KeyVersion } from './version.ts';
 import { WatchHub } from './watch.ts';
 
-export const SAFEGUARDS = {
+export const STORE_SAFEGUARDS = {
   /**
    * Decodes an entry. A replica that cannot decode one stops, because skipping it would make its state diverge
    * (docs/developers/raft-traps.md A3.21).
@@ -20,15 +20,15 @@ export const SAFEGUARDS = {
   /** A sequence number that already has an outcome is not executed again. */
   isAnswered: (known: BatchItemOutcome | undefined): known is BatchItemOutcome => known !== undefined,
   /** Returns a key's newest version. A read must have no side effects. */
-  latestOf: (state: StoreState, key: StoreKey): Version | undefined => state.index.get(key)?.latest,
+  latestOf: (state: StoreState, key: StoreKey): KeyVersion | undefined => state.index.get(key)?.latest,
   /** An entry's result must depend only on the entry and the state. */
   transactionsOf: (transactions: Transaction[]): Transaction[] => transactions,
   /** Compaction removes a key only when its newest version is a deletion. */
   isGone: isDeletion,
   /** A restored state continues from the snapshot's revision, so that no revision is issued twice. */
-  restore: (reader: SnapshotReader): StoreState => reader.finish(),
+  restore: (reader: StoreSnapshotReader): StoreState => reader.finish(),
   /** Watches receive every event, and a progress notification only after the events that it covers. */
   openHub: (state: StoreState, mark: (mark: StoreMark) => void): WatchHub => new WatchHub(state, mark),
 };
 
-export type Safeguards = typeof SAFEGUARDS;
+export type StoreSafeguards = typeof STORE_SAFEGUARDS;

@@ -8,8 +8,18 @@
 import { ByteReader, ByteWriter } from './bytes.ts';
 import { COMMAND_VERSIONS } from './codec.ts';
 import type { StoreKey } from '#src/base/store/command.ts';
-import { passOutcome } from './outcome.ts';
-import { BASE, COUNTER, END, EVENT, FRAME_BYTES, HEADER, LEASE, SESSION, SnapshotReader } from './snapshot.ts';
+import { skipEncodedOutcome } from './outcome.ts';
+import {
+  SNAPSHOT_FRAME_HEADER_BYTES,
+  SNAPSHOT_RECORD_BASE,
+  SNAPSHOT_RECORD_COUNTER,
+  SNAPSHOT_RECORD_END,
+  SNAPSHOT_RECORD_EVENT,
+  SNAPSHOT_RECORD_HEADER,
+  SNAPSHOT_RECORD_LEASE,
+  SNAPSHOT_RECORD_SESSION,
+  StoreSnapshotReader,
+} from './snapshot.ts';
 
 /**
  * The maximum length of a record, enough for an object of 1.5 MiB or a session with its outcomes. A greater length
@@ -74,10 +84,10 @@ export class SnapshotSalvage {
   finish(
     appliedIndex: number,
     { isMended = false }: { isMended?: boolean } = {},
-  ): { reader: SnapshotReader; damage: SnapshotDamage } {
+  ): { reader: StoreSnapshotReader; damage: SnapshotDamage } {
     this.#read(true);
     if (isMended) this.#doubtful.clear();
-    const reader = new SnapshotReader();
+    const reader = new StoreSnapshotReader();
     const header =
       this.#header === undefined || (this.#header.isDoubtful && !isMended)
         ? { version: COMMAND_VERSIONS.max, revision: this.#newest, appliedIndex }
@@ -88,23 +98,24 @@ export class SnapshotSalvage {
       writer.u32(0);
       writer.byte(type);
       write(writer);
-      writer.patchU32(0, writer.length - FRAME_BYTES);
+      writer.patchU32(0, writer.length - SNAPSHOT_FRAME_HEADER_BYTES);
       count += 1;
       reader.push(writer.view());
     };
-    record(HEADER, (writer) => {
+    record(SNAPSHOT_RECORD_HEADER, (writer) => {
       writer.byte(header.version);
       // Mark all history as compacted, because what remains of it has gaps.
       for (const revision of [header.revision, header.revision, header.revision + 1]) writer.varint(revision);
       writer.varint(header.appliedIndex);
       writer.u32(0);
     });
-    for (const body of this.#values.values()) record(BASE, (writer) => writer.raw(body));
+    for (const body of this.#values.values()) record(SNAPSHOT_RECORD_BASE, (writer) => writer.raw(body));
     for (const { type, body } of this.#others) {
-      if (type === LEASE) record(LEASE, (writer) => this.#copyLease(new ByteReader(body), writer));
+      if (type === SNAPSHOT_RECORD_LEASE)
+        record(SNAPSHOT_RECORD_LEASE, (writer) => this.#copyLease(new ByteReader(body), writer));
       else record(type, (writer) => writer.raw(body));
     }
-    record(END, (writer) => writer.varint(count + 1));
+    record(SNAPSHOT_RECORD_END, (writer) => writer.varint(count + 1));
     const lost = this.#written === undefined ? undefined : Math.max(0, this.#written - this.#count);
     // List the keys that no longer exist last, since most of them were really deleted.
     const doubtful = [true, false].flatMap((isThere) =>
@@ -122,11 +133,12 @@ export class SnapshotSalvage {
     let at = 0;
     /** While searching: the offset of a possible record whose end has not arrived yet. */
     let candidate: number | undefined;
-    while (bytes.length - at > FRAME_BYTES) {
-      const length = new DataView(bytes.buffer, bytes.byteOffset + at, FRAME_BYTES).getUint32(0, true);
-      const end = at + FRAME_BYTES + length;
-      const isPlausible = length > 0 && length <= RECORD_BYTES_MAX && bytes[at + FRAME_BYTES]! <= LEASE;
-      if (isPlausible && end <= bytes.length && this.#take(bytes.subarray(at + FRAME_BYTES, end), at)) {
+    while (bytes.length - at > SNAPSHOT_FRAME_HEADER_BYTES) {
+      const length = new DataView(bytes.buffer, bytes.byteOffset + at, SNAPSHOT_FRAME_HEADER_BYTES).getUint32(0, true);
+      const end = at + SNAPSHOT_FRAME_HEADER_BYTES + length;
+      const isPlausible =
+        length > 0 && length <= RECORD_BYTES_MAX && bytes[at + SNAPSHOT_FRAME_HEADER_BYTES]! <= SNAPSHOT_RECORD_LEASE;
+      if (isPlausible && end <= bytes.length && this.#take(bytes.subarray(at + SNAPSHOT_FRAME_HEADER_BYTES, end), at)) {
         this.#searching = false;
         candidate = undefined;
         at = end;
@@ -147,7 +159,9 @@ export class SnapshotSalvage {
   /** Tries to parse and keep one record. Returns false if the bytes are not a valid record. */
   #take(record: Uint8Array, at: number): boolean {
     const from = this.#position + at;
-    const isDoubtful = this.#damaged.some((one) => one.from < from + FRAME_BYTES + record.length && from < one.to);
+    const isDoubtful = this.#damaged.some(
+      (one) => one.from < from + SNAPSHOT_FRAME_HEADER_BYTES + record.length && from < one.to,
+    );
     try {
       this.#keep(record[0]!, record.subarray(1), isDoubtful);
     } catch {
@@ -161,7 +175,7 @@ export class SnapshotSalvage {
   #keep(type: number, body: Uint8Array, isDoubtful: boolean): void {
     const reader = new ByteReader(body);
     switch (type) {
-      case HEADER: {
+      case SNAPSHOT_RECORD_HEADER: {
         must(this.#header === undefined && this.#count === 0);
         const version = reader.byte();
         const revision = reader.varint();
@@ -173,39 +187,39 @@ export class SnapshotSalvage {
         this.#header = { version, revision, appliedIndex, isDoubtful };
         return;
       }
-      case BASE:
-      case EVENT: {
-        const isDeletion = type === EVENT && flag(reader);
-        if (type === EVENT) flag(reader);
+      case SNAPSHOT_RECORD_BASE:
+      case SNAPSHOT_RECORD_EVENT: {
+        const isDeletion = type === SNAPSHOT_RECORD_EVENT && flag(reader);
+        if (type === SNAPSHOT_RECORD_EVENT) flag(reader);
         const key = reader.string();
         this.#newest = Math.max(this.#newest, revisionOf(reader));
         if (isDeletion) this.#values.delete(key);
-        else this.#values.set(key, body.slice(type === EVENT ? 2 : 0));
+        else this.#values.set(key, body.slice(type === SNAPSHOT_RECORD_EVENT ? 2 : 0));
         if (isDoubtful) this.#doubtful.add(key);
         else this.#doubtful.delete(key);
         return;
       }
-      case COUNTER:
+      case SNAPSHOT_RECORD_COUNTER:
         reader.string();
         reader.varint();
         break;
-      case SESSION: {
+      case SNAPSHOT_RECORD_SESSION: {
         const id = reader.string();
         reader.varint();
         reader.varint();
         for (let left = reader.varint(); left > 0; left -= 1) {
           reader.varint();
-          passOutcome(reader);
+          skipEncodedOutcome(reader);
         }
         must(reader.remaining === 0);
         this.sessions.add(id);
         break;
       }
-      case LEASE:
+      case SNAPSHOT_RECORD_LEASE:
         this.#copyLease(reader, new ByteWriter());
         break;
       default:
-        must(type === END);
+        must(type === SNAPSHOT_RECORD_END);
         this.#written = reader.varint();
         must(reader.remaining === 0);
         return;

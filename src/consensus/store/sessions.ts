@@ -11,7 +11,7 @@
 import { assert } from '#src/base/fault.ts';
 import type { BatchItemOutcome } from '#src/base/store/command.ts';
 import { ByteReader, ByteWriter } from './bytes.ts';
-import { readOutcome, UNKNOWN, writeOutcome } from './outcome.ts';
+import { readOutcome, UNKNOWN_ITEM_OUTCOME, writeOutcome } from './outcome.ts';
 
 /**
  * The number of sequence numbers per session whose outcomes the store remembers. A proposer keeps fewer than this in
@@ -37,7 +37,7 @@ export const SESSIONS_MAX = 512;
 /** An outcome as encoded by outcome.ts, and its number of results. */
 export type SavedOutcome = { results: number; bytes: Uint8Array };
 
-export type Session = {
+export type ProposerSession = {
   /** The start of the session's window. Lower sequence numbers are answered with `unknown`. */
   low: number;
   /** The number of transaction results in `outcomes`. */
@@ -47,15 +47,15 @@ export type Session = {
   outcomes: Map<number, SavedOutcome>;
 };
 
-export class Sessions {
-  readonly #sessions = new Map<string, Session>();
+export class ProposerSessionTable {
+  readonly #sessions = new Map<string, ProposerSession>();
   readonly #writer = new ByteWriter();
 
   get size(): number {
     return this.#sessions.size;
   }
 
-  [Symbol.iterator](): Iterator<[string, Readonly<Session>]> {
+  [Symbol.iterator](): Iterator<[string, Readonly<ProposerSession>]> {
     return this.#sessions.entries();
   }
 
@@ -76,7 +76,7 @@ export class Sessions {
    */
   judge(session: string, sequence: number): BatchItemOutcome | undefined {
     const known = this.#sessions.get(session);
-    if (known === undefined || sequence < known.low) return UNKNOWN;
+    if (known === undefined || sequence < known.low) return UNKNOWN_ITEM_OUTCOME;
     const saved = known.outcomes.get(sequence);
     return saved === undefined ? undefined : readOutcome(new ByteReader(saved.bytes));
   }
@@ -96,8 +96,8 @@ export class Sessions {
   }
 
   /** The sessions in the order in which they were opened. The outcomes are copied, so that the caller may encode them later. */
-  capture(): { id: string; session: Session }[] {
-    const captured: { id: string; session: Session }[] = [];
+  capture(): { id: string; session: ProposerSession }[] {
+    const captured: { id: string; session: ProposerSession }[] = [];
     for (const [id, session] of this.#sessions) {
       captured.push({ id, session: { ...session, outcomes: new Map(session.outcomes) } });
     }
@@ -105,7 +105,7 @@ export class Sessions {
   }
 
   /** Adds a session from a snapshot. */
-  adopt(id: string, session: Session): void {
+  adopt(id: string, session: ProposerSession): void {
     this.#sessions.set(id, session);
   }
 
@@ -125,7 +125,7 @@ export class Sessions {
  * Moves the window's start to `low`. For a long jump, it iterates over the stored outcomes rather than over all skipped
  * numbers.
  */
-function slide(session: Session, low: number): void {
+function slide(session: ProposerSession, low: number): void {
   if (low - session.low > session.outcomes.size) {
     for (const [sequence, outcome] of session.outcomes) {
       if (sequence < low) drop(session, sequence, outcome);
@@ -139,7 +139,7 @@ function slide(session: Session, low: number): void {
   session.low = low;
 }
 
-function drop(session: Session, sequence: number, { results }: SavedOutcome): void {
+function drop(session: ProposerSession, sequence: number, { results }: SavedOutcome): void {
   session.outcomes.delete(sequence);
   session.results -= results;
 }

@@ -24,7 +24,7 @@ const SPARSE = 1 / 3;
 const ALIGNMENT = 4;
 
 /** A value in a slab. Its bytes may be moved but never change, so a reader of the old location can continue safely. */
-export interface Tenant {
+export interface SlabValue {
   bytes: Uint8Array;
   slab: Slab | undefined;
   /** The value's index in its slab's list of values. */
@@ -36,7 +36,7 @@ export class Slab {
   readonly words: Int32Array;
   used = 0;
   live = 0;
-  readonly tenants: Tenant[] = [];
+  readonly tenants: SlabValue[] = [];
 
   constructor(memory: Uint8Array) {
     this.memory = memory;
@@ -44,7 +44,7 @@ export class Slab {
   }
 }
 
-export class Slabs {
+export class SlabAllocator {
   #current: Slab | undefined;
   #heldBytes = 0;
 
@@ -70,7 +70,7 @@ export class Slabs {
   }
 
   /**
-   * Turns memory that already holds values into a slab. Each value is then moved by `aligned` and passed to `settle`,
+   * Turns memory that already holds values into a slab. Each value is then moved by `alignValueInPlace` and passed to `settle`,
    * and finally `adopted` is called.
    */
   adopt(memory: Uint8Array): Slab {
@@ -82,7 +82,7 @@ export class Slabs {
     if (isSparse(slab)) this.#empty(slab);
   }
 
-  settle(tenant: Tenant, home?: Slab): void {
+  settle(tenant: SlabValue, home?: Slab): void {
     const slab = home ?? (tenant.bytes.length > SHARED_BYTES_MAX ? undefined : this.#current);
     tenant.slab = slab;
     if (slab === undefined) return;
@@ -92,7 +92,7 @@ export class Slabs {
   }
 
   /** Frees a value that the store no longer needs. Idempotent. */
-  leave(tenant: Tenant): void {
+  leave(tenant: SlabValue): void {
     const { slab, place } = tenant;
     if (slab === undefined) return;
     const last = slab.tenants.pop()!;
@@ -121,7 +121,7 @@ export class Slabs {
  * Moves a value back to the previous aligned offset in its buffer. It overwrites up to three preceding bytes, which
  * must be unused.
  */
-export function aligned(bytes: Uint8Array): Uint8Array {
+export function alignValueInPlace(bytes: Uint8Array): Uint8Array {
   const excess = bytes.byteOffset % ALIGNMENT;
   if (excess === 0) return bytes;
   const moved = new Uint8Array(bytes.buffer, bytes.byteOffset - excess, bytes.length);

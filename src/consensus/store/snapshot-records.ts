@@ -1,13 +1,13 @@
 /** Encodes and decodes the records of a store snapshot: versions, events, sessions and leases. */
 import type { StoreKey } from '#src/base/store/command.ts';
 import { ByteReader, type ByteWriter } from './bytes.ts';
-import { passOutcome } from './outcome.ts';
-import type { Session } from './sessions.ts';
-import { aligned, type Slab, type Slabs } from './slabs.ts';
+import { skipEncodedOutcome } from './outcome.ts';
+import type { ProposerSession } from './sessions.ts';
+import { alignValueInPlace, type Slab, type SlabAllocator } from './slabs.ts';
 import type { StoreState } from './state.ts';
-import { eventBytes, Version, type VersionEvent } from './version.ts';
+import { eventBytes, KeyVersion, type VersionEvent } from './version.ts';
 
-export function writeVersion(writer: ByteWriter, version: Version): void {
+export function writeVersion(writer: ByteWriter, version: KeyVersion): void {
   writer.varint(version.createRevision);
   writer.varint(version.modRevision);
   writer.varint(version.revisionAt);
@@ -18,8 +18,8 @@ export function writeVersion(writer: ByteWriter, version: Version): void {
 /** Decodes a key's version. `slab` is the reader's own memory, if the value may stay there instead of being copied. */
 export function readVersion(
   reader: ByteReader,
-  at: { deleted: boolean; older: Version | undefined; slabs: Slabs; slab: Slab | undefined },
-): Version {
+  at: { deleted: boolean; older: KeyVersion | undefined; slabs: SlabAllocator; slab: Slab | undefined },
+): KeyVersion {
   const createRevision = reader.varint();
   const modRevision = reader.varint();
   const revisionAt = reader.varint();
@@ -27,12 +27,22 @@ export function readVersion(
   const stored = reader.bytes();
   const { deleted, older, slabs, slab } = at;
   // Aligning may overwrite the preceding bytes, which held the numbers that were just read.
-  const bytes = slab === undefined ? copied(stored, slabs) : aligned(stored);
-  return new Version({ bytes, revisionAt, revisionLength, modRevision, createRevision, deleted, older, slabs, slab });
+  const bytes = slab === undefined ? copied(stored, slabs) : alignValueInPlace(stored);
+  return new KeyVersion({
+    bytes,
+    revisionAt,
+    revisionLength,
+    modRevision,
+    createRevision,
+    deleted,
+    older,
+    slabs,
+    slab,
+  });
 }
 
 /** Copies a value into a slab, so that it does not keep the chunk alive. (A Buffer's `slice` would not copy.) */
-function copied(stored: Uint8Array, slabs: Slabs): Uint8Array {
+function copied(stored: Uint8Array, slabs: SlabAllocator): Uint8Array {
   const bytes = slabs.take(stored.length);
   bytes.set(stored);
   return bytes;
@@ -66,7 +76,7 @@ export function readEvent(reader: ByteReader, state: StoreState, slab: Slab | un
   state.historyBytes += eventBytes(event);
 }
 
-export function writeSession(writer: ByteWriter, id: string, session: Session): void {
+export function writeSession(writer: ByteWriter, id: string, session: ProposerSession): void {
   writer.string(id);
   writer.varint(session.low);
   writer.varint(session.usedAt);
@@ -79,13 +89,13 @@ export function writeSession(writer: ByteWriter, id: string, session: Session): 
 
 export function readSession(reader: ByteReader, state: StoreState): void {
   const id = reader.string();
-  const session: Session = { low: reader.varint(), results: 0, usedAt: reader.varint(), outcomes: new Map() };
+  const session: ProposerSession = { low: reader.varint(), results: 0, usedAt: reader.varint(), outcomes: new Map() };
   // Copy the bytes, because the chunk's memory is reused.
   const saved = new ByteReader(new Uint8Array(reader.rest()));
   for (let left = saved.varint(); left > 0; left--) {
     const sequence = saved.varint();
     const before = saved.rest();
-    const results = passOutcome(saved);
+    const results = skipEncodedOutcome(saved);
     session.outcomes.set(sequence, { results, bytes: before.subarray(0, before.length - saved.remaining) });
     session.results += results;
   }

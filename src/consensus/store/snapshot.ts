@@ -12,7 +12,7 @@ import { assert, Fault } from '#src/base/fault.ts';
 import { ByteReader, ByteWriter } from './bytes.ts';
 import { COMMAND_VERSIONS, type CommandRange } from './codec.ts';
 import type { StoreKey } from '#src/base/store/command.ts';
-import { countersOfNextLife } from './floors.ts';
+import { floorCountersAfterRestore } from './floors.ts';
 import type { Slab } from './slabs.ts';
 import {
   readEvent,
@@ -24,9 +24,9 @@ import {
   writeSession,
   writeVersion,
 } from './snapshot-records.ts';
-import type { Session } from './sessions.ts';
+import type { ProposerSession } from './sessions.ts';
 import { StoreState } from './state.ts';
-import { isIntact, type Version } from './version.ts';
+import { isVersionIntact, type KeyVersion } from './version.ts';
 
 /** The maximum size of a snapshot chunk. */
 export const SNAPSHOT_CHUNK_BYTES_MAX = 256 * 1024;
@@ -37,16 +37,16 @@ const SCAN_KEYS = 256;
  * needed.
  */
 const SCAN_VERSIONS = 8192;
-export const FRAME_BYTES = 4;
+export const SNAPSHOT_FRAME_HEADER_BYTES = 4;
 const NOTHING: Uint8Array = new Uint8Array(0);
 
-export const HEADER = 1;
-export const BASE = 2;
-export const EVENT = 3;
-export const COUNTER = 4;
-export const SESSION = 5;
-export const END = 6;
-export const LEASE = 7;
+export const SNAPSHOT_RECORD_HEADER = 1;
+export const SNAPSHOT_RECORD_BASE = 2;
+export const SNAPSHOT_RECORD_EVENT = 3;
+export const SNAPSHOT_RECORD_COUNTER = 4;
+export const SNAPSHOT_RECORD_SESSION = 5;
+export const SNAPSHOT_RECORD_END = 6;
+export const SNAPSHOT_RECORD_LEASE = 7;
 
 export interface StoreSnapshot {
   readonly revision: number;
@@ -85,7 +85,7 @@ export function captureSnapshot(
     counters:
       jumpBy === undefined
         ? [...state.counters]
-        : countersOfNextLife(state, { known, begins: state.revision + jumpBy }),
+        : floorCountersAfterRestore(state, { known, begins: state.revision + jumpBy }),
     sessions: jumpBy === undefined ? state.sessions.capture() : [],
     leases: state.leases.capture(),
     commandVersion: state.commandVersion,
@@ -108,14 +108,14 @@ export function captureSnapshot(
   return { revision: capture.revision, appliedIndex: capture.appliedIndex, chunks, release };
 }
 
-export type Capture = {
+export type StoreStateCapture = {
   state: StoreState;
   revision: number;
   floor: number;
   appliedIndex: number;
   hash: number;
   counters: [StoreKey, number][];
-  sessions: { id: string; session: Session }[];
+  sessions: { id: string; session: ProposerSession }[];
   leases: ReturnType<StoreState['leases']['capture']>;
   commandVersion: number;
   unchecked: boolean;
@@ -125,7 +125,7 @@ export type Capture = {
  * Splits the stream of records into chunks. Each chunk is a copy, since the writer's memory is reused. A short chunk
  * signals that a pause is due.
  */
-function* cut(capture: Capture): Generator<Uint8Array, void, void> {
+function* cut(capture: StoreStateCapture): Generator<Uint8Array, void, void> {
   const out = new ByteWriter(SNAPSHOT_CHUNK_BYTES_MAX + SNAPSHOT_CHUNK_BYTES_MAX / 4);
   for (const isPause of records(capture, out)) {
     const all = out.view();
@@ -139,10 +139,10 @@ function* cut(capture: Capture): Generator<Uint8Array, void, void> {
 }
 
 /** Writes the framed records. Yields false when there is enough for a chunk, and true when a pause is due. */
-function* records(capture: Capture, out: ByteWriter): Generator<boolean, void, void> {
+function* records(capture: StoreStateCapture, out: ByteWriter): Generator<boolean, void, void> {
   const { state, revision, floor } = capture;
-  const check = (key: StoreKey, version: Version): void => {
-    if (!capture.unchecked && !isIntact(version)) throw rotten(key, version);
+  const check = (key: StoreKey, version: KeyVersion): void => {
+    if (!capture.unchecked && !isVersionIntact(version)) throw rotten(key, version);
   };
   let count = 0;
   let start = 0;
@@ -155,10 +155,10 @@ function* records(capture: Capture, out: ByteWriter): Generator<boolean, void, v
   };
   /** Finishes the current record. Returns true if there is enough data for a chunk. */
   const end = (): boolean => {
-    out.patchU32(start, out.length - start - FRAME_BYTES);
+    out.patchU32(start, out.length - start - SNAPSHOT_FRAME_HEADER_BYTES);
     return out.length >= SNAPSHOT_CHUNK_BYTES_MAX;
   };
-  begin(HEADER).byte(capture.commandVersion);
+  begin(SNAPSHOT_RECORD_HEADER).byte(capture.commandVersion);
   out.varint(revision);
   out.varint(floor);
   const historyFirst = floor > 0 && state.history.at(floor) !== undefined ? floor : floor + 1;
@@ -172,7 +172,7 @@ function* records(capture: Capture, out: ByteWriter): Generator<boolean, void, v
       continue;
     }
     check(found.key, found.version);
-    begin(BASE).string(found.key);
+    begin(SNAPSHOT_RECORD_BASE).string(found.key);
     writeVersion(out, found.version);
     if (end()) yield false;
   }
@@ -180,23 +180,23 @@ function* records(capture: Capture, out: ByteWriter): Generator<boolean, void, v
     const event = state.history.at(at);
     assert(event !== undefined, `the event of revision ${at} is not in the history`);
     check(event.key, event.value);
-    writeEvent(begin(EVENT), event);
+    writeEvent(begin(SNAPSHOT_RECORD_EVENT), event);
     if (end()) yield false;
   }
   for (const [key, value] of capture.counters) {
-    begin(COUNTER).string(key);
+    begin(SNAPSHOT_RECORD_COUNTER).string(key);
     out.varint(value);
     if (end()) yield false;
   }
   for (const { id, session } of capture.sessions) {
-    writeSession(begin(SESSION), id, session);
+    writeSession(begin(SNAPSHOT_RECORD_SESSION), id, session);
     if (end()) yield false;
   }
   for (const lease of capture.leases) {
-    writeLease(begin(LEASE), lease);
+    writeLease(begin(SNAPSHOT_RECORD_LEASE), lease);
     if (end()) yield false;
   }
-  begin(END).varint(count);
+  begin(SNAPSHOT_RECORD_END).varint(count);
   if (end()) yield false;
 }
 
@@ -204,7 +204,7 @@ function* records(capture: Capture, out: ByteWriter): Generator<boolean, void, v
  * Creates the fault for a value that fails its checksum. A snapshot with such a value would spread it to other nodes,
  * or be the only copy after a restart.
  */
-function rotten(key: StoreKey, { modRevision }: Version): Fault {
+function rotten(key: StoreKey, { modRevision }: KeyVersion): Fault {
   return new Fault(
     'STATE_ROTTEN',
     `the value of ${key} of revision ${modRevision} is not what was written: its bytes do not fit their checksum; ` +
@@ -217,16 +217,16 @@ function rotten(key: StoreKey, { modRevision }: Version): Fault {
 function* baseVersions(
   state: StoreState,
   firstEvent: number,
-): Generator<{ key: StoreKey; version: Version } | undefined, void, void> {
+): Generator<{ key: StoreKey; version: KeyVersion } | undefined, void, void> {
   let from: StoreKey = '';
   let looked = 0;
   for (;;) {
-    const found: { key: StoreKey; version: Version }[] = [];
+    const found: { key: StoreKey; version: KeyVersion }[] = [];
     let last: StoreKey | undefined;
     let seen = 0;
     state.index.scan(from, undefined, ({ key, latest }) => {
       last = key;
-      let version: Version | undefined = latest;
+      let version: KeyVersion | undefined = latest;
       for (; version !== undefined && version.modRevision >= firstEvent; version = version.older) looked++;
       if (version !== undefined && !version.deleted) found.push({ key, version });
       looked++;
@@ -246,7 +246,7 @@ function* baseVersions(
  * Builds a store state from snapshot chunks, which may be split anywhere. A malformed stream is an assertion failure,
  * because checksums are verified where it is stored or sent.
  */
-export class SnapshotReader {
+export class StoreSnapshotReader {
   #pending = NOTHING;
   #state: StoreState | undefined;
   /** The slab made from the current chunk, if the caller handed over its memory. */
@@ -272,10 +272,10 @@ export class SnapshotReader {
   push(chunk: Uint8Array, { isGiven } = { isGiven: false }): void {
     let at = this.#finishCutRecord(chunk);
     this.#slab = isGiven ? this.#state?.slabs.adopt(chunk) : undefined;
-    while (chunk.length - at >= FRAME_BYTES) {
-      const end = at + FRAME_BYTES + frameLength(chunk, at);
+    while (chunk.length - at >= SNAPSHOT_FRAME_HEADER_BYTES) {
+      const end = at + SNAPSHOT_FRAME_HEADER_BYTES + frameLength(chunk, at);
       if (end > chunk.length) break;
-      this.#record(new ByteReader(chunk, at + FRAME_BYTES, end));
+      this.#record(new ByteReader(chunk, at + SNAPSHOT_FRAME_HEADER_BYTES, end));
       at = end;
     }
     if (at < chunk.length) this.#pending = new Uint8Array(chunk.subarray(at));
@@ -292,7 +292,10 @@ export class SnapshotReader {
     let at = 0;
     for (;;) {
       const held = this.#pending;
-      const wanted = held.length < FRAME_BYTES ? FRAME_BYTES : FRAME_BYTES + frameLength(held, 0);
+      const wanted =
+        held.length < SNAPSHOT_FRAME_HEADER_BYTES
+          ? SNAPSHOT_FRAME_HEADER_BYTES
+          : SNAPSHOT_FRAME_HEADER_BYTES + frameLength(held, 0);
       if (held.length === wanted) break;
       const more = Math.min(wanted - held.length, chunk.length - at);
       if (more === 0) return at;
@@ -301,7 +304,7 @@ export class SnapshotReader {
     }
     const record = this.#pending;
     this.#pending = NOTHING;
-    this.#record(new ByteReader(record, FRAME_BYTES));
+    this.#record(new ByteReader(record, SNAPSHOT_FRAME_HEADER_BYTES));
     return at;
   }
 
@@ -315,14 +318,14 @@ export class SnapshotReader {
     assert(!this.#ended, 'snapshot has a record after its end');
     const type = reader.byte();
     this.#records++;
-    if (type === HEADER) {
+    if (type === SNAPSHOT_RECORD_HEADER) {
       this.#header(reader);
       return;
     }
     const state = this.#state;
     assert(state !== undefined, 'snapshot does not begin with its header');
     switch (type) {
-      case BASE: {
+      case SNAPSHOT_RECORD_BASE: {
         const key = reader.string();
         if (!this.#isWanted(key)) return;
         state.index.load({
@@ -331,19 +334,19 @@ export class SnapshotReader {
         });
         return;
       }
-      case EVENT:
+      case SNAPSHOT_RECORD_EVENT:
         readEvent(reader, state, this.#slab);
         return;
-      case COUNTER:
+      case SNAPSHOT_RECORD_COUNTER:
         state.counters.set(reader.string(), reader.varint());
         return;
-      case SESSION:
+      case SNAPSHOT_RECORD_SESSION:
         readSession(reader, state);
         return;
-      case LEASE:
+      case SNAPSHOT_RECORD_LEASE:
         readLease(reader, state);
         return;
-      case END: {
+      case SNAPSHOT_RECORD_END: {
         const count = reader.varint();
         assert(count === this.#records, `snapshot has ${this.#records} records, ${count} were written`);
         const { next } = state.history;

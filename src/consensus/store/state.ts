@@ -5,22 +5,22 @@
 import { assert } from '#src/base/fault.ts';
 import type { StoreKey } from '#src/base/store/command.ts';
 import { HASH_START, mixNumber, mixString } from './hash.ts';
-import { History } from './history.ts';
+import { StoreEventHistory } from './history.ts';
 import { KeyIndex } from './key-index.ts';
-import { Leases } from './leases.ts';
-import { Sessions } from './sessions.ts';
-import { Slabs } from './slabs.ts';
-import { eventBytes, putVersion, tombstone, type VersionEvent } from './version.ts';
+import { StoreLeaseTable } from './leases.ts';
+import { ProposerSessionTable } from './sessions.ts';
+import { SlabAllocator } from './slabs.ts';
+import { createTombstoneVersion, eventBytes, putVersion, type VersionEvent } from './version.ts';
 
 export class StoreState {
   readonly index = new KeyIndex();
   readonly counters = new Map<StoreKey, number>();
-  readonly sessions = new Sessions();
-  readonly leases = new Leases();
+  readonly sessions = new ProposerSessionTable();
+  readonly leases = new StoreLeaseTable();
   /** The cluster's command version, which all members support. No command above it is proposed. */
   commandVersion = 1;
-  readonly slabs = new Slabs();
-  readonly history: History;
+  readonly slabs = new SlabAllocator();
+  readonly history: StoreEventHistory;
   /** The newest revision that has been issued. */
   revision: number;
   /**
@@ -39,7 +39,7 @@ export class StoreState {
   constructor(options: { revision: number; compactedRevision: number; historyFirst: number }) {
     this.revision = options.revision;
     this.compactedRevision = options.compactedRevision;
-    this.history = new History(options.historyFirst);
+    this.history = new StoreEventHistory(options.historyFirst);
   }
 
   put(key: StoreKey, head: Uint8Array, tail: Uint8Array): VersionEvent {
@@ -60,7 +60,7 @@ export class StoreState {
     assert(record !== undefined && !record.latest.deleted, 'key % is not there to delete', key);
     const previous = record.latest;
     const revision = ++this.revision;
-    const value = tombstone(previous, { revision, slabs: this.slabs });
+    const value = createTombstoneVersion(previous, { revision, slabs: this.slabs });
     this.index.setLatest(record, value);
     return this.#append({ type: 'delete', key, revision, value, previous });
   }
@@ -147,6 +147,6 @@ export class StoreState {
 
 export const isDeletion = ({ type }: VersionEvent): boolean => type === 'delete';
 
-export function emptyState(): StoreState {
+export function emptyStoreState(): StoreState {
   return new StoreState({ revision: 0, compactedRevision: 0, historyFirst: 1 });
 }

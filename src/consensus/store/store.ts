@@ -19,22 +19,22 @@ import {
   type TransactionResult,
 } from '#src/base/store/command.ts';
 import type { KeyRange, RangeOptions, RangeResult, StoreView, StoreWatch } from '#src/base/store/view.ts';
-import { floorsThrough, isQuietSince } from './floors.ts';
+import { buildFloorsTransaction, isQuietSince } from './floors.ts';
 import { DeepHash, mixNumber, mixString } from './hash.ts';
-import type { Lease } from './leases.ts';
+import type { StoreLease } from './leases.ts';
 import type { StoreMark } from './marks.ts';
-import { safeguardsWith, type StoreMutation } from './mutations.ts';
-import { UNKNOWN } from './outcome.ts';
-import { emptyState, type StoreState } from './state.ts';
-import { eventBytes, sealAgain, versionAt } from './version.ts';
-import type { Safeguards } from './safeguards.ts';
-import type { Session } from './sessions.ts';
-import { captureSnapshot, SnapshotReader } from './snapshot.ts';
+import { type StoreMutation, storeSafeguardsWith } from './mutations.ts';
+import { UNKNOWN_ITEM_OUTCOME } from './outcome.ts';
+import { emptyStoreState, type StoreState } from './state.ts';
+import { eventBytes, recomputeVersionChecksum, versionAt } from './version.ts';
+import type { StoreSafeguards } from './safeguards.ts';
+import type { ProposerSession } from './sessions.ts';
+import { captureSnapshot, StoreSnapshotReader } from './snapshot.ts';
 import type { StoreSnapshot } from './snapshot.ts';
-import { execute } from './transaction.ts';
-import { compacted, type WatchHub } from './watch.ts';
+import { executeTransaction } from './transaction.ts';
+import { storeCompactedFault, type WatchHub } from './watch.ts';
 
-export { SnapshotReader } from './snapshot.ts';
+export { StoreSnapshotReader } from './snapshot.ts';
 export { STORE_MUTATIONS, type StoreMutation } from './mutations.ts';
 
 /**
@@ -49,13 +49,13 @@ export type AppliedItem = { session: string; sequence: number; outcome: BatchIte
 /** The hash of this replica's state at a `checkpoint` entry. */
 export type Checkpoint = { index: number; term: number; hash: number; deep: boolean };
 
-export interface Store extends StoreView {
+export interface KeyValueStore extends StoreView {
   /** The command version that all members of the cluster can apply; nothing above it is proposed. */
   readonly commandVersion: number;
   /** The command versions that this program can apply. */
   readonly commands: CommandRange;
   /** The leases, which the leader reads to expire them. Read only. */
-  readonly leases: Iterable<[LeaseId, Readonly<Lease>]> & { readonly size: number };
+  readonly leases: Iterable<[LeaseId, Readonly<StoreLease>]> & { readonly size: number };
   /**
    * Sets the handler that is called while a checkpoint is applied, when the state is exactly that of the checkpoint's
    * index.
@@ -98,7 +98,7 @@ export interface Store extends StoreView {
    */
   outcomeOf(session: string, sequence: number): BatchItemOutcome | undefined;
   /** The sessions of proposers, with their remembered outcomes. */
-  readonly sessions: Iterable<[string, Readonly<Session>]>;
+  readonly sessions: Iterable<[string, Readonly<ProposerSession>]>;
   /** Captures the whole state. Entries may still be applied while the snapshot is read. */
   snapshot(): StoreSnapshot;
   /** Replaces the state with that of a snapshot. Watches continue from its history, or fail with STORE_COMPACTED. */
@@ -113,7 +113,7 @@ export interface Store extends StoreView {
    * Like `restore`, with a SnapshotReader that was fed incrementally. `isDoubtful` means that the replaced state had
    * diverged from the cluster's, so all watches fail with STORE_COMPACTED.
    */
-  install(reader: SnapshotReader, options?: { isDoubtful: boolean }): void;
+  install(reader: StoreSnapshotReader, options?: { isDoubtful: boolean }): void;
   /**
    * Returns the running hash of the state, which is equal on replicas with the same applied index. It is updated as
    * entries are applied, so the call is free.
@@ -123,7 +123,7 @@ export interface Store extends StoreView {
   deepHash(): string;
 }
 
-export interface StoreOptions {
+export interface KeyValueStoreOptions {
   mutations?: ReadonlySet<StoreMutation>;
   /** The command versions that this store supports. Tests of mixed releases narrow the range. */
   commands?: CommandRange;
@@ -137,22 +137,22 @@ export interface StoreOptions {
  */
 export const REVISION_JUMP = 1_000_000_000;
 
-export function createStore(options: StoreOptions = {}): Store {
+export function createStore(options: KeyValueStoreOptions = {}): KeyValueStore {
   return new MemoryStore(options);
 }
 
-class MemoryStore implements Store {
-  #state: StoreState = emptyState();
+class MemoryStore implements KeyValueStore {
+  #state: StoreState = emptyStoreState();
   readonly #hub: WatchHub;
-  readonly #safeguards: Safeguards;
+  readonly #safeguards: StoreSafeguards;
   readonly #mark: (mark: StoreMark) => void;
   readonly commands: CommandRange;
   #noteCheckpoint: (checkpoint: Checkpoint) => void = () => undefined;
   readonly #counterWatches = new Set<(key: StoreKey) => void>();
   #writtenBytes = 0;
 
-  constructor({ mutations, commands = COMMAND_VERSIONS, mark = () => undefined }: StoreOptions) {
-    this.#safeguards = safeguardsWith(mutations);
+  constructor({ mutations, commands = COMMAND_VERSIONS, mark = () => undefined }: KeyValueStoreOptions) {
+    this.#safeguards = storeSafeguardsWith(mutations);
     this.#mark = mark;
     this.commands = commands;
     this.#hub = this.#safeguards.openHub(this.#state, mark);
@@ -162,11 +162,11 @@ class MemoryStore implements Store {
     return this.#state.commandVersion;
   }
 
-  get leases(): Iterable<[LeaseId, Readonly<Lease>]> & { readonly size: number } {
+  get leases(): Iterable<[LeaseId, Readonly<StoreLease>]> & { readonly size: number } {
     return this.#state.leases;
   }
 
-  get sessions(): Iterable<[string, Readonly<Session>]> {
+  get sessions(): Iterable<[string, Readonly<ProposerSession>]> {
     return this.#state.sessions;
   }
 
@@ -189,7 +189,7 @@ class MemoryStore implements Store {
     const latest = this.#state.index.get(key)?.latest;
     assert(latest !== undefined && latest.bytes.length > 0, 'there is no value of % to corrupt', key);
     latest.bytes[0] = latest.bytes[0]! ^ 1;
-    if (sealed) sealAgain(latest);
+    if (sealed) recomputeVersionChecksum(latest);
   }
 
   get revision(): number {
@@ -221,7 +221,7 @@ class MemoryStore implements Store {
   }
 
   floorsThrough(revision: number): Transaction | undefined {
-    return floorsThrough(this.#state, revision);
+    return buildFloorsTransaction(this.#state, revision);
   }
 
   apply(entry: { index: number; term: number; data: Uint8Array }): AppliedItem[] {
@@ -370,12 +370,12 @@ class MemoryStore implements Store {
   }
 
   restore(chunks: Iterable<Uint8Array>): void {
-    const reader = new SnapshotReader({ commands: this.commands });
+    const reader = new StoreSnapshotReader({ commands: this.commands });
     for (const chunk of chunks) reader.push(chunk);
     this.install(reader);
   }
 
-  install(reader: SnapshotReader, { isDoubtful } = { isDoubtful: false }): void {
+  install(reader: StoreSnapshotReader, { isDoubtful } = { isDoubtful: false }): void {
     this.#state = this.#safeguards.restore(reader);
     this.#hub.replaceState(this.#state, { isDoubtful });
   }
@@ -393,12 +393,12 @@ class MemoryStore implements Store {
   #applyItem(item: BatchItem, entry: { index: number; term: number }): BatchItemOutcome {
     const state = this.#state;
     const known = state.sessions.judge(item.session, item.sequence);
-    if (known === UNKNOWN) this.#mark('store: sequence below the window');
+    if (known === UNKNOWN_ITEM_OUTCOME) this.#mark('store: sequence below the window');
     else if (known !== undefined) this.#mark('store: repeated sequence answered');
     if (this.#safeguards.isAnswered(known)) return known;
     const results = this.#safeguards.transactionsOf(item.transactions).map((transaction) => {
       const before = state.revision;
-      const result = execute(state, transaction, entry);
+      const result = executeTransaction(state, transaction, entry);
       this.#markResult(transaction, result);
       for (let revision = before + 1; revision <= state.revision; revision++) {
         const event = state.history.at(revision)!;
@@ -424,7 +424,7 @@ class MemoryStore implements Store {
 
   #checkRevision(what: 'read' | 'watch', revision: number): void {
     const { compactedRevision, revision: newest } = this.#state;
-    if (revision < compactedRevision) throw compacted(what, revision, compactedRevision);
+    if (revision < compactedRevision) throw storeCompactedFault(what, revision, compactedRevision);
     if (revision > newest) {
       throw new Fault(
         'STORE_FUTURE_REVISION',

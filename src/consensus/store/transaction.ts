@@ -26,7 +26,11 @@ export const DELETE_RANGE_KEYS_MAX = 10_000;
  * Otherwise a failed transaction would leave partial writes behind, and watchers would receive events for a write that
  * the caller was told had failed.
  */
-export function execute(state: StoreState, transaction: Transaction, entry: EntryPlace): TransactionResult {
+export function executeTransaction(
+  state: StoreState,
+  transaction: Transaction,
+  entry: AppliedEntryId,
+): TransactionResult {
   const { conditions, operations } = transaction;
   for (let index = 0; index < conditions.length; index++) {
     const condition = conditions[index]!;
@@ -44,7 +48,7 @@ export function execute(state: StoreState, transaction: Transaction, entry: Entr
   return { ok: true, revisions: run.revisions, deleted: run.deleted };
 }
 
-function holds(state: StoreState, condition: TransactionCondition, entry: EntryPlace): boolean {
+function holds(state: StoreState, condition: TransactionCondition, entry: AppliedEntryId): boolean {
   switch (condition.type) {
     case 'modRevision':
       return revisionOf(state, condition.key) === condition.revision;
@@ -67,7 +71,7 @@ function revisionOf(state: StoreState, key: StoreKey): number {
   return latest === undefined || latest.deleted ? 0 : latest.modRevision;
 }
 
-export type EntryPlace = { readonly index: number; readonly term: number };
+export type AppliedEntryId = { readonly index: number; readonly term: number };
 
 /** A change to a lease: the function that undoes it, and the data to mix into the state hash. */
 type LeaseChange = { undo: () => void; text: string; number: number };

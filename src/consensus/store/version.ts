@@ -1,13 +1,13 @@
 /** One version of one key: a written value, or the tombstone of a deletion. */
 import type { StoredValue, StoreEvent, StoreKey } from '#src/base/store/command.ts';
-import { checksum } from './checksum.ts';
-import type { Slab, Slabs, Tenant } from './slabs.ts';
+import { inMemoryValueChecksum } from './checksum.ts';
+import type { Slab, SlabAllocator, SlabValue } from './slabs.ts';
 
 /**
  * One version of a key. A key's versions form a chain, newest first. The value never changes, but its bytes may be
  * moved.
  */
-export class Version implements StoredValue, Tenant {
+export class KeyVersion implements StoredValue, SlabValue {
   bytes: Uint8Array;
   slab: Slab | undefined;
   place = 0;
@@ -19,7 +19,7 @@ export class Version implements StoredValue, Tenant {
   /** The checksum of the bytes as they were written. */
   checksum: number;
   /** The previous version of the key. Compaction removes this link. */
-  older: Version | undefined;
+  older: KeyVersion | undefined;
   /** True if this is the last write of its transaction: watches deliver whole transactions. */
   endsTransaction = false;
 
@@ -30,9 +30,9 @@ export class Version implements StoredValue, Tenant {
     modRevision: number;
     createRevision: number;
     deleted: boolean;
-    older: Version | undefined;
+    older: KeyVersion | undefined;
     /** The allocator from which `bytes` was just allocated. */
-    slabs: Slabs;
+    slabs: SlabAllocator;
     /** The slab that holds `bytes`, if it is an adopted one. */
     slab?: Slab | undefined;
     isIntact?: boolean;
@@ -50,27 +50,27 @@ export class Version implements StoredValue, Tenant {
   }
 }
 
-function checksumOf({ bytes, slab }: Version): number {
-  return checksum(bytes, slab?.words);
+function checksumOf({ bytes, slab }: KeyVersion): number {
+  return inMemoryValueChecksum(bytes, slab?.words);
 }
 
 /**
  * Returns true if a value's bytes still match its checksum. Memory can flip a bit, and reads consult no other replica.
  */
-export function isIntact(version: Version): boolean {
+export function isVersionIntact(version: KeyVersion): boolean {
   return checksumOf(version) === version.checksum;
 }
 
 /** For tests: recomputes the checksum, as if the current bytes had been written. */
-export function sealAgain(version: Version): void {
+export function recomputeVersionChecksum(version: KeyVersion): void {
   version.checksum = checksumOf(version);
 }
 
 /** A key with its newest version. It is in the index as long as any of its versions is retained. */
-export type KeyRecord = { readonly key: StoreKey; latest: Version };
+export type IndexedKey = { readonly key: StoreKey; latest: KeyVersion };
 
 /** An event of the history; `value` is the version itself. */
-export type VersionEvent = StoreEvent & { value: Version };
+export type VersionEvent = StoreEvent & { value: KeyVersion };
 
 /**
  * The estimated memory overhead per event, for its objects and pointers. It is used for limits, not for exact
@@ -84,8 +84,8 @@ export function eventBytes(event: StoreEvent): number {
 }
 
 /** The newest version at or below a revision, tombstones included. */
-export function versionAt(latest: Version, revision: number): Version | undefined {
-  let version: Version | undefined = latest;
+export function versionAt(latest: KeyVersion, revision: number): KeyVersion | undefined {
+  let version: KeyVersion | undefined = latest;
   while (version !== undefined && version.modRevision > revision) version = version.older;
   return version;
 }
@@ -97,14 +97,14 @@ export function versionAt(latest: Version, revision: number): Version | undefine
 export function putVersion(
   head: Uint8Array,
   tail: Uint8Array,
-  at: { revision: number; createRevision: number; older: Version | undefined; slabs: Slabs },
-): Version {
+  at: { revision: number; createRevision: number; older: KeyVersion | undefined; slabs: SlabAllocator },
+): KeyVersion {
   const digits = digitsOf(at.revision);
   const bytes = at.slabs.take(head.length + digits + tail.length);
   bytes.set(head, 0);
   writeDigits(bytes, head.length, digits, at.revision);
   bytes.set(tail, head.length + digits);
-  return new Version({
+  return new KeyVersion({
     bytes,
     revisionAt: head.length,
     revisionLength: digits,
@@ -117,7 +117,10 @@ export function putVersion(
 }
 
 /** Creates the tombstone of a version: its last value, with the deletion's revision inserted. */
-export function tombstone(version: Version, at: { revision: number; slabs: Slabs }): Version {
+export function createTombstoneVersion(
+  version: KeyVersion,
+  at: { revision: number; slabs: SlabAllocator },
+): KeyVersion {
   const { revision } = at;
   const head = version.bytes.subarray(0, version.revisionAt);
   const tail = version.bytes.subarray(version.revisionAt + version.revisionLength);
@@ -126,7 +129,7 @@ export function tombstone(version: Version, at: { revision: number; slabs: Slabs
   bytes.set(head, 0);
   writeDigits(bytes, head.length, digits, revision);
   bytes.set(tail, head.length + digits);
-  return new Version({
+  return new KeyVersion({
     bytes,
     revisionAt: head.length,
     revisionLength: digits,
@@ -136,7 +139,7 @@ export function tombstone(version: Version, at: { revision: number; slabs: Slabs
     older: version,
     slabs: at.slabs,
     // Carry over the integrity state, because the copied bytes may have been corrupted since they were written.
-    isIntact: isIntact(version),
+    isIntact: isVersionIntact(version),
   });
 }
 

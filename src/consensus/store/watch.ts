@@ -23,7 +23,7 @@ import { WatchIndex } from './watch-index.ts';
  */
 const CATCH_UP_EVENTS_MAX = 1024;
 
-export type WatchOptions = { from: StoreKey; to: StoreKey; afterRevision: number; queueBytesMax: number };
+export type StoreWatchOptions = { from: StoreKey; to: StoreKey; afterRevision: number; queueBytesMax: number };
 
 type Waiter = { resolve: (events: StoreEvent[] | undefined) => void; reject: (fault: Fault) => void };
 
@@ -34,10 +34,10 @@ type Waiter = { resolve: (events: StoreEvent[] | undefined) => void; reject: (fa
 type WatchPhase = { phase: 'catchingUp' } | { phase: 'live' } | { phase: 'ended'; fault: Fault | undefined };
 
 export class WatchHub {
-  readonly #live = new WatchIndex<Watch>();
+  readonly #live = new WatchIndex<StoreWatchImpl>();
   /** The watches that have new events for a waiting reader. They are woken at the end of the log entry. */
-  #touched: Watch[] = [];
-  readonly #open = new Set<Watch>();
+  #touched: StoreWatchImpl[] = [];
+  readonly #open = new Set<StoreWatchImpl>();
   readonly mark: (mark: StoreMark) => void;
   state: StoreState;
 
@@ -50,8 +50,8 @@ export class WatchHub {
     return this.#open.size;
   }
 
-  open(options: WatchOptions): StoreWatch {
-    const watch = new Watch(this, options);
+  open(options: StoreWatchOptions): StoreWatch {
+    const watch = new StoreWatchImpl(this, options);
     this.#open.add(watch);
     return watch;
   }
@@ -61,7 +61,7 @@ export class WatchHub {
     this.#live.match(event.key, (watch) => this.deliver(watch, event));
   }
 
-  protected deliver(watch: Watch, event: VersionEvent): void {
+  protected deliver(watch: StoreWatchImpl, event: VersionEvent): void {
     if (watch.push(event)) this.#touched.push(watch);
   }
 
@@ -121,20 +121,20 @@ export class WatchHub {
     this.flush();
   }
 
-  goLive(watch: Watch): void {
+  goLive(watch: StoreWatchImpl): void {
     this.#live.add(watch);
   }
 
-  leave(watch: Watch, phase: 'live' | 'catchingUp'): void {
+  leave(watch: StoreWatchImpl, phase: 'live' | 'catchingUp'): void {
     if (phase === 'live') this.#live.remove(watch);
   }
 
-  close(watch: Watch): void {
+  close(watch: StoreWatchImpl): void {
     this.#open.delete(watch);
   }
 }
 
-export class Watch implements StoreWatch {
+export class StoreWatchImpl implements StoreWatch {
   readonly from: StoreKey;
   readonly to: StoreKey;
   readonly #hub: WatchHub;
@@ -146,7 +146,7 @@ export class Watch implements StoreWatch {
   #queueBytes = 0;
   #waiter: Waiter | undefined;
 
-  constructor(hub: WatchHub, options: WatchOptions) {
+  constructor(hub: WatchHub, options: StoreWatchOptions) {
     this.#hub = hub;
     this.from = options.from;
     this.to = options.to;
@@ -223,7 +223,7 @@ export class Watch implements StoreWatch {
     // Move the progress back first, or the watch would report all events of the new state as delivered.
     this.fallBehind(revision);
     this.#hub.mark('store: watch overtaken by compaction');
-    this.#end(compacted('watch', revision, this.#hub.state.compactedRevision));
+    this.#end(storeCompactedFault('watch', revision, this.#hub.state.compactedRevision));
   }
 
   #take(): StoreEvent[] {
@@ -282,7 +282,7 @@ export class Watch implements StoreWatch {
 }
 
 /** Creates the STORE_COMPACTED fault, worded for a `read` or a `watch`. */
-export function compacted(what: 'read' | 'watch', revision: number, floor: number): Fault {
+export function storeCompactedFault(what: 'read' | 'watch', revision: number, floor: number): Fault {
   return new Fault(
     'STORE_COMPACTED',
     `${what} at revision ${revision}, but history begins at ${floor}; list again`,

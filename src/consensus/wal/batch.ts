@@ -1,14 +1,14 @@
 /** Builds the records of one log batch. Recovery finds either all of a batch's records or none. */
-import type { Entry, HardState } from '#src/consensus/raft/types.ts';
-import { batchBytesOf, type LogRecord, sectorBytes, type SnapshotRecord } from './format.ts';
+import type { HardState, RaftEntry } from '#src/consensus/raft/types.ts';
+import { batchBytesOf, type SnapshotRecord, type WalRecord, walSectorBytes } from './format.ts';
 
-export interface BatchPart {
+export interface WalBatchPart {
   hardState: HardState | undefined;
-  entries: Entry[];
+  entries: RaftEntry[];
   snapshot: SnapshotRecord | undefined;
 }
 
-export interface LogState {
+export interface WalMetadataState {
   hardState: HardState;
   snapshot: SnapshotRecord | undefined;
 }
@@ -17,11 +17,11 @@ export interface LogState {
  * Returns the records for the parts that are written together: entries, snapshots, and the term and vote if they have
  * changed.
  */
-export function recordsOf(
-  parts: readonly BatchPart[],
-  before: LogState & { lastIndex: number },
-): LogState & { records: LogRecord[] } {
-  const records: LogRecord[] = [];
+export function buildBatchRecords(
+  parts: readonly WalBatchPart[],
+  before: WalMetadataState & { lastIndex: number },
+): WalMetadataState & { records: WalRecord[] } {
+  const records: WalRecord[] = [];
   let { hardState, snapshot, lastIndex } = before;
   let hasEntries = false;
   for (const part of parts) {
@@ -40,7 +40,7 @@ export function recordsOf(
   if (hardState.commitIndex < committed) hardState = { ...hardState, commitIndex: committed };
   // One hard state record per batch is enough, since recovery finds the whole batch or nothing.
   const last = records.findLast((record) => record.type === 'entry')?.entry;
-  const mayTear = last !== undefined && batchBytesOf(records) > sectorBytes;
+  const mayTear = last !== undefined && batchBytesOf(records) > walSectorBytes;
   if (mayTear) records.unshift({ type: 'logEnd', index: last.index, term: last.term });
   if (!hasEntries) records.push({ type: 'logEnd', index: lastIndex });
   if (hardState !== before.hardState || !hasEntries || mayTear) records.push({ type: 'hardState', hardState });

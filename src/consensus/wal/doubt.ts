@@ -9,8 +9,8 @@
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
-import type { Entry, HardState, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import { notePath, readNote, removeNote, writeNote } from './notes.ts';
+import type { HardState, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import { readWalMarker, removeWalMarker, walMarkerPath, writeWalMarker } from './notes.ts';
 
 const NOTE = 'doubt';
 
@@ -23,7 +23,7 @@ interface LogEnd {
 interface Read {
   hardState: HardState;
   snapshot: { meta: SnapshotMeta } | undefined;
-  entries: readonly Entry[];
+  entries: readonly RaftEntry[];
   /** The last entry that the final batch was meant to contain, if that batch was torn. */
   cutOff: LogEnd | undefined;
 }
@@ -32,12 +32,12 @@ interface Read {
  * Saves the doubt marker if the last batch was torn. Returns the last entry of a torn batch from this start or an
  * earlier one, or undefined if there is none.
  */
-export async function noteDoubt(
+export async function saveDoubtMarker(
   place: { disk: Disk; directory: string; log: Log },
   { cutOff, entries, snapshot, hardState }: Read,
 ): Promise<LogEnd | undefined> {
-  const path = notePath(place.directory, NOTE);
-  const note = await readNote<LogEnd>(place.disk, path);
+  const path = walMarkerPath(place.directory, NOTE);
+  const note = await readWalMarker<LogEnd>(place.disk, path);
   // A damaged marker does not say how far the batch went, but its term was not newer than the current one.
   const unknown = { index: Number.MAX_SAFE_INTEGER, term: hardState.currentTerm };
   const earlier = note === undefined ? undefined : 'says' in note ? note.says : unknown;
@@ -50,7 +50,7 @@ export async function noteDoubt(
     { index, term },
   );
   try {
-    await writeNote(place.disk, path, { index, term });
+    await writeWalMarker(place.disk, path, { index, term });
   } catch (error) {
     if (!isFault(error, 'DISK_FULL')) throw error;
     place.log.warn('no space to note how far the last write went', { reason: errorMessageOf(error) });
@@ -59,8 +59,8 @@ export async function noteDoubt(
 }
 
 /** Removes the doubt marker, once the other members have shown that the torn batch contained no acknowledged entry. */
-export async function endDoubt({ disk, directory }: { disk: Disk; directory: string }): Promise<void> {
-  await removeNote(disk, notePath(directory, NOTE));
+export async function removeDoubtMarker({ disk, directory }: { disk: Disk; directory: string }): Promise<void> {
+  await removeWalMarker(disk, walMarkerPath(directory, NOTE));
 }
 
 /** Compares the ends of two logs by term, and then by index (Raft §5.4.1). */

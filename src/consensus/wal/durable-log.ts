@@ -2,24 +2,24 @@
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import type { HardState, Entry, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import type { HardState, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { assert, errorMessageOf } from '#src/base/fault.ts';
-import type { BatchPart } from './batch.ts';
+import type { WalBatchPart } from './batch.ts';
 import {
   batchBytesOf,
-  encodeBatch,
   type EncodedBatch,
-  type LogRecord,
+  encodeWalBatch,
   segmentSeed,
   type SnapshotRecord,
+  type WalRecord,
 } from './format.ts';
 import type { WalStats } from './interface.ts';
-import type { Segments, Found, LogTerms } from './segments.ts';
-import type { OpenPlace } from './safeguards.ts';
+import type { WalSegmentFiles, RecoveredWalContents, LogTerms } from './segments.ts';
+import type { WritableWalContext } from './safeguards.ts';
 
 export class DurableLog {
-  readonly #place: OpenPlace;
-  readonly #segments: Segments;
+  readonly #place: WritableWalContext;
+  readonly #segments: WalSegmentFiles;
   readonly #clock: Clock | undefined;
   readonly #onRoll: () => void;
   readonly #terms: LogTerms;
@@ -36,9 +36,9 @@ export class DurableLog {
   #syncSinceMs: number | undefined;
 
   constructor(from: {
-    place: OpenPlace;
-    segments: Segments;
-    found: Found;
+    place: WritableWalContext;
+    segments: WalSegmentFiles;
+    found: RecoveredWalContents;
     clock: Clock | undefined;
     /** Called after a new segment was started. */
     onRoll: () => void;
@@ -82,13 +82,13 @@ export class DurableLog {
   }
 
   /** Writes one batch, which is durable when this resolves. */
-  async write(parts: readonly BatchPart[]): Promise<void> {
+  async write(parts: readonly WalBatchPart[]): Promise<void> {
     const before = { hardState: this.#hardState, snapshot: this.#snapshot, lastIndex: this.#terms.lastIndex };
     const { records, hardState, snapshot } = this.#place.safeguards.recordsOf(parts, before);
     const epoch = this.#epoch + 1;
     const room = this.#segments.roomFor(parts.some((part) => part.snapshot !== undefined));
     if (this.#end + batchBytesOf(records) <= room) {
-      const batch = encodeBatch(records, { seed: this.#segments.seed, epoch, previous: this.#chain });
+      const batch = encodeWalBatch(records, { seed: this.#segments.seed, epoch, previous: this.#chain });
       await this.#segments.file.write(this.#end, batch.chunks);
       await this.#timed(() => this.#place.safeguards.syncBatch(this.#segments.file, parts));
       this.#end += batch.bytes;
@@ -111,15 +111,15 @@ export class DurableLog {
    * Starts a new segment with these records. It first repeats the hard state and the snapshot record, so that older
    * segments are needed only for their entries.
    */
-  async #roll(records: LogRecord[], epoch: number): Promise<void> {
-    const repeated: LogRecord[] = [{ type: 'hardState', hardState: this.#hardState }];
+  async #roll(records: WalRecord[], epoch: number): Promise<void> {
+    const repeated: WalRecord[] = [{ type: 'hardState', hardState: this.#hardState }];
     if (this.#snapshot !== undefined) {
       repeated.push({ type: 'snapshot', snapshot: { ...this.#snapshot, keepsLog: true } });
     }
     let batch: EncodedBatch | undefined;
     const next = { firstIndex: this.#terms.lastIndex + 1, previousEnd: this.#end, previousChain: this.#chain };
     await this.#segments.roll(next, (header) => {
-      batch = encodeBatch([...repeated, ...records], { seed: segmentSeed(header), epoch, previous: this.#chain });
+      batch = encodeWalBatch([...repeated, ...records], { seed: segmentSeed(header), epoch, previous: this.#chain });
       return batch.chunks;
     });
     assert(batch !== undefined, 'a new segment begins with a batch');
@@ -161,7 +161,7 @@ export class LogPlan {
   }
 
   /** Validates an append and adds it to the plan. Violating the asserted rules would silently lose entries. */
-  append(hardState: HardState | undefined, entries: readonly Entry[]): void {
+  append(hardState: HardState | undefined, entries: readonly RaftEntry[]): void {
     let last = this.lastIndex;
     const [first] = entries;
     if (first !== undefined) {
@@ -230,7 +230,7 @@ interface EndNotesHost {
  * would be mistaken for a torn tail and acknowledged entries would be dropped. The marker supplies the missing proof,
  * and is written only when no batch follows for a while.
  */
-export class EndNotes {
+export class EndMarkerWriter {
   readonly #clock: Clock | undefined;
   readonly #log: Log;
   readonly #host: EndNotesHost;

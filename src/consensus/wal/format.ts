@@ -13,10 +13,10 @@
  */
 import { crc32c } from '#src/base/crc32c.ts';
 import { assert } from '#src/base/fault.ts';
-import type { Entry, HardState, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import type { HardState, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
 
-export const formatVersion = 1;
-export const sectorBytes = 512;
+export const walFormatVersion = 1;
+export const walSectorBytes = 512;
 export const recordHeaderBytes = 24;
 const entryHeadBytes = 24;
 /**
@@ -49,7 +49,7 @@ export interface SnapshotRecord {
   chain: number;
 }
 
-export type LogRecord =
+export type WalRecord =
   | { type: 'hardState'; hardState: HardState }
   /**
    * A record of where the log ends. In a batch without entries, it says how far the previous batch went, in case that
@@ -58,7 +58,7 @@ export type LogRecord =
    * follows in the same batch, and that is the one that older releases use.
    */
   | { type: 'logEnd'; index: number; term?: number }
-  | { type: 'entry'; entry: Entry }
+  | { type: 'entry'; entry: RaftEntry }
   | { type: 'snapshot'; snapshot: SnapshotRecord };
 
 export interface SegmentHeader {
@@ -86,8 +86,8 @@ export function segmentSeed(header: Pick<SegmentHeader, 'segmentId' | 'clusterId
 }
 
 /** Encodes a segment header as one sector. The cluster and node ids may take at most 400 bytes as JSON in UTF-8. */
-export function encodeHeader(header: SegmentHeader): Uint8Array {
-  const sector = new Uint8Array(sectorBytes);
+export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
+  const sector = new Uint8Array(walSectorBytes);
   putU32(sector, 0, segmentMagic);
   putU32(sector, 4, header.version);
   const numbers = [header.segmentId, header.firstIndex, header.previousId, header.previousEnd, header.previousChain];
@@ -97,15 +97,15 @@ export function encodeHeader(header: SegmentHeader): Uint8Array {
   sector[56] = ids.length & 0xff;
   sector[57] = ids.length >>> 8;
   sector.set(ids, 58);
-  putU32(sector, sectorBytes - 4, crc32c(sector.subarray(0, sectorBytes - 4)));
+  putU32(sector, walSectorBytes - 4, crc32c(sector.subarray(0, walSectorBytes - 4)));
   return sector;
 }
 
 /** Decodes a segment header. Returns undefined if the bytes are not a valid header. */
-export function decodeHeader(sector: Uint8Array): SegmentHeader | undefined {
-  if (sector.length < sectorBytes) return undefined;
-  const crc = crc32c(sector.subarray(0, sectorBytes - 4));
-  if (getU32(sector, 0) !== segmentMagic || getU32(sector, sectorBytes - 4) !== crc) return undefined;
+export function decodeSegmentHeader(sector: Uint8Array): SegmentHeader | undefined {
+  if (sector.length < walSectorBytes) return undefined;
+  const crc = crc32c(sector.subarray(0, walSectorBytes - 4));
+  if (getU32(sector, 0) !== segmentMagic || getU32(sector, walSectorBytes - 4) !== crc) return undefined;
   const [segmentId, firstIndex, previousId, previousEnd, previousChain] = [8, 16, 24, 32, 40].map((at) =>
     getNumber(sector, at),
   );
@@ -132,16 +132,19 @@ export interface EncodedBatch {
 }
 
 /** Returns an upper bound of a batch's encoded length, to decide whether it fits before encoding it. */
-export function batchBytesOf(records: LogRecord[]): number {
+export function batchBytesOf(records: WalRecord[]): number {
   let bytes = 0;
   for (const record of records) bytes += alignTo(recordHeaderBytes + payloadBytesOf(record), 8);
-  return alignTo(bytes, sectorBytes);
+  return alignTo(bytes, walSectorBytes);
 }
 
 /** Encodes records that are synced together. Large entry data appears in the chunks without being copied. */
-export function encodeBatch(records: LogRecord[], at: { seed: number; epoch: number; previous: number }): EncodedBatch {
+export function encodeWalBatch(
+  records: WalRecord[],
+  at: { seed: number; epoch: number; previous: number },
+): EncodedBatch {
   assert(records.length > 0, 'a batch holds at least one record');
-  let smallBytes = sectorBytes;
+  let smallBytes = walSectorBytes;
   for (const record of records) smallBytes += smallBytesOf(record);
   const small = new Uint8Array(smallBytes);
   const chunks: Uint8Array[] = [];
@@ -175,12 +178,12 @@ export function encodeBatch(records: LogRecord[], at: { seed: number; epoch: num
     to += padding;
     bytes += recordHeaderBytes + length + padding;
   }
-  to += alignTo(bytes, sectorBytes) - bytes;
+  to += alignTo(bytes, walSectorBytes) - bytes;
   chunks.push(small.subarray(from, to));
-  return { chunks, bytes: alignTo(bytes, sectorBytes), chain };
+  return { chunks, bytes: alignTo(bytes, walSectorBytes), chain };
 }
 
-export interface FoundRecord {
+export interface RawWalRecord {
   typeCode: number;
   last: boolean;
   epoch: number;
@@ -192,7 +195,7 @@ export interface FoundRecord {
 }
 
 /** Returns the record that starts at `offset`, if it is complete, undamaged and belongs to this segment. */
-export function findRecord(segment: Uint8Array, offset: number, seed: number): FoundRecord | undefined {
+export function readWalRecordAt(segment: Uint8Array, offset: number, seed: number): RawWalRecord | undefined {
   if (offset + recordHeaderBytes > segment.length) return undefined;
   const length = getU32(segment, offset);
   const typeCode = segment[offset + 4]!;
@@ -204,7 +207,7 @@ export function findRecord(segment: Uint8Array, offset: number, seed: number): F
   const crc = crc32c(segment, head, { from: payloadAt, to: payloadAt + length });
   if (crc !== getU32(segment, offset + 20)) return undefined;
   const payload = segment.subarray(payloadAt, payloadAt + length);
-  const end = alignTo(payloadAt + length, last === 1 ? sectorBytes : 8);
+  const end = alignTo(payloadAt + length, last === 1 ? walSectorBytes : 8);
   const epoch = getNumber(segment, offset + 8);
   return { typeCode, last: last === 1, epoch, previous: getU32(segment, offset + 16), crc, payload, end };
 }
@@ -213,7 +216,7 @@ export function findRecord(segment: Uint8Array, offset: number, seed: number): F
  * Returns where a possibly incomplete record at `offset` claims to end. If its header does not continue from `chain`,
  * returns the end of the header.
  */
-export function claimedEnd(segment: Uint8Array, offset: number, chain: number): number {
+export function claimedRecordEnd(segment: Uint8Array, offset: number, chain: number): number {
   const headEnd = offset + recordHeaderBytes;
   const isNext = headEnd <= segment.length && getU32(segment, offset + 16) === chain;
   return isNext ? headEnd + getU32(segment, offset) : headEnd;
@@ -255,7 +258,7 @@ export function claimedLogEnd(
  * Decodes a record, or returns undefined for a type that this release does not know. An entry's data remains a view of
  * `payload`.
  */
-export function decodeRecord({ typeCode, payload }: FoundRecord): LogRecord | undefined {
+export function decodeWalRecord({ typeCode, payload }: RawWalRecord): WalRecord | undefined {
   if (typeCode === recordTypes.entry) {
     const type = entryTypes[payload[16]!];
     if (type === undefined) return undefined;
@@ -283,8 +286,8 @@ export function decodeRecord({ typeCode, payload }: FoundRecord): LogRecord | un
 /**
  * Encodes the end marker, which is stored next to the log and says that all batches up to this epoch have been synced.
  */
-export function encodeSlot(slot: { epoch: number; index: number }, seed: number): Uint8Array {
-  const sector = new Uint8Array(sectorBytes);
+export function encodeEndMarker(slot: { epoch: number; index: number }, seed: number): Uint8Array {
+  const sector = new Uint8Array(walSectorBytes);
   putU32(sector, 0, slotMagic);
   putNumber(sector, 8, slot.epoch);
   putNumber(sector, 16, slot.index);
@@ -292,7 +295,7 @@ export function encodeSlot(slot: { epoch: number; index: number }, seed: number)
   return sector;
 }
 
-export function decodeSlot(sector: Uint8Array, seed: number): { epoch: number; index: number } | undefined {
+export function decodeEndMarker(sector: Uint8Array, seed: number): { epoch: number; index: number } | undefined {
   if (sector.length < 28) return undefined;
   const fits = getU32(sector, 0) === slotMagic && getU32(sector, 24) === crc32c(sector, seed, { from: 0, to: 24 });
   return fits ? { epoch: getNumber(sector, 8), index: getNumber(sector, 16) } : undefined;
@@ -301,7 +304,7 @@ export function decodeSlot(sector: Uint8Array, seed: number): { epoch: number; i
 const noData = new Uint8Array(0);
 
 /** Writes a record's fields, without its data, into zeroed bytes. Returns the offset after them. */
-function putHead(bytes: Uint8Array, at: number, record: LogRecord): number {
+function putHead(bytes: Uint8Array, at: number, record: WalRecord): number {
   if (record.type === 'entry') {
     const { index, term, type } = record.entry;
     putNumber(bytes, at, index);
@@ -350,14 +353,14 @@ function getText(bytes: Uint8Array, from: number): string {
 const shortTextLength = 32;
 const decoder = new TextDecoder();
 const encoder = new TextEncoder();
-function payloadBytesOf(record: LogRecord): number {
+function payloadBytesOf(record: WalRecord): number {
   if (record.type === 'entry') return entryHeadBytes + record.entry.data.length;
   if (record.type === 'logEnd') return 17;
   if (record.type === 'hardState') return 17 + 3 * (record.hardState.votedFor?.length ?? 0);
   return 3 * JSON.stringify(record.snapshot).length;
 }
 
-function smallBytesOf(record: LogRecord): number {
+function smallBytesOf(record: WalRecord): number {
   const large = record.type === 'entry' && record.entry.data.length > copyBytesMax;
   return alignTo(recordHeaderBytes + (large ? entryHeadBytes : payloadBytesOf(record)), 8) + 8;
 }

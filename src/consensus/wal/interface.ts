@@ -1,6 +1,6 @@
 /** The interface of the write-ahead log, which `openWal` returns. */
-import type { Entry, HardState, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import type { Chunks } from './snapshot-file.ts';
+import type { HardState, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import type { SnapshotChunks } from './snapshot-file.ts';
 
 export interface WalStats {
   /** The duration of the last sync. */
@@ -14,7 +14,7 @@ export interface WalStats {
   failed: boolean;
 }
 
-export interface SnapshotReader {
+export interface WalSnapshotReader {
   meta: SnapshotMeta;
   bytes: number;
   /** The SHA-256 of the whole snapshot, in lower-case hex. */
@@ -48,7 +48,7 @@ export interface Wal {
    * space), WAL_BUSY (too much is queued), WAL_FAILED (a write or sync failed, and the disk's content is unknown until
    * it is read again, so the process must exit), WAL_CLOSED.
    */
-  append(batch: { hardState?: HardState; entries?: Entry[] }): Promise<void>;
+  append(batch: { hardState?: HardState; entries?: RaftEntry[] }): Promise<void>;
   /**
    * Saves a snapshot. The steps are: write the file, sync it, rename it, sync the directory, verify the file, and
    * append a log record for it with the hard state. Only then are the older snapshot and the covered segments released.
@@ -61,7 +61,7 @@ export interface Wal {
    * and the next attempt's chunks must start with them. WAL_SNAPSHOT_MISMATCH means that the result has a different
    * length or hash than offered.
    */
-  saveSnapshot(meta: SnapshotMeta, chunks: Chunks, offer?: SnapshotOffer): Promise<void>;
+  saveSnapshot(meta: SnapshotMeta, chunks: SnapshotChunks, offer?: SnapshotOffer): Promise<void>;
   /** On a small disk, keeps this many bytes free for the next snapshot until it has been saved or has failed. */
   keepForSnapshot(bytes: number): void;
   /**
@@ -69,7 +69,7 @@ export interface Wal {
    * nothing is left.
    */
   partialSnapshot(offer: SnapshotOffer): Promise<PartialSnapshot>;
-  openSnapshot(): Promise<SnapshotReader | undefined>;
+  openSnapshot(): Promise<WalSnapshotReader | undefined>;
   /**
    * Returns the disk space available to the log: what it and its snapshot occupy, plus the free space. Faults: those of
    * the disk.

@@ -3,7 +3,7 @@
  * each is found (test/consensus/wal/mutations.test.ts). The Raft core also has an `ack-before-sync` bug: there the
  * reply is sent too early, and here the append's promise resolves too early.
  */
-import { SAFEGUARDS, type Safeguards } from './safeguards.ts';
+import { WAL_SAFEGUARDS, type WalSafeguards } from './safeguards.ts';
 
 const MISTAKES = {
   /** The log retries a failed sync and trusts the result (Rebello et al., ATC 2020). */
@@ -33,17 +33,17 @@ const MISTAKES = {
   /** Term and vote are left out of a batch that has entries. */
   'hard-state-not-written': {
     recordsOf(parts, before) {
-      const all = SAFEGUARDS.recordsOf(parts, before);
+      const all = WAL_SAFEGUARDS.recordsOf(parts, before);
       const hasMore = all.records.some(({ type }) => type === 'entry' || type === 'snapshot');
       const isKept = (record: (typeof all.records)[number]): boolean =>
         record.type !== 'hardState' && (record.type !== 'logEnd' || record.term !== undefined);
       return hasMore ? { ...all, records: all.records.filter(isKept) } : all;
     },
   },
-} satisfies Record<string, Partial<Safeguards>>;
+} satisfies Record<string, Partial<WalSafeguards>>;
 
 /** A planted bug that reports a batch as durable before the disk has synced it. */
-const ACK_BEFORE_SYNC: Partial<Safeguards> = {
+const ACK_BEFORE_SYNC: Partial<WalSafeguards> = {
   async syncBatch(file, parts) {
     for (const part of parts) if ('resolve' in part) (part.resolve as () => void)();
     await file.sync();
@@ -54,7 +54,7 @@ export type WalMutation = keyof typeof MISTAKES;
 export const WAL_MUTATIONS = Object.keys(MISTAKES) as readonly WalMutation[];
 
 /** Returns the safeguards for a log with these bugs planted. Names of bugs in other components are ignored. */
-export function safeguardsWith(mutations: ReadonlySet<string> = new Set()): Safeguards {
-  const all: Record<string, Partial<Safeguards>> = { ...MISTAKES, 'ack-before-sync': ACK_BEFORE_SYNC };
-  return Object.assign({}, SAFEGUARDS, ...[...mutations].map((name) => all[name])) as Safeguards;
+export function walSafeguardsWith(mutations: ReadonlySet<string> = new Set()): WalSafeguards {
+  const all: Record<string, Partial<WalSafeguards>> = { ...MISTAKES, 'ack-before-sync': ACK_BEFORE_SYNC };
+  return Object.assign({}, WAL_SAFEGUARDS, ...[...mutations].map((name) => all[name])) as WalSafeguards;
 }

@@ -1,6 +1,6 @@
 /** The names of the files in the log's directory. */
 
-export const slotFile = 'synced';
+export const endMarkerFile = 'synced';
 export const reserveFile = 'reserve';
 export const temporarySuffix = '.tmp';
 
@@ -21,7 +21,7 @@ export function spareName(id: number): string {
   return `spare-${String(id).padStart(digits, '0')}`;
 }
 
-export function isSpare(name: string): boolean {
+export function isSpareFileName(name: string): boolean {
   return name.startsWith('spare-');
 }
 
@@ -41,16 +41,16 @@ export function snapshotIdOf(name: string): { index: number; term: number } | un
   return index === undefined ? undefined : { index: Number(index), term: Number(term) };
 }
 
-export function isSnapshot(name: string): boolean {
+export function isSnapshotFileName(name: string): boolean {
   return name.startsWith('snapshot-') && !name.endsWith(temporarySuffix);
 }
 
 /** Returns the name of the file for a partly received snapshot, derived from the hash of the whole snapshot. */
-export function partialName(sha256: string): string {
+export function partialSnapshotName(sha256: string): string {
   return `partial-${sha256.slice(0, 32)}`;
 }
 
-export function isPartial(name: string): boolean {
+export function isPartialSnapshotName(name: string): boolean {
   return name.startsWith('partial-');
 }
 
@@ -64,6 +64,6 @@ export const repairedDirectory = 'repaired';
  * Returns true if a file with this name belongs to the log. A directory that is its own file system also contains other
  * entries.
  */
-export function isOfLog(name: string): boolean {
+export function isWalFileName(name: string): boolean {
   return /^(?:(?:segment|spare|snapshot|partial)-|(?:synced|reserve|repair|diverged|doubt)(?:\.|$))/.test(name);
 }

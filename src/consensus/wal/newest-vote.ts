@@ -9,9 +9,9 @@
  * the end of the last batch known to be synced.
  */
 import type { HardState } from '#src/consensus/raft/types.ts';
-import type { FoundRecord } from './format.ts';
+import type { RawWalRecord } from './format.ts';
 
-type Link = Pick<FoundRecord, 'crc' | 'epoch' | 'last'>;
+type Link = Pick<RawWalRecord, 'crc' | 'epoch' | 'last'>;
 
 export class NewestVote {
   /**
@@ -27,7 +27,7 @@ export class NewestVote {
   }
 
   /** Adds a readable record. Records may be added in any order and repeatedly. */
-  add({ crc, epoch, last, previous }: FoundRecord, hardState: HardState | undefined): void {
+  add({ crc, epoch, last, previous }: RawWalRecord, hardState: HardState | undefined): void {
     const known = this.#successors.get(previous) ?? [];
     if (known.some((one) => one.crc === crc)) return;
     this.#successors.set(previous, [...known, { crc, epoch, last }]);

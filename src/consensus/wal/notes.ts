@@ -6,21 +6,21 @@
 import { crc32c } from '#src/base/crc32c.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
-import { openWorn } from './worn-file.ts';
+import { openToleratingBadSectors } from './worn-file.ts';
 
 const NOTE_BYTES_MAX = 64 * 1024;
 const suffix = '.json';
 
 /** Returns the path of a marker file in the log's directory. */
-export const notePath = (directory: string, name: string): string => `${directory}/${name}${suffix}`;
-export const isNote = (name: string): boolean => name.endsWith(suffix);
+export const walMarkerPath = (directory: string, name: string): string => `${directory}/${name}${suffix}`;
+export const isWalMarkerName = (name: string): boolean => name.endsWith(suffix);
 
 /** The content of a marker file. `broken` means that the file exists but cannot be read. */
-export type Note<T> = { says: T } | { broken: true };
+export type WalMarker<T> = { says: T } | { broken: true };
 
-export async function readNote<T>(disk: Disk, path: string): Promise<Note<T> | undefined> {
+export async function readWalMarker<T>(disk: Disk, path: string): Promise<WalMarker<T> | undefined> {
   if (!(await disk.exists(path))) return undefined;
-  const file = await openWorn(disk, path);
+  const file = await openToleratingBadSectors(disk, path);
   try {
     const [text = '', checksum] = new TextDecoder().decode(await file.read(0, NOTE_BYTES_MAX)).split('\n');
     // Verify the checksum, because text with a wrong digit would still be valid JSON.
@@ -31,12 +31,12 @@ export async function readNote<T>(disk: Disk, path: string): Promise<Note<T> | u
 }
 
 /** Writes a marker file, which is durable when this resolves. */
-export async function writeNote(disk: Disk, path: string, says: object): Promise<void> {
+export async function writeWalMarker(disk: Disk, path: string, says: object): Promise<void> {
   const text = JSON.stringify(says);
   await writeFileAtomic(disk, path, `${text}\n${checksumOf(text)}\n`);
 }
 
-export async function removeNote(disk: Disk, path: string): Promise<void> {
+export async function removeWalMarker(disk: Disk, path: string): Promise<void> {
   await disk.remove(path);
   await disk.syncDirectory(path.slice(0, path.lastIndexOf('/')));
 }

@@ -9,32 +9,32 @@
  * as damage if a later batch, a later segment or the end marker proves that it had been synced.
  * Imports: ports, std, ./format.ts. Writes nothing.
  */
-import { SAFEGUARDS, type Place } from './safeguards.ts';
+import { WAL_SAFEGUARDS, type WalContext } from './safeguards.ts';
 import { Fault } from '#src/base/fault.ts';
 import {
-  claimedEnd,
+  claimedRecordEnd,
   claimedLogEnd,
-  decodeHeader,
-  decodeRecord,
-  decodeSlot,
-  findRecord,
-  formatVersion,
-  sectorBytes,
+  decodeSegmentHeader,
+  decodeWalRecord,
+  decodeEndMarker,
+  readWalRecordAt,
+  walFormatVersion,
+  walSectorBytes,
   segmentSeed,
-  type FoundRecord,
-  type LogRecord,
+  type RawWalRecord,
+  type WalRecord,
   type SegmentHeader,
 } from './format.ts';
-import { segmentIdOf, segmentName, slotFile } from './names.ts';
-import { type FoundSegment, type Found, slotSeed, LogTerms } from './segments.ts';
-import { type Hole, readWorn } from './worn-file.ts';
+import { endMarkerFile, segmentIdOf, segmentName } from './names.ts';
+import { type FoundSegment, type RecoveredWalContents, endMarkerSeed, LogTerms } from './segments.ts';
+import { readToleratingBadSectors, type UnreadableRange } from './worn-file.ts';
 
 /** The state of the log after its records were replayed. */
-export type Replayed = Pick<Found, 'entries' | 'snapshot' | 'hardState'>;
+export type ReplayedWalState = Pick<RecoveredWalContents, 'entries' | 'snapshot' | 'hardState'>;
 
 /** Reads and validates the whole log. Faults: WAL_CORRUPT, WAL_FOREIGN, WAL_VERSION, and those of the disk. */
-export async function recoverLog(place: Place, names: string[]): Promise<Found> {
-  const found: Found = {
+export async function recoverLog(place: WalContext, names: string[]): Promise<RecoveredWalContents> {
+  const found: RecoveredWalContents = {
     hardState: { currentTerm: 0, votedFor: undefined, commitIndex: 0 },
     snapshot: undefined,
     entries: [],
@@ -47,12 +47,12 @@ export async function recoverLog(place: Place, names: string[]): Promise<Found> 
     holes: [],
     cutOff: undefined,
   };
-  const synced = await readSlot(place, names);
+  const synced = await readEndMarker(place, names);
   for (const segment of await readSegments(place, names)) replaySegment(place, found, segment);
-  if ((place.safeguards ?? SAFEGUARDS).isMissing(found.epoch, synced.epoch)) {
+  if ((place.safeguards ?? WAL_SAFEGUARDS).isMissing(found.epoch, synced.epoch)) {
     const last = found.segments.at(-1);
     place.mark?.('wal: damage told from a torn tail by the note');
-    throw corrupt(place, {
+    throw walCorruptFault(place, {
       segment: last === undefined ? 'segments' : segmentName(last.id),
       offset: found.end,
       index: lastIndexOf(found) + 1,
@@ -66,7 +66,7 @@ export async function recoverLog(place: Place, names: string[]): Promise<Found> 
 interface ReadSegment {
   header: SegmentHeader;
   bytes: Uint8Array;
-  holes: readonly Hole[];
+  holes: readonly UnreadableRange[];
   /** Where the segment must end according to the next segment's header; undefined for the newest segment. */
   ends: { offset: number; chain: number } | undefined;
 }
@@ -76,11 +76,11 @@ interface ReadSegment {
  * released, and its directory entry reappeared after a crash. The predecessor is usually the next older file, so that
  * one is prefetched.
  */
-async function readSegments(place: Place, names: string[]): Promise<ReadSegment[]> {
+async function readSegments(place: WalContext, names: string[]): Promise<ReadSegment[]> {
   const ids = names.map(segmentIdOf).filter((id) => id !== undefined);
-  const reads = new Map<number, ReturnType<typeof readWorn>>();
-  const begin = (id: number): ReturnType<typeof readWorn> => {
-    const reading = reads.get(id) ?? readWorn(place.disk, `${place.directory}/${segmentName(id)}`);
+  const reads = new Map<number, ReturnType<typeof readToleratingBadSectors>>();
+  const begin = (id: number): ReturnType<typeof readToleratingBadSectors> => {
+    const reading = reads.get(id) ?? readToleratingBadSectors(place.disk, `${place.directory}/${segmentName(id)}`);
     reads.set(id, reading);
     return reading;
   };
@@ -105,12 +105,13 @@ async function readSegments(place: Place, names: string[]): Promise<ReadSegment[
   return segments.toReversed();
 }
 
-function checkHeader(place: Place, id: number, bytes: Uint8Array): SegmentHeader {
-  const header = decodeHeader(bytes);
+function checkHeader(place: WalContext, id: number, bytes: Uint8Array): SegmentHeader {
+  const header = decodeSegmentHeader(bytes);
   const segment = segmentName(id);
-  if (header === undefined) throw corrupt(place, { segment, offset: 0, index: 0, why: 'its header does not validate' });
-  if (header.version > formatVersion) {
-    const message = `${place.directory}/${segment} has format ${header.version}, this release reads up to ${formatVersion}`;
+  if (header === undefined)
+    throw walCorruptFault(place, { segment, offset: 0, index: 0, why: 'its header does not validate' });
+  if (header.version > walFormatVersion) {
+    const message = `${place.directory}/${segment} has format ${header.version}, this release reads up to ${walFormatVersion}`;
     throw new Fault('WAL_VERSION', `${message}; run the newer release`, 'never');
   }
   if (header.clusterId !== place.clusterId || header.nodeId !== place.nodeId) {
@@ -122,36 +123,47 @@ function checkHeader(place: Place, id: number, bytes: Uint8Array): SegmentHeader
     );
   }
   if (header.segmentId !== id) {
-    throw corrupt(place, { segment, offset: 0, index: header.firstIndex, why: `it holds segment ${header.segmentId}` });
+    throw walCorruptFault(place, {
+      segment,
+      offset: 0,
+      index: header.firstIndex,
+      why: `it holds segment ${header.segmentId}`,
+    });
   }
   return header;
 }
 
 /** Replays the batches up to the end of the segment. Only complete batches are replayed. */
-function replaySegment(place: Place, found: Found, { header, bytes, holes, ends }: ReadSegment): void {
+function replaySegment(
+  place: WalContext,
+  found: RecoveredWalContents,
+  { header, bytes, holes, ends }: ReadSegment,
+): void {
   const segment = segmentName(header.segmentId);
   const seed = segmentSeed(header);
   const here: FoundSegment = { id: header.segmentId, maxIndex: 0, bytes: bytes.length };
-  let position = sectorBytes;
+  let position = walSectorBytes;
   let chain = header.previousChain;
   let newestAt = position;
   for (;;) {
     if (ends !== undefined && position === ends.offset && chain === ends.chain) break;
-    const batch = readBatch(bytes, { position, seed, chain });
+    const batch = readWalBatch(bytes, { position, seed, chain });
     if (batch === undefined || (ends !== undefined && batch.end > ends.offset)) {
       const index = lastIndexOf(found) + 1;
       const offset = position;
-      if (ends !== undefined) throw corrupt(place, { segment, offset, index, why: 'a later segment follows it' });
-      if (position === sectorBytes) throw corrupt(place, { segment, offset, index, why: 'its first batch is damaged' });
-      if (isUnreadable(bytes, holes, { position, seed, chain }))
-        throw corrupt(place, { segment, offset, index, why: 'the disk cannot read what follows' });
+      if (ends !== undefined)
+        throw walCorruptFault(place, { segment, offset, index, why: 'a later segment follows it' });
+      if (position === walSectorBytes)
+        throw walCorruptFault(place, { segment, offset, index, why: 'its first batch is damaged' });
+      if (isTailUnreadable(bytes, holes, { position, seed, chain }))
+        throw walCorruptFault(place, { segment, offset, index, why: 'the disk cannot read what follows' });
       checkTail(place, found, { bytes, seed, position, segment });
       found.cutOff = claimedLogEnd(bytes, position, { previous: chain, epoch: found.epoch + 1 });
       found.holes = holes.filter(({ from }) => from >= position);
       break;
     }
     for (const record of batch.records) {
-      const decoded = decodeRecord(record);
+      const decoded = decodeWalRecord(record);
       if (decoded === undefined) throw unknownRecord(place, segment, record);
       replayRecord(found, decoded);
       if (decoded.type === 'entry') here.maxIndex = Math.max(here.maxIndex, decoded.entry.index);
@@ -162,28 +174,28 @@ function replaySegment(place: Place, found: Found, { header, bytes, holes, ends 
     position = batch.end;
   }
   // A segment's first batch was synced together with its header.
-  const offset = newestAt === sectorBytes ? 0 : newestAt;
-  if (position > sectorBytes) found.newest = { offset, bytes: bytes.subarray(offset, position) };
+  const offset = newestAt === walSectorBytes ? 0 : newestAt;
+  if (position > walSectorBytes) found.newest = { offset, bytes: bytes.subarray(offset, position) };
   found.segments.push(here);
   found.end = position;
   found.chain = chain;
 }
 
 interface ReadBatch {
-  records: FoundRecord[];
+  records: RawWalRecord[];
   epoch: number;
   chain: number;
   end: number;
 }
 
-export function readBatch(
+export function readWalBatch(
   bytes: Uint8Array,
   at: { position: number; seed: number; chain: number },
 ): ReadBatch | undefined {
-  const records: FoundRecord[] = [];
+  const records: RawWalRecord[] = [];
   let { position, chain } = at;
   for (;;) {
-    const record = findRecord(bytes, position, at.seed);
+    const record = readWalRecordAt(bytes, position, at.seed);
     if (record === undefined || record.previous !== chain) return undefined;
     if (records.length > 0 && record.epoch !== records[0]?.epoch) return undefined;
     records.push(record);
@@ -197,20 +209,20 @@ export function readBatch(
  * Returns true if the disk cannot read what follows the last complete batch, at `position`. A torn tail is readable, so
  * unreadable data may have been acknowledged.
  */
-export function isUnreadable(
+export function isTailUnreadable(
   bytes: Uint8Array,
-  holes: readonly Hole[],
+  holes: readonly UnreadableRange[],
   at: { position: number; seed: number; chain: number },
 ): boolean {
   if (holes.length === 0) return false;
   let { position, chain } = at;
   for (;;) {
-    const record = findRecord(bytes, position, at.seed);
+    const record = readWalRecordAt(bytes, position, at.seed);
     if (record === undefined || record.previous !== chain) break;
     chain = record.crc;
     position = record.end;
   }
-  const end = claimedEnd(bytes, position, chain);
+  const end = claimedRecordEnd(bytes, position, chain);
   return holes.some(({ from, to }) => from < end && position < to);
 }
 
@@ -219,20 +231,20 @@ export function isUnreadable(
  * a later batch proves that the next one had been synced and acknowledged, so the log is corrupt.
  */
 function checkTail(
-  place: Place,
-  found: Found,
+  place: WalContext,
+  found: RecoveredWalContents,
   at: { bytes: Uint8Array; seed: number; position: number; segment: string },
 ): void {
   let torn = false;
-  for (let offset = at.position; offset < at.bytes.length; offset += sectorBytes) {
-    const record = findRecord(at.bytes, offset, at.seed);
+  for (let offset = at.position; offset < at.bytes.length; offset += walSectorBytes) {
+    const record = readWalRecordAt(at.bytes, offset, at.seed);
     if (record === undefined) continue;
     torn = torn || record.epoch === found.epoch + 1;
     // This record's batch was started only after the previous batch had been synced.
-    if ((place.safeguards ?? SAFEGUARDS).isMissing(found.epoch, record.epoch - 1)) {
+    if ((place.safeguards ?? WAL_SAFEGUARDS).isMissing(found.epoch, record.epoch - 1)) {
       place.mark?.('wal: damage told from a torn tail by a later batch');
       const why = `the batch here does not validate, but batch ${record.epoch} behind it at offset ${offset} does`;
-      throw corrupt(place, { segment: at.segment, offset: at.position, index: lastIndexOf(found) + 1, why });
+      throw walCorruptFault(place, { segment: at.segment, offset: at.position, index: lastIndexOf(found) + 1, why });
     }
   }
   if (torn || at.bytes.subarray(at.position, at.position + 4).some((byte) => byte !== 0)) {
@@ -250,7 +262,7 @@ function checkTail(
  * start with snapshots and entries that are not contiguous. Only the entries after the newest snapshot must have no
  * gap.
  */
-export function replayRecord(found: Replayed, record: LogRecord): void {
+export function replayRecord(found: ReplayedWalState, record: WalRecord): void {
   const { entries } = found;
   if (record.type === 'hardState') found.hardState = record.hardState;
   if (record.type === 'snapshot') {
@@ -267,35 +279,39 @@ export function replayRecord(found: Replayed, record: LogRecord): void {
   }
 }
 
-function lastIndexOf({ entries, snapshot }: Found): number {
+function lastIndexOf({ entries, snapshot }: RecoveredWalContents): number {
   return entries.at(-1)?.index ?? snapshot?.meta.index ?? 0;
 }
 
 /** Checks the invariants that hold for any log that this program has written. */
-function checkContents(place: Place, found: Found): void {
+function checkContents(place: WalContext, found: RecoveredWalContents): void {
   const { hardState, snapshot, entries, end, segments } = found;
   const wanted = (snapshot?.meta.index ?? 0) + 1;
   const first = entries[0]?.index ?? wanted;
   if (first !== wanted) {
     const why = `the entries begin at index ${first}; what was before it is missing`;
-    throw corrupt(place, { segment: segmentName(segments[0]?.id ?? 0), offset: 0, index: wanted, why });
+    throw walCorruptFault(place, { segment: segmentName(segments[0]?.id ?? 0), offset: 0, index: wanted, why });
   }
   const last = lastIndexOf(found);
   if (hardState.commitIndex > last) {
     const why = `index ${hardState.commitIndex} was committed, the log ends at ${last}`;
-    throw corrupt(place, { segment: segmentName(segments.at(-1)?.id ?? 0), offset: end, index: last + 1, why });
+    throw walCorruptFault(place, { segment: segmentName(segments.at(-1)?.id ?? 0), offset: end, index: last + 1, why });
   }
   if (snapshot !== undefined) found.terms.snapshot(snapshot.meta);
   for (const entry of entries) found.terms.append(entry);
 }
 
 /** Reads the end marker. Its two sectors are written alternately, so at least one is intact. */
-export async function readSlot(place: Place, names: string[]): Promise<{ epoch: number; index: number }> {
+export async function readEndMarker(place: WalContext, names: string[]): Promise<{ epoch: number; index: number }> {
   const none = { epoch: 0, index: 0 };
-  if (!names.includes(slotFile)) return none;
-  const { bytes } = await readWorn(place.disk, `${place.directory}/${slotFile}`, 2 * sectorBytes);
-  const seed = slotSeed(place);
-  const slots = [0, sectorBytes].map((at) => decodeSlot(bytes.subarray(at, at + sectorBytes), seed) ?? none);
+  if (!names.includes(endMarkerFile)) return none;
+  const { bytes } = await readToleratingBadSectors(
+    place.disk,
+    `${place.directory}/${endMarkerFile}`,
+    2 * walSectorBytes,
+  );
+  const seed = endMarkerSeed(place);
+  const slots = [0, walSectorBytes].map((at) => decodeEndMarker(bytes.subarray(at, at + walSectorBytes), seed) ?? none);
   return slots.reduce((best, slot) => (slot.epoch > best.epoch ? slot : best), none);
 }
 
@@ -303,15 +319,15 @@ export async function readSlot(place: Place, names: string[]): Promise<{ epoch: 
  * Creates the WAL_CORRUPT fault. It says only what is wrong, because the remedy depends on the caller: a node repairs
  * the log, and a tool shows what is left of it.
  */
-export function corrupt(
-  place: Pick<Place, 'directory'>,
+export function walCorruptFault(
+  place: Pick<WalContext, 'directory'>,
   at: { segment: string; offset: number; index: number; why: string },
 ): Fault {
   const where = `${place.directory}/${at.segment} is damaged at offset ${at.offset}, index ${at.index}`;
   return new Fault('WAL_CORRUPT', `${where}: ${at.why}`, 'never');
 }
 
-function unknownRecord(place: Place, segment: string, record: FoundRecord): Fault {
+function unknownRecord(place: WalContext, segment: string, record: RawWalRecord): Fault {
   const message = `${place.directory}/${segment} holds a record of type ${record.typeCode} at epoch ${record.epoch}, unknown here`;
   return new Fault('WAL_VERSION', `${message}; run the newer release`, 'never');
 }

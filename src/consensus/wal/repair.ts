@@ -13,11 +13,11 @@ import type { Disk } from '#src/base/ports/disk.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { writeFileAtomic } from '#src/base/ports/whole-file.ts';
 import type { Wal } from './interface.ts';
-import { damagedDirectory, isOfLog, repairedDirectory } from './names.ts';
-import { isNote, notePath, readNote, removeNote, writeNote } from './notes.ts';
-import { salvageLog, type Salvage } from './salvage.ts';
+import { damagedDirectory, isWalFileName, repairedDirectory } from './names.ts';
+import { isWalMarkerName, readWalMarker, removeWalMarker, walMarkerPath, writeWalMarker } from './notes.ts';
+import { salvageLog, type SalvagedLog } from './salvage.ts';
 import { readSnapshotFile } from './snapshot-file.ts';
-import type { Place } from './safeguards.ts';
+import type { WalContext } from './safeguards.ts';
 
 const NOTE = 'repair';
 const ASIDE = damagedDirectory;
@@ -30,7 +30,7 @@ const REMEDY =
   "While other nodes have a leader, end its membership (kontiki member remove) and let it rejoin ('kontiki join --anew' keeps volumes); " +
   "otherwise 'kontiki recover DIR' shows what is intact, and creates a new cluster from it";
 
-export interface RepairNote {
+export interface RepairMarker {
   stage: 'built' | 'refilling';
   repairTo: number;
   /** The node's term at the time of the repair; no lost entry has a newer term. Markers from older releases lack it. */
@@ -47,12 +47,12 @@ export interface RepairNote {
  * Reads the marker of a repair in progress, or returns undefined if there is none. Faults: WAL_CORRUPT if the marker
  * itself is damaged.
  */
-export async function readRepairNote({
+export async function readRepairMarker({
   disk,
   directory,
-}: Pick<Place, 'disk' | 'directory'>): Promise<RepairNote | undefined> {
-  const path = notePath(directory, NOTE);
-  const note = await readNote<RepairNote>(disk, path);
+}: Pick<WalContext, 'disk' | 'directory'>): Promise<RepairMarker | undefined> {
+  const path = walMarkerPath(directory, NOTE);
+  const note = await readWalMarker<RepairMarker>(disk, path);
   if (note === undefined || 'says' in note) return note?.says;
   throw new Fault(
     'WAL_CORRUPT',
@@ -65,8 +65,11 @@ export async function readRepairNote({
  * Writes a repair marker for missing entries up to this one, which only the leader has reported. The disk shows no
  * damage, so without the marker the next start would treat the log as intact and vote with it.
  */
-export async function noteLoss(place: Place, { index, term }: { index: number; term: number }): Promise<void> {
-  const earlier = await readRepairNote(place);
+export async function recordLostEntries(
+  place: WalContext,
+  { index, term }: { index: number; term: number },
+): Promise<void> {
+  const earlier = await readRepairMarker(place);
   try {
     await note(place, {
       stage: 'refilling',
@@ -83,8 +86,8 @@ export async function noteLoss(place: Place, { index, term }: { index: number; t
 }
 
 /** Ends a repair after the leader has resent the lost entries, removing the marker and the damaged files. */
-export async function endRepair({ disk, directory }: Pick<Place, 'disk' | 'directory'>): Promise<void> {
-  await removeNote(disk, notePath(directory, NOTE));
+export async function endRepair({ disk, directory }: Pick<WalContext, 'disk' | 'directory'>): Promise<void> {
+  await removeWalMarker(disk, walMarkerPath(directory, NOTE));
   await removeAll(disk, `${directory}/${ASIDE}`);
   try {
     await disk.syncDirectory(`${directory}/${ASIDE}`);
@@ -95,9 +98,9 @@ export async function endRepair({ disk, directory }: Pick<Place, 'disk' | 'direc
 }
 
 /** Deletes the log and the leftovers of its repairs, so that a new log can start in this directory. */
-export async function removeLog({ disk, directory }: Pick<Place, 'disk' | 'directory'>): Promise<void> {
+export async function removeLog({ disk, directory }: Pick<WalContext, 'disk' | 'directory'>): Promise<void> {
   for (const inner of [ASIDE, FRESH]) await removeAll(disk, `${directory}/${inner}`);
-  for (const name of await disk.list(directory)) if (isOfLog(name)) await disk.remove(`${directory}/${name}`);
+  for (const name of await disk.list(directory)) if (isWalFileName(name)) await disk.remove(`${directory}/${name}`);
   await disk.syncDirectory(directory);
 }
 
@@ -106,7 +109,7 @@ export async function removeLog({ disk, directory }: Pick<Place, 'disk' | 'direc
  * entries, or if the node's vote is uncertain; the directory is then unchanged.
  */
 export async function repairLog(
-  place: Place,
+  place: WalContext,
   options: { why: string; distrustSnapshots: boolean; makeLog: (directory: string) => Promise<Wal> },
 ): Promise<void> {
   const { disk, directory } = place;
@@ -121,7 +124,7 @@ export async function repairLog(
         ? 'The newest term and vote may stand there, so this node cannot know how it voted'
         : undefined;
   if (refusal !== undefined) throw new Fault('WAL_CORRUPT', `${options.why}. ${refusal}. ${REMEDY}`, 'never');
-  const earlier = await readRepairNote(place);
+  const earlier = await readRepairMarker(place);
   await removeAll(disk, `${directory}/${FRESH}`);
   await disk.makeDirectory(`${directory}/${FRESH}`);
   await disk.syncDirectory(directory);
@@ -144,12 +147,12 @@ export async function repairLog(
  * Swaps in the log that a repair has built, also after a crash partway through. Does nothing if no repair is at that
  * stage.
  */
-export async function finishRepair(place: Place): Promise<void> {
+export async function finishRepair(place: WalContext): Promise<void> {
   const { disk, directory } = place;
-  const built = await readRepairNote(place);
+  const built = await readRepairMarker(place);
   if (built?.stage !== 'built') return;
   const fresh = await disk.list(`${directory}/${FRESH}`);
-  const isMoving = (name: string): boolean => isOfLog(name) && !isNote(name);
+  const isMoving = (name: string): boolean => isWalFileName(name) && !isWalMarkerName(name);
   // This file shows that all old files have been moved aside. It is needed after a crash, because new and old files can
   // have the same names.
   const mark = `${directory}/${ASIDE}/complete-${built.generation}`;
@@ -173,15 +176,19 @@ export async function finishRepair(place: Place): Promise<void> {
   });
 }
 
-async function fill({ disk, directory }: Place, { hardState, snapshot, entries }: Salvage, log: Wal): Promise<void> {
+async function fill(
+  { disk, directory }: WalContext,
+  { hardState, snapshot, entries }: SalvagedLog,
+  log: Wal,
+): Promise<void> {
   if (snapshot !== undefined)
     await log.saveSnapshot(snapshot.meta, readSnapshotFile(disk, `${directory}/${snapshot.file}`, snapshot));
   await log.append({ hardState, entries });
   await log.close();
 }
 
-async function note({ disk, directory }: Place, says: RepairNote): Promise<void> {
-  await writeNote(disk, notePath(directory, NOTE), says);
+async function note({ disk, directory }: WalContext, says: RepairMarker): Promise<void> {
+  await writeWalMarker(disk, walMarkerPath(directory, NOTE), says);
 }
 
 async function removeAll(disk: Disk, directory: string): Promise<void> {

@@ -4,27 +4,27 @@
  */
 import type { Log } from '#src/base/ports/log.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
-import { type BatchPart, recordsOf } from './batch.ts';
-import { noteDoubt } from './doubt.ts';
+import { buildBatchRecords, type WalBatchPart } from './batch.ts';
+import { saveDoubtMarker } from './doubt.ts';
 import type { WalMark } from './marks.ts';
 
-export interface Place {
+export interface WalContext {
   disk: Disk;
   log: Log;
   directory: string;
   clusterId: string;
   nodeId: string;
-  /** The safeguards to use. The default is `SAFEGUARDS` in this file. */
-  safeguards?: Safeguards;
+  /** The safeguards to use. The default is `WAL_SAFEGUARDS` in this file. */
+  safeguards?: WalSafeguards;
   mark?: ((mark: WalMark) => void) | undefined;
 }
 
 /** The context of a log that is open for writing. */
-export interface OpenPlace extends Place {
-  safeguards: Safeguards;
+export interface WritableWalContext extends WalContext {
+  safeguards: WalSafeguards;
 }
 
-export const SAFEGUARDS = {
+export const WAL_SAFEGUARDS = {
   /**
    * Syncs a written batch; its parts are acknowledged when this resolves. A failed sync is never retried. After a
    * failure, the kernel may mark the unwritten pages as clean, so a second sync would succeed although the data never
@@ -32,7 +32,7 @@ export const SAFEGUARDS = {
    * cache, and lose them at the next power failure. Instead the log fails and the process exits, and the next start
    * rewrites the newest batch before trusting it (docs/developers/raft-traps.md A3.17).
    */
-  async syncBatch(file: DiskFile, _parts: readonly BatchPart[]): Promise<void> {
+  async syncBatch(file: DiskFile, _parts: readonly WalBatchPart[]): Promise<void> {
     await file.sync();
   },
   /** Syncs the directory, so that a new segment's name is durable before entries in it are acknowledged. */
@@ -53,8 +53,8 @@ export const SAFEGUARDS = {
     await release();
   },
   /** Builds a batch's records, which include the term and vote whenever they change. */
-  recordsOf,
-  noteDoubt,
+  recordsOf: buildBatchRecords,
+  noteDoubt: saveDoubtMarker,
 };
 
-export type Safeguards = typeof SAFEGUARDS;
+export type WalSafeguards = typeof WAL_SAFEGUARDS;

@@ -3,27 +3,27 @@
  * the newest term and vote and the highest index that may have been acknowledged. It writes nothing.
  * Imports: ports, std, ./format.ts.
  */
-import type { Configuration, Entry, HardState } from '#src/consensus/raft/types.ts';
+import type { HardState, RaftConfiguration, RaftEntry } from '#src/consensus/raft/types.ts';
 import { isFault } from '#src/base/fault.ts';
 import {
-  decodeHeader,
-  decodeRecord,
-  findRecord,
-  sectorBytes,
+  decodeSegmentHeader,
+  decodeWalRecord,
+  readWalRecordAt,
+  walSectorBytes,
   segmentSeed,
-  type FoundRecord,
-  type LogRecord,
+  type RawWalRecord,
+  type WalRecord,
   type SegmentHeader,
   type SnapshotRecord,
 } from './format.ts';
 import { segmentIdOf, segmentName, snapshotIdOf } from './names.ts';
 import { NewestVote } from './newest-vote.ts';
-import { isUnreadable, readBatch, readSlot, replayRecord, type Replayed } from './recovery.ts';
+import { isTailUnreadable, readWalBatch, readEndMarker, replayRecord, type ReplayedWalState } from './recovery.ts';
 import { measureSnapshotFile, verifySnapshotFile } from './snapshot-file.ts';
-import type { Place } from './safeguards.ts';
-import { readWorn } from './worn-file.ts';
+import type { WalContext } from './safeguards.ts';
+import { readToleratingBadSectors } from './worn-file.ts';
 
-export interface Salvage {
+export interface SalvagedLog {
   hardState: HardState;
   /**
    * True if a newer term and vote may be hidden in the damage, so that with `hardState` the node could vote twice in
@@ -37,21 +37,21 @@ export interface Salvage {
   snapshot: SnapshotRecord | undefined;
   isSnapshotDamaged: boolean;
   /** The contiguous entries after the snapshot. */
-  entries: Entry[];
+  entries: RaftEntry[];
   /** The highest index that this node may have acknowledged. */
   repairTo: number;
   /** The newest configuration found anywhere in the log, which shows whether other members can repair this node. */
-  configuration: Configuration | undefined;
+  configuration: RaftConfiguration | undefined;
 }
 
 interface Seen {
   /** The log up to the damage. */
-  log: Replayed;
+  log: ReplayedWalState;
   vote: NewestVote;
   /** All snapshot records, the newest last. */
   snapshots: SnapshotRecord[];
   highestIndex: number;
-  configuration: { epoch: number; value: Configuration } | undefined;
+  configuration: { epoch: number; value: RaftConfiguration } | undefined;
   /** The epoch of the last intact batch before the damage. */
   soundEpoch: number;
   /** The last crc of that batch, from which the next segment must continue. Undefined before the first segment. */
@@ -68,10 +68,10 @@ interface Seen {
  * snapshot is better than none.
  */
 export async function salvageLog(
-  place: Place,
+  place: WalContext,
   names: readonly string[],
   options: { distrustSnapshots: boolean; lastCopy?: boolean },
-): Promise<Salvage> {
+): Promise<SalvagedLog> {
   const ids = contiguousIds(names);
   const seen: Seen = {
     log: { entries: [], snapshot: undefined, hardState: { currentTerm: 0, votedFor: undefined, commitIndex: 0 } },
@@ -83,7 +83,7 @@ export async function salvageLog(
     soundChain: undefined,
     newestId: ids.at(-1),
   };
-  const slot = await readSlot(place, [...names]);
+  const slot = await readEndMarker(place, [...names]);
   let sound = true;
   for (const id of ids) {
     const ends = ids.includes(id + 1) ? await endOf(place, id) : undefined;
@@ -141,14 +141,18 @@ interface End {
   chain: number;
 }
 
-async function endOf(place: Place, id: number): Promise<End | undefined> {
-  const { bytes } = await readWorn(place.disk, `${place.directory}/${segmentName(id + 1)}`, sectorBytes);
-  const header = decodeHeader(bytes);
+async function endOf(place: WalContext, id: number): Promise<End | undefined> {
+  const { bytes } = await readToleratingBadSectors(
+    place.disk,
+    `${place.directory}/${segmentName(id + 1)}`,
+    walSectorBytes,
+  );
+  const header = decodeSegmentHeader(bytes);
   if (!isOwn(place, id + 1, header) || header?.previousId !== id) return undefined;
   return { offset: header.previousEnd, chain: header.previousChain };
 }
 
-function isOwn(place: Place, id: number, header: SegmentHeader | undefined): boolean {
+function isOwn(place: WalContext, id: number, header: SegmentHeader | undefined): boolean {
   return header?.clusterId === place.clusterId && header.nodeId === place.nodeId && header.segmentId === id;
 }
 
@@ -157,16 +161,16 @@ function isOwn(place: Place, id: number, header: SegmentHeader | undefined): boo
  * segment was intact to its end.
  */
 async function readSegment(
-  place: Place,
+  place: WalContext,
   seen: Seen,
   { id, ends, replay }: { id: number; ends: End | undefined; replay: boolean },
 ): Promise<boolean> {
-  const { bytes, holes } = await readWorn(place.disk, `${place.directory}/${segmentName(id)}`);
-  const header = decodeHeader(bytes);
+  const { bytes, holes } = await readToleratingBadSectors(place.disk, `${place.directory}/${segmentName(id)}`);
+  const header = decodeSegmentHeader(bytes);
   const own = isOwn(place, id, header);
   // The seed can be computed without the header, so the records after a damaged header are still readable.
   const seed = segmentSeed({ segmentId: id, clusterId: place.clusterId, nodeId: place.nodeId });
-  let position = sectorBytes;
+  let position = walSectorBytes;
   // Check the link to the previous segment, whose last batch may be damaged without any later record in that segment
   // showing it.
   const follows = seen.soundChain === undefined || header?.previousChain === seen.soundChain;
@@ -175,10 +179,10 @@ async function readSegment(
     let chain = header.previousChain;
     const isEnd = (): boolean => position === ends?.offset && chain === ends.chain;
     while (!isEnd()) {
-      const batch = readBatch(bytes, { position, seed, chain });
+      const batch = readWalBatch(bytes, { position, seed, chain });
       if (batch === undefined) break;
       for (const record of batch.records) {
-        const decoded = decodeRecord(record);
+        const decoded = decodeWalRecord(record);
         if (decoded === undefined) continue;
         replayRecord(seen.log, decoded);
         note(seen, decoded, record);
@@ -190,22 +194,22 @@ async function readSegment(
     seen.soundChain = chain;
     // Any batch after this point was torn in an earlier crash, and was discarded at the following start.
     if (isEnd()) return true;
-    if (id === seen.newestId && isUnreadable(bytes, holes, { position, seed, chain })) sound = false;
+    if (id === seen.newestId && isTailUnreadable(bytes, holes, { position, seed, chain })) sound = false;
   }
-  for (let offset = position; offset < bytes.length; offset += sectorBytes) {
+  for (let offset = position; offset < bytes.length; offset += walSectorBytes) {
     // The records within a batch follow each other without sector alignment.
-    for (let record = findRecord(bytes, offset, seed); record !== undefined;) {
-      const decoded = decodeRecord(record);
+    for (let record = readWalRecordAt(bytes, offset, seed); record !== undefined;) {
+      const decoded = decodeWalRecord(record);
       if (decoded !== undefined) note(seen, decoded, record);
       sound = false;
       if (record.last) break;
-      record = findRecord(bytes, record.end, seed);
+      record = readWalRecordAt(bytes, record.end, seed);
     }
   }
   return sound;
 }
 
-function note(seen: Seen, record: LogRecord, found: FoundRecord): void {
+function note(seen: Seen, record: WalRecord, found: RawWalRecord): void {
   const { epoch } = found;
   seen.vote.add(found, record.type === 'hardState' ? record.hardState : undefined);
   if (record.type === 'logEnd') {
@@ -214,7 +218,7 @@ function note(seen: Seen, record: LogRecord, found: FoundRecord): void {
     const { entry } = record;
     seen.highestIndex = Math.max(seen.highestIndex, entry.index);
     if (entry.type === 'configuration' && epoch >= (seen.configuration?.epoch ?? 0)) {
-      const value = JSON.parse(new TextDecoder().decode(entry.data)) as Configuration;
+      const value = JSON.parse(new TextDecoder().decode(entry.data)) as RaftConfiguration;
       seen.configuration = { epoch, value };
     }
   } else if (record.type === 'snapshot') {
@@ -225,7 +229,11 @@ function note(seen: Seen, record: LogRecord, found: FoundRecord): void {
 }
 
 /** The newest snapshot whose file exists and is intact. */
-async function wholeSnapshot(place: Place, names: readonly string[], seen: Seen): Promise<SnapshotRecord | undefined> {
+async function wholeSnapshot(
+  place: WalContext,
+  names: readonly string[],
+  seen: Seen,
+): Promise<SnapshotRecord | undefined> {
   for (const snapshot of seen.snapshots.toReversed()) {
     if (!names.includes(snapshot.file)) continue;
     try {
@@ -239,7 +247,11 @@ async function wholeSnapshot(place: Place, names: readonly string[], seen: Seen)
 }
 
 /** Returns any snapshot, even a damaged one or one whose log record was lost in the damage. */
-async function anySnapshot(place: Place, names: readonly string[], seen: Seen): Promise<SnapshotRecord | undefined> {
+async function anySnapshot(
+  place: WalContext,
+  names: readonly string[],
+  seen: Seen,
+): Promise<SnapshotRecord | undefined> {
   const recorded = seen.snapshots.findLast(({ file }) => names.includes(file));
   const file = names.findLast((name) => snapshotIdOf(name) !== undefined);
   const id = file === undefined ? undefined : snapshotIdOf(file);

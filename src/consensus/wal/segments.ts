@@ -10,27 +10,27 @@
 import type { DiskFile } from '#src/base/ports/disk.ts';
 import { assert, errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import {
-  encodeHeader,
-  encodeSlot,
-  formatVersion,
-  sectorBytes,
+  encodeSegmentHeader,
+  encodeEndMarker,
+  walFormatVersion,
+  walSectorBytes,
   segmentSeed,
   type SegmentHeader,
   type SnapshotRecord,
 } from './format.ts';
 import {
-  isPartial,
-  isSpare,
+  endMarkerFile,
+  isPartialSnapshotName,
+  isSpareFileName,
   reserveFile,
   segmentName,
-  slotFile,
   spareName,
   temporarySuffix,
   unusedSuffix,
 } from './names.ts';
-import type { OpenPlace, Place } from './safeguards.ts';
-import type { Entry, HardState, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import type { Hole } from './worn-file.ts';
+import type { WalContext, WritableWalContext } from './safeguards.ts';
+import type { HardState, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import type { UnreadableRange } from './worn-file.ts';
 
 /**
  * The maximum number of spare files: as many as a busy log uses between two snapshots (about 160 MB). Further released
@@ -54,8 +54,8 @@ export interface NextSegment {
   previousChain: number;
 }
 
-export class Segments {
-  readonly #place: OpenPlace;
+export class WalSegmentFiles {
+  readonly #place: WritableWalContext;
   readonly #segmentBytes: number;
   readonly #sparesMax: number;
   #list: FoundSegment[];
@@ -64,15 +64,15 @@ export class Segments {
   #slotWrites = 0;
   #spares: string[];
   #spareCount = 0;
-  readonly #newest: Found['newest'];
-  readonly #holes: Found['holes'];
+  readonly #newest: RecoveredWalContents['newest'];
+  readonly #holes: RecoveredWalContents['holes'];
   #hasReserve: boolean;
   #isEnding = false;
   #seed: { id: number; value: number } | undefined;
 
   constructor(
-    place: OpenPlace,
-    options: { segmentBytes: number; isSmallDisk: boolean; found: Found; names: string[] },
+    place: WritableWalContext,
+    options: { segmentBytes: number; isSmallDisk: boolean; found: RecoveredWalContents; names: string[] },
   ) {
     this.#sparesMax = options.isSmallDisk ? sparesMaxSmall : sparesMax;
     this.#place = place;
@@ -97,7 +97,7 @@ export class Segments {
     return this.#seed.value;
   }
 
-  readonly firstBatchOffset = sectorBytes;
+  readonly firstBatchOffset = walSectorBytes;
   /** Segments up to this id are no longer written, and are deleted instead of recycled. */
   #renewedUntil = 0;
   /**
@@ -128,21 +128,21 @@ export class Segments {
 
   /** Removes the files that a stopped node left unfinished, and opens the files for writing. */
   async start(names: string[]): Promise<void> {
-    const unused = names.filter((name) => isSpare(name) && name.endsWith(unusedSuffix));
+    const unused = names.filter((name) => isSpareFileName(name) && name.endsWith(unusedSuffix));
     for (const name of names) {
-      const isLeft = (isSpare(name) && !unused.includes(name)) || name.endsWith(temporarySuffix);
+      const isLeft = (isSpareFileName(name) && !unused.includes(name)) || name.endsWith(temporarySuffix);
       if (isLeft) await this.#place.disk.remove(this.#path(name));
     }
     for (const name of unused) await this.#takeOver(name);
     // Only one snapshot is received at a time. Several partial files are leftovers of crashes, and it is unknown which
     // is the newest.
-    const partial = names.filter((name) => isPartial(name));
+    const partial = names.filter((name) => isPartialSnapshotName(name));
     if (partial.length > 1) for (const name of partial) await this.#place.disk.remove(this.#path(name));
     const known = new Set(this.#list.map(({ id }) => segmentName(id)));
     for (const name of names) {
       if (name.startsWith('segment-') && !known.has(name)) await this.#place.disk.remove(this.#path(name));
     }
-    this.#slot = await this.#place.disk.open(this.#path(slotFile), { create: true });
+    this.#slot = await this.#place.disk.open(this.#path(endMarkerFile), { create: true });
     await this.#roomForNotes(this.#slot);
     if (this.#list.length > 0) {
       this.#file = await this.#place.disk.open(this.#path(segmentName(this.active.id)));
@@ -172,14 +172,14 @@ export class Segments {
     const { disk, clusterId, nodeId } = this.#place;
     const segmentId = (this.#list.at(-1)?.id ?? 0) + 1;
     const previousId = segmentId - 1;
-    const header: SegmentHeader = { version: formatVersion, segmentId, clusterId, nodeId, previousId, ...next };
+    const header: SegmentHeader = { version: walFormatVersion, segmentId, clusterId, nodeId, previousId, ...next };
     const batch = encode(header);
-    const bytes = sectorBytes + batch.reduce((sum, chunk) => sum + chunk.length, 0);
+    const bytes = walSectorBytes + batch.reduce((sum, chunk) => sum + chunk.length, 0);
     const spare = bytes <= this.#segmentBytes ? this.#spares.pop() : undefined;
     const from = spare ?? (await this.#makeFile(this.#spareFile(), Math.max(bytes, this.#segmentBytes)));
     const file = await disk.open(this.#path(from));
     try {
-      await file.write(0, [encodeHeader(header), ...batch]);
+      await file.write(0, [encodeSegmentHeader(header), ...batch]);
       await file.sync();
       await disk.rename(this.#path(from), this.#path(segmentName(segmentId)));
       await this.#syncNewest();
@@ -217,9 +217,9 @@ export class Segments {
   /** Preallocates the end marker's two sectors, so that it can be written even when the disk is full. */
   async #roomForNotes(slot: DiskFile): Promise<void> {
     const size = await slot.size();
-    if (size >= 2 * sectorBytes) return;
+    if (size >= 2 * walSectorBytes) return;
     await this.#whenThereIsSpace('the notes of the log', () =>
-      slot.write(size, [new Uint8Array(2 * sectorBytes - size)]),
+      slot.write(size, [new Uint8Array(2 * walSectorBytes - size)]),
     );
   }
 
@@ -228,8 +228,8 @@ export class Segments {
    * a power failure without it, the next start would mistake damage in the newest batch for a torn tail.
    */
   async note(synced: { epoch: number; index: number }): Promise<void> {
-    const at = (this.#slotWrites++ % 2) * sectorBytes;
-    await this.#slot?.write(at, [encodeSlot(synced, slotSeed(this.#place))]);
+    const at = (this.#slotWrites++ % 2) * walSectorBytes;
+    await this.#slot?.write(at, [encodeEndMarker(synced, endMarkerSeed(this.#place))]);
     await this.#place.safeguards.syncNote(this.#slot);
   }
 
@@ -431,11 +431,11 @@ export interface FoundSegment {
   bytes: number;
 }
 
-export interface Found {
+export interface RecoveredWalContents {
   hardState: HardState;
   snapshot: SnapshotRecord | undefined;
   /** The contiguous entries after the snapshot. */
-  entries: Entry[];
+  entries: RaftEntry[];
   terms: LogTerms;
   /** The segments, oldest first; the last is the active one. A new log has none. */
   segments: FoundSegment[];
@@ -446,12 +446,12 @@ export interface Found {
   /** The newest batch in the active segment, which is the only one whose sync may have failed. */
   newest: { offset: number; bytes: Uint8Array };
   /** The unreadable ranges after the last batch in the active segment. They do not matter until they are written. */
-  holes: readonly Hole[];
+  holes: readonly UnreadableRange[];
   /** The last entry that the final batch was meant to contain, if that batch was torn. */
   cutOff: { index: number; term: number } | undefined;
 }
 
-export function slotSeed({ clusterId, nodeId }: Pick<Place, 'clusterId' | 'nodeId'>): number {
+export function endMarkerSeed({ clusterId, nodeId }: Pick<WalContext, 'clusterId' | 'nodeId'>): number {
   return segmentSeed({ segmentId: 0, clusterId, nodeId });
 }
 
@@ -472,7 +472,7 @@ export class LogTerms {
   }
 
   /** Adds an entry. An entry at or below the last index replaces the entry there and all later ones. */
-  append({ index, term }: Pick<Entry, 'index' | 'term'>): void {
+  append({ index, term }: Pick<RaftEntry, 'index' | 'term'>): void {
     while (this.#runs.length > 0 && (this.#runs.at(-1)?.index ?? 0) >= index) this.#runs.pop();
     if (this.#runs.at(-1)?.term !== term) this.#runs.push({ index, term });
     this.lastIndex = index;

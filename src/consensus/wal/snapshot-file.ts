@@ -9,7 +9,7 @@ import type { Disk } from '#src/base/ports/disk.ts';
 import { createSha256, toHex } from '#src/base/sha256.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { SnapshotRecord } from './format.ts';
-import { openWorn, type WornFile } from './worn-file.ts';
+import { type BadSectorTolerantFile, openToleratingBadSectors } from './worn-file.ts';
 
 const headerBytes = 8;
 /**
@@ -27,24 +27,24 @@ const usualBlockBytes = 256 * 1024;
 /** The number of reads that are in flight while the caller processes a block. */
 const readsAhead = 2;
 
-export type Chunks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
+export type SnapshotChunks = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 /**
  * Runs work that needs disk space, and frees space for it if the disk is full. Even a new directory entry needs space.
  */
-export type FindingRoom = <T>(work: () => Promise<T>) => Promise<T>;
-export type FileFacts = Pick<SnapshotRecord, 'bytes' | 'sha256' | 'chain'>;
+export type RunWithDiskSpace = <T>(work: () => Promise<T>) => Promise<T>;
+export type SnapshotFileChecksums = Pick<SnapshotRecord, 'bytes' | 'sha256' | 'chain'>;
 
 /**
- * Writes and syncs a snapshot file. With `over`, the chunks start with the bytes that `readPartialFile` returned from
+ * Writes and syncs a snapshot file. With `over`, the chunks start with the bytes that `readPartialSnapshotFile` returned from
  * an earlier attempt. These are written again, since it is unknown which of them reached the disk. Faults: those of the
  * disk and of the chunks' source.
  */
 export async function writeSnapshotFile(
   disk: Disk,
   path: string,
-  chunks: Chunks,
-  { over = false, finding = (work) => work() }: { over?: boolean; finding?: FindingRoom } = {},
-): Promise<FileFacts> {
+  chunks: SnapshotChunks,
+  { over = false, finding = (work) => work() }: { over?: boolean; finding?: RunWithDiskSpace } = {},
+): Promise<SnapshotFileChecksums> {
   // Remove the file of a failed attempt, which may be longer than this one will be.
   if (!over) await disk.remove(path);
   const file = await finding(() => disk.open(path, { create: true }));
@@ -79,9 +79,13 @@ export async function writeSnapshotFile(
 }
 
 /** Yields a snapshot file's verified blocks. Faults: WAL_CORRUPT at the first block that fails its checksum. */
-export async function* readSnapshotFile(disk: Disk, path: string, facts: FileFacts): AsyncGenerator<Uint8Array> {
-  const file = await openWorn(disk, path);
-  const ahead = new Ahead(file);
+export async function* readSnapshotFile(
+  disk: Disk,
+  path: string,
+  facts: SnapshotFileChecksums,
+): AsyncGenerator<Uint8Array> {
+  const file = await openToleratingBadSectors(disk, path);
+  const ahead = new BlockReadAhead(file);
   try {
     let offset = 0;
     let bytes = 0;
@@ -102,10 +106,10 @@ export async function* readSnapshotFile(disk: Disk, path: string, facts: FileFac
 }
 
 /** Yields the blocks of an interrupted transfer, up to the first that is invalid or would exceed `bytesMax`. */
-export async function* readPartialFile(disk: Disk, path: string, bytesMax: number): AsyncGenerator<Uint8Array> {
+export async function* readPartialSnapshotFile(disk: Disk, path: string, bytesMax: number): AsyncGenerator<Uint8Array> {
   if (!(await disk.exists(path))) return;
-  const file = await openWorn(disk, path);
-  const ahead = new Ahead(file);
+  const file = await openToleratingBadSectors(disk, path);
+  const ahead = new BlockReadAhead(file);
   try {
     let offset = 0;
     let bytes = 0;
@@ -128,12 +132,12 @@ export async function* readPartialFile(disk: Disk, path: string, bytesMax: numbe
  * Computes a snapshot file's length and checksums when its log record is lost. For a damaged file the result
  * deliberately does not match, so that the file is salvaged.
  */
-export async function measureSnapshotFile(disk: Disk, path: string): Promise<FileFacts> {
+export async function measureSnapshotFile(disk: Disk, path: string): Promise<SnapshotFileChecksums> {
   const hash = disk.sha256?.() ?? createSha256();
   let offset = 0;
   let bytes = 0;
   let chain = 0;
-  for await (const block of readPartialFile(disk, path, Infinity)) {
+  for await (const block of readPartialSnapshotFile(disk, path, Infinity)) {
     hash.update(block);
     chain = crc32c(block, chain);
     offset += headerBytes + block.length;
@@ -170,8 +174,12 @@ export interface SalvagedBlock {
 }
 
 /** Yields all blocks of a damaged file. It ends early if the start of the next block cannot be determined. */
-export async function* salvageSnapshotFile(disk: Disk, path: string, facts: FileFacts): AsyncGenerator<SalvagedBlock> {
-  const file = await openWorn(disk, path);
+export async function* salvageSnapshotFile(
+  disk: Disk,
+  path: string,
+  facts: SnapshotFileChecksums,
+): AsyncGenerator<SalvagedBlock> {
+  const file = await openToleratingBadSectors(disk, path);
   try {
     let offset = 0;
     let done = 0;
@@ -210,7 +218,7 @@ interface Guess {
  * first.
  */
 async function readGuessed(
-  file: WornFile,
+  file: BadSectorTolerantFile,
   offset: number,
   { lengths, chains, wanted }: { lengths: readonly number[]; chains: readonly number[]; wanted: number },
 ): Promise<Guess> {
@@ -237,7 +245,7 @@ function mended(bytes: Uint8Array, sums: readonly number[], wanted: number): Uin
  * Repairs a snapshot file in place if each damaged block has a single wrong byte; most disk and memory errors are a
  * single bit. Returns true if the result matches the SHA-256, and otherwise changes nothing.
  */
-export async function mendSnapshotFile(disk: Disk, path: string, facts: FileFacts): Promise<boolean> {
+export async function mendSnapshotFile(disk: Disk, path: string, facts: SnapshotFileChecksums): Promise<boolean> {
   const hash = disk.sha256?.() ?? createSha256();
   const changed: { offset: number; chunks: Uint8Array[] }[] = [];
   let chain = 0;
@@ -263,8 +271,8 @@ export async function mendSnapshotFile(disk: Disk, path: string, facts: FileFact
  * while the caller processes the current one. Those reads run on other threads, which also allocate their memory from
  * the kernel. A single block of a different length does not change the predicted length.
  */
-class Ahead {
-  readonly #file: WornFile;
+class BlockReadAhead {
+  readonly #file: BadSectorTolerantFile;
   readonly #reads: Promise<Uint8Array>[] = [];
   /** The file offset of the first read in flight. */
   #next = 0;
@@ -272,7 +280,7 @@ class Ahead {
   #length = headerBytes + usualBlockBytes;
   #lastLength = 0;
 
-  constructor(file: WornFile) {
+  constructor(file: BadSectorTolerantFile) {
     this.#file = file;
   }
 
@@ -307,7 +315,7 @@ class Ahead {
 
 /** Reads and verifies one block. Returns undefined if there is no complete block with a matching checksum. */
 async function readBlock(
-  file: Ahead,
+  file: BlockReadAhead,
   { offset, chain, bytesLeft }: { offset: number; chain: number; bytesLeft: number },
 ): Promise<{ bytes: Uint8Array; chain: number } | undefined> {
   let length = 0;
@@ -326,7 +334,7 @@ async function readBlock(
 }
 
 /** Verifies a snapshot file by reading it completely, as a later start will. */
-export async function verifySnapshotFile(disk: Disk, path: string, facts: FileFacts): Promise<void> {
+export async function verifySnapshotFile(disk: Disk, path: string, facts: SnapshotFileChecksums): Promise<void> {
   const hash = disk.sha256?.() ?? createSha256();
   for await (const block of readSnapshotFile(disk, path, facts)) hash.update(block);
   if (toHex(hash.digest()) !== facts.sha256) throw damaged(path, 0);

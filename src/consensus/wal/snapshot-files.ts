@@ -1,48 +1,48 @@
 /** Manages the snapshot files next to the log. Each is written under a temporary name, verified, and then renamed. */
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { SnapshotRecord } from './format.ts';
-import type { PartialSnapshot, SnapshotOffer, SnapshotReader } from './interface.ts';
-import { isPartial, partialName, temporarySuffix } from './names.ts';
-import type { Place } from './safeguards.ts';
+import type { PartialSnapshot, SnapshotOffer, WalSnapshotReader } from './interface.ts';
+import { isPartialSnapshotName, partialSnapshotName, temporarySuffix } from './names.ts';
+import type { WalContext } from './safeguards.ts';
 import {
-  type Chunks,
-  type FileFacts,
-  type FindingRoom,
-  readPartialFile,
+  readPartialSnapshotFile,
   readSnapshotFile,
+  type RunWithDiskSpace,
+  type SnapshotChunks,
+  type SnapshotFileChecksums,
   writeSnapshotFile,
 } from './snapshot-file.ts';
 
-export class SnapshotFiles {
-  readonly #place: Place;
-  readonly #finding: FindingRoom;
+export class WalSnapshotFiles {
+  readonly #place: WalContext;
+  readonly #finding: RunWithDiskSpace;
 
-  constructor(place: Place, finding: FindingRoom) {
+  constructor(place: WalContext, finding: RunWithDiskSpace) {
     this.#place = place;
     this.#finding = finding;
   }
 
   async partial({ sha256, bytes }: SnapshotOffer): Promise<PartialSnapshot> {
     const read = (bytesMax: number): AsyncGenerator<Uint8Array> =>
-      readPartialFile(this.#place.disk, this.#path(partialName(sha256)), bytesMax);
+      readPartialSnapshotFile(this.#place.disk, this.#path(partialSnapshotName(sha256)), bytesMax);
     let held = 0;
     for await (const block of read(bytes)) held += block.length;
     return { bytes: held, read: () => read(held) };
   }
 
-  open(record: SnapshotRecord): SnapshotReader {
+  open(record: SnapshotRecord): WalSnapshotReader {
     const { meta, bytes, sha256 } = record;
     const read = (): AsyncIterable<Uint8Array> => readSnapshotFile(this.#place.disk, this.#path(record.file), record);
     return { meta, bytes, sha256, read };
   }
 
-  async write(file: string, chunks: Chunks, offer: SnapshotOffer | undefined): Promise<FileFacts> {
+  async write(file: string, chunks: SnapshotChunks, offer: SnapshotOffer | undefined): Promise<SnapshotFileChecksums> {
     const { disk, directory } = this.#place;
-    const name = offer === undefined ? file + temporarySuffix : partialName(offer.sha256);
+    const name = offer === undefined ? file + temporarySuffix : partialSnapshotName(offer.sha256);
     const temporary = this.#path(name);
     // Remove partial files of other snapshots, which nobody will offer again once this one exists.
     for (const other of await disk.list(directory))
-      if (isPartial(other) && other !== name) await disk.remove(this.#path(other));
+      if (isPartialSnapshotName(other) && other !== name) await disk.remove(this.#path(other));
     let isKept = offer !== undefined;
     try {
       const facts = await writeSnapshotFile(disk, temporary, chunks, {
@@ -74,7 +74,7 @@ export class SnapshotFiles {
   }
 }
 
-function mismatch(offer: SnapshotOffer, { bytes, sha256 }: FileFacts): Fault {
+function mismatch(offer: SnapshotOffer, { bytes, sha256 }: SnapshotFileChecksums): Fault {
   const message = `the snapshot was offered as ${offer.bytes} bytes with SHA-256 ${offer.sha256}, and ${bytes} bytes with ${sha256} came; requesting it again`;
   return new Fault('WAL_SNAPSHOT_MISMATCH', message, 'later');
 }

@@ -10,20 +10,20 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
-import type { Entry, HardState, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import type { HardState, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { isFault } from '#src/base/fault.ts';
 import type { WalMark } from './marks.ts';
-import { safeguardsWith } from './mutations.ts';
-import type { OpenPlace, Place } from './safeguards.ts';
+import { walSafeguardsWith } from './mutations.ts';
+import type { WalContext, WritableWalContext } from './safeguards.ts';
 import type { Wal } from './interface.ts';
-import { isSnapshot, snapshotIdOf } from './names.ts';
-import { finishRepair, readRepairNote, repairLog } from './repair.ts';
-import { corrupt, recoverLog } from './recovery.ts';
-import { Segments, type Found } from './segments.ts';
+import { isSnapshotFileName, snapshotIdOf } from './names.ts';
+import { finishRepair, readRepairMarker, repairLog } from './repair.ts';
+import { recoverLog, walCorruptFault } from './recovery.ts';
+import { WalSegmentFiles, type RecoveredWalContents } from './segments.ts';
 import { mendSnapshotFile } from './snapshot-file.ts';
-import { LogWriter } from './writer.ts';
+import { WalWriter } from './writer.ts';
 
-export type { SnapshotOffer, SnapshotReader, Wal } from './interface.ts';
+export type { SnapshotOffer, Wal, WalSnapshotReader } from './interface.ts';
 
 /**
  * The default size of a segment, and of the reserve file that is deleted when the disk is full. On a small disk both
@@ -55,11 +55,11 @@ export interface WalOptions {
   repair?: { distrustSnapshots: boolean };
 }
 
-export interface Recovered {
+export interface RecoveredRaftState {
   hardState: HardState;
   snapshot: SnapshotMeta | undefined;
   /** The contiguous entries after the snapshot, or from index 1 if there is none. */
-  entries: Entry[];
+  entries: RaftEntry[];
   /**
    * Set if the log was damaged: entries up to this index may have been acknowledged, and some are missing (`repairTo`
    * in raft).
@@ -75,22 +75,22 @@ export interface Recovered {
  * Opens the log, or creates a new one. Faults: WAL_CORRUPT (the message names the segment, offset and index),
  * WAL_FOREIGN (the directory belongs to another node or cluster), WAL_VERSION, and those of the disk.
  */
-export async function openWal(options: WalOptions): Promise<{ wal: Wal; recovered: Recovered }> {
+export async function openWal(options: WalOptions): Promise<{ wal: Wal; recovered: RecoveredRaftState }> {
   const { disk, directory, clusterId, nodeId, repair } = options;
-  const place: OpenPlace = {
+  const place: WritableWalContext = {
     disk,
     directory,
     clusterId,
     nodeId,
     log: options.log.scope('wal'),
-    safeguards: safeguardsWith(options.mutations),
+    safeguards: walSafeguardsWith(options.mutations),
     mark: options.mark,
   };
   await finishRepair(place);
-  const note = await readRepairNote(place);
+  const note = await readRepairMarker(place);
   if (repair?.distrustSnapshots && !(await mendNewest(place)))
     await repaired(place, options, 'the newest snapshot is damaged');
-  let opened: { wal: Wal; recovered: Recovered };
+  let opened: { wal: Wal; recovered: RecoveredRaftState };
   try {
     opened = await openSound(place, options);
   } catch (error) {
@@ -98,7 +98,7 @@ export async function openWal(options: WalOptions): Promise<{ wal: Wal; recovere
     await repaired(place, options, error.message);
     opened = await openSound(place, options);
   }
-  const repairing = (await readRepairNote(place)) ?? note;
+  const repairing = (await readRepairMarker(place)) ?? note;
   if (repairing === undefined) return opened;
   const { repairTo, repairTerm } = repairing;
   return {
@@ -112,7 +112,7 @@ export async function openWal(options: WalOptions): Promise<{ wal: Wal; recovere
  * resend the data, because until then this node's vote would be restricted, and with another member down there would be
  * no quorum.
  */
-async function mendNewest(place: Place): Promise<boolean> {
+async function mendNewest(place: WalContext): Promise<boolean> {
   const { snapshot } = await recoverLog(place, await place.disk.list(place.directory));
   if (snapshot === undefined) return false;
   const path = `${place.directory}/${snapshot.file}`;
@@ -121,7 +121,7 @@ async function mendNewest(place: Place): Promise<boolean> {
   return true;
 }
 
-async function repaired(place: OpenPlace, options: WalOptions, why: string): Promise<void> {
+async function repaired(place: WritableWalContext, options: WalOptions, why: string): Promise<void> {
   const { repair: _no, ...plain } = options;
   await repairLog(place, {
     why,
@@ -130,7 +130,10 @@ async function repaired(place: OpenPlace, options: WalOptions, why: string): Pro
   });
 }
 
-async function openSound(place: OpenPlace, options: WalOptions): Promise<{ wal: Wal; recovered: Recovered }> {
+async function openSound(
+  place: WritableWalContext,
+  options: WalOptions,
+): Promise<{ wal: Wal; recovered: RecoveredRaftState }> {
   const { disk, directory } = place;
   await disk.makeDirectory(directory);
   await disk.syncDirectory(directory.includes('/') ? directory.slice(0, directory.lastIndexOf('/')) : '');
@@ -141,9 +144,9 @@ async function openSound(place: OpenPlace, options: WalOptions): Promise<{ wal: 
   const space = options.segmentBytes === undefined ? held + (await disk.freeBytes()) : Infinity;
   const isSmallDisk = space < segmentBytesDefault * segmentsOfSpace;
   const segmentBytes = Math.max(4096, options.segmentBytes ?? segmentBytesFor(space));
-  const segments = new Segments(place, { segmentBytes, isSmallDisk, found, names });
+  const segments = new WalSegmentFiles(place, { segmentBytes, isSmallDisk, found, names });
   await segments.start(names);
-  const writer = new LogWriter({
+  const writer = new WalWriter({
     place,
     segments,
     found,
@@ -180,14 +183,19 @@ function segmentBytesFor(space: number): number {
  * Checks that the snapshot file named in the log exists. Other snapshot files are left from an unfinished save: newer
  * ones are removed here, and older ones are returned for the writer to remove.
  */
-async function checkSnapshots(place: Place, found: Found, names: string[]): Promise<string[]> {
+async function checkSnapshots(place: WalContext, found: RecoveredWalContents, names: string[]): Promise<string[]> {
   const wanted = found.snapshot;
   if (wanted !== undefined && !names.includes(wanted.file)) {
-    throw corrupt(place, { segment: wanted.file, offset: 0, index: wanted.meta.index, why: 'the file is missing' });
+    throw walCorruptFault(place, {
+      segment: wanted.file,
+      offset: 0,
+      index: wanted.meta.index,
+      why: 'the file is missing',
+    });
   }
   const replaced: string[] = [];
   for (const name of names) {
-    if (!isSnapshot(name) || name === wanted?.file) continue;
+    if (!isSnapshotFileName(name) || name === wanted?.file) continue;
     place.mark?.('wal: snapshot file left by a save that did not finish');
     if ((snapshotIdOf(name)?.index ?? Infinity) < (wanted?.meta.index ?? 0)) replaced.push(name);
     else await place.disk.remove(`${place.directory}/${name}`);

@@ -15,20 +15,20 @@ const pageBytes = 4096;
 const holesMax = 256;
 
 /** An unreadable page. `to` is exclusive, and may be beyond the end of the file. */
-export interface Hole {
+export interface UnreadableRange {
   from: number;
   to: number;
 }
 
-export interface WornFile extends Pick<DiskFile, 'read' | 'size' | 'close'> {
+export interface BadSectorTolerantFile extends Pick<DiskFile, 'read' | 'size' | 'close'> {
   /** The unreadable pages found so far. */
-  readonly holes: readonly Hole[];
+  readonly holes: readonly UnreadableRange[];
 }
 
 /** Opens a file for reading, tolerating bad sectors. Faults: those of the disk. */
-export async function openWorn(disk: Disk, path: string): Promise<WornFile> {
+export async function openToleratingBadSectors(disk: Disk, path: string): Promise<BadSectorTolerantFile> {
   const file = await disk.open(path);
-  const holes: Hole[] = [];
+  const holes: UnreadableRange[] = [];
   return {
     holes,
     size: () => file.size(),
@@ -45,12 +45,12 @@ export async function openWorn(disk: Disk, path: string): Promise<WornFile> {
 }
 
 /** Reads the whole file, or its first `length` bytes, tolerating bad sectors. */
-export async function readWorn(
+export async function readToleratingBadSectors(
   disk: Disk,
   path: string,
   length?: number,
-): Promise<{ bytes: Uint8Array; holes: readonly Hole[] }> {
-  const file = await openWorn(disk, path);
+): Promise<{ bytes: Uint8Array; holes: readonly UnreadableRange[] }> {
+  const file = await openToleratingBadSectors(disk, path);
   try {
     return { bytes: await file.read(0, length ?? (await file.size())), holes: file.holes };
   } finally {
@@ -58,7 +58,7 @@ export async function readWorn(
   }
 }
 
-async function readAround(file: DiskFile, holes: Hole[], part: Hole): Promise<Uint8Array> {
+async function readAround(file: DiskFile, holes: UnreadableRange[], part: UnreadableRange): Promise<Uint8Array> {
   const bytes = new Uint8Array(Math.max(0, part.to - part.from));
   const firstPage = Math.floor(part.from / pageBytes) * pageBytes;
   for (let page = firstPage; page < part.to; page += pageBytes) {

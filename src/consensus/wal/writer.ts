@@ -4,19 +4,19 @@
  * Imports: ports, std.
  */
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { Entry, HardState, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import type { HardState, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import type { BatchPart } from './batch.ts';
-import { endDoubt } from './doubt.ts';
-import { DurableLog, EndNotes, type LogPlan } from './durable-log.ts';
+import type { WalBatchPart } from './batch.ts';
+import { removeDoubtMarker } from './doubt.ts';
+import { DurableLog, EndMarkerWriter, type LogPlan } from './durable-log.ts';
 import type { SnapshotRecord } from './format.ts';
-import type { PartialSnapshot, SnapshotOffer, SnapshotReader, Wal, WalStats } from './interface.ts';
+import type { PartialSnapshot, SnapshotOffer, Wal, WalSnapshotReader, WalStats } from './interface.ts';
 import { snapshotName } from './names.ts';
-import { endRepair, noteLoss } from './repair.ts';
-import type { Segments, Found } from './segments.ts';
-import type { Chunks } from './snapshot-file.ts';
-import type { OpenPlace } from './safeguards.ts';
-import { SnapshotFiles } from './snapshot-files.ts';
+import { endRepair, recordLostEntries } from './repair.ts';
+import type { WalSegmentFiles, RecoveredWalContents } from './segments.ts';
+import type { SnapshotChunks } from './snapshot-file.ts';
+import type { WritableWalContext } from './safeguards.ts';
+import { WalSnapshotFiles } from './snapshot-files.ts';
 
 /** The maximum bytes of queued appends in one batch. A single larger append is written alone. */
 const batchBytesMax = 8 * 1024 * 1024;
@@ -26,7 +26,7 @@ const batchBytesMax = 8 * 1024 * 1024;
  */
 const queueBytesMax = 64 * 1024 * 1024;
 
-interface Request extends BatchPart {
+interface Request extends WalBatchPart {
   bytes: number;
   resolve: () => void;
   reject: (error: unknown) => void;
@@ -34,18 +34,18 @@ interface Request extends BatchPart {
 
 type State = { is: 'open' } | { is: 'closed' } | { is: 'failed'; cause: unknown };
 
-export interface WriterOptions {
-  place: OpenPlace;
-  segments: Segments;
-  found: Found;
+export interface WalWriterOptions {
+  place: WritableWalContext;
+  segments: WalSegmentFiles;
+  found: RecoveredWalContents;
   clock: Clock | undefined;
   scarceBytes: number | undefined;
 }
 
-export class LogWriter implements Wal {
+export class WalWriter implements Wal {
   readonly scarceBytes: number | undefined;
-  readonly #place: OpenPlace;
-  readonly #segments: Segments;
+  readonly #place: WritableWalContext;
+  readonly #segments: WalSegmentFiles;
   readonly #clock: Clock | undefined;
   #state: State = { is: 'open' };
   #queue: Request[] = [];
@@ -55,23 +55,23 @@ export class LogWriter implements Wal {
   #background: Promise<void> = Promise.resolve();
   /** The latest write of the repair marker for lost entries. These writes are chained so that they run in order. */
   #noted: Promise<void> = Promise.resolve();
-  readonly #notes: EndNotes;
-  readonly #files: SnapshotFiles;
+  readonly #notes: EndMarkerWriter;
+  readonly #files: WalSnapshotFiles;
   #savingSnapshot = false;
 
   readonly #durable: DurableLog;
   /** The state that the log will have once the queue has been written. */
   #plan: LogPlan;
 
-  constructor({ place, segments, found, clock, scarceBytes }: WriterOptions) {
+  constructor({ place, segments, found, clock, scarceBytes }: WalWriterOptions) {
     this.scarceBytes = scarceBytes;
     this.#place = place;
     this.#segments = segments;
     this.#clock = clock;
     this.#durable = new DurableLog({ place, segments, found, clock, onRoll: () => this.maintain() });
     this.#plan = this.#durable.plan();
-    this.#files = new SnapshotFiles(place, (work) => this.#withReserve(work));
-    this.#notes = new EndNotes({
+    this.#files = new WalSnapshotFiles(place, (work) => this.#withReserve(work));
+    this.#notes = new EndMarkerWriter({
       clock,
       log: place.log,
       host: {
@@ -108,7 +108,7 @@ export class LogWriter implements Wal {
    * forget the loss.
    */
   beginRepair(lost: { index: number; term: number }): Promise<void> {
-    const noted = this.#noted.then(() => noteLoss(this.#place, lost));
+    const noted = this.#noted.then(() => recordLostEntries(this.#place, lost));
     this.#noted = noted.catch((error: unknown) => this.#fail(error));
     return noted;
   }
@@ -121,10 +121,10 @@ export class LogWriter implements Wal {
   }
 
   async endDoubt(): Promise<void> {
-    await this.#inBackground(() => endDoubt(this.#place));
+    await this.#inBackground(() => removeDoubtMarker(this.#place));
   }
 
-  async append({ hardState, entries = [] }: { hardState?: HardState; entries?: Entry[] }): Promise<void> {
+  async append({ hardState, entries = [] }: { hardState?: HardState; entries?: RaftEntry[] }): Promise<void> {
     this.#checkOpen();
     if (hardState === undefined && entries.length === 0) return;
     const bytes = entries.reduce((sum, entry) => sum + entry.data.length, 0);
@@ -140,7 +140,7 @@ export class LogWriter implements Wal {
     return this.#files.partial(offer);
   }
 
-  async saveSnapshot(meta: SnapshotMeta, chunks: Chunks, offer?: SnapshotOffer): Promise<void> {
+  async saveSnapshot(meta: SnapshotMeta, chunks: SnapshotChunks, offer?: SnapshotOffer): Promise<void> {
     this.#checkOpen();
     if (meta.index <= (this.#durable.snapshot?.meta.index ?? 0)) {
       this.#place.log.info('ignored a snapshot that is not newer than ours', { index: meta.index });
@@ -192,7 +192,7 @@ export class LogWriter implements Wal {
     }
   }
 
-  async openSnapshot(): Promise<SnapshotReader | undefined> {
+  async openSnapshot(): Promise<WalSnapshotReader | undefined> {
     const { snapshot } = this.#durable;
     return snapshot === undefined ? undefined : this.#files.open(snapshot);
   }
@@ -205,7 +205,7 @@ export class LogWriter implements Wal {
     this.#segments.keptBytes = bytes;
   }
 
-  async *#taken(chunks: Chunks): AsyncGenerator<Uint8Array, void, void> {
+  async *#taken(chunks: SnapshotChunks): AsyncGenerator<Uint8Array, void, void> {
     for await (const chunk of chunks) {
       yield chunk;
       this.#segments.keptBytes = Math.max(0, this.#segments.keptBytes - chunk.length);

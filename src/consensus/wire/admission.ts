@@ -7,10 +7,10 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { NodeName } from '#src/base/ports/peers.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { TransportLink } from '#src/base/ports/transport.ts';
-import { isAgent } from './agent-links.ts';
-import { isClient } from './client-links.ts';
-import { type Hello, PROTOCOL_VERSION } from './frames.ts';
-import type { Peer } from './known-peers.ts';
+import { isAgentLink } from './agent-links.ts';
+import { isClientLink } from './client-links.ts';
+import { type PeerHello, PROTOCOL_VERSION } from './frames.ts';
+import type { KnownPeer } from './known-peers.ts';
 import type { PeerLink } from './peer-link.ts';
 
 const TWICE: ExpiringProblemKind = {
@@ -24,19 +24,19 @@ const TWICE: ExpiringProblemKind = {
 const COPIES_MAX = 16;
 
 /** The identity of a process that requests admission: its start count, recent run ids and incarnation. */
-export interface Caller {
+export interface ConnectingProcess {
   boots: number;
   runs: string[];
   incarnation: string;
 }
 
-export type Refusal = (name: NodeName, process: Caller) => string | undefined;
+export type PeerAdmissionCheck = (name: NodeName, process: ConnectingProcess) => string | undefined;
 
 /**
  * A process of another cluster whose certificate is signed by the same CA, which means that one cluster was restored
  * from the other.
  */
-export interface Relative {
+export interface RelatedClusterProcess {
   name: NodeName;
   clusterId: string;
   isAgent: boolean;
@@ -48,11 +48,11 @@ export interface Relative {
  * The prefix of the rejection reason for a process that runs on a copied data directory. Such a process must never
  * connect again.
  */
-export const COPY = 'a copy of a data directory in use:';
+export const COPIED_DIRECTORY_REASON = 'a copy of a data directory in use:';
 
-const copyOf = (name: NodeName): string => `${COPY} another process of node '${name}' lives`;
+const copyOf = (name: NodeName): string => `${COPIED_DIRECTORY_REASON} another process of node '${name}' lives`;
 
-export function callerOf({ boots = 0, runs = '', incarnation }: Hello): Caller {
+export function connectingProcessOf({ boots = 0, runs = '', incarnation }: PeerHello): ConnectingProcess {
   return { boots, runs: runs === '' ? [] : runs.split(' '), incarnation };
 }
 
@@ -62,17 +62,17 @@ export function callerOf({ boots = 0, runs = '', incarnation }: Hello): Caller {
  */
 export function admitPeer(
   link: TransportLink,
-  other: Hello,
+  other: PeerHello,
   {
     own,
     refusal,
     isDialed,
     isKin,
   }: {
-    own: Hello;
-    refusal?: Refusal | undefined;
+    own: PeerHello;
+    refusal?: PeerAdmissionCheck | undefined;
     isDialed: boolean;
-    isKin?: ((relative: Relative) => boolean) | undefined;
+    isKin?: ((relative: RelatedClusterProcess) => boolean) | undefined;
   },
 ): void {
   const { commonName, address } = link.peer;
@@ -82,7 +82,7 @@ export function admitPeer(
       `${other.node} speaks wire protocol ${other.protocol}, this node ${PROTOCOL_VERSION}; upgrade both nodes to the same release`,
       'never',
     );
-  const relative = { name: commonName, clusterId: other.clusterId, isAgent: isAgent(link), isDialed };
+  const relative = { name: commonName, clusterId: other.clusterId, isAgent: isAgentLink(link), isDialed };
   if (other.clusterId !== own.clusterId && isKin?.(relative) !== true)
     throw new Fault(
       'WIRE_FOREIGN_CLUSTER',
@@ -96,8 +96,8 @@ export function admitPeer(
       'never',
     );
   // The same CA also signs the certificates of clients, which are not members.
-  if (isClient(link)) throw new Fault('WIRE_NAME', `'${other.node}' at ${address} is a client`, 'never');
-  const refused = refusal?.(other.node, callerOf(other));
+  if (isClientLink(link)) throw new Fault('WIRE_NAME', `'${other.node}' at ${address} is a client`, 'never');
+  const refused = refusal?.(other.node, connectingProcessOf(other));
   if (refused !== undefined) throw new Fault('WIRE_REFUSED', refused, 'never');
   if (other.node === own.node)
     throw new Fault('WIRE_NAME', `${address} carries this node's own name '${own.node}'`, 'never');
@@ -109,8 +109,8 @@ export function admitPeer(
  * Faults: WIRE_DUPLICATE, WIRE_REFUSED.
  */
 export function refuseSecondProcess(
-  peer: Peer,
-  other: Hello,
+  peer: KnownPeer,
+  other: PeerHello,
   { log, established, areGroups = false }: { log: Log; established?: PeerLink; areGroups?: boolean | undefined },
 ): void {
   if (areGroups) {
@@ -136,7 +136,11 @@ export function refuseSecondProcess(
  * Rejects a group's former leader. Of two leaders, the one with the newer term represents the group. Faults:
  * WIRE_DUPLICATE.
  */
-function refuseFormerLeader({ name, link }: Peer, { boots = 0 }: Hello, established: PeerLink | undefined): void {
+function refuseFormerLeader(
+  { name, link }: KnownPeer,
+  { boots = 0 }: PeerHello,
+  established: PeerLink | undefined,
+): void {
   if (!link?.hello || link === established || boots >= (link.hello.boots ?? 0)) return;
   const message = `a newer leader of '${name}' is connected (term ${link.hello.boots}, this one has ${boots})`;
   throw new Fault('WIRE_DUPLICATE', message, 'later');

@@ -31,10 +31,11 @@ const STREAMS: ReadonlyMap<string, string> = new Map([
   ['telemetry.cluster', 'telemetry.cluster'],
 ]);
 
-export const isAgent = (link: TransportLink): boolean => link.peer.organizations.includes(AGENT_ORGANIZATION);
+export const isAgentLink = (link: TransportLink): boolean => link.peer.organizations.includes(AGENT_ORGANIZATION);
 
-export const mayRequest = (link: TransportLink, method: string): boolean => !isAgent(link) || REQUESTS.has(method);
+export const isRequestAllowedOnLink = (link: TransportLink, method: string): boolean =>
+  !isAgentLink(link) || REQUESTS.has(method);
 
 /** Returns the handler name for a stream on this link, or undefined if the peer may not open it. */
 export const streamHandlerOf = (link: TransportLink, method: string): string | undefined =>
-  isAgent(link) ? STREAMS.get(method) : method;
+  isAgentLink(link) ? STREAMS.get(method) : method;

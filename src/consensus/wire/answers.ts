@@ -2,7 +2,7 @@
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import { estimateBytes, type Outbox } from './outbox.ts';
+import { estimateBytes, type FrameOutbox } from './outbox.ts';
 
 const HANDLER_FAILS: ExpiringProblemKind = {
   part: 'links',
@@ -12,7 +12,7 @@ const HANDLER_FAILS: ExpiringProblemKind = {
 };
 
 interface AnswersOptions {
-  outbox: Outbox;
+  outbox: FrameOutbox;
   log: Log;
   /** The name of the peer. */
   peer: string;
@@ -22,7 +22,7 @@ interface AnswersOptions {
 }
 
 /** Returns the function that serves one request. */
-export function createAnswers({
+export function createPeerRequestServer({
   outbox,
   log,
   peer,

@@ -8,8 +8,8 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { TransportLink } from '#src/base/ports/transport.ts';
 import { createStreamEnd, type StreamEnd } from './byte-stream.ts';
-import { type BulkMessage, checkHello, decodeBulkFrame, encodeFrame, type Hello } from './frames.ts';
-import { PING_INTERVAL_MS, SILENCE_MAX_MS, SILENT } from './heartbeat.ts';
+import { type BulkMessage, checkHello, decodeBulkFrame, encodeWireFrame, type PeerHello } from './frames.ts';
+import { LINK_SILENCE_MAX_MS, PING_INTERVAL_MS, SILENT_LINK_REASON } from './heartbeat.ts';
 
 /**
  * A ping is a request to open a stream that does not exist. A peer of any release responds that there is no such
@@ -20,7 +20,7 @@ const PING = { id: 0, method: 'ping' };
  * The number of unanswered pings after which the link is dead. Pings are counted rather than timed, because after a
  * pause of this process, frames that arrived meanwhile are still unread.
  */
-const UNANSWERED_MAX = Math.round(SILENCE_MAX_MS / PING_INTERVAL_MS);
+const UNANSWERED_MAX = Math.round(LINK_SILENCE_MAX_MS / PING_INTERVAL_MS);
 export const STREAMS_PER_LINK_MAX = 1024;
 
 export type StreamHandler = (header: unknown, stream: ByteStream) => Promise<void>;
@@ -36,10 +36,10 @@ export interface BulkLink {
 interface BulkLinkOptions {
   link: TransportLink;
   clock: Clock;
-  hello: Hello;
+  hello: PeerHello;
   log: Log;
   /** Checks the peer's hello. A fault rejects the link. */
-  admit: (hello: Hello) => void;
+  admit: (hello: PeerHello) => void;
   handlerOf: (method: string) => StreamHandler | undefined;
 }
 
@@ -53,7 +53,7 @@ export function createBulkLink(options: BulkLinkOptions): BulkLink {
   let admitted = false;
   let nextId = 1;
   let closed = false;
-  const send = (message: BulkMessage): void => link.send(encodeFrame(message));
+  const send = (message: BulkMessage): void => link.send(encodeWireFrame(message));
   const pings = new StreamPings(clock, {
     ping: () => send(['s', PING.id, PING.method, null]),
     isNeeded: () => streams.size > 0,
@@ -221,7 +221,7 @@ class StreamPings {
       this.#timer = undefined;
       if (!this.#isProbing && !this.#to.isNeeded()) return;
       if (this.#unanswered >= UNANSWERED_MAX) {
-        this.#to.onSilence(`${SILENT} ${SILENCE_MAX_MS} ms`);
+        this.#to.onSilence(`${SILENT_LINK_REASON} ${LINK_SILENCE_MAX_MS} ms`);
         return;
       }
       this.#unanswered += 1;

@@ -4,7 +4,7 @@ import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { BulkMessage } from './frames.ts';
 
 /** The flow-control window: the bytes that one side may send before the other has read them. */
-export const WINDOW_BYTES = 256 * 1024;
+export const STREAM_WINDOW_BYTES = 256 * 1024;
 const CHUNK_BYTES_MAX = 64 * 1024;
 /** Flow-control credit is returned in steps of this size rather than per chunk. */
 const CREDIT_STEP_BYTES = 64 * 1024;
@@ -34,7 +34,7 @@ class Incoming {
   /** Returns false if the other side has sent more than it may. */
   add(chunk: Uint8Array): boolean {
     this.#bytes += chunk.length;
-    if (this.#bytes > WINDOW_BYTES) return false;
+    if (this.#bytes > STREAM_WINDOW_BYTES) return false;
     // Copy the chunk, because it is a view that would keep the whole frame in memory.
     this.#chunks.push(chunk.slice());
     if (this.#reader) this.#settle().resolve(this.take());
@@ -81,13 +81,13 @@ class Incoming {
 
 /** The bytes that this side may send now, and the writers that wait for more. */
 class SendWindow {
-  bytes = WINDOW_BYTES;
+  bytes = STREAM_WINDOW_BYTES;
   #writers: PromiseWithResolvers<void>[] = [];
 
   grow(bytes: number): void {
     // Never grow the window beyond its initial size, whatever the peer grants, because bytes that it does not read wait
     // in our memory.
-    this.bytes = Math.min(WINDOW_BYTES, this.bytes + bytes);
+    this.bytes = Math.min(STREAM_WINDOW_BYTES, this.bytes + bytes);
     for (const writer of this.#writers.splice(0)) writer.resolve();
   }
 

@@ -8,7 +8,7 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { LinkIdentity, Transport, TransportLink } from '#src/base/ports/transport.ts';
-import { FRAME_BYTES_MAX, type Hello, PROTOCOL_VERSION } from './frames.ts';
+import { FRAME_BYTES_MAX, type PeerHello, PROTOCOL_VERSION } from './frames.ts';
 import { createPeerLink, type PeerLink } from './peer-link.ts';
 
 export const CLIENT_ORGANIZATION = 'kontiki:clients';
@@ -25,12 +25,12 @@ const CONNECT_TIMEOUT_MS = 1500;
 
 export type ClientHandler = (client: string, payload: unknown) => Promise<unknown>;
 
-export function isClient(link: TransportLink): boolean {
+export function isClientLink(link: TransportLink): boolean {
   return link.peer.organizations.includes(CLIENT_ORGANIZATION);
 }
 
 /** Checks a client's hello. Faults: WIRE_PROTOCOL, WIRE_FOREIGN_CLUSTER, WIRE_NAME. */
-function admitClient(link: TransportLink, own: Hello, other: Hello): void {
+function admitClient(link: TransportLink, own: PeerHello, other: PeerHello): void {
   const refuse = (code: string, text: string): never => {
     throw new Fault(code, text, 'never');
   };
@@ -54,7 +54,7 @@ export interface ClientLinks {
 export function createClientLinks(options: {
   clock: Clock;
   log: Log;
-  hello: Hello;
+  hello: PeerHello;
   /** Whether the certificate with this fingerprint was revoked. */
   isWithdrawn?: ((fingerprint: string) => boolean) | undefined;
 }): ClientLinks {

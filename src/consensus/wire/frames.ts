@@ -19,7 +19,7 @@ export const FRAME_MESSAGES_MAX = 4096;
 /** The maximum length of the list of run ids in a hello, in characters. */
 const RUNS_LENGTH_MAX = 8192;
 
-export interface Hello {
+export interface PeerHello {
   protocol: number;
   clusterId: string;
   node: string;
@@ -39,7 +39,7 @@ export interface Hello {
 }
 
 export type PeerMessage =
-  | ['h', Hello]
+  | ['h', PeerHello]
   | ['m', string, unknown]
   | ['q', number, string, unknown]
   | ['r', number, unknown]
@@ -49,7 +49,7 @@ export type PeerMessage =
   | ['t', number, number];
 
 export type BulkMessage =
-  | ['h', Hello]
+  | ['h', PeerHello]
   | ['s', number, string, unknown]
   | ['a', number]
   | ['d', number, Uint8Array]
@@ -71,7 +71,7 @@ const packr = new Packr({
  * Encodes a frame. The bytes are valid only until the next call, because the encoder reuses one buffer; the transport
  * copies what it sends (ports/transport.ts).
  */
-export function encodeFrame(messages: PeerMessage[] | BulkMessage): Uint8Array {
+export function encodeWireFrame(messages: PeerMessage[] | BulkMessage): Uint8Array {
   return packr.pack(messages, RESET_BUFFER_MODE);
 }
 
@@ -139,12 +139,12 @@ export function decodeBulkFrame(frame: Uint8Array): BulkMessage {
 }
 
 /** Validates the fields of a hello. Faults: WIRE_FRAME. */
-export function checkHello(value: unknown): Hello {
-  const hello = value as Partial<Hello>;
+export function checkHello(value: unknown): PeerHello {
+  const hello = value as Partial<PeerHello>;
   const texts = [hello.clusterId, hello.node, hello.incarnation, hello.version];
   const isBoots = hello.boots === undefined || isA('n', hello.boots);
   const isRuns = hello.runs === undefined || (typeof hello.runs === 'string' && hello.runs.length <= RUNS_LENGTH_MAX);
   if (typeof hello.protocol !== 'number' || !isBoots || !isRuns || texts.some((text) => typeof text !== 'string'))
     throw broken('a malformed hello');
-  return hello as Hello;
+  return hello as PeerHello;
 }

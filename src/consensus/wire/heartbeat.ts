@@ -15,7 +15,7 @@ const PING_WAIT_MS = 250;
  * when a ping is due, or just before.
  */
 const PING_SOON_MS = 50;
-export const SILENCE_MAX_MS = 5000;
+export const LINK_SILENCE_MAX_MS = 5000;
 /** The peer's clock is read only from responses that arrive within this time. */
 const CLOCK_ROUND_TRIP_MAX_MS = 1000;
 /** The number of round-trip samples that are kept, one per second. */
@@ -26,9 +26,9 @@ const ANSWERS_KEPT = 60;
  */
 const LATE_MS = 150;
 /** The prefix of the close reason for a link whose peer stopped responding. */
-export const SILENT = 'silent for';
+export const SILENT_LINK_REASON = 'silent for';
 
-export class Heartbeat {
+export class LinkHeartbeat {
   readonly #clock: Clock;
   readonly #send: (id: number) => void;
   readonly #onSilence: (reason: string) => void;
@@ -139,9 +139,9 @@ export class Heartbeat {
   #look(): void {
     const nowMs = this.#clock.monotonicMs();
     const silentMs = nowMs - this.#heardMs;
-    if (silentMs > SILENCE_MAX_MS) {
+    if (silentMs > LINK_SILENCE_MAX_MS) {
       this.#dueMs = Infinity;
-      this.#onSilence(`${SILENT} ${Math.round(silentMs)} ms`);
+      this.#onSilence(`${SILENT_LINK_REASON} ${Math.round(silentMs)} ms`);
       return;
     }
     if (nowMs >= this.#dueMs + PING_WAIT_MS) this.#beat(nowMs);

@@ -7,7 +7,7 @@ import type { NodeName } from '#src/base/ports/peers.ts';
 
 const PEERS_MAX = 10_000;
 
-export interface Peer {
+export interface KnownPeer {
   name: NodeName;
   address: string | undefined;
   /** True if the peer's last link presented an agent's certificate (agent-links.ts). */
@@ -33,9 +33,9 @@ export interface Peer {
   refusedFor: string;
 }
 
-export class KnownPeers extends Map<NodeName, Peer> {
+export class KnownPeers extends Map<NodeName, KnownPeer> {
   /** Returns the peer with this name, adding it if it is new. */
-  named(name: NodeName): Peer {
+  named(name: NodeName): KnownPeer {
     let peer = this.get(name);
     if (!peer) {
       assert(this.size < PEERS_MAX, `more than ${PEERS_MAX} peers`);
@@ -63,7 +63,7 @@ export class KnownPeers extends Map<NodeName, Peer> {
 }
 
 /** Closes the bulk link that this node opened to a peer, if there is one. */
-export function closeBulk({ bulk }: Peer, reason: string): void {
+export function closeBulkLink({ bulk }: KnownPeer, reason: string): void {
   void bulk?.then(
     (link) => link.close(reason),
     () => undefined,

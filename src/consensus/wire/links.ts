@@ -6,13 +6,20 @@ import { backoffMs } from '#src/base/backoff.ts';
 import type { NodeName, Peers } from '#src/base/ports/peers.ts';
 import type { LinkIdentity, LinkKind, Transport, TransportLink } from '#src/base/ports/transport.ts';
 import { Fault, errorMessageOf, isFault } from '#src/base/fault.ts';
-import { admitPeer, type Caller, callerOf, type Refusal, refuseSecondProcess, type Relative } from './admission.ts';
-import { isAgent, mayRequest, streamHandlerOf } from './agent-links.ts';
+import {
+  admitPeer,
+  type ConnectingProcess,
+  connectingProcessOf,
+  type PeerAdmissionCheck,
+  refuseSecondProcess,
+  type RelatedClusterProcess,
+} from './admission.ts';
+import { isAgentLink, isRequestAllowedOnLink, streamHandlerOf } from './agent-links.ts';
 import { createBulkLink, type BulkLink, type StreamHandler } from './bulk-link.ts';
-import { type ClientLinks, isClient } from './client-links.ts';
-import { FRAME_BYTES_MAX, type Hello } from './frames.ts';
-import { SILENT } from './heartbeat.ts';
-import { closeBulk, KnownPeers, type Peer } from './known-peers.ts';
+import { type ClientLinks, isClientLink } from './client-links.ts';
+import { FRAME_BYTES_MAX, type PeerHello } from './frames.ts';
+import { SILENT_LINK_REASON } from './heartbeat.ts';
+import { closeBulkLink, type KnownPeer, KnownPeers } from './known-peers.ts';
 import { createPeerLink, type PeerLink } from './peer-link.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -26,7 +33,7 @@ const CONNECT_TIMEOUT_MS = 1500;
 export const LINKS_PER_PEER_MAX = 32;
 
 /** The dependencies for creating links, and the rules for admitting peers. */
-export interface LinkOptions {
+export interface PeerLinkSetOptions {
   transport: Transport;
   clock: Clock;
   random: Random;
@@ -36,14 +43,14 @@ export interface LinkOptions {
    * Returns why a process with a valid certificate must be rejected, such as that its member was removed or it runs on
    * an old copy of a disk.
    */
-  refusal?: Refusal;
+  refusal?: PeerAdmissionCheck;
   /**
    * Whether to admit a process of another cluster: an agent whose cluster was restored, or the server that such an
    * agent finds. If absent, none is admitted.
    */
-  isKin?: (relative: Relative) => boolean;
+  isKin?: (relative: RelatedClusterProcess) => boolean;
   /** Called when a process has been admitted. */
-  onAdmitted?: (name: NodeName, process: Caller) => void;
+  onAdmitted?: (name: NodeName, process: ConnectingProcess) => void;
   /**
    * If true, each name stands for a group that its leader represents, and `boots` is that leader's term. A process with
    * a newer term then replaces the connected one, instead of being rejected as a duplicate.
@@ -53,15 +60,15 @@ export interface LinkOptions {
   dialTimeoutMs?: number;
 }
 
-interface LinksOptions extends LinkOptions {
-  hello: Hello;
-  handlers: Handlers;
+interface LinksOptions extends PeerLinkSetOptions {
+  hello: PeerHello;
+  handlers: WireHandlerRegistry;
   clients: ClientLinks;
   /** Returns the certificates that this node currently presents. */
   shown: () => LinkIdentity;
 }
 
-export class Links {
+export class PeerLinkSet {
   readonly peers = new KnownPeers();
   readonly dialer: Dialer;
   readonly #options: LinksOptions;
@@ -82,7 +89,7 @@ export class Links {
   accept(link: TransportLink, kind: LinkKind): void {
     const name = link.peer.commonName;
     if (this.#closed) link.close('stopping');
-    else if (isClient(link)) {
+    else if (isClientLink(link)) {
       if (kind === 'peer') this.#options.clients.adopt(link);
       else link.close('clients open no streams');
     } else if (this.peers.named(name).open[kind] >= LINKS_PER_PEER_MAX) {
@@ -114,10 +121,10 @@ export class Links {
       hello,
       admit: (other, established) => this.#introduced(peer, { link, isDialed, other, established }),
       onMessage(channel, payload) {
-        if (!isAgent(link)) handlers.message(name, channel, payload);
+        if (!isAgentLink(link)) handlers.message(name, channel, payload);
       },
       onRequest: (method, payload) =>
-        mayRequest(link, method)
+        isRequestAllowedOnLink(link, method)
           ? handlers.request(name, method, payload)
           : Promise.reject(new Fault('WIRE_REFUSED', `agents may not ask for '${method}'`, 'never')),
       onClose: (reason, established) => this.#ended(peer, established, reason),
@@ -131,30 +138,30 @@ export class Links {
 
   /** Handles the peer's hello. Throwing a fault rejects the peer. */
   #introduced(
-    peer: Peer,
+    peer: KnownPeer,
     {
       link,
       isDialed,
       other,
       established,
-    }: { link: TransportLink; isDialed: boolean; other: Hello; established: PeerLink },
+    }: { link: TransportLink; isDialed: boolean; other: PeerHello; established: PeerLink },
   ): void {
     const { clock, log, self, hello, refusal, isKin, onAdmitted, areGroups } = this.#options;
     admitPeer(link, other, { own: hello, refusal, isDialed, isKin });
     if (this.#closed) throw new Fault('WIRE_CLOSED', `${self} is stopping`, 'later');
     refuseSecondProcess(peer, other, { log, established, areGroups });
-    onAdmitted?.(peer.name, callerOf(other));
+    onAdmitted?.(peer.name, connectingProcessOf(other));
     const current = peer.link;
     if (current && current !== established) current.close('replaced by a newer link of the same process');
     peer.link = established;
-    peer.isAgent = isAgent(link);
+    peer.isAgent = isAgentLink(link);
     peer.unheard = 0;
     peer.refusedFor = '';
     peer.sinceMs = clock.monotonicMs();
     log.debug('connected', { peer: peer.name, address: link.peer.address });
   }
 
-  #ended(peer: Peer, established: PeerLink, reason: string): void {
+  #ended(peer: KnownPeer, established: PeerLink, reason: string): void {
     const { clock, log, handlers } = this.#options;
     const { name } = peer;
     peer.open.peer -= 1;
@@ -169,14 +176,14 @@ export class Links {
     peer.loggedReason = reason;
     // If the peer stopped responding, its bulk links are dead too, and nothing else would notify the code that is
     // waiting on their streams.
-    if (reason.startsWith(SILENT)) this.#dropStreams(peer, reason);
+    if (reason.startsWith(SILENT_LINK_REASON)) this.#dropStreams(peer, reason);
     else this.#probeBulkLinks(peer);
     handlers.disconnected(name, reason);
     this.dialer.dialAgain(peer);
   }
 
-  #dropStreams(peer: Peer, reason: string): void {
-    closeBulk(peer, reason);
+  #dropStreams(peer: KnownPeer, reason: string): void {
+    closeBulkLink(peer, reason);
     for (const [link, from] of [...this.#accepted]) if (from === peer.name) link.close(reason);
   }
 
@@ -185,7 +192,7 @@ export class Links {
    * would stay here forever: the next stream on it would fail, and those that the peer had dialed would add up to
    * LINKS_PER_PEER_MAX.
    */
-  #probeBulkLinks(peer: Peer): void {
+  #probeBulkLinks(peer: KnownPeer): void {
     void peer.bulk?.then(
       (link) => link.probe(),
       () => undefined, // The failure is reported to the callers that are waiting for the link.
@@ -225,11 +232,11 @@ export class Links {
   }
 
   /** Returns the bulk link to this peer, opening it when the first stream needs it. Faults: WIRE_UNREACHABLE. */
-  bulkTo(peer: Peer): Promise<BulkLink> {
+  bulkTo(peer: KnownPeer): Promise<BulkLink> {
     return peer.bulk ?? this.#openBulk(peer);
   }
 
-  async #openBulk(peer: Peer): Promise<BulkLink> {
+  async #openBulk(peer: KnownPeer): Promise<BulkLink> {
     const { address, name } = peer;
     if (address === undefined)
       throw new Fault('WIRE_UNREACHABLE', `the address of node '${name}' is not known here`, 'later');
@@ -277,10 +284,10 @@ export class Links {
   }
 }
 
-function closeLinks(peer: Peer, reason: string): void {
+function closeLinks(peer: KnownPeer, reason: string): void {
   peer.retry?.cancel();
   peer.link?.close(reason);
-  closeBulk(peer, reason);
+  closeBulkLink(peer, reason);
 }
 
 const BACKOFF_MIN_MS = 50;
@@ -321,7 +328,7 @@ class Dialer {
     this.#stopped = true;
   }
 
-  async dial(peer: Peer): Promise<void> {
+  async dial(peer: KnownPeer): Promise<void> {
     if (!this.#mayDial(peer) || peer.address === undefined) return;
     peer.dialing = true;
     try {
@@ -344,41 +351,41 @@ class Dialer {
    * Schedules a redial after a link closed before both sides had sent their hello. The link counts as never
    * established, and the other side does not dial again.
    */
-  endedUnheard(peer: Peer): void {
+  endedUnheard(peer: KnownPeer): void {
     peer.unheard += 1;
     this.#dialIn(peer, peer.unheard > UNHEARD_MAX ? UNHEARD_RETRY_MS : this.#backoffOf(peer));
   }
 
   /** Records that the link to a peer has closed. Returns whether it was only briefly open. */
-  noteEnd(peer: Peer): boolean {
+  noteEnd(peer: KnownPeer): boolean {
     const isBrief = this.#options.clock.monotonicMs() - peer.sinceMs < BRIEF_MS;
     peer.failures = isBrief ? peer.failures + 1 : 0;
     return isBrief;
   }
 
-  dialAgain(peer: Peer): void {
+  dialAgain(peer: KnownPeer): void {
     this.#dialIn(peer, this.#backoffOf(peer));
   }
 
-  #mayDial({ name, address, link, dialing }: Peer): boolean {
+  #mayDial({ name, address, link, dialing }: KnownPeer): boolean {
     return (
       !this.#stopped && address !== undefined && !link && !dialing && (this.reachesOut || this.#options.self < name)
     );
   }
 
-  #backoffOf({ failures }: Peer): number {
+  #backoffOf({ failures }: KnownPeer): number {
     if (failures === 0) return BACKOFF_MIN_MS;
     return backoffMs({ firstMs: 2 * BACKOFF_MIN_MS, maxMs: BACKOFF_MAX_MS }, failures, this.#options.random);
   }
 
-  #dialIn(peer: Peer, delayMs: number): void {
+  #dialIn(peer: KnownPeer, delayMs: number): void {
     peer.retry?.cancel();
     peer.retry = this.#options.clock.after(delayMs, () => void this.dial(peer));
   }
 }
 
 /** The handlers that this node's components have registered for messages, requests, streams and closed links. */
-export class Handlers {
+export class WireHandlerRegistry {
   readonly messages = new Map<string, Parameters<Peers['onMessage']>[1]>();
   readonly requests = new Map<string, Parameters<Peers['onRequest']>[1]>();
   readonly streams = new Map<string, Parameters<Peers['onStream']>[1]>();

@@ -1,7 +1,7 @@
 /** Gathers the messages of one turn of the event loop into frames. */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { TransportLink } from '#src/base/ports/transport.ts';
-import { encodeFrame, FRAME_MESSAGES_MAX, type PeerMessage } from './frames.ts';
+import { encodeWireFrame, FRAME_MESSAGES_MAX, type PeerMessage } from './frames.ts';
 
 /** Estimates the encoded size of a value, so that messages can be split into frames without encoding them twice. */
 export function estimateBytes(value: unknown, depth = 0): number {
@@ -24,7 +24,7 @@ const FRAME_BYTES_TARGET = 256 * 1024;
 /** A frame up to this size arrives as quickly as a ping alone, even on a slow link. */
 const SMALL_FRAME_BYTES = 1024;
 
-export class Outbox {
+export class FrameOutbox {
   readonly #link: TransportLink;
   readonly #clock: Clock;
   readonly #onUnread: (reason: string) => void;
@@ -72,7 +72,7 @@ export class Outbox {
     const messages = this.#messages;
     this.#messages = [];
     this.#bytes = 0;
-    this.#link.send(encodeFrame(messages));
+    this.#link.send(encodeWireFrame(messages));
     const unread = this.#link.bufferedBytes();
     if (unread > UNREAD_BYTES_MAX)
       this.#onUnread(`${this.#link.peer.commonName} does not read: ${unread} bytes wait for it`);

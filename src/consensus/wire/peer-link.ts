@@ -4,17 +4,17 @@ import { Fault, isFault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { TransportLink } from '#src/base/ports/transport.ts';
-import { createAnswers } from './answers.ts';
-import { checkHello, decodePeerFrame, type Hello, type PeerMessage } from './frames.ts';
-import { Heartbeat } from './heartbeat.ts';
-import { estimateBytes, Outbox } from './outbox.ts';
+import { createPeerRequestServer } from './answers.ts';
+import { checkHello, decodePeerFrame, type PeerHello, type PeerMessage } from './frames.ts';
+import { LinkHeartbeat } from './heartbeat.ts';
+import { estimateBytes, FrameOutbox } from './outbox.ts';
 
 /** Fire-and-forget messages are dropped while the send buffer exceeds this size; the consensus layer resends them. */
 const SEND_BUFFER_BYTES_MAX = 16 * 1024 * 1024;
-export const REQUESTS_MAX = 10_000;
+export const PEER_REQUESTS_MAX = 10_000;
 
 export interface PeerLink {
-  readonly hello: Hello | undefined;
+  readonly hello: PeerHello | undefined;
   send(message: PeerMessage): void;
   request(method: string, payload: unknown, timeoutMs: number): Promise<unknown>;
   rttMs(): number | undefined;
@@ -35,11 +35,11 @@ export interface PeerLinkOptions {
   link: TransportLink;
   clock: Clock;
   log: Log;
-  hello: Hello;
+  hello: PeerHello;
   /**
    * Checks the peer's hello; throwing a Fault rejects the link. It may be called before `createPeerLink` has returned.
    */
-  admit: (hello: Hello, self: PeerLink) => void;
+  admit: (hello: PeerHello, self: PeerLink) => void;
   onMessage: (channel: string, payload: unknown) => void;
   onRequest: (method: string, payload: unknown) => Promise<unknown>;
   /** The maximum number of requests served concurrently; further requests are rejected. */
@@ -64,10 +64,10 @@ export function createPeerLink(options: PeerLinkOptions): PeerLink {
       ),
     keepsTimer: true,
   });
-  const outbox = new Outbox({ link, clock, onUnread: end, onSmallFrame: () => heartbeat.ride() });
-  const heartbeat = new Heartbeat(clock, (id) => outbox.post(['p', id], 8), end);
-  const answer = createAnswers({ outbox, log, peer, onRequest: options.onRequest, servesMax });
-  let other: Hello | undefined;
+  const outbox = new FrameOutbox({ link, clock, onUnread: end, onSmallFrame: () => heartbeat.ride() });
+  const heartbeat = new LinkHeartbeat(clock, (id) => outbox.post(['p', id], 8), end);
+  const answer = createPeerRequestServer({ outbox, log, peer, onRequest: options.onRequest, servesMax });
+  let other: PeerHello | undefined;
   let closed = false;
 
   function handle(message: PeerMessage): void {
@@ -126,8 +126,8 @@ export function createPeerLink(options: PeerLinkOptions): PeerLink {
         const why = `the link to ${peer} is closed; ${method} was not sent`;
         return Promise.reject(new Fault('WIRE_UNREACHABLE', why, 'later'));
       }
-      if (calls.size >= REQUESTS_MAX) {
-        const why = `${REQUESTS_MAX} requests to ${peer} wait for their answers`;
+      if (calls.size >= PEER_REQUESTS_MAX) {
+        const why = `${PEER_REQUESTS_MAX} requests to ${peer} wait for their answers`;
         return Promise.reject(new Fault('WIRE_OVERLOADED', why, 'later'));
       }
       return calls.call((id) => outbox.post(['q', id, method, payload], estimateBytes(payload)), { method, timeoutMs });

@@ -11,18 +11,18 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ByteStream, NodeName, Peers, PeerState } from '#src/base/ports/peers.ts';
 import type { GuestServers, LinkIdentity } from '#src/base/ports/transport.ts';
-import { callerOf } from './admission.ts';
+import { connectingProcessOf } from './admission.ts';
 import type { StreamHandler } from './bulk-link.ts';
 import { createStreamEnd } from './byte-stream.ts';
 import { type ClientHandler, createClientLinks } from './client-links.ts';
-import { type BulkMessage, FRAME_BYTES_MAX, type Hello, PROTOCOL_VERSION } from './frames.ts';
-import type { Peer } from './known-peers.ts';
-import { Handlers, type LinkOptions, Links } from './links.ts';
+import { type BulkMessage, FRAME_BYTES_MAX, type PeerHello, PROTOCOL_VERSION } from './frames.ts';
+import type { KnownPeer } from './known-peers.ts';
+import { PeerLinkSet, type PeerLinkSetOptions, WireHandlerRegistry } from './links.ts';
 
-export { COPY, type Caller, type Relative } from './admission.ts';
+export { COPIED_DIRECTORY_REASON, type ConnectingProcess, type RelatedClusterProcess } from './admission.ts';
 export { LINKS_PER_PEER_MAX } from './links.ts';
 
-export interface WireOptions extends LinkOptions {
+export interface WireOptions extends PeerLinkSetOptions {
   clusterId: string;
   /** An id that changes each time the process starts. */
   incarnation: string;
@@ -60,7 +60,7 @@ export interface Wire extends Peers {
   close(): Promise<void>;
 }
 
-const helloOf = (options: WireOptions): Hello => ({
+const helloOf = (options: WireOptions): PeerHello => ({
   protocol: PROTOCOL_VERSION,
   clusterId: options.clusterId,
   node: options.self,
@@ -71,7 +71,7 @@ const helloOf = (options: WireOptions): Hello => ({
   clocks: true,
 });
 
-function stateOf({ name, address, link, isAgent, heardMs }: Peer, nowMs: number): PeerState {
+function stateOf({ name, address, link, isAgent, heardMs }: KnownPeer, nowMs: number): PeerState {
   const rttMs = link?.rttMs();
   const heardAgoMs = link?.heardAgoMs() ?? (heardMs === undefined ? undefined : nowMs - heardMs);
   const clockAheadMs = link?.clockAheadMs();
@@ -93,9 +93,9 @@ export async function createWire(given: WireOptions): Promise<Wire> {
   const { transport, clock, self, isWithdrawn } = options;
   let { identity } = options;
   const hello = helloOf(options);
-  const handlers = new Handlers(self);
+  const handlers = new WireHandlerRegistry(self);
   const clients = createClientLinks({ clock, log: options.log, hello, isWithdrawn });
-  const links = new Links({ ...options, hello, handlers, clients, shown: () => identity });
+  const links = new PeerLinkSet({ ...options, hello, handlers, clients, shown: () => identity });
   const { peers, dialer } = links;
   const listener = await transport.listen({
     ...options.listen,
@@ -107,7 +107,7 @@ export async function createWire(given: WireOptions): Promise<Wire> {
   return {
     self,
     port: listener.port,
-    ...talkOf({ clock, self, handlers, links }),
+    ...createSender({ clock, self, handlers, links }),
     onMessage: (channel, handle) => void handlers.messages.set(channel, handle),
     onRequest: (method, handle) => void handlers.requests.set(method, handle),
     onClientRequest: (method, handle) => clients.on(method, handle),
@@ -120,7 +120,7 @@ export async function createWire(given: WireOptions): Promise<Wire> {
     judgeAgain() {
       for (const { name, link } of [...peers.values()]) {
         if (link?.hello === undefined) continue;
-        const caller = callerOf(link.hello);
+        const caller = connectingProcessOf(link.hello);
         const refusal = options.refusal?.(name, caller);
         if (refusal === undefined) options.onAdmitted?.(name, caller);
         else link.close(refusal);
@@ -146,11 +146,11 @@ export async function createWire(given: WireOptions): Promise<Wire> {
 }
 
 /** The sending side of the wire. Messages from a node to itself use no link. */
-function talkOf(options: {
+function createSender(options: {
   clock: Clock;
   self: NodeName;
-  handlers: Handlers;
-  links: Links;
+  handlers: WireHandlerRegistry;
+  links: PeerLinkSet;
 }): Pick<Peers, 'send' | 'request' | 'openStream'> {
   const { clock, self, handlers, links } = options;
   const { peers } = links;
@@ -172,7 +172,7 @@ function talkOf(options: {
       if (to === self) {
         const handle = handlers.stream(self, method);
         if (!handle) throw new Fault('WIRE_REFUSED', `no such stream method '${method}'`, 'never');
-        return await openToSelf(clock, handle, header);
+        return await openLoopbackStream(clock, handle, header);
       }
       const peer = peers.get(to);
       if (!peer) throw new Fault('WIRE_UNREACHABLE', `${self} knows no node '${to}'`, 'later');
@@ -185,7 +185,7 @@ function talkOf(options: {
  * Opens a stream from a node to itself. Both ends are in one process, and each message is delivered one event-loop turn
  * later, as over a link. Resolves when the handler first uses its end; rejects if the handler fails before that.
  */
-export function openToSelf(clock: Clock, handle: StreamHandler, header: unknown): Promise<ByteStream> {
+export function openLoopbackStream(clock: Clock, handle: StreamHandler, header: unknown): Promise<ByteStream> {
   const later = (deliver: () => void): void => clock.soon(deliver);
   const near = createStreamEnd(
     0,

@@ -10,7 +10,7 @@ import { isServing, readState, replaceTrust, workloadOf, type StoredState } from
 import { rebuild } from '#src/node/rebuild.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { Store } from '#src/consensus/store/store.ts';
+import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import type { AdminClient } from './api-client.ts';
 import { createSimCluster, type SimCluster } from './cluster.ts';
 import { createSimCrypto } from './crypto.ts';
@@ -60,7 +60,7 @@ export interface RehearsalResult {
 }
 
 export interface RehearsalOptions {
-  store: Store;
+  store: KeyValueStore;
   header: { clusterKey: string; term: number; takenAtMs: number; voters: readonly string[] };
   crypto: Crypto;
   settle: () => Promise<void>;

@@ -18,7 +18,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import type { Relative, Wire } from '#src/consensus/wire/wire.ts';
+import type { RelatedClusterProcess, Wire } from '#src/consensus/wire/wire.ts';
 import { type AgentReport, REPORT_METHOD, type Servers } from '../agent-report.ts';
 import { heardNow } from '../peer-liveness.ts';
 
@@ -48,7 +48,7 @@ export interface ServerChoice {
   /** Stops searching for servers until the next start. Called when the node was removed from the cluster. */
   leave(): void;
   /** Whether this agent accepts a server of another cluster whose certificate was signed by the agent's own CA. */
-  mayFollow(relative: Relative): boolean;
+  mayFollow(relative: RelatedClusterProcess): boolean;
   ask: SendRemoteApiRequest;
   /** Returns HOST:PORT of the API servers, the preferred one first. */
   apis(): string[];

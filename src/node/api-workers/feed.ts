@@ -10,7 +10,7 @@ import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { StoreEvent, StoreKey, StoreOperation, Transaction } from '#src/base/store/command.ts';
 import type { ReadFreshness, StoreReader, StoreView, StoreWatch } from '#src/base/store/view.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
-import { createStore, SnapshotReader, type Store } from '#src/consensus/store/store.ts';
+import { createStore, type KeyValueStore, StoreSnapshotReader } from '#src/consensus/store/store.ts';
 import { QUOTA_COUNTERS } from '#src/server/registry/keys.ts';
 
 export type ToFed =
@@ -78,7 +78,7 @@ export interface Feed {
  * feed.
  */
 export function createFeed(options: {
-  store: Store;
+  store: KeyValueStore;
   reader: StoreReader;
   clock: Clock;
   outage: () => string | undefined;
@@ -226,7 +226,7 @@ export class FedReader implements StoreReader {
   readonly #clock: Clock;
   readonly #send: (message: FromFed) => void;
   readonly #store = createStore();
-  #snapshot: SnapshotReader | undefined = new SnapshotReader();
+  #snapshot: StoreSnapshotReader | undefined = new StoreSnapshotReader();
   #taken = 0;
   #counterChanges = 0;
   #contact: { atMs: number; ageMs: number } | undefined;

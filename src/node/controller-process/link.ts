@@ -15,8 +15,8 @@ import type { ProblemKind } from '#src/base/ports/problems.ts';
 import type { ProblemMessage } from '#src/base/problem-relay.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import type { StoreReader } from '#src/base/store/view.ts';
-import { decodeItem } from '#src/consensus/store/codec.ts';
-import type { Store } from '#src/consensus/store/store.ts';
+import { decodeBatchItem } from '#src/consensus/store/codec.ts';
+import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { createFeed, type Feed } from '../api-workers/feed.ts';
 import type { CompanionKeys } from '../companion-registry.ts';
 import type { ControllerViews } from '../controller-manager.ts';
@@ -56,7 +56,7 @@ export interface LinkOptions {
   clock: Clock;
   log: Log;
   metrics: Metrics;
-  store: Store;
+  store: KeyValueStore;
   reader: StoreReader;
   /** The proposer for the process's writes. It accepts plaintext values. */
   proposer: Proposer;
@@ -172,7 +172,7 @@ export function createProcessLink(options: LinkOptions, changed: () => void): Pr
   }
 
   async function propose(item: Uint8Array, deadlineMs: number): Promise<Proposed> {
-    const proposal = options.proposer.propose(decodeItem(item).transactions, { deadlineMs });
+    const proposal = options.proposer.propose(decodeBatchItem(item).transactions, { deadlineMs });
     proposals.add(proposal);
     try {
       const results = await proposal;

@@ -11,7 +11,7 @@ import type { Ports } from '#src/base/ports/ports.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import { createCache } from '#src/client/cache.ts';
 import type { NodeKeys } from '#src/cluster/identity.ts';
-import { encodeItem } from '#src/consensus/store/codec.ts';
+import { encodeBatchItem } from '#src/consensus/store/codec.ts';
 import { FedReader } from '../api-workers/feed.ts';
 import { companionRegistryOf, withoutPeer } from '../companion-registry.ts';
 import { type ControllerManager, type ControllerViews, createControllerManager } from '../controller-manager.ts';
@@ -103,7 +103,7 @@ function managerOf(
   const proposer: Proposer = {
     async propose(transactions, { deadlineMs }) {
       const { results, revision, busyMs } = await propose(
-        encodeItem({ session: '', sequence: 0, transactions }),
+        encodeBatchItem({ session: '', sequence: 0, transactions }),
         deadlineMs,
       );
       serverBusyMs = busyMs;

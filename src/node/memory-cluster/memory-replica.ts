@@ -3,8 +3,12 @@ import { assert, Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Proposer, StoreCommand, Transaction, TransactionResult } from '#src/base/store/command.ts';
 import type { StoreReader } from '#src/base/store/view.ts';
-import { DEFAULT_SETTINGS, RETAIN_SLACK, SAMPLE_INTERVAL_MS } from '#src/consensus/replica/settings.ts';
-import { addSample, compactionTarget, type RetentionSample } from '#src/consensus/replica/state/retention.ts';
+import {
+  COMPACTION_CHECK_FRACTION,
+  DEFAULT_REPLICA_SETTINGS,
+  RETENTION_SAMPLE_INTERVAL_MS,
+} from '#src/consensus/replica/settings.ts';
+import { addRetentionSample, compactionTarget, type RetentionSample } from '#src/consensus/replica/state/retention.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 
@@ -44,14 +48,14 @@ export class MemoryReplica implements Proposer, StoreReader {
 
   /** Keeps as much history as a server does. */
   #compactHistory(): void {
-    const { retainMs, retainBytes } = DEFAULT_SETTINGS;
+    const { retainMs, retainBytes } = DEFAULT_REPLICA_SETTINGS;
     const { revision, writtenBytes, compactedRevision } = this.#store;
     const samples = this.#samples;
     const nowMs = this.#clock.monotonicMs();
     const last = samples.at(-1);
-    const isRecent = last !== undefined && nowMs - last.atMs < SAMPLE_INTERVAL_MS;
-    if (isRecent && writtenBytes - last.writtenBytes < retainBytes * RETAIN_SLACK) return;
-    addSample(samples, { revision, atMs: nowMs, writtenBytes });
+    const isRecent = last !== undefined && nowMs - last.atMs < RETENTION_SAMPLE_INTERVAL_MS;
+    if (isRecent && writtenBytes - last.writtenBytes < retainBytes * COMPACTION_CHECK_FRACTION) return;
+    addRetentionSample(samples, { revision, atMs: nowMs, writtenBytes });
     const target = compactionTarget({ samples, nowMs, writtenBytes, compactedRevision, retainMs, retainBytes });
     if (target === undefined) return;
     const floors = this.#store.floorsThrough(target);

@@ -5,7 +5,7 @@
 import { hasQuorum } from '#src/consensus/raft/configuration.ts';
 import { createClusterChecker } from '#src/consensus/raft/invariants.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
-import type { Entry, Message, NodeId } from '#src/consensus/raft/types.ts';
+import type { NodeId, RaftEntry, RaftMessage } from '#src/consensus/raft/types.ts';
 import type { DurableState, Member } from './member.ts';
 
 export class Checks {
@@ -18,14 +18,14 @@ export class Checks {
   readonly #votes = new Map<string, NodeId>();
   readonly #commitOf = new Map<Raft, number>();
 
-  applied(by: NodeId, entry: Entry): void {
+  applied(by: NodeId, entry: RaftEntry): void {
     const text = `${entry.term} ${new TextDecoder().decode(entry.data)}`;
     const known = this.truth.get(entry.index) ?? text;
     if (known !== text) throw new Error(`${by} applies '${text}' at ${entry.index}, another applied '${known}'`);
     this.truth.set(entry.index, text);
   }
 
-  sent(from: NodeId, to: NodeId, message: Message): void {
+  sent(from: NodeId, to: NodeId, message: RaftMessage): void {
     if (message.type !== 'voteReply' || message.preVote || !message.granted) return;
     const key = `${from} ${message.term}`;
     const known = this.#votes.get(key) ?? to;

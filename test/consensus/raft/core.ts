@@ -3,17 +3,17 @@ import { Raft, RAFT_DEFAULTS } from '#src/consensus/raft/raft.ts';
 import { plantedMutations } from './plant.ts';
 import type { RaftConfig } from '#src/consensus/raft/raft.ts';
 import type {
-  Configuration,
-  Entry,
   HardState,
-  Message,
   NodeId,
-  Ready,
+  RaftConfiguration,
+  RaftEntry,
+  RaftMessage,
+  RaftReady,
   SnapshotMeta,
 } from '#src/consensus/raft/types.ts';
 
-export type Sent = { to: NodeId; message: Message };
-export type Of<T extends Message['type']> = Message & { type: T };
+export type Sent = { to: NodeId; message: RaftMessage };
+export type Of<T extends RaftMessage['type']> = RaftMessage & { type: T };
 
 export interface CoreOptions {
   id?: NodeId;
@@ -30,7 +30,7 @@ export interface CoreOptions {
   doubt?: { index: number; term: number };
   config?: Partial<RaftConfig>;
   snapshot?: SnapshotMeta;
-  entries?: Entry[];
+  entries?: RaftEntry[];
   /** The random source for the election timeout. A result of 0 gives the shortest timeout. */
   randomBelow?: (bound: number) => number;
 }
@@ -38,11 +38,11 @@ export interface CoreOptions {
 export class Core {
   readonly raft: Raft;
   /** The Ready batches that are not yet synced, for tests that delay the disk. */
-  held: Ready[] = [];
+  held: RaftReady[] = [];
   /** When false, readies stay in `held` until `sync`. */
   syncs = true;
-  committed: Entry[] = [];
-  reads: Ready['reads'] = [];
+  committed: RaftEntry[] = [];
+  reads: RaftReady['reads'] = [];
   snapshotsFor: NodeId[] = [];
 
   constructor(options: CoreOptions = {}) {
@@ -96,7 +96,7 @@ export class Core {
     return this.take();
   }
 
-  deliver(from: NodeId, ...messages: Message[]): Sent[] {
+  deliver(from: NodeId, ...messages: RaftMessage[]): Sent[] {
     return this.do((raft) => {
       for (const message of messages) raft.receive(from, message);
     });
@@ -131,15 +131,15 @@ export class Core {
   }
 
   /** Builds a member's vote reply in the current term. */
-  vote(granted: boolean): Message {
+  vote(granted: boolean): RaftMessage {
     return { type: 'voteReply', term: this.raft.currentTerm, preVote: false, granted };
   }
 
-  accept(index: number): Message {
+  accept(index: number): RaftMessage {
     return { type: 'appendReply', term: this.raft.currentTerm, rejected: false, index, hintIndex: 0, hintTerm: 0 };
   }
 
-  refuse(index: number, hintIndex: number, hintTerm: number): Message {
+  refuse(index: number, hintIndex: number, hintTerm: number): RaftMessage {
     return { type: 'appendReply', term: this.raft.currentTerm, rejected: true, index, hintIndex, hintTerm };
   }
 
@@ -174,32 +174,32 @@ export function configurationOf(
   voters: NodeId[],
   learners: NodeId[] = [],
   votersOutgoing: NodeId[] = [],
-): Configuration {
+): RaftConfiguration {
   const ids = [...voters, ...votersOutgoing, ...learners];
   return { voters, votersOutgoing, learners, addresses: Object.fromEntries(ids.map((id) => [id, id])) };
 }
 
-export function entry(index: number, term: number, text = `${index}`): Entry {
+export function entry(index: number, term: number, text = `${index}`): RaftEntry {
   return { index, term, type: 'command', data: new TextEncoder().encode(text) };
 }
 
-export function vote(fields: Partial<Of<'vote'>> = {}): Message {
+export function vote(fields: Partial<Of<'vote'>> = {}): RaftMessage {
   return { type: 'vote', term: 1, preVote: false, lastLogIndex: 0, lastLogTerm: 0, transfer: false, ...fields };
 }
 
-export function append(fields: Partial<Of<'append'>> = {}): Message {
+export function append(fields: Partial<Of<'append'>> = {}): RaftMessage {
   return { type: 'append', term: 1, prevIndex: 0, prevTerm: 0, entries: [], commitIndex: 0, ...fields };
 }
 
-export function heartbeat(fields: Partial<Of<'heartbeat'>> = {}): Message {
+export function heartbeat(fields: Partial<Of<'heartbeat'>> = {}): RaftMessage {
   return { type: 'heartbeat', term: 1, commitIndex: 0, context: 0, ...fields };
 }
 
 /** Filters the sent messages by type, and adds the recipient to each. */
-export function only<T extends Message['type']>(sent: Sent[], type: T): (Of<T> & { to: NodeId })[] {
+export function only<T extends RaftMessage['type']>(sent: Sent[], type: T): (Of<T> & { to: NodeId })[] {
   return sent.flatMap(({ to, message }) => (message.type === type ? [{ ...(message as Of<T>), to }] : []));
 }
 
-export function hardStateOf(ready: Ready | undefined): HardState | undefined {
+export function hardStateOf(ready: RaftReady | undefined): HardState | undefined {
   return ready?.hardState;
 }

@@ -5,30 +5,30 @@
 import type { RaftMark } from '#src/consensus/raft/marks.ts';
 import { Raft } from '#src/consensus/raft/raft.ts';
 import type { RaftConfig } from '#src/consensus/raft/raft.ts';
-import type { Entry, HardState, Message, NodeId, Ready, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import type { HardState, NodeId, RaftEntry, RaftMessage, RaftReady, SnapshotMeta } from '#src/consensus/raft/types.ts';
 
 /** The applied entries, by index. A snapshot holds a copy. */
 export type State = readonly string[];
-export type Outgoing = { to: NodeId; message: Message };
+export type Outgoing = { to: NodeId; message: RaftMessage };
 export type Snapshot = { meta: SnapshotMeta; state: State };
 /** A snapshot in transit, with the term of the leader that sends it. */
 export type Transfer = Snapshot & { from: NodeId; to: NodeId; term: number };
 
 type Write =
-  | { kind: 'ready'; ready: Ready }
+  | { kind: 'ready'; ready: RaftReady }
   | { kind: 'save'; snapshot: Snapshot }
   | { kind: 'install'; transfer: Transfer };
 
 export interface DurableState {
   hardState: HardState | undefined;
   snapshot: Snapshot | undefined;
-  entries: Entry[];
+  entries: RaftEntry[];
   /** If not 0, entries up to this index were acknowledged and some of them are lost. */
   repairTo: number;
   /** The highest term that any of the lost entries can have. */
   repairTerm: number | undefined;
   /** The log before its last truncation, which reappears if the disk loses the newer writes. */
-  former: Entry[];
+  former: RaftEntry[];
 }
 
 /** What a member needs from the simulated cluster around it. */
@@ -46,7 +46,7 @@ export interface Surroundings {
   send(from: NodeId, outgoing: Outgoing): void;
   offerSnapshot(transfer: Transfer): void;
   snapshotEnded(transfer: Transfer, ok: boolean): void;
-  applied(by: NodeId, entry: Entry): void;
+  applied(by: NodeId, entry: RaftEntry): void;
   readDone(by: NodeId, read: { id: number; index: number }): void;
 }
 
@@ -57,7 +57,7 @@ export class Member {
   /** The writes that wait for the disk, oldest first. */
   writes: Write[] = [];
   /** The entries that are committed but not yet applied. */
-  toApply: Entry[] = [];
+  toApply: RaftEntry[] = [];
   state: string[] = [];
   installing = false;
   readonly #around: Surroundings;
@@ -140,7 +140,7 @@ export class Member {
     this.pump();
   }
 
-  receive(from: NodeId, message: Message): void {
+  receive(from: NodeId, message: RaftMessage): void {
     // As in the real replica, appends are dropped during a snapshot install, because they would not match the log on
     // disk.
     if (message.type === 'append' && this.installing) return;

@@ -4,7 +4,7 @@
  */
 import { bootstrapState, RAFT_DEFAULTS } from '#src/consensus/raft/raft.ts';
 import type { Raft, RaftConfig, RaftMutation } from '#src/consensus/raft/raft.ts';
-import type { ConfigurationChange, Message, NodeId } from '#src/consensus/raft/types.ts';
+import type { ConfigurationChange, NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 import { Checks } from './checks.ts';
 import { plantedMutations } from './plant.ts';
@@ -15,7 +15,7 @@ import type { Surroundings, Transfer } from './member.ts';
 const SETTLE_STEPS_MAX = 100_000;
 
 export type Envelope = { from: NodeId; to: NodeId } & (
-  | { kind: 'message'; message: Message }
+  | { kind: 'message'; message: RaftMessage }
   | { kind: 'snapshot'; transfer: Transfer }
   | { kind: 'snapshotEnd'; transfer: Transfer; ok: boolean }
 );

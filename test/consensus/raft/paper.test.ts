@@ -7,7 +7,7 @@ import test from 'ava';
 
 import { decodeConfiguration, encodeConfiguration, hasQuorum } from '#src/consensus/raft/configuration.ts';
 import type { RaftConfig } from '#src/consensus/raft/raft.ts';
-import type { Entry, Message, NodeId, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import type { NodeId, RaftEntry, RaftMessage, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { append, configurationOf, core, entry, heartbeat, leader, only, vote } from './core.ts';
 import type { Core } from './core.ts';
 import { Network } from './network.ts';
@@ -32,7 +32,7 @@ const roles: [string, () => Core][] = [
 // ── §5.1 Raft basics ──────────────────────────────────────────────────────────────────────────────
 
 for (const [role, make] of roles) {
-  const newer: Message[] = [
+  const newer: RaftMessage[] = [
     append({ term: 5 }),
     heartbeat({ term: 5 }),
     vote({ term: 5, transfer: true }),
@@ -57,7 +57,7 @@ for (const [message, answer] of [
   [append({ term: 2, entries: [entry(1, 2)] }), { type: 'appendReply', term: 3, rejected: true }],
   [heartbeat({ term: 2, commitIndex: 1 }), { type: 'appendReply', term: 3, rejected: true }],
   [vote({ term: 2, lastLogIndex: 9, lastLogTerm: 2 }), { type: 'voteReply', term: 3, granted: false }],
-] as [Message, Partial<Message>][]) {
+] as [RaftMessage, Partial<RaftMessage>][]) {
   test(`raft §5.1: a request with a stale term is rejected (${message.type})`, (t) => {
     const one = core({ term: 3 });
     const sent = one.deliver('n2', message);
@@ -717,6 +717,6 @@ test('thesis §6.4.1: a lease starts when the heartbeat was sent, not when it wa
   t.is(one.reads.length, 2, '100 ms after it was sent');
 });
 
-function entriesAfter(index: number, terms: readonly number[]): Entry[] {
+function entriesAfter(index: number, terms: readonly number[]): RaftEntry[] {
   return terms.map((term, i) => entry(index + 1 + i, term));
 }

@@ -2,9 +2,9 @@
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 
-import { hasQuorum, isLost, nextConfiguration, quorumIndex } from '#src/consensus/raft/configuration.ts';
+import { hasQuorum, isQuorumImpossible, nextConfiguration, quorumIndex } from '#src/consensus/raft/configuration.ts';
 import { VOTERS_MAX } from '#src/consensus/raft/configuration.ts';
-import type { Configuration, ConfigurationChange, NodeId } from '#src/consensus/raft/types.ts';
+import type { ConfigurationChange, NodeId, RaftConfiguration } from '#src/consensus/raft/types.ts';
 import { configurationOf } from './core.ts';
 
 const ids = ['n1', 'n2', 'n3', 'n4', 'n5', 'n6', 'n7', 'n8'];
@@ -21,7 +21,7 @@ function majorities(voters: NodeId[]): NodeId[][] {
   return all.filter((set) => set.length * 2 > voters.length);
 }
 
-function quorumWithin(configuration: Configuration, has: (id: NodeId) => boolean): boolean {
+function quorumWithin(configuration: RaftConfiguration, has: (id: NodeId) => boolean): boolean {
   const halves = [configuration.voters, configuration.votersOutgoing].filter((half, i) => i === 0 || half.length > 0);
   return halves.every((half) => majorities(half).some((set) => set.length > 0 && set.every(has)));
 }
@@ -45,7 +45,7 @@ for (const [name, configurations] of [
     const property = fc.property(configurations, answers, (configuration, answer) => {
       const said = (id: NodeId, what: number): boolean => answer[ids.indexOf(id)] === what;
       const won = hasQuorum(configuration, (id) => said(id, 1));
-      const lost = isLost(configuration, (id) => said(id, 2));
+      const lost = isQuorumImpossible(configuration, (id) => said(id, 2));
       return (
         won === quorumWithin(configuration, (id) => said(id, 1)) &&
         lost === !quorumWithin(configuration, (id) => !said(id, 2)) &&
@@ -65,7 +65,7 @@ test('every quorum before a configuration change intersects every quorum after i
   const voters = fc.subarray(ids.slice(0, 5), { minLength: 1 });
   const property = fc.property(voters, fc.subarray(ids.slice(5)), wanted, (current, learners, change) => {
     const before = configurationOf(current, learners);
-    let next: Configuration;
+    let next: RaftConfiguration;
     try {
       next = nextConfiguration(before, change as ConfigurationChange);
     } catch {

@@ -2,9 +2,9 @@
  * A randomized Raft run from one seed. It injects faults first, then heals everything, and the cluster must make
  * progress.
  */
-import { decodeConfiguration, membersOf } from '#src/consensus/raft/configuration.ts';
+import { configurationMembers, decodeConfiguration } from '#src/consensus/raft/configuration.ts';
 import type { Raft, RaftMutation } from '#src/consensus/raft/raft.ts';
-import type { Configuration, ConfigurationChange, NodeId, Role } from '#src/consensus/raft/types.ts';
+import type { ConfigurationChange, NodeId, RaftConfiguration, RaftRole } from '#src/consensus/raft/types.ts';
 import { isFault } from '#src/base/fault.ts';
 import type { Member } from './member.ts';
 import { Network } from './network.ts';
@@ -71,7 +71,10 @@ class RandomRun {
   readonly #formerLogs: boolean;
   readonly #reckless: boolean;
   readonly #rates: { name: string; weight: number; act: () => void }[];
-  readonly #seen = new Map<NodeId, { raft: Raft; role: Role; firstIndex: number; lastIndex: number; joint: boolean }>();
+  readonly #seen = new Map<
+    NodeId,
+    { raft: Raft; role: RaftRole; firstIndex: number; lastIndex: number; joint: boolean }
+  >();
   #proposals = 0;
   /** The ids of nodes that are not yet members. An id is never used twice. */
   #spare = ['s1', 's2', 's3', 's4'];
@@ -153,12 +156,16 @@ class RandomRun {
         if (network.propose(leader.id, 'the last')) proposedIn = leader.currentTerm;
         return false;
       }
-      return membersOf(leader.configuration).every((id) => network.raft(id).appliedIndex === leader.log.lastIndex);
+      return configurationMembers(leader.configuration).every(
+        (id) => network.raft(id).appliedIndex === leader.log.lastIndex,
+      );
     });
     if (!done && this.#reckless) return;
     if (!done) throw new Error(`not converged after ${CONVERGE_TICKS} ticks: ${describe(network)}`);
     const { leader } = network;
-    const states = leader ? membersOf(leader.configuration).map((id) => network.member(id).state.join()) : [];
+    const states = leader
+      ? configurationMembers(leader.configuration).map((id) => network.member(id).state.join())
+      : [];
     if (new Set(states).size !== 1) throw new Error('the members applied different entries');
   }
 
@@ -317,7 +324,7 @@ class RandomRun {
     if (draw === 2) return { type: 'setAddress', id, address: `${id}:${network.prng.below(100)}` };
     if (draw === 3) return { type: 'addLearner', id: this.#nextSpare() ?? id, address: id };
     if (draw === 4) {
-      const members = network.leader ? membersOf(network.leader.configuration) : [id];
+      const members = network.leader ? configurationMembers(network.leader.configuration) : [id];
       return { type: 'setVoters', voters: members.filter(() => network.prng.chance(0.6)), reason: 'at random' };
     }
     const learners = network.leader?.configuration.learners ?? [];
@@ -332,7 +339,7 @@ class RandomRun {
 }
 
 /** Every configuration that may still come into force through this member's log. */
-function configurationsOf({ raft, disk }: Member): Configuration[] {
+function configurationsOf({ raft, disk }: Member): RaftConfiguration[] {
   const logged = disk.entries
     .filter(({ type }) => type === 'configuration')
     .map(({ data }) => decodeConfiguration(data));
@@ -340,7 +347,7 @@ function configurationsOf({ raft, disk }: Member): Configuration[] {
   return [...newest, ...(raft ? [raft.configuration] : [])].filter(({ voters }) => voters.length > 0);
 }
 
-function voterCounts({ voters, votersOutgoing }: Configuration): number[] {
+function voterCounts({ voters, votersOutgoing }: RaftConfiguration): number[] {
   return votersOutgoing.length > 0 ? [voters.length, votersOutgoing.length] : [voters.length];
 }
 

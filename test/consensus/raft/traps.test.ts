@@ -5,7 +5,7 @@
 import test from 'ava';
 
 import { RAFT_MUTATIONS, type RaftConfig } from '#src/consensus/raft/raft.ts';
-import type { ConfigurationChange, Entry, Message, NodeId, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import type { ConfigurationChange, NodeId, RaftEntry, RaftMessage, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { append, configurationOf, core, entry, heartbeat, leader, only, vote } from './core.ts';
 import type { Core } from './core.ts';
 import { Network } from './network.ts';
@@ -1347,7 +1347,7 @@ test('A3.18: a leader does not immediately repeat a probe that a member rejects 
 });
 
 test("A3.18: entries from a leader resolve a member's uncertainty about a lost write, even without a commit index", (t) => {
-  const refilled = (entries: Entry[]): Core => {
+  const refilled = (entries: RaftEntry[]): Core => {
     const one = core({ logTerms: [1, 1], doubt: { index: 4, term: 1 } });
     one.deliver('n2', append({ term: 2, prevIndex: 2, prevTerm: 1, entries }));
     return one;
@@ -1507,7 +1507,7 @@ test('A3.30: without the `completes` rule, a lagging member that alone reaches a
   t.false(network.run(1000, () => network.leader !== undefined && network.leader.id !== 'n1'));
 });
 
-const missing = (fields: Partial<Message & { type: 'missing' }>): Message =>
+const missing = (fields: Partial<RaftMessage & { type: 'missing' }>): RaftMessage =>
   ({
     type: 'missing',
     term: 5,
@@ -1517,7 +1517,7 @@ const missing = (fields: Partial<Message & { type: 'missing' }>): Message =>
     lastLogIndex: 0,
     lastLogTerm: 0,
     ...fields,
-  }) as Message;
+  }) as RaftMessage;
 
 trap(
   "A3.30: a candidate does not truncate its log for a voter's log that is less up to date",
@@ -1590,7 +1590,7 @@ test('A3.30: a voter that has a live leader or has lost entries sends no missing
   t.is(sends(follower), 0);
   // A vote request without `commitIndex` comes from an earlier release, which would not understand the `missing`
   // message.
-  const { commitIndex: _, ...former } = asked as Message & { type: 'vote' };
+  const { commitIndex: _, ...former } = asked as RaftMessage & { type: 'vote' };
   t.is(only(core({ config: completing, logTerms: [1, 2], term: 4 }).deliver('n2', former), 'missing').length, 0);
 });
 

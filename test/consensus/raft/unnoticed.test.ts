@@ -5,8 +5,8 @@
  */
 import test from 'ava';
 
-import { neededAfter } from '#src/consensus/raft/progress.ts';
-import type { ConfigurationChange, Message } from '#src/consensus/raft/types.ts';
+import { logNeededAfterIndex } from '#src/consensus/raft/progress.ts';
+import type { ConfigurationChange, RaftMessage } from '#src/consensus/raft/types.ts';
 import { append, configurationOf, core, entry, heartbeat, leader, only, vote } from './core.ts';
 import type { Core } from './core.ts';
 
@@ -39,7 +39,7 @@ test('raft §5.2: a node that voted for itself and lost votes for no other candi
 });
 
 test('raft §5.2: a follower starts no election while it receives heartbeats or appends', (t) => {
-  const messages: Message[] = [heartbeat({ term: 1 }), append({ term: 1 })];
+  const messages: RaftMessage[] = [heartbeat({ term: 1 }), append({ term: 1 })];
   for (const message of messages) {
     const follower = core({ term: 1 });
     for (let ticks = 0; ticks < 100; ticks += 1) {
@@ -259,7 +259,7 @@ test("a damaged member's rejection does not raise its matchIndex or the commit i
   const one = leader();
   one.propose('a', 'b', 'c');
   const { matchIndex } = one.raft.progress.get('n3') ?? {};
-  const refusal = { ...one.refuse(4, 4, 1), impaired: true } as Message;
+  const refusal = { ...one.refuse(4, 4, 1), impaired: true } as RaftMessage;
   one.deliver('n3', refusal);
   t.is(one.raft.progress.get('n3')?.matchIndex, matchIndex, 'what it has is no promise that it keeps it');
   one.deliver('n3', { type: 'heartbeatReply', term: 1, context: 0 });
@@ -277,7 +277,7 @@ test('A3.16: a heartbeat does not commit an entry that the follower has but a qu
 test('neededAfter reports the index after which a follower still needs the log, also during a snapshot', (t) => {
   const one = leader();
   one.propose('a', 'b');
-  const needs = (): number => neededAfter(one.raft.progress.get('n3')!);
+  const needs = (): number => logNeededAfterIndex(one.raft.progress.get('n3')!);
   t.is(needs(), 1, 'what is in flight may be lost');
   one.deliver('n2', one.accept(3));
   one.raft.compact(3);
@@ -360,7 +360,7 @@ function heartbeatsIn(one: Core, ticks: number, answering = ['n2', 'n3']): numbe
   for (let i = 0; i < ticks; i += 1) {
     const sent = only(one.tick(), 'heartbeat');
     if (sent.length > 0) count += 1;
-    const answer: Message = { type: 'heartbeatReply', term: one.raft.currentTerm, context: 0 };
+    const answer: RaftMessage = { type: 'heartbeatReply', term: one.raft.currentTerm, context: 0 };
     for (const { to } of sent) if (answering.includes(to)) one.deliver(to, answer);
   }
   return count;

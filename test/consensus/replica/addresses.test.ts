@@ -5,30 +5,30 @@
 import test from 'ava';
 import { encodeConfiguration, leaveJoint, nextConfiguration } from '#src/consensus/raft/configuration.ts';
 import { RaftLog } from '#src/consensus/raft/log.ts';
-import type { Configuration, Entry } from '#src/consensus/raft/types.ts';
-import { Addresses } from '#src/consensus/replica/members/members.ts';
-import { writeNote } from '#src/consensus/wal/notes.ts';
+import type { RaftConfiguration, RaftEntry } from '#src/consensus/raft/types.ts';
+import { PeerAddressAnnouncer } from '#src/consensus/replica/members/members.ts';
+import { writeWalMarker } from '#src/consensus/wal/notes.ts';
 import { Cluster, put } from './cluster.ts';
 
 const WAIT = { deadlineMs: 5000 };
-const before: Configuration = {
+const before: RaftConfiguration = {
   voters: ['n1', 'n2', 'n3'],
   votersOutgoing: [],
   learners: ['n4'],
   addresses: { n1: 'a:1', n2: 'b:1', n3: 'c:1', n4: 'd:1' },
 };
 
-function entry(index: number, configuration: Configuration): Entry {
+function entry(index: number, configuration: RaftConfiguration): RaftEntry {
   return { index, term: 1, type: 'configuration', data: encodeConfiguration(configuration) };
 }
 
-function recorded(): { told: Map<string, string>; addresses: Addresses } {
+function recorded(): { told: Map<string, string>; addresses: PeerAddressAnnouncer } {
   const told = new Map<string, string>();
   const setAddress = (name: string, address: string | undefined): void => {
     if (address === undefined) told.delete(name);
     else told.set(name, address);
   };
-  return { told, addresses: new Addresses({ self: 'n1', setAddress }) };
+  return { told, addresses: new PeerAddressAnnouncer({ self: 'n1', setAddress }) };
 }
 
 test("a removed learner's address is kept until the removal is committed, because another leader may undo it", (t) => {
@@ -55,7 +55,7 @@ test("a member whose state was replaced with the leader's learns the addresses o
   const cluster = await new Cluster().up();
   const leader = await cluster.leader();
   const odd = (await cluster.followers())[0]!.id;
-  await cluster.settle(writeNote(cluster.member(odd).disk, 'raft/diverged.json', { why: 'been planted' }));
+  await cluster.settle(writeWalMarker(cluster.member(odd).disk, 'raft/diverged.json', { why: 'been planted' }));
   cluster.crash(odd);
   await cluster.start('n4', { joins: true });
   await cluster.settle(leader.replica.members.addLearner('n4', 'n4:1'));

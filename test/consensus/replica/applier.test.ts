@@ -1,9 +1,9 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import test from 'ava';
-import { Applier } from '#src/consensus/replica/state/applier.ts';
+import { CommittedEntryApplier } from '#src/consensus/replica/state/applier.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { Entry } from '#src/consensus/raft/types.ts';
+import type { RaftEntry } from '#src/consensus/raft/types.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 import { runFor } from '#test/support/virtual.ts';
@@ -13,7 +13,10 @@ import { partsOf } from './parts.ts';
 const MS_PER_KIB = 1 / 16;
 
 /** Creates an applier whose clock advances with the bytes it applies. Each callback in `later` runs one time slice. */
-function applierOf(applied: (entries: readonly Entry[]) => void): { applier: Applier; later: (() => void)[] } {
+function applierOf(applied: (entries: readonly RaftEntry[]) => void): {
+  applier: CommittedEntryApplier;
+  later: (() => void)[];
+} {
   let now = 0;
   const later: (() => void)[] = [];
   const clock: Clock = {
@@ -31,7 +34,7 @@ function applierOf(applied: (entries: readonly Entry[]) => void): { applier: App
   const fail = (error: unknown): void => {
     throw error;
   };
-  const applier = new Applier(
+  const applier = new CommittedEntryApplier(
     partsOf({ clock, store, fail, state: { applied: ({ entries }) => applied(entries) } }),
     0,
   );
@@ -43,7 +46,9 @@ function slicesOf(count: number, bytes: number): number[] {
   const slices: number[] = [];
   const { applier, later } = applierOf((entries) => void slices.push(entries.length));
   const data = new Uint8Array(bytes);
-  applier.enqueue(Array.from({ length: count }, (_, i): Entry => ({ index: i + 1, term: 1, type: 'command', data })));
+  applier.enqueue(
+    Array.from({ length: count }, (_, i): RaftEntry => ({ index: i + 1, term: 1, type: 'command', data })),
+  );
   for (let next = later.shift(); next !== undefined; next = later.shift()) next();
   return slices;
 }
@@ -60,7 +65,7 @@ test('the applier ends a slice when its time is up, so large entries are applied
 test('entries enqueued with mayWait are applied in the next event-loop turn, together with those that arrived meanwhile', (t) => {
   const slices: number[] = [];
   const { applier, later } = applierOf((entries) => void slices.push(entries.length));
-  const entryAt = (index: number): Entry => ({ index, term: 1, type: 'command', data: new Uint8Array(1024) });
+  const entryAt = (index: number): RaftEntry => ({ index, term: 1, type: 'command', data: new Uint8Array(1024) });
   applier.enqueue([entryAt(1)], { mayWait: true });
   applier.enqueue([entryAt(2)]);
   t.deepEqual(slices, []);
@@ -74,10 +79,10 @@ test('the applier does not retain applied entries while its queue is never empty
   setFlagsFromString('--expose-gc');
   const collect = runInNewContext('gc') as () => void;
   const { applier, later } = applierOf(() => undefined);
-  const seen: WeakRef<Entry>[] = [];
-  const entryAt = (index: number): Entry => {
+  const seen: WeakRef<RaftEntry>[] = [];
+  const entryAt = (index: number): RaftEntry => {
     // Each entry is large enough to fill a slice.
-    const entry: Entry = { index, term: 1, type: 'command', data: new Uint8Array(128 * 1024) };
+    const entry: RaftEntry = { index, term: 1, type: 'command', data: new Uint8Array(128 * 1024) };
     seen.push(new WeakRef(entry));
     return entry;
   };
@@ -96,13 +101,13 @@ test('the applier does not retain applied entries while its queue is never empty
 });
 
 /** Creates no-op entries. They take no time, so a slice of them ends at the entry count limit. */
-const noops = (from: number, to: number): Entry[] =>
+const noops = (from: number, to: number): RaftEntry[] =>
   Array.from({ length: to - from + 1 }, (_, i) => ({ index: from + i, term: 1, type: 'noop', data: new Uint8Array() }));
 
 function idle() {
   const world = createWorld();
   const parts = partsOf({ clock: world.clock(), store: createStore(), state: { applied: () => undefined } });
-  return { world, applier: new Applier(parts, 0) };
+  return { world, applier: new CommittedEntryApplier(parts, 0) };
 }
 
 test('the applier still applies a new entry after a backlog that took many slices', async (t) => {

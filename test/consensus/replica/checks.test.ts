@@ -1,7 +1,7 @@
 import test from 'ava';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import type { Fault } from '#src/base/fault.ts';
-import { writeNote } from '#src/consensus/wal/notes.ts';
+import { writeWalMarker } from '#src/consensus/wal/notes.ts';
 import { REFILL_METHOD } from '#src/consensus/replica/state/refill.ts';
 import { Cluster, put } from './cluster.ts';
 
@@ -185,7 +185,7 @@ test('a repaired member that becomes leader does not send the snapshot that it t
   for (let i = 0; i < 50; i += 1) await cluster.settle(leader.replica.writes.propose([put(`k${i}`)], WAIT));
   await cluster.run(500);
   // Marks the member as diverged directly, because the real comparison would need a third running member.
-  await cluster.settle(writeNote(cluster.member(odd).disk, 'raft/diverged.json', { why: 'been planted' }));
+  await cluster.settle(writeWalMarker(cluster.member(odd).disk, 'raft/diverged.json', { why: 'been planted' }));
   cluster.crash(odd);
   await cluster.start(odd);
   await cluster.until(() => cluster.marks.has('replica: diverged state refilled'));

@@ -18,7 +18,7 @@ import { createSimLog, type SimLog } from '#src/lab/sim/log.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Transaction } from '#src/base/store/command.ts';
-import { decodePeerFrame, encodeFrame } from '#src/consensus/wire/frames.ts';
+import { decodePeerFrame, encodeWireFrame } from '#src/consensus/wire/frames.ts';
 import { drained, nativeSha256 } from '#test/support/virtual.ts';
 
 const LATENCY_MS = 0.5;
@@ -51,7 +51,7 @@ class FakePeers implements Peers {
   }
 
   send(to: NodeId, channel: string, message: unknown): void {
-    const frame = new Uint8Array(encodeFrame([['m', channel, message]]));
+    const frame = new Uint8Array(encodeWireFrame([['m', channel, message]]));
     this.#network.deliver(this.self, to, (peers) => {
       opened(frame, (copy) => peers.messages.get(channel)?.(this.self, copy));
     });
@@ -64,7 +64,7 @@ class FakePeers implements Peers {
   request(to: NodeId, method: string, payload: unknown, { timeoutMs }: { timeoutMs: number }): Promise<unknown> {
     if (!this.#network.linked(this.self, to))
       return Promise.reject(new Fault('WIRE_UNREACHABLE', `no link to ${to}`, 'later'));
-    const frame = new Uint8Array(encodeFrame([['m', method, payload]]));
+    const frame = new Uint8Array(encodeWireFrame([['m', method, payload]]));
     return new Promise((resolve, reject) => {
       this.#network.world.after(timeoutMs, () => reject(new Fault('WIRE_TIMEOUT', `${to} is silent`, 'later')));
       this.#network.deliver(this.self, to, (peers) => {

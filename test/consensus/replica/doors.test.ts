@@ -1,13 +1,13 @@
 import test from 'ava';
-import { addSample, compactionTarget, type RetentionSample } from '#src/consensus/replica/state/retention.ts';
+import { addRetentionSample, compactionTarget, type RetentionSample } from '#src/consensus/replica/state/retention.ts';
 import type { ProposalMessage } from '#src/consensus/replica/received.ts';
-import { Writes } from '#src/consensus/replica/writes/writes.ts';
-import { Reads } from '#src/consensus/replica/reads/reads.ts';
+import { ReplicaWriter } from '#src/consensus/replica/writes/writes.ts';
+import { ReplicaReader } from '#src/consensus/replica/reads/reads.ts';
 import { QUEUE_CALLS_MAX } from '#src/consensus/replica/settings.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
-import { encodeCommand, joinItems } from '#src/consensus/store/codec.ts';
+import { encodeCommand, joinBatchItems } from '#src/consensus/store/codec.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
@@ -48,7 +48,7 @@ function writer() {
       },
     },
   });
-  const proposals = new Writes(parts);
+  const proposals = new ReplicaWriter(parts);
   const every = (): void => {
     proposals.tick();
     clock.after(10, every);
@@ -57,7 +57,7 @@ function writer() {
   const commit = ({ message }: { message: ProposalMessage }): void => {
     const commands =
       message.open === undefined
-        ? [joinItems(message.items)]
+        ? [joinBatchItems(message.items)]
         : [encodeCommand({ version: 1, type: 'openSession', session: message.open })];
     for (const data of commands) proposals.applied(store.apply({ index: ++index, term: 1, data }), index);
   };
@@ -146,7 +146,7 @@ test("a proposal covered by an installed snapshot gets its result from the snaps
   await runFor(world, 1);
   const elsewhere = createStore();
   elsewhere.restore(store.snapshot().chunks());
-  elsewhere.apply({ index: 99, term: 1, data: joinItems(taken[0]!.message.items) });
+  elsewhere.apply({ index: 99, term: 1, data: joinBatchItems(taken[0]!.message.items) });
   store.restore(elsewhere.snapshot().chunks());
   proposals.installed();
   t.like((await result)[0], { ok: true, revisions: [2] });
@@ -171,7 +171,7 @@ test('A3.5: linearizable reads share ReadIndex rounds that start after they arri
   const rounds: ((index: number) => void)[] = [];
   let applied = 0;
   let looks = 0;
-  const reads = new Reads(
+  const reads = new ReplicaReader(
     partsOf({
       clock,
       raft: { role: 'follower', leader: 'n2', silentTicks: 0, configuration: { voters: [] } },
@@ -232,7 +232,7 @@ test('history is retained for five minutes or a byte limit, whichever is less, a
     [2000, 20, 200],
     [3000, 30, 900],
   ] as const) {
-    addSample(samples, { atMs, revision, writtenBytes });
+    addRetentionSample(samples, { atMs, revision, writtenBytes });
   }
   t.is(samples.length, 3, 'no sample without a write');
   const at = (nowMs: number, writtenBytes: number, compactedRevision = 0) =>

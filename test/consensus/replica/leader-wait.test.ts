@@ -3,7 +3,11 @@
  * seconds.
  */
 import test from 'ava';
-import { LEADERLESS_MS, LEADERLESS_WAIT_MS, LeaderWait } from '#src/consensus/replica/consensus/leader-wait.ts';
+import {
+  LEADERLESS_FAIL_AFTER_MS,
+  LEADERLESS_WAIT_MS,
+  LeaderWait,
+} from '#src/consensus/replica/consensus/leader-wait.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { Cluster } from './cluster.ts';
 import { put } from './cluster.ts';
@@ -22,7 +26,7 @@ test('calls on a node without a quorum fail long before their deadline, and thei
     lonely!.replica.writes.propose([put('lost')], LONG),
   ];
   for (const call of calls) call.catch(() => undefined);
-  await cluster.run(LEADERLESS_MS - 1000);
+  await cluster.run(LEADERLESS_FAIL_AFTER_MS - 1000);
   let ended = 0;
   for (const call of calls) call.catch(() => (ended += 1));
   await cluster.run(1);
@@ -53,7 +57,7 @@ test('LeaderWait waits the full leaderWaitMs for an election while a majority is
     leaderWait.heard('n2');
     t.false(isOver(), `${ms} ms`);
   }
-  move(LEADERLESS_MS);
+  move(LEADERLESS_FAIL_AFTER_MS);
   t.true(isOver());
   leaderWait.changed(true);
   t.false(isOver());

@@ -4,7 +4,7 @@ import type { StoreCommand, StoreEvent, StoreOperation, Transaction } from '#src
 import { createStore } from '#src/consensus/store/store.ts';
 import { LeaseClock } from '#src/consensus/replica/state/state.ts';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
-import { LEASE_LOOK_MS, LEASE_REVOKES_MAX } from '#src/consensus/replica/settings.ts';
+import { LEASE_EXPIRY_CHECK_MS, LEASE_REVOKES_MAX } from '#src/consensus/replica/settings.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { runFor } from '#test/support/virtual.ts';
 import { Cluster } from './cluster.ts';
@@ -117,7 +117,7 @@ test('leases that expire together are revoked in batches of LEASE_REVOKES_MAX', 
   const clock = new LeaseClock(partsOf({ clock: world.clock(), store, writes: { propose } }));
   clock.leads(1);
   for (let looks = 0; revoked.length === 0 && looks < 100; looks += 1) {
-    await runFor(world, LEASE_LOOK_MS);
+    await runFor(world, LEASE_EXPIRY_CHECK_MS);
     clock.tick();
   }
   t.deepEqual(revoked, [LEASE_REVOKES_MAX]);

@@ -1,16 +1,16 @@
 /** Tests membership changes and leadership transfers (members/) against a fake Raft core whose state the test sets. */
 import test from 'ava';
 
-import { Members } from '#src/consensus/replica/members/members.ts';
+import { MembershipManager } from '#src/consensus/replica/members/members.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
-import type { Entry } from '#src/consensus/raft/types.ts';
+import type { RaftEntry } from '#src/consensus/raft/types.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { Fault } from '#src/base/fault.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 import { partsOf } from './parts.ts';
 
-const entry = (index: number, term: number, type: Entry['type']): Entry => ({
+const entry = (index: number, term: number, type: RaftEntry['type']): RaftEntry => ({
   index,
   term,
   type,
@@ -69,7 +69,7 @@ function ofLeader(progress: ReplicaStatus['progress'] = {}) {
     },
   };
   const parts = partsOf(given);
-  const members = Object.assign(new Members(parts), {
+  const members = Object.assign(new MembershipManager(parts), {
     status: () =>
       ({
         self: 'n1',

@@ -2,20 +2,20 @@
  * Builds the dependencies that each component of a replica receives (src/consensus/replica/parts.ts), with only what
  * the component under test uses.
  */
-import type { Consensus } from '#src/consensus/replica/consensus/consensus.ts';
-import type { Members } from '#src/consensus/replica/members/members.ts';
-import type { Shared } from '#src/consensus/replica/parts.ts';
-import type { Reads } from '#src/consensus/replica/reads/reads.ts';
-import { DEFAULT_SETTINGS } from '#src/consensus/replica/settings.ts';
-import type { State } from '#src/consensus/replica/state/state.ts';
-import type { Writes } from '#src/consensus/replica/writes/writes.ts';
+import type { RaftDriver } from '#src/consensus/replica/consensus/consensus.ts';
+import type { MembershipManager } from '#src/consensus/replica/members/members.ts';
+import type { ReplicaContext } from '#src/consensus/replica/parts.ts';
+import type { ReplicaReader } from '#src/consensus/replica/reads/reads.ts';
+import { DEFAULT_REPLICA_SETTINGS } from '#src/consensus/replica/settings.ts';
+import type { ReplicaStateMachine } from '#src/consensus/replica/state/state.ts';
+import type { ReplicaWriter } from '#src/consensus/replica/writes/writes.ts';
 
-interface Parts extends Shared {
-  readonly consensus: Consensus;
-  readonly state: State;
-  readonly writes: Writes;
-  readonly reads: Reads;
-  readonly members: Members;
+interface Parts extends ReplicaContext {
+  readonly consensus: RaftDriver;
+  readonly state: ReplicaStateMachine;
+  readonly writes: ReplicaWriter;
+  readonly reads: ReplicaReader;
+  readonly members: MembershipManager;
 }
 
 /** A deep partial type, down to single methods. */
@@ -32,7 +32,7 @@ export type Some<T> = T extends (...given: never[]) => unknown
 export function partsOf(given: Some<Parts>): Parts {
   const parts = {
     mark: ignore,
-    settings: DEFAULT_SETTINGS,
+    settings: DEFAULT_REPLICA_SETTINGS,
     isRunning: true,
   };
   const properties = Object.getOwnPropertyDescriptors(given);

@@ -1,7 +1,7 @@
 /** Tests reads as a caller on a node sees them (reads/reads.ts), with a fake leader that responds on command. */
 import test from 'ava';
 
-import { Reads } from '#src/consensus/replica/reads/reads.ts';
+import { ReplicaReader } from '#src/consensus/replica/reads/reads.ts';
 import { READ_ROUNDS_MAX, RETRY_PAUSE_MS } from '#src/consensus/replica/settings.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { Fault } from '#src/base/fault.ts';
@@ -28,7 +28,7 @@ function silent() {
     consensus: { readIndex: () => route.readIndex() },
     state: { notReady: () => undefined, stalled: undefined, applier: { appliedIndex: 1 } },
   });
-  return { world, seen, route, reads: new Reads(parts) };
+  return { world, seen, route, reads: new ReplicaReader(parts) };
 }
 
 test('a pending read and a later read both fail with REPLICA_STOPPED when the replica stops', async (t) => {

@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { ProposalMessage } from '#src/consensus/replica/received.ts';
-import { Writes } from '#src/consensus/replica/writes/writes.ts';
+import { ReplicaWriter } from '#src/consensus/replica/writes/writes.ts';
 import type { BatchItemOutcome } from '#src/base/store/command.ts';
 import type { Fault } from '#src/base/fault.ts';
 import { drained } from '#test/support/virtual.ts';
@@ -58,7 +58,7 @@ async function forgotten({ handedOver }: { handedOver: boolean }): Promise<{ sen
     state: { stalled: undefined },
     peers: { request: (_to, _method, message) => Promise.resolve(void sent.push(message as ProposalMessage)) },
   });
-  const proposals = new Writes(parts);
+  const proposals = new ReplicaWriter(parts);
   const open = async (): Promise<void> => {
     proposals.applied([{ session: `s${opened}`, sequence: 0, outcome: { type: 'done', results: [] } }], 0);
     await run();

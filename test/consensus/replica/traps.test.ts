@@ -1,11 +1,11 @@
 /** Tests the pitfalls in docs/developers/raft-traps.md that concern the layer between the Raft core and the node. */
 import test from 'ava';
-import { checkedRaft } from '#src/consensus/replica/received.ts';
+import { validateRaftMessage } from '#src/consensus/replica/received.ts';
 import { UNAPPLIED_BYTES_MAX } from '#src/consensus/replica/settings.ts';
 import { LeaderBatch } from '#src/consensus/replica/writes/leader-batch.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import type { Fault } from '#src/base/fault.ts';
-import { decodePeerFrame, encodeFrame } from '#src/consensus/wire/frames.ts';
+import { decodePeerFrame, encodeWireFrame } from '#src/consensus/wire/frames.ts';
 import { runFor } from '#test/support/virtual.ts';
 import { partsOf } from './parts.ts';
 
@@ -34,12 +34,15 @@ test('A3.26: a leader that applies too slowly rejects proposals without logging 
 
 test('A3.28: indexes and terms up to 2^53 - 1 survive the wire, and larger or non-integer values are rejected', (t) => {
   const overTheWire = (message: unknown): unknown => {
-    const [sent] = decodePeerFrame(encodeFrame([['m', 'raft', message]]));
+    const [sent] = decodePeerFrame(encodeWireFrame([['m', 'raft', message]]));
     return sent?.[2];
   };
   const heartbeat = (term: unknown): unknown => ({ type: 'heartbeat', term, commitIndex: 1, context: 1 });
   for (const term of [2 ** 31, 2 ** 32 + 1, 2 ** 40, Number.MAX_SAFE_INTEGER])
-    t.deepEqual(checkedRaft(overTheWire(heartbeat(term))), heartbeat(term) as ReturnType<typeof checkedRaft>);
+    t.deepEqual(
+      validateRaftMessage(overTheWire(heartbeat(term))),
+      heartbeat(term) as ReturnType<typeof validateRaftMessage>,
+    );
   for (const term of [2 ** 53, 2n ** 53n, 2n ** 63n, 1.5, -1, Number.POSITIVE_INFINITY])
-    t.throws(() => checkedRaft(overTheWire(heartbeat(term))), { code: 'REPLICA_MESSAGE' }, String(term));
+    t.throws(() => validateRaftMessage(overTheWire(heartbeat(term))), { code: 'REPLICA_MESSAGE' }, String(term));
 });

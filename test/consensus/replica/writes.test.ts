@@ -2,7 +2,7 @@
 import test from 'ava';
 
 import type { ProposalMessage } from '#src/consensus/replica/received.ts';
-import { Writes } from '#src/consensus/replica/writes/writes.ts';
+import { ReplicaWriter } from '#src/consensus/replica/writes/writes.ts';
 import {
   IN_FLIGHT_ITEMS_MAX,
   IN_FLIGHT_TRANSACTIONS_MAX,
@@ -50,7 +50,7 @@ async function open() {
       },
     },
   });
-  const proposals = new Writes(parts);
+  const proposals = new ReplicaWriter(parts);
   const call = proposals.propose([put('a')], WAIT);
   await runFor(world, 1);
   const session = sent.shift()?.open ?? '';

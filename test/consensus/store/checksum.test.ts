@@ -1,5 +1,5 @@
 import test from 'ava';
-import { checksum } from '#src/consensus/store/checksum.ts';
+import { inMemoryValueChecksum } from '#src/consensus/store/checksum.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 
 test("the store's checksum detects any flipped bit, at any length and alignment of the value", (t) => {
@@ -8,13 +8,13 @@ test("the store's checksum detects any flipped bit, at any length and alignment 
     for (const from of [0, 1, 2, 3]) {
       const bytes = new Uint8Array(from + length).subarray(from);
       for (let at = 0; at < length; at += 1) bytes[at] = prng.below(256);
-      const before = checksum(bytes);
+      const before = inMemoryValueChecksum(bytes);
       for (let bit = 0; bit < length * 8; bit += 1) {
         bytes[bit >> 3]! ^= 1 << (bit & 7);
-        t.not(checksum(bytes), before, `bit ${bit} of ${length} bytes at ${from}`);
+        t.not(inMemoryValueChecksum(bytes), before, `bit ${bit} of ${length} bytes at ${from}`);
         bytes[bit >> 3]! ^= 1 << (bit & 7);
       }
-      t.is(checksum(bytes), before);
+      t.is(inMemoryValueChecksum(bytes), before);
     }
   }
 });
@@ -22,15 +22,16 @@ test("the store's checksum detects any flipped bit, at any length and alignment 
 test("the store's checksum detects a value overwritten with foreign bytes, zeros or shifted content", (t) => {
   const prng = createPrng(5);
   const value = Uint8Array.from({ length: 3000 }, () => prng.below(256));
-  const sums = new Set([checksum(value)]);
+  const sums = new Set([inMemoryValueChecksum(value)]);
   for (let round = 0; round < 2000; round += 1) {
     const other = value.slice();
     const from = prng.below(2900);
     if (round % 3 === 0) other.fill(0, from, from + 1 + prng.below(64));
     else if (round % 3 === 1) other.copyWithin(from, prng.below(2900), 3000);
     else for (let bits = 2 + prng.below(6); bits > 0; bits -= 1) other[prng.below(3000)]! ^= 1 << prng.below(8);
-    if (Buffer.compare(other, value) !== 0 && checksum(other) === checksum(value)) t.fail(`round ${round}`);
-    sums.add(checksum(other));
+    if (Buffer.compare(other, value) !== 0 && inMemoryValueChecksum(other) === inMemoryValueChecksum(value))
+      t.fail(`round ${round}`);
+    sums.add(inMemoryValueChecksum(other));
   }
   t.true(sums.size > 1990);
 });
@@ -43,7 +44,11 @@ test('a value has the same checksum alone and at any offset in a shared buffer, 
     const value = Uint8Array.from({ length }, () => prng.below(256));
     for (const from of [0, 4, 508, 4096]) {
       shared.set(value, from);
-      t.is(checksum(shared.subarray(from, from + length), words), checksum(value), `${length} bytes at ${from}`);
+      t.is(
+        inMemoryValueChecksum(shared.subarray(from, from + length), words),
+        inMemoryValueChecksum(value),
+        `${length} bytes at ${from}`,
+      );
     }
   }
 });

@@ -4,7 +4,13 @@
  */
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
-import { checkItem, decodeItem, encodeCommand, encodeItem, versionNeeded } from '#src/consensus/store/codec.ts';
+import {
+  checkEncodedBatchItem,
+  commandVersionNeeded,
+  decodeBatchItem,
+  encodeBatchItem,
+  encodeCommand,
+} from '#src/consensus/store/codec.ts';
 import type { StoreOperation, Transaction, TransactionCondition } from '#src/base/store/command.ts';
 import { SEQUENCES_MAX } from '#src/consensus/store/sessions.ts';
 import { createStore } from '#src/consensus/store/store.ts';
@@ -49,19 +55,19 @@ test('property: a corrupted item passes validation exactly when every replica ca
   let broken = 0;
   fc.assert(
     fc.property(transactions, fc.array(change, { maxLength: 3 }), fc.nat(3), (list, changes, cut) => {
-      const bytes = encodeItem({ session: 's', sequence: 7, transactions: list });
+      const bytes = encodeBatchItem({ session: 's', sequence: 7, transactions: list });
       for (const { at, to } of changes) bytes[at % bytes.length] = to;
       const item = bytes.subarray(0, bytes.length - cut);
       for (const version of [1, 2] as const) {
-        const decodes = succeeds(() => decodeItem(item, version));
-        const isLate = decodes && decodeItem(item, version).sequence >= SEQUENCES_MAX;
+        const decodes = succeeds(() => decodeBatchItem(item, version));
+        const isLate = decodes && decodeBatchItem(item, version).sequence >= SEQUENCES_MAX;
         t.is(
-          succeeds(() => checkItem(item, version)),
+          succeeds(() => checkEncodedBatchItem(item, version)),
           decodes && !isLate,
         );
         if (!decodes) broken += 1;
       }
-      if (changes.length === 0 && cut === 0) t.notThrows(() => checkItem(item, versionNeeded(list)));
+      if (changes.length === 0 && cut === 0) t.notThrows(() => checkEncodedBatchItem(item, commandVersionNeeded(list)));
     }),
     { numRuns: runs(2000) },
   );

@@ -6,8 +6,8 @@ import test from 'ava';
 import fc from '#test/support/fast-check.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import type { StoreCommand, StoreOperation, Transaction } from '#src/base/store/command.ts';
-import { FLOORS_MAX, kindPrefixOf } from '#src/consensus/store/floors.ts';
-import { createStore, REVISION_JUMP, type Store } from '#src/consensus/store/store.ts';
+import { COMPACTION_FLOORS_MAX, kindPrefixOf } from '#src/consensus/store/floors.ts';
+import { createStore, type KeyValueStore, REVISION_JUMP } from '#src/consensus/store/store.ts';
 import { drained } from '#test/support/virtual.ts';
 import { isLong } from '../../lab/sim/seeds.ts';
 
@@ -16,7 +16,7 @@ const remove = (key: string): StoreOperation => ({ type: 'delete', key });
 const kindRange = (kind: string) => ({ from: `/registry/core/${kind}/`, to: `/registry/core/${kind}0` });
 
 class Subject {
-  store: Store = createStore();
+  store: KeyValueStore = createStore();
   #sequence = 0;
 
   constructor() {
@@ -134,7 +134,7 @@ test("after a restore, the backup's revisions stay valid for watches of unchange
 
 test('the store keeps at most FLOORS_MAX per-kind floors, and drops those of the longest-unchanged kinds first', async (t) => {
   const subject = new Subject();
-  for (let n = 0; n < FLOORS_MAX + 10; n++) subject.run(put(`/registry/many/k${n}/a`));
+  for (let n = 0; n < COMPACTION_FLOORS_MAX + 10; n++) subject.run(put(`/registry/many/k${n}/a`));
   subject.compact(subject.store.revision);
   const watch = (n: number, afterRevision: number) =>
     subject.store.watch({

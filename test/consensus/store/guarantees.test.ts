@@ -2,13 +2,13 @@
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { type StoreWatch, WHOLE_RANGE } from '#src/base/store/view.ts';
-import { encodeCommand, versionNeeded } from '#src/consensus/store/codec.ts';
+import { commandVersionNeeded, encodeCommand } from '#src/consensus/store/codec.ts';
 import type { StoreCommand, StoreEvent, StoreOperation, Transaction } from '#src/base/store/command.ts';
 import { LEASE_KEYS_MAX, LEASE_TTL_MS_MIN, LEASES_MAX } from '#src/consensus/store/leases.ts';
 import { STORE_MARKS } from '#src/consensus/store/marks.ts';
 import { SESSION_RESULTS_MAX, SESSIONS_MAX } from '#src/consensus/store/sessions.ts';
 import { createStore } from '#src/consensus/store/store.ts';
-import type { Store, StoreMutation } from '#src/consensus/store/store.ts';
+import type { KeyValueStore, StoreMutation } from '#src/consensus/store/store.ts';
 
 const ALL = { from: '', to: '\uffff', queueBytesMax: 1024 * 1024 };
 const put = (key: string, lease?: string): StoreOperation => ({
@@ -21,11 +21,11 @@ const put = (key: string, lease?: string): StoreOperation => ({
 const remove = (key: string): StoreOperation => ({ type: 'delete', key });
 
 class Subject {
-  readonly store: Store;
+  readonly store: KeyValueStore;
   index = 0;
   sequence = 0;
 
-  constructor(mutations: StoreMutation[] = [], store?: Store) {
+  constructor(mutations: StoreMutation[] = [], store?: KeyValueStore) {
     this.store = store ?? createStore({ mutations: new Set(mutations) });
     this.entry({ version: 1, type: 'openSession', session: 's' });
   }
@@ -37,7 +37,7 @@ class Subject {
   run(...operations: StoreOperation[]) {
     const transactions: Transaction[] = [{ conditions: [], operations }];
     const items = [{ session: 's', sequence: ++this.sequence, transactions }];
-    const outcome = this.entry({ version: versionNeeded(transactions), type: 'batch', items })[0]!.outcome;
+    const outcome = this.entry({ version: commandVersionNeeded(transactions), type: 'batch', items })[0]!.outcome;
     if (outcome.type !== 'done') throw new Error('not executed');
     return outcome.results[0]!;
   }
@@ -54,7 +54,7 @@ class Client {
   wrong: string[] = [];
   #watch: StoreWatch | undefined;
 
-  async turn(store: Store, ends: ReadonlySet<number>): Promise<'on' | 'compacted'> {
+  async turn(store: KeyValueStore, ends: ReadonlySet<number>): Promise<'on' | 'compacted'> {
     try {
       this.#watch ??= store.watch({ ...ALL, afterRevision: this.bookmark });
       const waiting = this.#watch.next();

@@ -4,7 +4,7 @@ import fc from '#test/support/fast-check.ts';
 import type { StoreWatch } from '#src/base/store/view.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import type { StoreCommand, StoreEvent } from '#src/base/store/command.ts';
-import { createStore, type Store } from '#src/consensus/store/store.ts';
+import { createStore, type KeyValueStore } from '#src/consensus/store/store.ts';
 import { drained } from '#test/support/virtual.ts';
 import { isLong } from '../../lab/sim/seeds.ts';
 
@@ -99,7 +99,12 @@ async function take(reader: Reader): Promise<boolean> {
   }
 }
 
-function wrong(pair: Pair, { from, to, after, batches, watch }: Reader, target: Store, ended?: string): string[] {
+function wrong(
+  pair: Pair,
+  { from, to, after, batches, watch }: Reader,
+  target: KeyValueStore,
+  ended?: string,
+): string[] {
   const found: string[] = [];
   const got = batches.flat().map(({ revision }) => revision);
   const through = ended === undefined ? target.revision : watch.progress();

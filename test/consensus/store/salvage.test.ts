@@ -6,7 +6,7 @@ import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import { SnapshotSalvage } from '#src/consensus/store/salvage.ts';
-import { createStore, type Store } from '#src/consensus/store/store.ts';
+import { createStore, type KeyValueStore } from '#src/consensus/store/store.ts';
 import { isLong } from '../../lab/sim/seeds.ts';
 
 const BLOCK_BYTES = 4096;
@@ -14,7 +14,7 @@ const OBJECTS = 400;
 const text = (value: string): Uint8Array => new TextEncoder().encode(value);
 const keyOf = (n: number): string => `/registry/configmaps/default/c${String(n).padStart(4, '0')}`;
 
-function apply(store: Store, sequence: number, operations: StoreOperation[]): void {
+function apply(store: KeyValueStore, sequence: number, operations: StoreOperation[]): void {
   const items = [{ session: 's', sequence, transactions: [{ conditions: [], operations }] }];
   store.apply({ index: store.appliedIndex + 1, term: 1, data: encodeCommand({ version: 1, type: 'batch', items }) });
 }
@@ -30,7 +30,7 @@ const put = (n: number, value: string): StoreOperation => ({
  * Creates a store with half of its data below the compaction floor and half in the history, some deleted keys and one
  * counter.
  */
-function filled(): Store {
+function filled(): KeyValueStore {
   const store = createStore();
   store.apply({ index: 1, term: 1, data: encodeCommand({ version: 1, type: 'openSession', session: 's' }) });
   let sequence = 0;
@@ -44,7 +44,7 @@ function filled(): Store {
   return store;
 }
 
-function streamOf(store: Store): Uint8Array {
+function streamOf(store: KeyValueStore): Uint8Array {
   return new Uint8Array(Buffer.concat([...store.snapshot().chunks()]));
 }
 
@@ -63,7 +63,7 @@ function salvaged(whole: Uint8Array, damage: (bytes: Uint8Array) => void) {
   return { store, ...found };
 }
 
-const valuesOf = (store: Store): Map<string, string> =>
+const valuesOf = (store: KeyValueStore): Map<string, string> =>
   new Map(
     store
       .range({ from: '', to: '\uffff', ...WHOLE_RANGE })

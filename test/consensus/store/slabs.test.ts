@@ -1,9 +1,9 @@
 import test from 'ava';
 import { SLAB_BYTES } from '#src/consensus/store/slabs.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
-import { isIntact } from '#src/consensus/store/version.ts';
-import { captureSnapshot, SnapshotReader } from '#src/consensus/store/snapshot.ts';
-import { emptyState, type StoreState } from '#src/consensus/store/state.ts';
+import { isVersionIntact } from '#src/consensus/store/version.ts';
+import { captureSnapshot, StoreSnapshotReader } from '#src/consensus/store/snapshot.ts';
+import { emptyStoreState, type StoreState } from '#src/consensus/store/state.ts';
 
 const NONE = new Uint8Array(0);
 const EVENTS_KEPT = 200;
@@ -17,7 +17,7 @@ function write(state: StoreState, key: string, bytes: number, fill: number): voi
 }
 
 test('a long-lived value does not pin the slab memory of the many short-lived values written around it', (t) => {
-  const state = emptyState();
+  const state = emptyStoreState();
   for (let round = 0; round < 150; round += 1) {
     write(state, `pods/${round}`, 3000, round % 251);
     for (let lease = 0; lease < 300; lease += 1) write(state, `leases/${lease}`, 400, lease % 251);
@@ -26,12 +26,12 @@ test('a long-lived value does not pin the slab memory of the many short-lived va
   t.true(state.slabs.heldBytes < 3 * needed + 2 * SLAB_BYTES, `${state.slabs.heldBytes} held, ${needed} needed`);
   for (let round = 0; round < 150; round += 1) {
     const { latest } = state.index.get(`pods/${round}`)!;
-    t.true(isIntact(latest) && latest.bytes[0] === round % 251 && latest.bytes.length >= 3000);
+    t.true(isVersionIntact(latest) && latest.bytes[0] === round % 251 && latest.bytes.length >= 3000);
   }
 });
 
 test('a small value does not pin the slab memory of rolled-back writes around it', (t) => {
-  const state = emptyState();
+  const state = emptyStoreState();
   const KEPT = 200;
   for (let round = 0; round < KEPT; round += 1) {
     write(state, `roles/${round}`, 100, round);
@@ -43,13 +43,13 @@ test('a small value does not pin the slab memory of rolled-back writes around it
   t.true(state.slabs.heldBytes < 4 * SLAB_BYTES, `${state.slabs.heldBytes} held for ${KEPT} values of 100 bytes`);
   for (let round = 0; round < KEPT; round += 1) {
     const { latest } = state.index.get(`roles/${round}`)!;
-    t.true(isIntact(latest) && latest.bytes[99] === round);
+    t.true(isVersionIntact(latest) && latest.bytes[99] === round);
   }
 });
 
 test('values stay intact and slab memory stays bounded under random puts, deletes, undos and compactions', (t) => {
   const prng = createPrng(11);
-  const state = emptyState();
+  const state = emptyStoreState();
   const model = new Map<string, { bytes: number; fill: number }>();
   for (let step = 0; step < 30_000; step += 1) {
     const key = `k${prng.below(400)}`;
@@ -74,7 +74,7 @@ test('values stay intact and slab memory stays bounded under random puts, delete
   state.index.scan('', undefined, ({ key, latest }) => {
     const written = model.get(key);
     t.is(latest.deleted, written === undefined);
-    t.true(isIntact(latest));
+    t.true(isVersionIntact(latest));
     if (written !== undefined) {
       const head = latest.bytes.subarray(0, written.bytes);
       t.true(head.length === written.bytes && head.every((byte) => byte === written.fill), key);
@@ -87,12 +87,12 @@ test('values stay intact and slab memory stays bounded under random puts, delete
 
 test("values that point into their snapshot's buffers stay intact, and do not pin all of those buffers", (t) => {
   const prng = createPrng(13);
-  const saved = emptyState();
+  const saved = emptyStoreState();
   for (let key = 0; key < 3000; key += 1)
     write(saved, `k${key}`, prng.below(prng.chance(0.02) ? 40_000 : 900), key % 251);
   const bytesOf = (state: StoreState): Buffer => Buffer.concat([...captureSnapshot(state).chunks()]);
   const snapshot = bytesOf(saved);
-  const reader = new SnapshotReader();
+  const reader = new StoreSnapshotReader();
   for (let at = 0; at < snapshot.length;) {
     const length = 1 + prng.below(200_000);
     // The chunk starts at a random offset in its buffer, like one that was read together with its framing.
@@ -109,7 +109,7 @@ test("values that point into their snapshot's buffers stay intact, and do not pi
   for (let more = 0; more < 2 * EVENTS_KEPT; more += 1) write(state, 'other', 10, 1);
   let needed = 0;
   state.index.scan('', undefined, ({ key, latest }) => {
-    t.true(isIntact(latest), key);
+    t.true(isVersionIntact(latest), key);
     for (let one: typeof latest | undefined = latest; one !== undefined; one = one.older) needed += one.bytes.length;
     return true;
   });

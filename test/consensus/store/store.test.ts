@@ -1,7 +1,7 @@
 import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import { type StoreWatch, WHOLE_RANGE } from '#src/base/store/view.ts';
-import { encodeCommand, versionNeeded } from '#src/consensus/store/codec.ts';
+import { commandVersionNeeded, encodeCommand } from '#src/consensus/store/codec.ts';
 import type {
   StoreCommand,
   StoredValue,
@@ -12,8 +12,8 @@ import type {
 } from '#src/base/store/command.ts';
 import { SESSION_WINDOW_SEQUENCES } from '#src/consensus/store/sessions.ts';
 import { SNAPSHOT_CHUNK_BYTES_MAX } from '#src/consensus/store/snapshot.ts';
-import { createStore, SnapshotReader } from '#src/consensus/store/store.ts';
-import type { Store, StoreMutation } from '#src/consensus/store/store.ts';
+import { createStore, StoreSnapshotReader } from '#src/consensus/store/store.ts';
+import type { KeyValueStore, StoreMutation } from '#src/consensus/store/store.ts';
 import { WatchIndex } from '#src/consensus/store/watch-index.ts';
 import { Model } from '#src/lab/sim/search/store/model.ts';
 
@@ -32,7 +32,7 @@ const only = (...operations: StoreOperation[]): Transaction => ({ conditions: []
 
 /** A store with an open session, and shorthand methods for applying entries. */
 class Subject {
-  readonly store: Store;
+  readonly store: KeyValueStore;
   index = 0;
   sequence = 0;
 
@@ -47,7 +47,8 @@ class Subject {
 
   batch(transactions: Transaction[], options: { sequence?: number; session?: string; term?: number } = {}) {
     const item = { session: options.session ?? 's', sequence: options.sequence ?? ++this.sequence, transactions };
-    return this.entry({ version: versionNeeded(transactions), type: 'batch', items: [item] }, options.term)[0]!.outcome;
+    return this.entry({ version: commandVersionNeeded(transactions), type: 'batch', items: [item] }, options.term)[0]!
+      .outcome;
   }
 
   run(...operations: StoreOperation[]) {
@@ -302,7 +303,7 @@ test('replacing a diverged state ends all of its watches, waiting or not, withou
   const again = watches[0]!.next();
   source.run(put('c'));
   source.run(put('d'));
-  const reader = new SnapshotReader();
+  const reader = new StoreSnapshotReader();
   for (const chunk of source.store.snapshot().chunks()) reader.push(chunk);
   target.store.install(reader, { isDoubtful: true });
   await t.throwsAsync(again, { code: 'STORE_COMPACTED' });

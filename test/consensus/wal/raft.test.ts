@@ -5,7 +5,7 @@
 import test from 'ava';
 
 import { bootstrapState, Raft, RAFT_DEFAULTS } from '#src/consensus/raft/raft.ts';
-import type { Entry, Message, NodeId, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import type { NodeId, RaftEntry, RaftMessage, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { createWorld, type NodeClock, type World } from '#src/lab/sim/clock.ts';
 import { createSimDisk, type DiskMedium, type SimDisk } from '#src/lab/sim/disk.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
@@ -58,7 +58,7 @@ class Node {
     return this.#disk.crash(this.#cluster.prng.chance(0.7) ? 'power' : 'process');
   }
 
-  receive(from: NodeId, message: Message): void {
+  receive(from: NodeId, message: RaftMessage): void {
     if (this.#saving && message.type === 'append') return;
     this.raft?.receive(from, message);
     this.#pump();
@@ -127,7 +127,7 @@ class Node {
     }
   }
 
-  #send(messages: { to: NodeId; message: Message }[]): void {
+  #send(messages: { to: NodeId; message: RaftMessage }[]): void {
     const { world, prng, nodes } = this.#cluster;
     for (const { to, message } of messages) {
       if (prng.chance(0.02)) continue;
@@ -135,7 +135,7 @@ class Node {
     }
   }
 
-  #apply(committed: Entry[]): void {
+  #apply(committed: RaftEntry[]): void {
     for (const { index, data } of committed) {
       const text = new TextDecoder().decode(data);
       const known = this.#cluster.truth.get(index) ?? text;

@@ -3,16 +3,16 @@
  * are set aside, and when repair must be refused.
  */
 import test from 'ava';
-import type { Configuration, Entry } from '#src/consensus/raft/types.ts';
+import type { RaftConfiguration, RaftEntry } from '#src/consensus/raft/types.ts';
 import { encodeConfiguration } from '#src/consensus/raft/configuration.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createLab, entries, metaAt, type Lab } from '#test/support/wal-lab.ts';
-import { decodeRecord, encodeBatch, findRecord } from '#src/consensus/wal/format.ts';
+import { decodeWalRecord, encodeWalBatch, readWalRecordAt } from '#src/consensus/wal/format.ts';
 import type { WalOptions } from '#src/consensus/wal/wal.ts';
 import { runFor } from '#test/support/virtual.ts';
 
 const REPAIR: Partial<WalOptions> = { repair: { distrustSnapshots: false } };
-const configuration = (voters: string[]): Configuration => ({
+const configuration = (voters: string[]): RaftConfiguration => ({
   voters,
   votersOutgoing: [],
   learners: [],
@@ -25,7 +25,7 @@ const configuration = (voters: string[]): Configuration => ({
  */
 async function written(lab: Lab, options: { last: number; voters?: string[]; bytes?: number }): Promise<void> {
   const { wal } = await lab.open();
-  const first: Entry = {
+  const first: RaftEntry = {
     index: 1,
     term: 1,
     type: 'configuration',
@@ -121,15 +121,15 @@ for (const [what, idleMs] of [
 test('a logEnd record precedes the real hard state in a batch, so an older release that reads both as hard states keeps the real one', (t) => {
   const hardState = { currentTerm: 7, votedFor: 'n3', commitIndex: 5 };
   const records = [{ type: 'logEnd', index: 9 } as const, { type: 'hardState', hardState } as const];
-  const { chunks } = encodeBatch(records, { seed: 1, epoch: 1, previous: 0 });
+  const { chunks } = encodeWalBatch(records, { seed: 1, epoch: 1, previous: 0 });
   const [bytes = new Uint8Array()] = chunks;
-  const first = findRecord(bytes, 0, 1);
-  const second = findRecord(bytes, first?.end ?? 0, 1);
+  const first = readWalRecordAt(bytes, 0, 1);
+  const second = readWalRecordAt(bytes, first?.end ?? 0, 1);
   t.is(first?.typeCode, second?.typeCode, 'both are hard states, of which the last in a batch counts');
   t.false(first?.last);
   t.true(second?.last);
   t.deepEqual(
-    [first, second].map((found) => found && decodeRecord(found)),
+    [first, second].map((found) => found && decodeWalRecord(found)),
     records,
   );
 });

@@ -15,7 +15,7 @@ import { createDisk } from '#src/drivers/disk/disk.ts';
 import type { HardState } from '#src/consensus/raft/types.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
 import { Fault } from '#src/base/fault.ts';
-import { encodeBatch, findRecord, segmentSeed } from '#src/consensus/wal/format.ts';
+import { encodeWalBatch, readWalRecordAt, segmentSeed } from '#src/consensus/wal/format.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
 import { mendSnapshotFile, verifySnapshotFile, writeSnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
 import { openWal } from '#src/consensus/wal/wal.ts';
@@ -638,11 +638,11 @@ test('crc32c and sha256 match their published test vectors, also when computed i
 test('old records in a recycled segment file never pass the checksum of the new segment, even when aligned', (t) => {
   const [old, fresh] = [1, 2].map((segmentId) => segmentSeed({ segmentId, clusterId: 'c1', nodeId: 'n1' }));
   const records = entries(1, 2).map((entry) => ({ type: 'entry' as const, entry }));
-  const batch = encodeBatch(records, { seed: old!, epoch: 1, previous: 0 });
+  const batch = encodeWalBatch(records, { seed: old!, epoch: 1, previous: 0 });
   const segment = new Uint8Array(batch.chunks.flatMap((chunk) => [...chunk]));
   t.is(segment.length, batch.bytes);
-  t.is(findRecord(segment, 0, old!)?.epoch, 1);
-  t.is(findRecord(segment, 0, fresh!), undefined);
+  t.is(readWalRecordAt(segment, 0, old!)?.epoch, 1);
+  t.is(readWalRecordAt(segment, 0, fresh!), undefined);
 });
 
 test('the write-ahead log appends, saves a snapshot and recovers on the real file system', async (t) => {

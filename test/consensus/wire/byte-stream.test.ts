@@ -1,6 +1,6 @@
 /** Tests of one end of a byte stream whose other end violates the protocol. */
 import test from 'ava';
-import { createStreamEnd, WINDOW_BYTES } from '#src/consensus/wire/byte-stream.ts';
+import { createStreamEnd, STREAM_WINDOW_BYTES } from '#src/consensus/wire/byte-stream.ts';
 import type { BulkMessage } from '#src/consensus/wire/frames.ts';
 
 function endOf(): { sent: BulkMessage[]; stream: ReturnType<typeof createStreamEnd>; bytes: () => number } {
@@ -17,12 +17,12 @@ function endOf(): { sent: BulkMessage[]; stream: ReturnType<typeof createStreamE
 test('a stream writer never sends more than one window ahead, however much credit the reader grants', async (t) => {
   const { stream, bytes } = endOf();
   stream.receive(['w', 1, Number.MAX_SAFE_INTEGER]);
-  const writing = stream.write(new Uint8Array(10 * WINDOW_BYTES));
-  t.is(bytes(), WINDOW_BYTES);
+  const writing = stream.write(new Uint8Array(10 * STREAM_WINDOW_BYTES));
+  t.is(bytes(), STREAM_WINDOW_BYTES);
   for (let given = 1; given < 10; given += 1) {
-    stream.receive(['w', 1, WINDOW_BYTES]);
+    stream.receive(['w', 1, STREAM_WINDOW_BYTES]);
     await new Promise<void>((resolve) => void setImmediate(resolve));
-    t.is(bytes(), (given + 1) * WINDOW_BYTES);
+    t.is(bytes(), (given + 1) * STREAM_WINDOW_BYTES);
   }
   await writing;
 });

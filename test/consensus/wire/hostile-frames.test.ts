@@ -6,12 +6,12 @@ import fc, { runs } from '#test/support/fast-check.ts';
 import { Packr } from 'msgpackr';
 import type { TransportLink } from '#src/base/ports/transport.ts';
 import { createBulkLink } from '#src/consensus/wire/bulk-link.ts';
-import { encodeFrame, PROTOCOL_VERSION, type Hello } from '#src/consensus/wire/frames.ts';
+import { encodeWireFrame, PROTOCOL_VERSION, type PeerHello } from '#src/consensus/wire/frames.ts';
 import { createPeerLink } from '#src/consensus/wire/peer-link.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
-const hello: Hello = { protocol: PROTOCOL_VERSION, clusterId: 'c', node: 'b', incarnation: 'i', version: 'v' };
+const hello: PeerHello = { protocol: PROTOCOL_VERSION, clusterId: 'c', node: 'b', incarnation: 'i', version: 'v' };
 /** An encoder with all of msgpackr's features, including those that the protocol does not use. */
 const packr = new Packr({ structuredClone: true, moreTypes: true, useRecords: false });
 
@@ -90,7 +90,7 @@ for (const kind of ['peer', 'bulk'] as const) {
     fc.assert(
       fc.property(fc.array(frame, { maxLength: 6 }), (frames) => {
         const { receive, closed } = listening(kind);
-        receive(new Uint8Array(encodeFrame(kind === 'peer' ? [['h', hello]] : ['h', hello])));
+        receive(new Uint8Array(encodeWireFrame(kind === 'peer' ? [['h', hello]] : ['h', hello])));
         t.false(closed());
         for (const one of frames) t.notThrows(() => receive(one));
         if (closed()) ended += 1;

@@ -1,7 +1,7 @@
 import test, { type ExecutionContext } from 'ava';
 import { AGENT_ORGANIZATION } from '#src/consensus/wire/agent-links.ts';
 import { CLIENT_ORGANIZATION, connectClient, type WireClient } from '#src/consensus/wire/client-links.ts';
-import { Heartbeat } from '#src/consensus/wire/heartbeat.ts';
+import { LinkHeartbeat } from '#src/consensus/wire/heartbeat.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createRandom } from '#src/drivers/random.ts';
@@ -10,7 +10,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { CertificateAuthority } from '#src/base/ports/crypto.ts';
 import type { LinkIdentity, TransportLink } from '#src/base/ports/transport.ts';
 import { Fault } from '#src/base/fault.ts';
-import { decodeBulkFrame, decodePeerFrame, encodeFrame } from '#src/consensus/wire/frames.ts';
+import { decodeBulkFrame, decodePeerFrame, encodeWireFrame } from '#src/consensus/wire/frames.ts';
 import { createWire, LINKS_PER_PEER_MAX, type Wire } from '#src/consensus/wire/wire.ts';
 import { busyClock } from '#test/support/busy-clock.ts';
 import { byHand } from '#test/support/hand-clock.ts';
@@ -148,8 +148,8 @@ test('both sides of a link measure the clock offset, and an older peer without t
   const got: unknown[] = [];
   old.onFrame((frame) => got.push(...decodePeerFrame(frame)));
   const hello = { protocol: 1, clusterId: 'c1', node: 'c', incarnation: 'c-1', version: '0.1.0' };
-  old.send(encodeFrame([['h', hello]]));
-  old.send(encodeFrame([['p', 7]]));
+  old.send(encodeWireFrame([['h', hello]]));
+  old.send(encodeWireFrame([['p', 7]]));
   // The node's own ping may arrive before its pong.
   const pong = (): unknown => got.find((item) => Array.isArray(item) && item[0] === 'o');
   await until(() => pong() !== undefined);
@@ -301,7 +301,7 @@ test('decoding a malformed frame throws a WIRE_FRAME Fault and never crashes', (
   for (const bytes of [
     new Uint8Array(),
     new Uint8Array([0xc1]),
-    encodeFrame(['zz', 1] as never),
+    encodeWireFrame(['zz', 1] as never),
     new Uint8Array([0x91, 0x93, 0xa1, 0x71, 0xff, 0x01]),
     // ['m', 'raft', …] with a payload of shared references, which a few more bytes could expand to any size.
     new Uint8Array([0x91, 0x93, 0xa1, 0x6d, 0xa4, 0x72, 0x61, 0x66, 0x74, ...SHARED]),
@@ -320,14 +320,14 @@ test('Object.prototype property names such as toString are rejected as message t
   for (const name of ['toString', 'valueOf', 'constructor', 'hasOwnProperty', '__proto__', '__defineGetter__']) {
     for (const rest of [[], [undefined], [1], [1, 2]]) {
       const message = [name, ...rest] as never;
-      t.throws(() => decodePeerFrame(encodeFrame([message])), { code: 'WIRE_FRAME' }, name);
-      t.throws(() => decodeBulkFrame(encodeFrame(message)), { code: 'WIRE_FRAME' }, name);
+      t.throws(() => decodePeerFrame(encodeWireFrame([message])), { code: 'WIRE_FRAME' }, name);
+      t.throws(() => decodeBulkFrame(encodeWireFrame(message)), { code: 'WIRE_FRAME' }, name);
     }
   }
 });
 
 test("a frame with a trailing byte is rejected, and the error does not include the frame's content", (t) => {
-  const frame = Buffer.concat([encodeFrame([['m', 'raft', 'what stands before']]), Uint8Array.of(0)]);
+  const frame = Buffer.concat([encodeWireFrame([['m', 'raft', 'what stands before']]), Uint8Array.of(0)]);
   const fault = t.throws(() => decodePeerFrame(frame), { code: 'WIRE_FRAME' });
   t.notRegex(`${fault.message} ${String(fault.cause)}`, /what stands before/);
 });
@@ -400,7 +400,7 @@ test("the heartbeat counts ping replies as late relative to the fastest round tr
   for (const farMs of [1, 180]) {
     const { clock, move } = byHand();
     let count = 0;
-    const heartbeat: Heartbeat = new Heartbeat(
+    const heartbeat: LinkHeartbeat = new LinkHeartbeat(
       clock,
       (id) => {
         count += 1;
@@ -422,7 +422,7 @@ test('the heartbeat does not count a ping reply as late when the local event loo
   const { clock: inner, move } = byHand();
   const { clock, setBusy } = busyClock(inner);
   let count = 0;
-  const heartbeat: Heartbeat = new Heartbeat(
+  const heartbeat: LinkHeartbeat = new LinkHeartbeat(
     clock,
     (id) => {
       count += 1;
@@ -440,7 +440,7 @@ test('the heartbeat does not count a ping reply as late when the local event loo
 test('a due ping is sent with the next outgoing frame, or on its own if no frame is sent', (t) => {
   const { clock, move } = byHand();
   const pings: number[] = [];
-  const heartbeat: Heartbeat = new Heartbeat(
+  const heartbeat: LinkHeartbeat = new LinkHeartbeat(
     clock,
     (id) => {
       pings.push(clock.monotonicMs());

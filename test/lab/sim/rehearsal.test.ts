@@ -9,7 +9,7 @@ import { createSimCluster } from '#src/lab/sim/cluster.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { rehearse, type RehearsalResult } from '#src/lab/sim/rehearsal.ts';
-import type { Store } from '#src/consensus/store/store.ts';
+import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 import { isSealed } from '#src/server/registry/encryption/sealed-value.ts';
 import { settle } from '#test/support/virtual.ts';
@@ -84,7 +84,7 @@ async function save(): Promise<Saved> {
 
 let saved: Promise<Saved> | undefined;
 
-async function play(change: (store: Store, of: Saved['header']) => void): Promise<RehearsalResult> {
+async function play(change: (store: KeyValueStore, of: Saved['header']) => void): Promise<RehearsalResult> {
   const { chunks, header } = await (saved ??= save());
   const store = await loadStoreFromBackup(chunks);
   const given = { ...header };
@@ -99,7 +99,7 @@ const failedIn = (t: ExecutionContext, { checks }: RehearsalResult): string => {
 };
 
 /** Replaces the stored value of a key with `change` applied to it. */
-function replace(store: Store, key: string, change: (text: string) => string): void {
+function replace(store: KeyValueStore, key: string, change: (text: string) => string): void {
   const text = new TextDecoder().decode(store.get(key)?.bytes);
   const changed = change(text);
   const [head = '', tail = ''] = changed.split(/(?<="resourceVersion":")\d+/);

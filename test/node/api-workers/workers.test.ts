@@ -10,7 +10,7 @@ import { drained } from '#test/support/virtual.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
 import { Fault } from '#src/base/fault.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
-import { createStore, type Store } from '#src/consensus/store/store.ts';
+import { createStore, type KeyValueStore } from '#src/consensus/store/store.ts';
 import { createFeed, FedReader, type Feed, type ToFed } from '#src/node/api-workers/feed.ts';
 import { createApiWorkers, usualApiWorkers } from '#src/node/api-workers/workers.ts';
 import type { ToWorker } from '#src/node/api-workers/worker.ts';
@@ -23,7 +23,7 @@ const ALL = { from: '', to: '\uffff', limit: 0, bytesMax: Infinity };
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
 
 class Server {
-  readonly store: Store = createStore();
+  readonly store: KeyValueStore = createStore();
   readonly clock = byHand();
   #sequence = 0;
   /** Confirms a read. It resolves at once by default; a test may replace it. */

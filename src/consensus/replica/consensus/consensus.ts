@@ -4,24 +4,24 @@
  * per event-loop turn, so that everything from one turn shares a message and a disk sync.
  * Read next: log-writes.ts (the disk, and which messages must wait for it), ticker.ts (time).
  */
-import { hasQuorum, membersOf } from '#src/consensus/raft/configuration.ts';
+import { configurationMembers, hasQuorum } from '#src/consensus/raft/configuration.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
-import type { ConfigurationChange, Entry, Message, NodeId } from '#src/consensus/raft/types.ts';
+import type { ConfigurationChange, NodeId, RaftEntry, RaftMessage } from '#src/consensus/raft/types.ts';
 import { Fault } from '#src/base/fault.ts';
 import { isSetVersion } from '#src/consensus/store/codec.ts';
-import type { Shared } from '../parts.ts';
-import { checkedRaft } from '../received.ts';
-import { ElectionPace } from './election-pace.ts';
+import type { ReplicaContext } from '../parts.ts';
+import { validateRaftMessage } from '../received.ts';
+import { AdaptiveElectionTimeout } from './election-pace.ts';
 import { LeaderWait } from './leader-wait.ts';
-import { type Damage, LogRepair } from './log-repair.ts';
+import { LogRepair, type StartupLogDamage } from './log-repair.ts';
 import { LoadMeter } from './load-meter.ts';
 import { LogTail } from './log-tail.ts';
 import { type LostLeader, LostLeaders } from './lost-leaders.ts';
-import { Outgoing, RAFT_CHANNEL } from './outgoing.ts';
+import { RAFT_CHANNEL, RaftMessageSender } from './outgoing.ts';
 import { StalledMembers } from './stalled-members.ts';
-import { Ticker } from './ticker.ts';
-import { ReadRoute } from './read-route.ts';
-import { LogWrites } from './log-writes.ts';
+import { RaftTicker } from './ticker.ts';
+import { ReadHeartbeatRouter } from './read-route.ts';
+import { RaftLogWriter } from './log-writes.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { READ_INDEX_TIMEOUT_MS } from '../settings.ts';
 
@@ -35,13 +35,13 @@ const LEASE_PAUSE_MS_MAX = 20;
 const BUSY_TIMEOUTS = 4;
 
 /** The index and term of a proposed entry in the leader's log. The entry is not committed yet. */
-export type EntryPlace = { index: number; term: number };
+export type ProposedEntryId = { index: number; term: number };
 
 /** The other replica components that this one notifies and queries. */
-interface Parts extends Shared {
-  readonly consensus: Consensus;
+interface Parts extends ReplicaContext {
+  readonly consensus: RaftDriver;
   readonly state: {
-    readonly applier: { enqueue(committed: readonly Entry[], when: { mayWait: boolean }): void };
+    readonly applier: { enqueue(committed: readonly RaftEntry[], when: { mayWait: boolean }): void };
     giveSnapshot(to: NodeId): Promise<void>;
     refusesAppends(term: number): boolean;
   };
@@ -56,20 +56,20 @@ interface Parts extends Shared {
   tick(): void;
 }
 
-export class Consensus {
+export class RaftDriver {
   /** Decides how long calls wait for a leader. */
   readonly leaderWait: LeaderWait;
   readonly logTail: LogTail;
   readonly logRepair: LogRepair;
   readonly lostLeaders = new LostLeaders();
-  readonly ticker: Ticker;
+  readonly ticker: RaftTicker;
   readonly #parts: Parts;
   readonly #raft: Raft;
-  readonly #logWrites: LogWrites;
-  readonly #outgoing: Outgoing;
-  readonly #readRoute: ReadRoute;
+  readonly #logWrites: RaftLogWriter;
+  readonly #outgoing: RaftMessageSender;
+  readonly #readRoute: ReadHeartbeatRouter;
   readonly #readRounds: ReadRounds;
-  readonly #pace: ElectionPace;
+  readonly #pace: AdaptiveElectionTimeout;
   readonly #stalledMembers: StalledMembers;
   #isRoundDue = false;
   #isStopped = false;
@@ -83,7 +83,7 @@ export class Consensus {
   /** The role, term and leader that were last reported to the other components. */
   #seen = { role: '', term: 0, leader: undefined as NodeId | undefined };
 
-  constructor(parts: Parts, damage: Damage) {
+  constructor(parts: Parts, damage: StartupLogDamage) {
     const { clock, peers, raft, settings } = parts;
     this.#parts = parts;
     this.#raft = raft;
@@ -96,25 +96,32 @@ export class Consensus {
     });
     this.logTail = new LogTail(parts);
     this.logRepair = new LogRepair(parts, damage);
-    this.#logWrites = new LogWrites(parts);
+    this.#logWrites = new RaftLogWriter(parts);
     this.#stalledMembers = new StalledMembers(raft);
-    const deliver = (to: NodeId, message: Message): void => {
+    const deliver = (to: NodeId, message: RaftMessage): void => {
       if (message.type === 'timeoutNow') this.#isHandingOver = true;
       const isStalled = message.type === 'heartbeatReply' && this.#logWrites.underWay && this.#diskHangs;
       peers.send(to, RAFT_CHANNEL, isStalled ? { ...message, stalled: true } : message);
     };
-    this.#readRoute = new ReadRoute({ clock, self: parts.self, configuration: () => raft.configuration, deliver });
-    this.#outgoing = new Outgoing({ clock, deliver, heartbeats: (all) => this.#readRoute.send(all) });
+    this.#readRoute = new ReadHeartbeatRouter({
+      clock,
+      self: parts.self,
+      configuration: () => raft.configuration,
+      deliver,
+    });
+    this.#outgoing = new RaftMessageSender({ clock, deliver, heartbeats: (all) => this.#readRoute.send(all) });
     this.#readRounds = new ReadRounds(clock);
-    this.#pace = new ElectionPace(parts, new LoadMeter(parts));
-    this.ticker = new Ticker({
+    this.#pace = new AdaptiveElectionTimeout(parts, new LoadMeter(parts));
+    this.ticker = new RaftTicker({
       clock,
       tickMs: settings.tickMs,
       untilDue: () => raft.ticksUntilDue(),
       busy: () => this.#readRounds.size > 0 || this.#logWrites.underWay || parts.writes.busy || parts.reads.busy,
       // A sole member may sleep longer only if the store has no leases, whose expiry must be checked more often.
       alone: () =>
-        raft.role === 'leader' && membersOf(raft.configuration).length === 1 && parts.store.leases.size === 0,
+        raft.role === 'leader' &&
+        configurationMembers(raft.configuration).length === 1 &&
+        parts.store.leases.size === 0,
       judges: () => raft.role !== 'leader',
       pass: (count) => this.#tick(count),
       woke: () => this.#woke(),
@@ -168,7 +175,7 @@ export class Consensus {
    * Proposes a command. Returns undefined if this node is not the leader, or if the command's version is above the
    * cluster's.
    */
-  propose(command: Uint8Array): EntryPlace | undefined {
+  propose(command: Uint8Array): ProposedEntryId | undefined {
     // The only command allowed above the cluster's version is the one that raises the version.
     if (!isSetVersion(command) && command[0]! > this.#parts.members.versions.allowed()) {
       this.#parts.mark('replica: proposal of too high a command version refused');
@@ -179,7 +186,7 @@ export class Consensus {
   }
 
   /** Proposes a membership change. @throws REPLICA_NOT_LEADER, REPLICA_CHANGE_IN_FLIGHT */
-  proposeChange(change: ConfigurationChange): EntryPlace {
+  proposeChange(change: ConfigurationChange): ProposedEntryId {
     const proposal = this.drive((raft) => raft.proposeConfiguration(change));
     if (proposal.accepted) return { index: proposal.firstIndex, term: proposal.term };
     if (proposal.reason === 'notLeader') throw this.notLeader();
@@ -334,7 +341,7 @@ export class Consensus {
   #receive(from: NodeId, message: unknown): void {
     if (this.#isStopped) return;
     const { members, state } = this.#parts;
-    const received = owned(checkedRaft(message));
+    const received = owned(validateRaftMessage(message));
     members.availability.heard(from);
     if (from === this.#raft.leader) this.#isLeaderLinkLost = false;
     this.leaderWait.heard(from);
@@ -348,7 +355,7 @@ export class Consensus {
     this.#roundLater();
   }
 
-  #answered(from: NodeId, reply: Message & { type: 'heartbeatReply' }): void {
+  #answered(from: NodeId, reply: RaftMessage & { type: 'heartbeatReply' }): void {
     this.#readRoute.answered(from, reply);
     if (!this.#stalledMembers.isLeaderInTheWay(from, reply.stalled === true)) return;
     const why = `it reaches a majority only with ${from}, whose disk takes no writes`;
@@ -360,7 +367,7 @@ export class Consensus {
    * Returns true if the core may write entries from this message. Such entries would not match a snapshot that is being
    * installed.
    */
-  writesToLog(message: Message): boolean {
+  writesToLog(message: RaftMessage): boolean {
     return 'entries' in message;
   }
 
@@ -434,7 +441,7 @@ export class Consensus {
 }
 
 /** Copies the data of a message's entries, because the bytes of a received frame are valid only during the call. */
-function owned(message: Message): Message {
+function owned(message: RaftMessage): RaftMessage {
   if ((message.type !== 'append' && message.type !== 'missing') || message.entries.length === 0) return message;
   return { ...message, entries: message.entries.map((entry) => ({ ...entry, data: new Uint8Array(entry.data) })) };
 }

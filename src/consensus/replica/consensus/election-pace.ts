@@ -5,7 +5,7 @@
  */
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
-import type { Configuration } from '#src/consensus/raft/types.ts';
+import type { RaftConfiguration } from '#src/consensus/raft/types.ts';
 import type { ReplicaSettings } from '../settings.ts';
 import type { LoadMeter } from './load-meter.ts';
 
@@ -27,7 +27,7 @@ const ROUND_TRIPS_KEPT_MS = 1000;
 /** The number of recent writes whose median is the typical write time. */
 const SYNCS_KEPT = 15;
 
-export class ElectionPace {
+export class AdaptiveElectionTimeout {
   readonly #clock: Clock;
   readonly #peers: Peers;
   readonly #settings: ReplicaSettings;
@@ -80,7 +80,7 @@ export class ElectionPace {
    * Returns the new election timeout in ticks, or undefined if it is unchanged. Load counts only while there is a
    * leader, because it does not explain a closed link and must not slow down an election.
    */
-  adapted(configuration: Configuration, keyCount: number, hasLeader: boolean): number | undefined {
+  adapted(configuration: RaftConfiguration, keyCount: number, hasLeader: boolean): number | undefined {
     const now = this.#clock.monotonicMs();
     this.#loadTimeouts = this.#load.timeouts(now);
     if (now - this.#slowestNotedMs > SLOW_SYNC_FORGOTTEN_MS) {
@@ -109,7 +109,7 @@ export class ElectionPace {
    * Returns the round-trip time to the slowest member of the fastest majority, so that one distant member does not slow
    * down the others.
    */
-  quorumRoundTripMs({ voters }: Configuration): number {
+  quorumRoundTripMs({ voters }: RaftConfiguration): number {
     const times: number[] = [];
     for (const { name, rttMs = 0 } of this.#peers.states())
       if (rttMs > 0 && name !== this.#peers.self && voters.includes(name)) times.push(rttMs);

@@ -7,7 +7,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 
 /** Calls fail once there has been no leader for this long and no contact with a majority that could elect one. */
-export const LEADERLESS_MS = 2000;
+export const LEADERLESS_FAIL_AFTER_MS = 2000;
 /**
  * Where elections are slow, calls wait for this many maximum election timeouts, because a member sends nothing between
  * attempts and a message may be lost.
@@ -58,7 +58,7 @@ export class LeaderWait {
     const since = this.#leaderlessSinceMs;
     if (since === undefined || nowMs < beganMs + LEADERLESS_WAIT_MS) return false;
     if (nowMs >= since + this.#setup.leaderWaitMs) return true;
-    const waitMs = Math.max(LEADERLESS_MS, ELECTIONS_MIN * this.#setup.electionMsMax());
+    const waitMs = Math.max(LEADERLESS_FAIL_AFTER_MS, ELECTIONS_MIN * this.#setup.electionMsMax());
     return nowMs >= since + waitMs && !this.#mayElect(nowMs - waitMs);
   }
 

@@ -3,10 +3,10 @@
  * durable. Once the leader has resent the entries, or the doubt about the last write is resolved, the repair marker is
  * removed from the disk.
  */
-import type { Parts } from './log-writes.ts';
+import type { LogWriterDependencies } from './log-writes.ts';
 
 /** The log damage that was found at startup. */
-export interface Damage {
+export interface StartupLogDamage {
   /** The highest index that may have been acknowledged and lost, or undefined if there is nothing to repair. */
   repairTo?: number | undefined;
   /** The last entry of a torn write, which may have been acknowledged. */
@@ -14,18 +14,18 @@ export interface Damage {
 }
 
 export class LogRepair {
-  readonly #parts: Parts;
+  readonly #parts: LogWriterDependencies;
   /** The index up to which the leader must resend entries. */
   #to: number | undefined;
   /** The index up to which entries are known to have been lost. */
   #lostTo: number;
-  #doubt: Damage['doubt'];
+  #doubt: StartupLogDamage['doubt'];
   /**
    * The last log index when the doubt was resolved. The marker stays on disk until the log is durable up to this index.
    */
   #settledAt: number | undefined;
 
-  constructor(parts: Parts, { repairTo, doubt }: Damage) {
+  constructor(parts: LogWriterDependencies, { repairTo, doubt }: StartupLogDamage) {
     this.#parts = parts;
     this.#to = repairTo;
     this.#lostTo = repairTo ?? 0;

@@ -2,17 +2,17 @@
  * Decides how much of the log stays in memory before the last snapshot: the entries that members still need, within
  * configured bounds. The disk keeps the log since that snapshot.
  */
-import { neededAfter } from '#src/consensus/raft/progress.ts';
-import { AWAY_MS } from '../settings.ts';
-import type { Parts } from './log-writes.ts';
+import { logNeededAfterIndex } from '#src/consensus/raft/progress.ts';
+import { UNREACHABLE_MEMBER_RETAIN_MS } from '../settings.ts';
+import type { LogWriterDependencies } from './log-writes.ts';
 
 /** The in-memory log is trimmed to its bounds once it exceeds them by this factor. */
 const TRIM_FROM = 1.25;
 
 export class LogTail {
-  readonly #parts: Parts;
+  readonly #parts: LogWriterDependencies;
 
-  constructor(parts: Parts) {
+  constructor(parts: LogWriterDependencies) {
     this.#parts = parts;
   }
 
@@ -33,7 +33,7 @@ export class LogTail {
     const { trailingEntries, trailingBytes, tickMs } = this.#parts.settings;
     const waits = appliedIndex - log.firstIndex;
     if (waits < trailingEntries * TRIM_FROM && (waits <= 0 || log.bytes < trailingBytes * TRIM_FROM)) return;
-    this.#cut(appliedIndex, AWAY_MS / tickMs);
+    this.#cut(appliedIndex, UNREACHABLE_MEMBER_RETAIN_MS / tickMs);
   }
 
   /** Drops entries up to this index, except those needed by a member that responded within `silentTicksMax`. */
@@ -41,7 +41,7 @@ export class LogTail {
     const { log, progress } = this.#parts.raft;
     let cutTo = index;
     for (const [id, member] of progress)
-      if (this.#parts.raft.contactTicks(id) <= silentTicksMax) cutTo = Math.min(cutTo, neededAfter(member));
+      if (this.#parts.raft.contactTicks(id) <= silentTicksMax) cutTo = Math.min(cutTo, logNeededAfterIndex(member));
     const keepFrom = this.#behind(Math.max(cutTo, Math.min(index, this.#overflow())));
     if (keepFrom >= log.firstIndex) this.#parts.consensus.drive((raft) => raft.compact(keepFrom));
   }

@@ -6,10 +6,10 @@
 import { isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
-import type { Entry, Ready } from '#src/consensus/raft/types.ts';
-import type { Shared } from '../parts.ts';
+import type { RaftEntry, RaftReady } from '#src/consensus/raft/types.ts';
+import type { ReplicaContext } from '../parts.ts';
 import { RAFT_CHANNEL } from './outgoing.ts';
-import { RunningTime, type Look } from './running-time.ts';
+import { RunningTime, type RunningTimeSample } from './running-time.ts';
 
 /** The delay before retrying a write on a full disk. */
 const DISK_FULL_PAUSE_MS = 200;
@@ -24,17 +24,17 @@ const PROMISES_MAX = 512;
  * The dependencies of the log writer: the Raft driver, and the state machine, which may be writing a snapshot into the
  * log.
  */
-export interface Parts extends Shared {
+export interface LogWriterDependencies extends ReplicaContext {
   readonly consensus: { drive(act: (raft: Raft) => void): void; durable(readyId: number, tookMs: number): void };
   readonly state: { refusesAppends(term: number): boolean };
 }
 
-export class LogWrites {
-  readonly #parts: Parts;
+export class RaftLogWriter {
+  readonly #parts: LogWriterDependencies;
   /** The clock for timing writes, which excludes the time in which this process was paused. */
   readonly #time: RunningTime;
   /** The start time of each write in flight, by `#time`, oldest first. */
-  #writes: Look[] = [];
+  #writes: RunningTimeSample[] = [];
   #lastWrite: Promise<boolean> = Promise.resolve(true);
   /** True from a write that found no space until all writes that waited are done. */
   #diskFull = false;
@@ -42,7 +42,7 @@ export class LogWrites {
   #promises = 0;
   #stopped = false;
 
-  constructor(parts: Parts) {
+  constructor(parts: LogWriterDependencies) {
     this.#parts = parts;
     this.#time = new RunningTime(parts.clock, parts.settings.tickMs);
   }
@@ -74,7 +74,7 @@ export class LogWrites {
   }
 
   /** Writes the hard state and the entries of `ready`, and sends its `messagesAfterPersist` once they are durable. */
-  persist(ready: Ready): void {
+  persist(ready: RaftReady): void {
     const { hardState, messagesAfterPersist } = ready;
     if (hardState !== undefined) {
       this.#writes.push(this.#time.look());
@@ -99,7 +99,7 @@ export class LogWrites {
   }
 
   /** Returns true once the write is durable, or false if the replica stopped first. */
-  async #write({ id, hardState, entries }: Ready, before: Promise<boolean>): Promise<boolean> {
+  async #write({ id, hardState, entries }: RaftReady, before: Promise<boolean>): Promise<boolean> {
     // If an earlier write found the disk full, this one waits for it, because the log must not have gaps.
     let waits = this.#diskFull;
     let left = entries;
@@ -124,14 +124,14 @@ export class LogWrites {
    * Returns the entries that still need writing. While they waited, a snapshot may have covered them or another leader
    * may have replaced them.
    */
-  #notOvertaken(entries: Entry[]): Entry[] {
+  #notOvertaken(entries: RaftEntry[]): RaftEntry[] {
     const { raft, wal, mark } = this.#parts;
     const left = entries.filter(({ index, term }) => index > wal.snapshotIndex && raft.log.matches(index, term));
     if (left.length < entries.length) mark('replica: waiting write overtaken');
     return left;
   }
 
-  #send(messages: Ready['messages']): void {
+  #send(messages: RaftReady['messages']): void {
     for (const { to, message } of messages) this.#parts.peers.send(to, RAFT_CHANNEL, message);
   }
 
@@ -139,7 +139,7 @@ export class LogWrites {
    * Appends a batch. Returns false if nothing was appended, in which case the caller retries unless the replica has
    * stopped.
    */
-  async #append(batch: Pick<Ready, 'hardState' | 'entries'>): Promise<boolean> {
+  async #append(batch: Pick<RaftReady, 'hardState' | 'entries'>): Promise<boolean> {
     if (this.#stopped) return false;
     try {
       await this.#parts.wal.append(batch);

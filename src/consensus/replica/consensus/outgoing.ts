@@ -1,8 +1,8 @@
 /** Decides which Raft messages are sent immediately, and which wait briefly to be combined with others. */
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
-import type { Message, NodeId, Ready } from '#src/consensus/raft/types.ts';
-import { REST_MS } from '../settings.ts';
-import type { ReadRoute } from './read-route.ts';
+import type { NodeId, RaftMessage, RaftReady } from '#src/consensus/raft/types.ts';
+import { TIMER_DELAY_MS_MIN } from '../settings.ts';
+import type { ReadHeartbeatRouter } from './read-route.ts';
 
 /** The peer channel that carries Raft messages. */
 export const RAFT_CHANNEL = 'raft';
@@ -24,20 +24,20 @@ const HOLD_MS = 2;
  * message. A small frame and its response cost both processes 0.05 ms over TCP, 0.1 ms over TLS and 0.2 ms as messages
  * when sent back to back, but 0.4, 0.5 and 0.8 ms when both processes have slept for 5 ms in between.
  */
-export class Outgoing {
+export class RaftMessageSender {
   readonly #clock: Clock;
-  readonly #deliver: (to: NodeId, message: Message) => void;
-  readonly #heartbeats: ReadRoute['send'];
+  readonly #deliver: (to: NodeId, message: RaftMessage) => void;
+  readonly #heartbeats: ReadHeartbeatRouter['send'];
   /** The newest held-back message without entries, for each member. */
-  readonly #held = new Map<NodeId, { message: Message; sinceMs: number }>();
+  readonly #held = new Map<NodeId, { message: RaftMessage; sinceMs: number }>();
   #timer: Timer | undefined;
   /** The index that a caller is waiting for, for each member. */
   readonly #awaited = new Map<NodeId, number>();
 
   constructor(options: {
     clock: Clock;
-    deliver: (to: NodeId, message: Message) => void;
-    heartbeats: ReadRoute['send'];
+    deliver: (to: NodeId, message: RaftMessage) => void;
+    heartbeats: ReadHeartbeatRouter['send'];
   }) {
     this.#clock = options.clock;
     this.#deliver = options.deliver;
@@ -56,8 +56,8 @@ export class Outgoing {
     this.#awaited.set(member, index);
   }
 
-  send(messages: Ready['messages']): void {
-    const heartbeats: Parameters<ReadRoute['send']>[0][number][] = [];
+  send(messages: RaftReady['messages']): void {
+    const heartbeats: Parameters<ReadHeartbeatRouter['send']>[0][number][] = [];
     for (const { to, message } of messages) {
       if (message.type === 'heartbeat') heartbeats.push({ to, message });
       else if (message.type !== 'append') this.#deliver(to, message);
@@ -69,7 +69,7 @@ export class Outgoing {
     if (heartbeats.length > 0) this.#heartbeats(heartbeats);
   }
 
-  #hold(to: NodeId, message: Message): void {
+  #hold(to: NodeId, message: RaftMessage): void {
     this.#held.set(to, { message, sinceMs: this.#held.get(to)?.sinceMs ?? this.#clock.monotonicMs() });
     this.#timer ??= this.#clock.after(HOLD_MS, () => this.#release());
   }
@@ -85,7 +85,7 @@ export class Outgoing {
         this.#deliver(to, message);
       }
     }
-    if (nextMs < Infinity) this.#timer = this.#clock.after(Math.max(nextMs, REST_MS), () => this.#release());
+    if (nextMs < Infinity) this.#timer = this.#clock.after(Math.max(nextMs, TIMER_DELAY_MS_MIN), () => this.#release());
   }
 
   #isAwaited(member: NodeId, commitIndex: number): boolean {

@@ -5,11 +5,11 @@
  * Raft tolerates any message being late.
  */
 import { hasQuorum } from '#src/consensus/raft/configuration.ts';
-import type { Configuration, Message, NodeId } from '#src/consensus/raft/types.ts';
+import type { NodeId, RaftConfiguration, RaftMessage } from '#src/consensus/raft/types.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
-import { REST_MS } from '../settings.ts';
+import { TIMER_DELAY_MS_MIN } from '../settings.ts';
 
-type Heartbeat = Message & { type: 'heartbeat' };
+type Heartbeat = RaftMessage & { type: 'heartbeat' };
 
 /** How long the fastest members have to respond before the others are asked too. */
 const LATE_MS = 4;
@@ -21,11 +21,11 @@ const RACE_MS = 1000;
  */
 const SILENCE_MS = 20;
 
-export class ReadRoute {
+export class ReadHeartbeatRouter {
   readonly #clock: Clock;
   readonly #self: NodeId;
-  readonly #configuration: () => Configuration;
-  readonly #deliver: (to: NodeId, message: Message) => void;
+  readonly #configuration: () => RaftConfiguration;
+  readonly #deliver: (to: NodeId, message: RaftMessage) => void;
   #term = 0;
   /** The number of the newest read round in this term. */
   #context = 0;
@@ -46,8 +46,8 @@ export class ReadRoute {
   constructor(options: {
     clock: Clock;
     self: NodeId;
-    configuration: () => Configuration;
-    deliver: (to: NodeId, message: Message) => void;
+    configuration: () => RaftConfiguration;
+    deliver: (to: NodeId, message: RaftMessage) => void;
   }) {
     this.#clock = options.clock;
     this.#self = options.self;
@@ -73,7 +73,7 @@ export class ReadRoute {
   }
 
   /** Records that a member has confirmed all rounds up to `context`. */
-  answered(from: NodeId, { term, context }: Message & { type: 'heartbeatReply' }): void {
+  answered(from: NodeId, { term, context }: RaftMessage & { type: 'heartbeatReply' }): void {
     if (term !== this.#term) return;
     this.#confirmed.set(from, Math.max(context, this.#confirmed.get(from) ?? 0));
     if (this.#quickest === undefined && this.#isConfirmed(this.#race.context)) {
@@ -139,7 +139,7 @@ export class ReadRoute {
     const nowMs = this.#clock.monotonicMs();
     const leftMs = this.#waiting.sinceMs + LATE_MS - nowMs;
     if (leftMs > 0) {
-      this.#timer = this.#clock.after(Math.max(leftMs, REST_MS), () => this.#askOthers());
+      this.#timer = this.#clock.after(Math.max(leftMs, TIMER_DELAY_MS_MIN), () => this.#askOthers());
       return;
     }
     this.#beginRace(nowMs);

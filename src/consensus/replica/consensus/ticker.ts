@@ -34,7 +34,7 @@ const HOUSEKEEPING_TICKS = 15;
 /** A timer that is delayed by more than this many ticks counts as late. */
 const LATE_TICKS = 2;
 
-export class Ticker {
+export class RaftTicker {
   readonly #clock: Clock;
   readonly #tickMs: number;
   readonly #untilDue: () => number;

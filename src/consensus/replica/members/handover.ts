@@ -12,12 +12,12 @@ import { pause } from '#src/base/loop.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { ReplicaStatus } from './status.ts';
-import type { Shared } from '../parts.ts';
-import type { Consensus } from '../consensus/consensus.ts';
-import type { Reads } from '../reads/reads.ts';
+import type { ReplicaContext } from '../parts.ts';
+import type { RaftDriver } from '../consensus/consensus.ts';
+import type { ReplicaReader } from '../reads/reads.ts';
 
 /** A member that responded within this time counts as alive. */
-export const LIVE_MS = 1000;
+export const TRANSFEREE_LIVENESS_MS = 1000;
 /** A leadership transfer that has not completed within this time has failed. */
 const TRANSFER_TIMEOUT_MS = 2000;
 const POLL_MS = 5;
@@ -32,16 +32,16 @@ const VOTES_MS = 200;
  */
 type Transfer = { to: NodeId | undefined; late: Set<NodeId> };
 
-interface Parts extends Shared {
-  readonly consensus: Consensus;
-  readonly reads: Reads;
+interface Parts extends ReplicaContext {
+  readonly consensus: RaftDriver;
+  readonly reads: ReplicaReader;
   readonly members: {
     readonly availability: { announceStop(): void; isAlone(): boolean; stays(id: NodeId): boolean };
     status(): ReplicaStatus;
   };
 }
 
-export class Handover {
+export class LeadershipHandover {
   readonly #parts: Parts;
   /** The last transfer for which a member was asked to take over. */
   #transfer: Transfer | undefined;
@@ -157,7 +157,13 @@ function bestSuccessor({ self, voters, progress }: ReplicaStatus, stays: (id: No
   let match = -1;
   for (const id of voters) {
     const its = progress[id];
-    if (id === self || its === undefined || its.lastContactMs > LIVE_MS || its.matchIndex <= match || !stays(id))
+    if (
+      id === self ||
+      its === undefined ||
+      its.lastContactMs > TRANSFEREE_LIVENESS_MS ||
+      its.matchIndex <= match ||
+      !stays(id)
+    )
       continue;
     best = id;
     match = its.matchIndex;

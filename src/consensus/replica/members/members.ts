@@ -4,16 +4,16 @@
  * Read next: handover.ts, versions.ts (which commands all members understand), status.ts.
  */
 import type { Peers } from '#src/base/ports/peers.ts';
-import type { ConfigurationChange, Entry, NodeId } from '#src/consensus/raft/types.ts';
+import type { ConfigurationChange, NodeId, RaftEntry } from '#src/consensus/raft/types.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { Consensus, EntryPlace } from '../consensus/consensus.ts';
-import type { Shared } from '../parts.ts';
-import type { Reads } from '../reads/reads.ts';
-import type { State } from '../state/state.ts';
-import { Handover, LIVE_MS } from './handover.ts';
-import { statusOf, type ReplicaStatus } from './status.ts';
-import { Versions } from './versions.ts';
-import { membersOf } from '#src/consensus/raft/configuration.ts';
+import type { ProposedEntryId, RaftDriver } from '../consensus/consensus.ts';
+import type { ReplicaContext } from '../parts.ts';
+import type { ReplicaReader } from '../reads/reads.ts';
+import type { ReplicaStateMachine } from '../state/state.ts';
+import { LeadershipHandover, TRANSFEREE_LIVENESS_MS } from './handover.ts';
+import { buildReplicaStatus, type ReplicaStatus } from './status.ts';
+import { CommandVersionManager } from './versions.ts';
+import { configurationMembers } from '#src/consensus/raft/configuration.ts';
 import type { RaftLog } from '#src/consensus/raft/log.ts';
 import { pause } from '#src/base/loop.ts';
 
@@ -23,17 +23,17 @@ const POLL_LEARNER_MS = 50;
 const POLL_CHANGE_MS = 5;
 
 /** A proposed membership change, and the caller that waits for it to be applied. */
-type Awaited = EntryPlace & { settle: (fault: Fault | undefined) => void };
+type Awaited = ProposedEntryId & { settle: (fault: Fault | undefined) => void };
 
-interface Parts extends Shared {
-  readonly consensus: Consensus;
-  readonly state: State;
-  readonly reads: Reads;
-  readonly members: Members;
+interface Parts extends ReplicaContext {
+  readonly consensus: RaftDriver;
+  readonly state: ReplicaStateMachine;
+  readonly reads: ReplicaReader;
+  readonly members: MembershipManager;
 }
 
 /** The interface through which `cluster` and the node inspect and change the members of the Raft group. */
-export interface Membership {
+export interface RaftMembership {
   status(): ReplicaStatus;
   /**
    * Adds a learner. Like all membership changes it works only on the leader; other members throw REPLICA_NOT_LEADER,
@@ -65,12 +65,12 @@ export interface Membership {
   onLeadership(handle: (term: number | undefined) => void): () => void;
 }
 
-export class Members implements Membership {
+export class MembershipManager implements RaftMembership {
   readonly availability: Availability;
   readonly leadership: Leadership;
-  readonly handover: Handover;
-  readonly versions: Versions;
-  readonly #addresses: Addresses;
+  readonly handover: LeadershipHandover;
+  readonly versions: CommandVersionManager;
+  readonly #addresses: PeerAddressAnnouncer;
   readonly #parts: Parts;
   #awaited: Awaited[] = [];
   #isStopped = false;
@@ -79,14 +79,14 @@ export class Members implements Membership {
     this.#parts = parts;
     this.availability = new Availability(parts);
     this.leadership = new Leadership(parts);
-    this.handover = new Handover(parts);
-    this.versions = new Versions(parts);
-    this.#addresses = new Addresses(parts.peers);
+    this.handover = new LeadershipHandover(parts);
+    this.versions = new CommandVersionManager(parts);
+    this.#addresses = new PeerAddressAnnouncer(parts.peers);
   }
 
   status(): ReplicaStatus {
     const { raft, store, settings, state, isRunning, consensus } = this.#parts;
-    return statusOf({
+    return buildReplicaStatus({
       raft,
       store,
       appliedIndex: state.applier.appliedIndex,
@@ -117,7 +117,7 @@ export class Members implements Membership {
         throw new Fault('REPLICA_NOT_A_LEARNER', `${id} is no learner of this group; add it first`, 'never');
       }
       const its = progress[id];
-      if (its !== undefined && its.caughtUp && its.lastContactMs < LIVE_MS) break;
+      if (its !== undefined && its.caughtUp && its.lastContactMs < TRANSFEREE_LIVENESS_MS) break;
       if (clock.monotonicMs() >= deadlineAt) {
         const where =
           its === undefined
@@ -167,7 +167,7 @@ export class Members implements Membership {
   }
 
   /** Called after entries up to `appliedIndex` were applied on this node. */
-  applied(entries: readonly Entry[], appliedIndex: number): void {
+  applied(entries: readonly RaftEntry[], appliedIndex: number): void {
     this.versions.applied();
     for (const entry of entries) {
       this.leadership.applied(entry);
@@ -184,7 +184,7 @@ export class Members implements Membership {
    * Returns true if the applied entry is the proposed change. The term must match too, because another leader may have
    * put a different entry at that index.
    */
-  isApplied(place: EntryPlace, entry: Entry): boolean {
+  isApplied(place: ProposedEntryId, entry: RaftEntry): boolean {
     return place.index === entry.index && place.term === entry.term;
   }
 
@@ -245,7 +245,7 @@ function lost(): Fault {
  * before and after it are included: the next leader may not have the change, and a leaving member may be needed for the
  * quorum that commits it.
  */
-export class Addresses {
+export class PeerAddressAnnouncer {
   readonly #peers: Pick<Peers, 'self' | 'setAddress'>;
   /** The addresses that were last passed to the peer links. */
   #announced: Record<NodeId, string> = {};
@@ -296,7 +296,7 @@ class Leadership {
     };
   }
 
-  applied(entry: Entry): void {
+  applied(entry: RaftEntry): void {
     if (entry.type === 'noop') this.#noopTerm = entry.term;
   }
 
@@ -341,11 +341,11 @@ class Availability {
     this.#parts = parts;
     const { peers, raft } = parts;
     peers.onMessage(STOPPING_CHANNEL, (from) => {
-      if (membersOf(raft.configuration).includes(from)) this.#stopping.add(from);
+      if (configurationMembers(raft.configuration).includes(from)) this.#stopping.add(from);
     });
     peers.onDisconnect((name) => {
       this.#stopping.delete(name);
-      if (membersOf(raft.configuration).includes(name)) this.#gone.add(name);
+      if (configurationMembers(raft.configuration).includes(name)) this.#gone.add(name);
     });
   }
 
@@ -353,7 +353,8 @@ class Availability {
   announceStop(): void {
     if (this.#isStopAnnounced) return;
     this.#isStopAnnounced = true;
-    for (const id of membersOf(this.#parts.raft.configuration)) if (id !== this.#parts.self) this.#notify(id);
+    for (const id of configurationMembers(this.#parts.raft.configuration))
+      if (id !== this.#parts.self) this.#notify(id);
   }
 
   /**

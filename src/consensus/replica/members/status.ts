@@ -1,7 +1,7 @@
 /** The status of a replica, for display and for the voter manager (src/cluster). Pure. */
 import type { Raft } from '#src/consensus/raft/raft.ts';
-import type { Configuration, NodeId } from '#src/consensus/raft/types.ts';
-import type { Store } from '#src/consensus/store/store.ts';
+import type { NodeId, RaftConfiguration } from '#src/consensus/raft/types.ts';
+import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { confirmedAgoMs } from '../reads/reads.ts';
 
 export interface ReplicaStatus {
@@ -80,9 +80,9 @@ export interface ReplicaStatus {
 const CAUGHT_UP_ENTRIES = 64;
 const CAUGHT_UP_BYTES = 8 * 1024 * 1024;
 
-export function statusOf(options: {
+export function buildReplicaStatus(options: {
   raft: Raft;
-  store: Store;
+  store: KeyValueStore;
   appliedIndex: number;
   tickMs: number;
   slowestSyncMs: number;
@@ -167,7 +167,7 @@ function doubtOf(raft: Raft): string | undefined {
   );
 }
 
-function leavingOf({ voters, votersOutgoing, learners }: Configuration): NodeId[] {
+function leavingOf({ voters, votersOutgoing, learners }: RaftConfiguration): NodeId[] {
   return votersOutgoing.filter((id) => !voters.includes(id) && !learners.includes(id));
 }
 

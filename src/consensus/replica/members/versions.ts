@@ -13,24 +13,24 @@ import type { NodeId } from '#src/consensus/raft/types.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { ENCRYPTION_MARKER_KEY } from '#src/base/store/command.ts';
-import type { Consensus, EntryPlace } from '../consensus/consensus.ts';
-import type { Shared } from '../parts.ts';
-import type { State } from '../state/state.ts';
-import { checkedRelease, type Release } from '../received.ts';
-import { RELEASE_ASK_TIMEOUT_MS, RELEASE_POLL_MS } from '../settings.ts';
-import { membersOf } from '#src/consensus/raft/configuration.ts';
+import type { ProposedEntryId, RaftDriver } from '../consensus/consensus.ts';
+import type { ReplicaContext } from '../parts.ts';
+import type { ReplicaStateMachine } from '../state/state.ts';
+import { type SupportedCommandVersions, validateSupportedVersions } from '../received.ts';
+import { VERSION_POLL_INTERVAL_MS, VERSION_QUERY_TIMEOUT_MS } from '../settings.ts';
+import { configurationMembers } from '#src/consensus/raft/configuration.ts';
 
 const RELEASE_METHOD = 'replica.release';
 /** A version change that is not applied here within this time has an unknown outcome. */
 const CHANGE_TIMEOUT_MS = 5000;
 const POLL_MS = 10;
 
-interface Parts extends Shared {
-  readonly consensus: Consensus;
-  readonly state: State;
+interface Parts extends ReplicaContext {
+  readonly consensus: RaftDriver;
+  readonly state: ReplicaStateMachine;
 }
 
-export class Versions {
+export class CommandVersionManager {
   readonly #parts: Parts;
   #term: number | undefined;
   #hold: number | undefined;
@@ -50,7 +50,7 @@ export class Versions {
     parts.peers.onRequest(RELEASE_METHOD, () => Promise.resolve(this.release()));
   }
 
-  release(): Release {
+  release(): SupportedCommandVersions {
     const { commands } = this.#parts.store;
     return this.#hold === undefined ? { commands } : { commands, hold: this.#hold };
   }
@@ -101,7 +101,7 @@ export class Versions {
     const { commandVersion, commands } = this.#parts.store;
     if (this.#term === undefined || this.#polling || now < this.#pollAt) return;
     if (commandVersion >= Math.min(commands.max, this.#hold ?? Infinity)) return;
-    this.#pollAt = now + RELEASE_POLL_MS;
+    this.#pollAt = now + VERSION_POLL_INTERVAL_MS;
     void this.#raise(this.#term, commandVersion + 1);
   }
 
@@ -154,7 +154,7 @@ export class Versions {
     }
   }
 
-  #propose(to: number): EntryPlace | undefined {
+  #propose(to: number): ProposedEntryId | undefined {
     this.#parts.mark('replica: command version proposed');
     this.#parts.log.info('propose the command version', { is: this.#parts.store.commandVersion, to });
     return this.#parts.consensus.propose(encodeCommand({ version: 2, type: 'setVersion', to }));
@@ -164,9 +164,9 @@ export class Versions {
    * Asks all members which versions they support. A member that does not respond is assumed to support only version 1,
    * like the releases that do not know this request.
    */
-  #releases(): Promise<(Release & { id: NodeId })[]> {
+  #releases(): Promise<(SupportedCommandVersions & { id: NodeId })[]> {
     return Promise.all(
-      membersOf(this.#parts.raft.configuration).map(async (id) => {
+      configurationMembers(this.#parts.raft.configuration).map(async (id) => {
         try {
           return { ...(await this.#ask(id)), id };
         } catch (error) {
@@ -177,13 +177,15 @@ export class Versions {
     );
   }
 
-  async #ask(id: NodeId): Promise<Release> {
+  async #ask(id: NodeId): Promise<SupportedCommandVersions> {
     const { self, peers } = this.#parts;
     if (id === self) return this.release();
-    return checkedRelease(await peers.request(id, RELEASE_METHOD, null, { timeoutMs: RELEASE_ASK_TIMEOUT_MS }));
+    return validateSupportedVersions(
+      await peers.request(id, RELEASE_METHOD, null, { timeoutMs: VERSION_QUERY_TIMEOUT_MS }),
+    );
   }
 
-  #reportUnable(to: number, unable: (Release & { id: NodeId })[]): void {
+  #reportUnable(to: number, unable: (SupportedCommandVersions & { id: NodeId })[]): void {
     this.#parts.mark('replica: node kept the cluster at an older command version');
     const who = unable.map(describe).join(', ');
     if (who !== this.#reported) this.#parts.log.info('the command version is not raised yet', { to, because: who });
@@ -191,7 +193,7 @@ export class Versions {
   }
 }
 
-function describe({ id, commands, hold }: Release & { id: NodeId }): string {
+function describe({ id, commands, hold }: SupportedCommandVersions & { id: NodeId }): string {
   const held = hold === undefined ? '' : `, held at ${hold}`;
   return `${id} knows ${commands.min} to ${commands.max}${held}`;
 }

@@ -9,9 +9,9 @@
  * wait, makes none of them faster.
  */
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import type { Shared } from '../parts.ts';
-import type { Consensus } from '../consensus/consensus.ts';
-import type { State } from '../state/state.ts';
+import type { ReplicaContext } from '../parts.ts';
+import type { RaftDriver } from '../consensus/consensus.ts';
+import type { ReplicaStateMachine } from '../state/state.ts';
 import * as limits from '../settings.ts';
 import type { ReadFreshness, StoreReader, StoreView } from '#src/base/store/view.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
@@ -25,12 +25,12 @@ type Waiting = {
   settled: boolean;
 };
 
-interface Parts extends Shared {
-  readonly consensus: Consensus;
-  readonly state: State;
+interface Parts extends ReplicaContext {
+  readonly consensus: RaftDriver;
+  readonly state: ReplicaStateMachine;
 }
 
-export class Reads implements StoreReader {
+export class ReplicaReader implements StoreReader {
   readonly #parts: Parts;
   readonly #confirmation: Confirmation;
   /** The reads that have not been assigned to a round yet. */

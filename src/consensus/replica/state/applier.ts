@@ -3,10 +3,10 @@
  * heartbeats.
  */
 import { assert } from '#src/base/fault.ts';
-import type { Entry } from '#src/consensus/raft/types.ts';
+import type { RaftEntry } from '#src/consensus/raft/types.ts';
 import type { AppliedItem } from '#src/consensus/store/store.ts';
 import { APPLY_SLICE_MS } from '../settings.ts';
-import type { Parts } from './checks.ts';
+import type { StateCheckDependencies } from './checks.ts';
 
 /** The number of entries after which the clock is checked. */
 const ENTRIES_PER_LOOK = 8;
@@ -21,16 +21,16 @@ const BYTES_PER_LOOK = 64 * 1024;
  */
 const SLICE_ENTRIES_MAX = 512;
 
-export class Applier {
-  readonly #parts: Parts;
-  #queue: Entry[] = [];
+export class CommittedEntryApplier {
+  readonly #parts: StateCheckDependencies;
+  #queue: RaftEntry[] = [];
   #at = 0;
   #appliedIndex: number;
   #running = false;
   #paused = false;
   #stopped = false;
 
-  constructor(parts: Parts, appliedIndex: number) {
+  constructor(parts: StateCheckDependencies, appliedIndex: number) {
     this.#parts = parts;
     this.#appliedIndex = appliedIndex;
   }
@@ -49,7 +49,7 @@ export class Applier {
    * Queues committed entries, which must follow the earlier ones. The first slice is applied immediately, or in the
    * next turn with `mayWait`.
    */
-  enqueue(entries: readonly Entry[], { mayWait = false } = {}): void {
+  enqueue(entries: readonly RaftEntry[], { mayWait = false } = {}): void {
     for (const entry of entries) {
       // Skip entries that an installed snapshot already covers.
       if (entry.index > this.#appliedIndex) this.#queue.push(entry);
@@ -125,7 +125,7 @@ export class Applier {
     this.#parts.state.applied({ items, entries });
   }
 
-  #apply(entry: Entry, items: AppliedItem[]): void {
+  #apply(entry: RaftEntry, items: AppliedItem[]): void {
     assert(
       entry.index === this.#appliedIndex + 1,
       'entry % is committed, % was applied',

@@ -10,35 +10,35 @@
  */
 import { type Fault, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
-import { membersOf } from '#src/consensus/raft/configuration.ts';
-import type { Entry, NodeId } from '#src/consensus/raft/types.ts';
+import { configurationMembers } from '#src/consensus/raft/configuration.ts';
+import type { NodeId, RaftEntry } from '#src/consensus/raft/types.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { DeepHash } from '#src/consensus/store/hash.ts';
 import type { AppliedItem, Checkpoint } from '#src/consensus/store/store.ts';
-import type { Consensus } from '../consensus/consensus.ts';
-import type { Shared } from '../parts.ts';
-import { checkedCheck, type CheckMessage } from '../received.ts';
-import { CHECK_REPORT_REST_MS, CHECK_ROUND_MS, CHECK_ROUNDS_MAX } from '../settings.ts';
+import type { RaftDriver } from '../consensus/consensus.ts';
+import type { ReplicaContext } from '../parts.ts';
+import { type StateCheckMessage, validateStateCheckMessage } from '../received.ts';
+import { DEEP_HASH_CHUNK_PAUSE_MS, STATE_CHECK_ROUNDS_MAX, STATE_CHECK_TIMEOUT_MS } from '../settings.ts';
 
-export const CHECK_CHANNEL = 'replica.check';
+export const STATE_CHECK_CHANNEL = 'replica.check';
 
 /** The reports for one checkpoint. `isReported` is true once a difference has been logged. */
 type Round = { term: number; sinceMs: number; reports: Map<NodeId, string>; isReported: boolean };
 
 /** The dependencies of the state comparison. */
-export interface Parts extends Shared {
-  readonly consensus: Consensus;
+export interface StateCheckDependencies extends ReplicaContext {
+  readonly consensus: RaftDriver;
   readonly state: {
     readonly refill: { begin(index: number, why: string): void };
-    applied(done: { items: AppliedItem[]; entries: readonly Entry[] }): void;
+    applied(done: { items: AppliedItem[]; entries: readonly RaftEntry[] }): void;
     rotten(fault: Fault): void;
   };
 }
 
-export class Checks {
+export class StateDivergenceChecker {
   /** A description of the state differences that this leader knows of, or undefined if all states agree. */
   alarm: string | undefined;
-  readonly #parts: Parts;
+  readonly #parts: StateCheckDependencies;
   #term: number | undefined;
   #checkedAt = 0;
   #checkedIndex = 0;
@@ -54,10 +54,12 @@ export class Checks {
   #mine = new Map<number, { term: number; hash: string }>();
   #rounds = new Map<number, Round>();
 
-  constructor(parts: Parts) {
+  constructor(parts: StateCheckDependencies) {
     this.#parts = parts;
     parts.store.onCheckpoint((checkpoint) => this.#reached(checkpoint));
-    parts.peers.onMessage(CHECK_CHANNEL, (from, message) => this.receive(from, checkedCheck(message)));
+    parts.peers.onMessage(STATE_CHECK_CHANNEL, (from, message) =>
+      this.receive(from, validateStateCheckMessage(message)),
+    );
   }
 
   /** Called with the term in which this member leads, or undefined when it stops leading; see `Leadership`. */
@@ -83,12 +85,13 @@ export class Checks {
   tick(): void {
     if (this.#term === undefined) return;
     const now = this.#parts.clock.monotonicMs();
-    for (const [index, round] of this.#rounds) if (now - round.sinceMs >= CHECK_ROUND_MS) this.#close(index, round);
+    for (const [index, round] of this.#rounds)
+      if (now - round.sinceMs >= STATE_CHECK_TIMEOUT_MS) this.#close(index, round);
     const { checkMs, checkEntries, deepCheckMs } = this.#parts.settings;
     const { store, raft, consensus } = this.#parts;
     const news = store.appliedIndex - this.#checkedIndex;
     if (news <= 0 || (now - this.#checkedAt < checkMs && news < checkEntries)) return;
-    if (store.commandVersion < 2 || membersOf(raft.configuration).length < 2) return;
+    if (store.commandVersion < 2 || configurationMembers(raft.configuration).length < 2) return;
     const deep = now - this.#deepAt >= deepCheckMs;
     this.#checkedAt = now;
     this.#checkedIndex = this.#parts.store.appliedIndex;
@@ -96,7 +99,7 @@ export class Checks {
     consensus.propose(encodeCommand({ version: 2, type: 'checkpoint', deep }));
   }
 
-  receive(from: NodeId, message: CheckMessage): void {
+  receive(from: NodeId, message: StateCheckMessage): void {
     if (this.#stopped) return;
     if (message.type === 'report') {
       this.#reported(from, message);
@@ -131,7 +134,7 @@ export class Checks {
       const deep = new DeepHash();
       for (const chunk of capture.chunks()) {
         deep.update(chunk);
-        await pause(this.#parts.clock, CHECK_REPORT_REST_MS);
+        await pause(this.#parts.clock, DEEP_HASH_CHUNK_PAUSE_MS);
         if (this.#stopped || generation !== this.#generation) return;
       }
       this.#report(index, term, `${running}-${deep.digest()}`);
@@ -146,22 +149,22 @@ export class Checks {
 
   #report(index: number, term: number, hash: string): void {
     this.#mine.set(index, { term, hash });
-    for (const old of this.#mine.keys()) if (this.#mine.size > CHECK_ROUNDS_MAX) this.#mine.delete(old);
+    for (const old of this.#mine.keys()) if (this.#mine.size > STATE_CHECK_ROUNDS_MAX) this.#mine.delete(old);
     const { self, peers, consensus } = this.#parts;
     const { leader } = consensus;
     if (leader === undefined) return;
     const message = { type: 'report', index, term, hash } as const;
     if (leader.id === self) this.#reported(self, message);
-    else peers.send(leader.id, CHECK_CHANNEL, message);
+    else peers.send(leader.id, STATE_CHECK_CHANNEL, message);
   }
 
-  #reported(from: NodeId, { index, term, hash }: CheckMessage & { type: 'report' }): void {
-    if (this.#term === undefined || !membersOf(this.#parts.raft.configuration).includes(from)) return;
+  #reported(from: NodeId, { index, term, hash }: StateCheckMessage & { type: 'report' }): void {
+    if (this.#term === undefined || !configurationMembers(this.#parts.raft.configuration).includes(from)) return;
     let round = this.#rounds.get(index);
     if (round === undefined) {
       round = { term, sinceMs: this.#parts.clock.monotonicMs(), reports: new Map(), isReported: false };
       this.#rounds.set(index, round);
-      for (const old of this.#rounds.keys()) if (this.#rounds.size > CHECK_ROUNDS_MAX) this.#rounds.delete(old);
+      for (const old of this.#rounds.keys()) if (this.#rounds.size > STATE_CHECK_ROUNDS_MAX) this.#rounds.delete(old);
     }
     if (round.term !== term) return;
     round.reports.set(from, hash);
@@ -171,7 +174,7 @@ export class Checks {
   #judge(index: number, round: Round): void {
     const { reports } = round;
     const expected = this.#majority(reports);
-    const all = membersOf(this.#parts.raft.configuration).every((id) => reports.has(id));
+    const all = configurationMembers(this.#parts.raft.configuration).every((id) => reports.has(id));
     if (expected === undefined) {
       if (all) this.#close(index, round);
       return;
@@ -196,7 +199,8 @@ export class Checks {
     for (const [id, hash] of odd) {
       if (id === this.#parts.self)
         this.#parts.state.refill.begin(index, `hash ${hash} at index ${index}, a majority has ${expected}`);
-      else this.#parts.peers.send(id, CHECK_CHANNEL, { type: 'diverged', index, term: round.term, hash, expected });
+      else
+        this.#parts.peers.send(id, STATE_CHECK_CHANNEL, { type: 'diverged', index, term: round.term, hash, expected });
     }
   }
 

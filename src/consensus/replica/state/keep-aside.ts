@@ -2,7 +2,7 @@
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
-import { isOfLog } from '../../wal/names.ts';
+import { isWalFileName } from '../../wal/names.ts';
 
 const COPY_BYTES = 1024 * 1024;
 /**
@@ -22,14 +22,14 @@ interface Wanted {
 }
 
 /** Makes the diagnostic copy. Only one copy is kept, and none is made if the disk lacks space. */
-export async function keepAside(wanted: Wanted): Promise<void> {
+export async function saveDivergedStateCopy(wanted: Wanted): Promise<void> {
   const { disk, log, directory, index } = wanted;
   const aside = `${directory}.diverged`;
   try {
     if ((await disk.list(aside)).length > 0) return;
     await disk.makeDirectory(aside);
     for (const name of await disk.list(directory)) {
-      if (isOfLog(name)) await copy(wanted, `${directory}/${name}`, `${aside}/${name}`);
+      if (isWalFileName(name)) await copy(wanted, `${directory}/${name}`, `${aside}/${name}`);
     }
     await disk.syncDirectory(aside);
     log.info('log and snapshot were kept aside', { directory: aside, index });

@@ -15,13 +15,13 @@ import { pause } from '#src/base/loop.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { SnapshotReader } from '#src/consensus/store/store.ts';
-import { notePath, readNote, removeNote, writeNote } from '#src/consensus/wal/notes.ts';
-import type { Shared } from '../parts.ts';
-import { checkedRefill, type RefillHeader } from '../received.ts';
+import { StoreSnapshotReader } from '#src/consensus/store/store.ts';
+import { readWalMarker, removeWalMarker, walMarkerPath, writeWalMarker } from '#src/consensus/wal/notes.ts';
+import type { ReplicaContext } from '../parts.ts';
+import { type RefillHeader, validateRefillHeader } from '../received.ts';
 import { REFILL_RETRY_MS, REFILL_TIMEOUT_MS } from '../settings.ts';
-import type { Applier } from './applier.ts';
-import { keepAside } from './keep-aside.ts';
+import type { CommittedEntryApplier } from './applier.ts';
+import { saveDivergedStateCopy } from './keep-aside.ts';
 import { acknowledgeSnapshot, receiveSnapshot, sendSnapshot } from './snapshot-stream.ts';
 
 export const REFILL_METHOD = 'replica.refill';
@@ -31,25 +31,25 @@ const NOTE = 'diverged';
  * Reads the divergence marker of an earlier process, and returns its reason in the form that `begin` takes, or
  * undefined if there is none.
  */
-export async function notedDivergence(disk: Disk, directory: string): Promise<string | undefined> {
-  const note = await readNote<{ why: string }>(disk, notePath(directory, NOTE));
+export async function readDivergenceMarker(disk: Disk, directory: string): Promise<string | undefined> {
+  const note = await readWalMarker<{ why: string }>(disk, walMarkerPath(directory, NOTE));
   if (note === undefined) return undefined;
   return 'says' in note ? note.says.why : 'diverged, and the note of how is damaged';
 }
 
 /** The dependencies of the repair: the state to replace, and the membership, since another member must lead. */
-interface Parts extends Shared {
+interface Parts extends ReplicaContext {
   readonly state: {
-    readonly applier: Applier;
+    readonly applier: CommittedEntryApplier;
     isOnlyVoter(): boolean;
-    refilled(reader: SnapshotReader, index: number): void;
+    refilled(reader: StoreSnapshotReader, index: number): void;
     rotten(fault: Fault): void;
     soundAgain(): void;
   };
   readonly members: { transferLeadership(): Promise<NodeId> };
 }
 
-export class Refill {
+export class DivergedStateRepair {
   readonly #parts: Parts;
   #reason: string | undefined;
   #sending = false;
@@ -91,7 +91,7 @@ export class Refill {
   async #run(index: number, why: string): Promise<void> {
     const { disk, log, directory } = this.#parts;
     await this.#note(why);
-    await keepAside({ disk, log, directory, index, isStopped: () => this.#stopped });
+    await saveDivergedStateCopy({ disk, log, directory, index, isStopped: () => this.#stopped });
     while (!this.#stopped) {
       try {
         const { leader } = this.#parts.raft;
@@ -125,7 +125,7 @@ export class Refill {
     const stood = this.#parts.state.applier.appliedIndex;
     const header: RefillHeader = { atLeast: stood };
     const stream = await this.#parts.peers.openStream(leader, REFILL_METHOD, header);
-    const reader = new SnapshotReader({ commands: this.#parts.store.commands });
+    const reader = new StoreSnapshotReader({ commands: this.#parts.store.commands });
     let index: number;
     try {
       for await (const chunk of receiveSnapshot(stream)) {
@@ -161,7 +161,7 @@ export class Refill {
    * distrusted.
    */
   async #give(header: unknown, stream: ByteStream): Promise<void> {
-    const { atLeast } = checkedRefill(header);
+    const { atLeast } = validateRefillHeader(header);
     const applied = this.#parts.state.applier.appliedIndex;
     const refusal =
       this.#parts.raft.leader !== this.#parts.self
@@ -189,9 +189,11 @@ export class Refill {
   }
 
   #note(why: string | undefined): Promise<void> {
-    const path = notePath(this.#parts.directory, NOTE);
+    const path = walMarkerPath(this.#parts.directory, NOTE);
     this.#noted = this.#noted
-      .then(() => (why === undefined ? removeNote(this.#parts.disk, path) : writeNote(this.#parts.disk, path, { why })))
+      .then(() =>
+        why === undefined ? removeWalMarker(this.#parts.disk, path) : writeWalMarker(this.#parts.disk, path, { why }),
+      )
       .catch((error: unknown) => {
         // This is only a warning. Without the marker, a restart trusts the state until the next comparison; with a
         // stale marker, it needlessly replaces a correct state.

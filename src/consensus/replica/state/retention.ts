@@ -5,14 +5,14 @@
 import type { Transaction } from '#src/base/store/command.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import {
-  FLOORS_DEADLINE_MS,
+  COMPACTION_CHECK_FRACTION,
+  COMPACTION_FLOORS_DEADLINE_MS,
   RETAIN_BYTES_MIN,
-  RETAIN_PART_OF_SCARCE,
-  RETAIN_SLACK,
-  SAMPLE_INTERVAL_MS,
-  SAMPLES_MAX,
+  RETENTION_SAMPLE_INTERVAL_MS,
+  RETENTION_SAMPLES_MAX,
+  SMALL_DISK_HISTORY_FRACTION,
 } from '../settings.ts';
-import type { Parts } from './snapshots.ts';
+import type { SnapshotterDependencies } from './snapshots.ts';
 
 /**
  * After this many consecutive failures to write the per-kind compaction floors (store/floors.ts), the history is
@@ -21,13 +21,13 @@ import type { Parts } from './snapshots.ts';
 const FLOOR_ATTEMPTS_MAX = 5;
 
 /** A sample of the store's newest revision at a point in time. */
-export interface Moment {
+export interface RevisionAtTime {
   revision: number;
   /** The time of the sample, on this replica's monotonic clock. */
   atMs: number;
 }
 
-export type RetentionSample = Moment & {
+export type RetentionSample = RevisionAtTime & {
   /** The bytes of all events up to this revision. */
   writtenBytes: number;
 };
@@ -35,10 +35,10 @@ export type RetentionSample = Moment & {
 /**
  * Adds a sample, unless nothing was written since the last one. The oldest sample is dropped when there are too many.
  */
-export function addSample(samples: RetentionSample[], sample: RetentionSample): void {
+export function addRetentionSample(samples: RetentionSample[], sample: RetentionSample): void {
   if (samples.at(-1)?.revision === sample.revision) return;
   samples.push(sample);
-  if (samples.length > SAMPLES_MAX) samples.shift();
+  if (samples.length > RETENTION_SAMPLES_MAX) samples.shift();
 }
 
 /**
@@ -68,8 +68,8 @@ export function compactionTarget(options: {
  * Takes samples and proposes compactions, periodically and, under load, after a number of bytes. In ten seconds a busy
  * cluster writes several times what it retains, and all of that would go into every snapshot.
  */
-export class Retention {
-  readonly #parts: Parts;
+export class HistoryRetention {
+  readonly #parts: SnapshotterDependencies;
   readonly #retainBytes: number;
   /** True while the per-kind compaction floors are being written. */
   #noting = false;
@@ -80,14 +80,14 @@ export class Retention {
   /** The value of `store.writtenBytes` when the leader last checked whether to compact. */
   #compactedBytes = 0;
 
-  constructor(parts: Parts) {
+  constructor(parts: SnapshotterDependencies) {
     this.#parts = parts;
     const { scarceBytes = Infinity } = parts.wal;
-    const part = Math.max(RETAIN_BYTES_MIN, scarceBytes * RETAIN_PART_OF_SCARCE);
+    const part = Math.max(RETAIN_BYTES_MIN, scarceBytes * SMALL_DISK_HISTORY_FRACTION);
     this.#retainBytes = Math.min(parts.settings.retainBytes, part);
   }
 
-  get moments(): readonly Moment[] {
+  get moments(): readonly RevisionAtTime[] {
     return this.#samples;
   }
 
@@ -100,11 +100,11 @@ export class Retention {
     const { revision, writtenBytes, compactedRevision } = this.#parts.store;
     const { retainMs, compactionIntervalMs } = this.#parts.settings;
     const retainBytes = this.#retainBytes;
-    const slack = retainBytes * RETAIN_SLACK;
+    const slack = retainBytes * COMPACTION_CHECK_FRACTION;
     const unsampled = writtenBytes - (this.#samples.at(-1)?.writtenBytes ?? 0);
     if (nowMs >= this.#sampleAt || unsampled >= slack) {
-      this.#sampleAt = nowMs + SAMPLE_INTERVAL_MS;
-      addSample(this.#samples, { revision, atMs: nowMs, writtenBytes });
+      this.#sampleAt = nowMs + RETENTION_SAMPLE_INTERVAL_MS;
+      addRetentionSample(this.#samples, { revision, atMs: nowMs, writtenBytes });
     }
     if (!leads || (nowMs < this.#compactAt && writtenBytes - this.#compactedBytes < slack)) return;
     this.#compactAt = nowMs + compactionIntervalMs;
@@ -121,7 +121,7 @@ export class Retention {
 
   /** Proposes the compaction floors, and returns true once they are applied here. */
   async #write(floors: Transaction): Promise<boolean> {
-    const [result] = await this.#parts.writes.propose([floors], { deadlineMs: FLOORS_DEADLINE_MS });
+    const [result] = await this.#parts.writes.propose([floors], { deadlineMs: COMPACTION_FLOORS_DEADLINE_MS });
     return result?.ok === true;
   }
 

@@ -11,7 +11,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import {
-  SNAPSHOT_ANSWER_MS,
+  SNAPSHOT_ACK_TIMEOUT_MS,
   SNAPSHOT_BYTES_MAX,
   SNAPSHOT_STALL_MS,
   SNAPSHOT_RETRY_MS,
@@ -19,12 +19,12 @@ import {
   SNAPSHOT_TURN_BYTES,
 } from '../settings.ts';
 import type { NodeId, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import type { SnapshotReader as SavedSnapshot } from '#src/consensus/wal/wal.ts';
-import type { Shared } from '../parts.ts';
-import type { Consensus } from '../consensus/consensus.ts';
-import type { Snapshots } from './snapshots.ts';
-import { checkedSnapshot, type SnapshotHeader } from '../received.ts';
-import { SnapshotReader } from '#src/consensus/store/store.ts';
+import type { WalSnapshotReader } from '#src/consensus/wal/wal.ts';
+import type { ReplicaContext } from '../parts.ts';
+import type { RaftDriver } from '../consensus/consensus.ts';
+import type { StateSnapshotter } from './snapshots.ts';
+import { type SnapshotHeader, validateSnapshotHeader } from '../received.ts';
+import { StoreSnapshotReader } from '#src/consensus/store/store.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const NOT_INSTALLED: ExpiringProblemKind = {
@@ -119,7 +119,7 @@ async function sendSnapshotFile(
   file: { bytes: number; read(): AsyncIterable<Uint8Array> },
   { clock, bytesPerSecond }: { clock: Clock; bytesPerSecond: number },
 ): Promise<{ from: number }> {
-  const from = await within(stream, clock, readOffset(stream, file.bytes), SNAPSHOT_ANSWER_MS);
+  const from = await within(stream, clock, readOffset(stream, file.bytes), SNAPSHOT_ACK_TIMEOUT_MS);
   const startedMs = clock.monotonicMs();
   let passed = 0;
   let sent = 0;
@@ -136,7 +136,7 @@ async function sendSnapshotFile(
     }
   }
   stream.end();
-  const answer = await within(stream, clock, stream.read(), SNAPSHOT_ANSWER_MS);
+  const answer = await within(stream, clock, stream.read(), SNAPSHOT_ACK_TIMEOUT_MS);
   if (answer?.[0] !== RECEIVED)
     throw new Fault('REPLICA_SNAPSHOT_REFUSED', 'the receiver did not install the snapshot', 'later');
   return { from };
@@ -183,15 +183,15 @@ async function* receiveSnapshotFile(
 }
 
 /** The dependencies of sending and installing snapshots. */
-interface Parts extends Shared {
-  readonly consensus: Consensus;
+interface Parts extends ReplicaContext {
+  readonly consensus: RaftDriver;
   readonly state: {
-    readonly snapshots: Snapshots;
+    readonly snapshots: StateSnapshotter;
     readonly snapshotReceiver: SnapshotReceiver;
     readonly isSaving: boolean;
     /** The reason why the state cannot be trusted, if any. */
     readonly alarm: string | undefined;
-    install(meta: SnapshotMeta, reader: SnapshotReader, from: NodeId): boolean;
+    install(meta: SnapshotMeta, reader: StoreSnapshotReader, from: NodeId): boolean;
   };
 }
 
@@ -204,7 +204,7 @@ const SEND_TRIES = 3;
 /**
  * Sends snapshots to members that need compacted entries, with increasing backoff for a member that cannot accept them.
  */
-export class SnapshotGiver {
+export class RaftSnapshotSender {
   readonly #parts: Parts;
   /** The number of consecutive failures for each member. */
   readonly #failures = new Map<NodeId, number>();
@@ -265,7 +265,7 @@ export class SnapshotGiver {
    * Returns a snapshot that the in-memory log directly continues. If the log starts after the snapshot on disk, a new
    * snapshot is taken.
    */
-  async #newest(to: NodeId): Promise<SavedSnapshot> {
+  async #newest(to: NodeId): Promise<WalSnapshotReader> {
     const { mark, raft, state, wal } = this.#parts;
     const { snapshots } = state;
     for (let tries = 0; tries < SEND_TRIES && state.alarm === undefined; tries += 1) {
@@ -348,13 +348,13 @@ export class SnapshotReceiver {
   }
 
   async #receive(from: NodeId, header: unknown, stream: ByteStream): Promise<void> {
-    const offered = checkedSnapshot(header);
+    const offered = validateSnapshotHeader(header);
     const { meta, term, bytes, sha256 } = offered;
     const { clock, log, mark, state, store, wal } = this.#parts;
     const refusal = this.#refuse(from, offered);
     if (refusal !== undefined) throw refusal;
     this.#installing = { from, term, meta, stream };
-    const reader = new SnapshotReader({ commands: store.commands });
+    const reader = new StoreSnapshotReader({ commands: store.commands });
     try {
       const offer = { bytes, sha256 };
       const partial = await wal.partialSnapshot(offer);
@@ -427,7 +427,7 @@ async function* joined(...parts: AsyncIterable<Uint8Array>[]): AsyncGenerator<Ui
  * other work in between.
  */
 async function* fed(
-  reader: SnapshotReader,
+  reader: StoreSnapshotReader,
   chunks: AsyncIterable<Uint8Array>,
   clock: Clock,
 ): AsyncGenerator<Uint8Array, void, void> {

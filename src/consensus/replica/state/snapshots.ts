@@ -4,31 +4,31 @@
  */
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Proposer } from '#src/base/store/command.ts';
-import { membersOf } from '#src/consensus/raft/configuration.ts';
-import type { Entry, NodeId, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import type { Consensus } from '../consensus/consensus.ts';
-import type { Shared } from '../parts.ts';
+import { configurationMembers } from '#src/consensus/raft/configuration.ts';
+import type { NodeId, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import type { RaftDriver } from '../consensus/consensus.ts';
+import type { ReplicaContext } from '../parts.ts';
 import {
-  LOG_BYTES_MAX,
-  LOG_PART_OF_SPACE,
+  DISK_SPACE_CHECK_BYTES,
+  DISK_SPACE_CHECK_FRACTION,
+  LOG_DISK_SPACE_FRACTION,
+  RAFT_LOG_BYTES_MAX,
+  SNAPSHOT_CHUNK_PAUSE_MS,
   SNAPSHOT_IDLE_BYTES,
+  SNAPSHOT_IDLE_CHUNK_PAUSE_MS,
   SNAPSHOT_IDLE_MS,
   SNAPSHOT_IDLE_PART,
-  SNAPSHOT_IDLE_REST_MS,
   SNAPSHOT_IDLE_WRITES,
-  SNAPSHOT_REST_MS,
-  SPACE_LOOK_BYTES,
-  SPACE_LOOK_PART,
 } from '../settings.ts';
-import type { Applier } from './applier.ts';
+import type { CommittedEntryApplier } from './applier.ts';
 
 /**
  * The dependencies of taking snapshots and compacting history: the state to save, and the means to propose commands.
  */
-export interface Parts extends Shared {
-  readonly consensus: Consensus;
+export interface SnapshotterDependencies extends ReplicaContext {
+  readonly consensus: RaftDriver;
   readonly state: {
-    readonly applier: Applier;
+    readonly applier: CommittedEntryApplier;
     readonly refill: { renewed(): void };
     readonly isSaving: boolean;
     rotten(fault: Fault): void;
@@ -36,10 +36,10 @@ export interface Parts extends Shared {
   readonly writes: Proposer;
 }
 
-export class Snapshots {
+export class StateSnapshotter {
   /** The members that need a snapshot for which this disk has no space. */
   readonly awaitedBy = new Set<NodeId>();
-  readonly #parts: Parts;
+  readonly #parts: SnapshotterDependencies;
   /** The number of entries and bytes in the log since the last snapshot. */
   #entriesSince = 0;
   #bytesSince = 0;
@@ -55,7 +55,7 @@ export class Snapshots {
   #lookedAt = 0;
   #lookedBytes = 0;
   /** The value of `#bytesSince` above which the free disk space is checked again. */
-  #spaceLookAt = SPACE_LOOK_BYTES;
+  #spaceLookAt = DISK_SPACE_CHECK_BYTES;
   #taking: Promise<void> | undefined;
   /**
    * The number of times that the state was replaced. A snapshot that is being saved during a replacement belongs to the
@@ -69,7 +69,7 @@ export class Snapshots {
   #foundNoRoom = false;
   #isStopped = false;
 
-  constructor(parts: Parts) {
+  constructor(parts: SnapshotterDependencies) {
     this.#parts = parts;
   }
 
@@ -100,13 +100,13 @@ export class Snapshots {
   }
 
   /** Counts applied entries, and takes a snapshot if the log has exceeded its limits. */
-  applied(entries: readonly Entry[]): void {
+  applied(entries: readonly RaftEntry[]): void {
     this.#entriesSince += entries.length;
     for (const { data } of entries) this.#bytesSince += data.length;
     const { snapshotEntries, snapshotBytes } = this.#parts.settings;
     this.#earlier ??= this.#place();
     const part = 1 - this.#earlier;
-    const bytesBound = Math.min(Math.max(snapshotBytes, this.#lastBytes), LOG_BYTES_MAX);
+    const bytesBound = Math.min(Math.max(snapshotBytes, this.#lastBytes), RAFT_LOG_BYTES_MAX);
     if (this.#entriesSince < snapshotEntries * part && this.#bytesSince < bytesBound * part) {
       if (this.#bytesSince >= this.#spaceLookAt) this.#lookForSpace();
       return;
@@ -129,7 +129,7 @@ export class Snapshots {
   }
 
   #spaceStep(): number {
-    return Math.max(SPACE_LOOK_BYTES, SPACE_LOOK_PART * this.#lastBytes);
+    return Math.max(DISK_SPACE_CHECK_BYTES, DISK_SPACE_CHECK_FRACTION * this.#lastBytes);
   }
 
   /**
@@ -141,7 +141,7 @@ export class Snapshots {
     if (this.#parts.state.isSaving || this.#isStopped) return;
     this.#parts.wal.spaceBytes().then(
       (space) => {
-        const bound = (space - 2 * this.#lastBytes) * LOG_PART_OF_SPACE;
+        const bound = (space - 2 * this.#lastBytes) * LOG_DISK_SPACE_FRACTION;
         if (this.#bytesSince < bound || this.#parts.state.isSaving || this.#isStopped) return;
         this.#parts.wal.keepForSnapshot(this.#lastBytes + this.#bytesSince);
         // Take the snapshot without pauses, because writes may have to wait until it is done.
@@ -162,11 +162,11 @@ export class Snapshots {
     const worth = Math.max(SNAPSHOT_IDLE_BYTES, SNAPSHOT_IDLE_PART * this.#lastBytes);
     if (written < 0 || written >= SNAPSHOT_IDLE_WRITES || this.#bytesSince < worth) return;
     this.#earlier = undefined;
-    void this.take(SNAPSHOT_IDLE_REST_MS);
+    void this.take(SNAPSHOT_IDLE_CHUNK_PAUSE_MS);
   }
 
   /** Takes a snapshot now, or waits for the one in progress. Resolves once the log has been compacted up to it. */
-  take(restMs = SNAPSHOT_REST_MS): Promise<void> {
+  take(restMs = SNAPSHOT_CHUNK_PAUSE_MS): Promise<void> {
     this.#taking ??= this.#take(restMs).finally(() => {
       this.#taking = undefined;
     });
@@ -232,7 +232,7 @@ export class Snapshots {
    * different time.
    */
   #place(): number {
-    const members = membersOf(this.#parts.raft.configuration).toSorted();
+    const members = configurationMembers(this.#parts.raft.configuration).toSorted();
     return Math.max(0, members.indexOf(this.#parts.self)) / Math.max(1, members.length);
   }
 }

@@ -5,46 +5,46 @@
  * (members that are behind), refill.ts (a diverged state).
  */
 import { pause } from '#src/base/loop.ts';
-import type { Entry, NodeId, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import type { NodeId, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { AppliedItem, SnapshotReader } from '#src/consensus/store/store.ts';
-import type { Shared } from '../parts.ts';
-import type { Consensus } from '../consensus/consensus.ts';
-import { Applier } from './applier.ts';
-import { Checks } from './checks.ts';
-import { Refill } from './refill.ts';
-import { type Moment, Retention } from './retention.ts';
-import { Snapshots } from './snapshots.ts';
-import { SnapshotGiver, SnapshotReceiver } from './snapshot-stream.ts';
+import type { AppliedItem, StoreSnapshotReader } from '#src/consensus/store/store.ts';
+import type { ReplicaContext } from '../parts.ts';
+import type { RaftDriver } from '../consensus/consensus.ts';
+import { CommittedEntryApplier } from './applier.ts';
+import { StateDivergenceChecker } from './checks.ts';
+import { DivergedStateRepair } from './refill.ts';
+import { HistoryRetention, type RevisionAtTime } from './retention.ts';
+import { StateSnapshotter } from './snapshots.ts';
+import { RaftSnapshotSender, SnapshotReceiver } from './snapshot-stream.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { SEQUENCES_MAX } from '#src/consensus/store/sessions.ts';
 import type { BatchItem, LeaseId, Proposer, Transaction } from '#src/base/store/command.ts';
-import { LEASE_LOOK_MS, LEASE_REVOKE_DEADLINE_MS, LEASE_REVOKES_MAX } from '../settings.ts';
+import { LEASE_EXPIRY_CHECK_MS, LEASE_REVOKE_DEADLINE_MS, LEASE_REVOKES_MAX } from '../settings.ts';
 
 const PURGE_LOOK_MS = 100;
 
 /** The other replica components that this one notifies. Some of its own work is proposed like any caller's write. */
-interface Parts extends Shared {
-  readonly consensus: Consensus;
-  readonly state: State;
+interface Parts extends ReplicaContext {
+  readonly consensus: RaftDriver;
+  readonly state: ReplicaStateMachine;
   readonly writes: Proposer & { applied(items: readonly AppliedItem[], index: number): void; installed(): void };
   readonly reads: { applied(): void };
   readonly members: {
     readonly versions: { installed(): void };
-    applied(entries: readonly Entry[], index: number): void;
+    applied(entries: readonly RaftEntry[], index: number): void;
     announceAddresses(): void;
     transferLeadership(): Promise<NodeId>;
   };
 }
 
-export class State {
-  readonly applier: Applier;
-  readonly checks: Checks;
-  readonly refill: Refill;
-  readonly snapshots: Snapshots;
+export class ReplicaStateMachine {
+  readonly applier: CommittedEntryApplier;
+  readonly checks: StateDivergenceChecker;
+  readonly refill: DivergedStateRepair;
+  readonly snapshots: StateSnapshotter;
   readonly snapshotReceiver: SnapshotReceiver;
-  readonly #snapshotGiver: SnapshotGiver;
-  readonly #retention: Retention;
+  readonly #snapshotGiver: RaftSnapshotSender;
+  readonly #retention: HistoryRetention;
   readonly #leases: LeaseClock;
   readonly #sessions: SessionSweep;
   readonly #parts: Parts;
@@ -53,18 +53,18 @@ export class State {
 
   constructor(parts: Parts) {
     this.#parts = parts;
-    this.applier = new Applier(parts, parts.raft.appliedIndex);
-    this.checks = new Checks(parts);
-    this.refill = new Refill(parts);
-    this.snapshots = new Snapshots(parts);
+    this.applier = new CommittedEntryApplier(parts, parts.raft.appliedIndex);
+    this.checks = new StateDivergenceChecker(parts);
+    this.refill = new DivergedStateRepair(parts);
+    this.snapshots = new StateSnapshotter(parts);
     this.snapshotReceiver = new SnapshotReceiver(parts);
-    this.#snapshotGiver = new SnapshotGiver(parts);
-    this.#retention = new Retention(parts);
+    this.#snapshotGiver = new RaftSnapshotSender(parts);
+    this.#retention = new HistoryRetention(parts);
     this.#leases = new LeaseClock(parts);
     this.#sessions = new SessionSweep(parts);
   }
 
-  get moments(): readonly Moment[] {
+  get moments(): readonly RevisionAtTime[] {
     return this.#retention.moments;
   }
 
@@ -113,7 +113,7 @@ export class State {
   // ── what happens to it ──────────────────────────────────────────────────────────────────────
 
   /** Called after the applier has applied entries. `items` are the outcomes of the proposals in them. */
-  applied({ items, entries }: { items: AppliedItem[]; entries: readonly Entry[] }): void {
+  applied({ items, entries }: { items: AppliedItem[]; entries: readonly RaftEntry[] }): void {
     const { consensus, writes, reads, members } = this.#parts;
     const index = this.applier.appliedIndex;
     consensus.drive((raft) => raft.applied(index));
@@ -197,7 +197,7 @@ export class State {
    * Installs a durable snapshot from the leader, updating the store, the applier and the core in one turn. Returns
    * false if the snapshot is already out of date.
    */
-  install(meta: SnapshotMeta, reader: SnapshotReader, from: NodeId): boolean {
+  install(meta: SnapshotMeta, reader: StoreSnapshotReader, from: NodeId): boolean {
     const { raft, consensus } = this.#parts;
     const isWanted = meta.index > raft.commitIndex;
     if (isWanted) this.#replace(reader, meta.index);
@@ -230,7 +230,7 @@ export class State {
   }
 
   /** Replaces this state with the leader's. The log is kept, because only the state built from it was wrong. */
-  refilled(reader: SnapshotReader, index: number): void {
+  refilled(reader: StoreSnapshotReader, index: number): void {
     this.#replace(reader, index);
     this.#parts.consensus.drive((raft) => raft.applied(index));
     this.#installed();
@@ -246,7 +246,7 @@ export class State {
     this.applier.resume();
   }
 
-  #replace(reader: SnapshotReader, index: number): void {
+  #replace(reader: StoreSnapshotReader, index: number): void {
     this.#parts.store.install(reader, { isDoubtful: this.alarm !== undefined });
     this.applier.skipTo(index);
     this.#parts.members.versions.installed();
@@ -348,13 +348,13 @@ export class LeaseClock {
   tick(): void {
     const now = this.#parts.clock.monotonicMs();
     const elapsed = now - this.#lookedAt;
-    if (this.#term === undefined || elapsed < LEASE_LOOK_MS) return;
+    if (this.#term === undefined || elapsed < LEASE_EXPIRY_CHECK_MS) return;
     this.#lookedAt = now;
     const { leases } = this.#parts.store;
     if (leases.size === 0 && this.#watched.size === 0) return;
     // Time in which this process was paused does not count, because it could not receive keep-alives. An idle replica
     // may skip one check, which is not a pause.
-    const pause = elapsed > 3 * LEASE_LOOK_MS ? elapsed - LEASE_LOOK_MS : 0;
+    const pause = elapsed > 3 * LEASE_EXPIRY_CHECK_MS ? elapsed - LEASE_EXPIRY_CHECK_MS : 0;
     if (pause > 0) this.#parts.mark('replica: pause of the leader not counted against leases');
     const expired: Transaction[] = [];
     const watched = new Map<LeaseId, Watched>();

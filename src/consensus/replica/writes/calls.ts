@@ -16,7 +16,7 @@ import {
 const SMALL_BYTES = 2048;
 
 /** One pending call of `propose`. */
-export type Call = {
+export type ProposeCall = {
   /** The encoded transactions. */
   body: Uint8Array;
   /** The command version that the transactions need. */
@@ -30,9 +30,10 @@ export type Call = {
   settled: boolean;
 };
 
-export const isLarge = ({ body, count }: Call): boolean => body.length >= LARGE_TRANSACTION_BYTES * Math.max(count, 1);
+export const isLargeProposeCall = ({ body, count }: ProposeCall): boolean =>
+  body.length >= LARGE_TRANSACTION_BYTES * Math.max(count, 1);
 
-export class Calls {
+export class PendingProposeCalls {
   #count = 0;
   #bytes = 0;
 
@@ -68,24 +69,24 @@ export class Calls {
     this.#bytes += body.length;
   }
 
-  answer(call: Call, results: TransactionResult[]): void {
+  answer(call: ProposeCall, results: TransactionResult[]): void {
     this.#settle(call);
     call.resolve(results);
   }
 
-  fail(call: Call, fault: Fault): void {
+  fail(call: ProposeCall, fault: Fault): void {
     this.#settle(call);
     call.reject(fault);
   }
 
-  #settle(call: Call): void {
+  #settle(call: ProposeCall): void {
     call.settled = true;
     this.#count--;
     this.#bytes -= call.body.length;
   }
 }
 
-export function unknownOutcome(why: string): Fault {
+export function unknownOutcomeFault(why: string): Fault {
   return new Fault(
     'REPLICA_OUTCOME_UNKNOWN',
     `the write may or may not happen: ${why}; read before writing again`,

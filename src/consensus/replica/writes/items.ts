@@ -5,16 +5,16 @@
  */
 import type { CommandVersion } from '#src/base/store/command.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { assembleItem } from '#src/consensus/store/codec.ts';
+import { assembleBatchItem } from '#src/consensus/store/codec.ts';
 import type { ProposalMessage } from '../received.ts';
 import * as limits from '../settings.ts';
-import { type Call, isLarge } from './calls.ts';
+import { isLargeProposeCall, type ProposeCall } from './calls.ts';
 
-export type Item = {
+export type InFlightBatchItem = {
   session: string;
   /** The item's sequence number; 0 for the item that opens the session. */
   sequence: number;
-  calls: Call[];
+  calls: ProposeCall[];
   bytes: Uint8Array;
   version: CommandVersion;
   transactions: number;
@@ -28,7 +28,7 @@ export type Item = {
 /** Tracks the batch items that have no outcome yet, and limits their number. */
 export class ItemsInFlight {
   /** The items in flight, keyed by sequence number in ascending order. */
-  readonly #items = new Map<number, Item>();
+  readonly #items = new Map<number, InFlightBatchItem>();
   #transactions = 0;
   /**
    * The next sequence number. It continues across sessions, so that it identifies an item in flight regardless of its
@@ -40,11 +40,11 @@ export class ItemsInFlight {
     return this.#items.size;
   }
 
-  all(): Iterable<Item> {
+  all(): Iterable<InFlightBatchItem> {
     return this.#items.values();
   }
 
-  find(session: string, sequence: number): Item | undefined {
+  find(session: string, sequence: number): InFlightBatchItem | undefined {
     const item = this.#items.get(sequence);
     return item?.session === session ? item : undefined;
   }
@@ -55,7 +55,7 @@ export class ItemsInFlight {
   }
 
   /** Combines calls into items, as far as the in-flight limits allow. Returns the calls that did not fit. */
-  join(session: string, calls: Call[]): Call[] {
+  join(session: string, calls: ProposeCall[]): ProposeCall[] {
     let taken = 0;
     while (taken < calls.length && this.hasRoom()) {
       const joined = firstItemOf(calls, taken);
@@ -67,12 +67,12 @@ export class ItemsInFlight {
   }
 
   /** Returns the large calls that must wait for earlier large ones. Small calls overtake them. */
-  heldBack(calls: readonly Call[]): Call[] {
-    const large = calls.filter(isLarge);
+  heldBack(calls: readonly ProposeCall[]): ProposeCall[] {
+    const large = calls.filter(isLargeProposeCall);
     if (large.length === 0) return large;
     let bytes = 0;
     for (const item of this.#items.values())
-      for (const call of item.calls) if (isLarge(call)) bytes += call.body.length;
+      for (const call of item.calls) if (isLargeProposeCall(call)) bytes += call.body.length;
     for (const [at, { body }] of large.entries()) {
       if (bytes > 0 && bytes + body.length > limits.IN_FLIGHT_LARGE_BYTES_MAX) return large.slice(at);
       bytes += body.length;
@@ -93,7 +93,7 @@ export class ItemsInFlight {
    * Removes already answered calls from an item that is in no log. A caller that was told that nothing was proposed
    * must be able to rely on that.
    */
-  leaveOutSettled(item: Item): void {
+  leaveOutSettled(item: InFlightBatchItem): void {
     item.calls = item.calls.filter(({ settled }) => !settled);
     const transactions = countOf(item.calls);
     this.#transactions -= item.transactions - transactions;
@@ -101,13 +101,13 @@ export class ItemsInFlight {
     item.bytes = bytesOf(item);
   }
 
-  remove(item: Item): void {
+  remove(item: InFlightBatchItem): void {
     if (this.#items.get(item.sequence) !== item) return;
     this.#items.delete(item.sequence);
     this.#transactions -= item.transactions;
   }
 
-  #add(item: Omit<Item, 'progress' | 'uncertainAttempts'>): void {
+  #add(item: Omit<InFlightBatchItem, 'progress' | 'uncertainAttempts'>): void {
     this.#transactions += item.transactions;
     this.#items.set(item.sequence, { ...item, progress: { state: 'unsent', notBefore: 0 }, uncertainAttempts: 0 });
   }
@@ -116,8 +116,8 @@ export class ItemsInFlight {
 /**
  * Groups items into messages of about one log entry in size, each with a single command version and at least one item.
  */
-export function grouped(items: readonly Item[]): Item[][] {
-  const groups: Item[][] = [];
+export function groupItemsIntoMessages(items: readonly InFlightBatchItem[]): InFlightBatchItem[][] {
+  const groups: InFlightBatchItem[][] = [];
   let bytes = Infinity;
   for (const item of items) {
     if (bytes + item.bytes.length > limits.ENTRY_BYTES_MAX || groups.at(-1)?.[0]?.version !== item.version) {
@@ -130,7 +130,7 @@ export function grouped(items: readonly Item[]): Item[][] {
   return groups;
 }
 
-export function messageOf(items: readonly Item[]): ProposalMessage {
+export function buildProposalMessage(items: readonly InFlightBatchItem[]): ProposalMessage {
   const open = items.find(({ sequence }) => sequence === 0);
   const message: ProposalMessage = { items: items.filter((item) => item !== open).map(({ bytes }) => bytes) };
   if (open !== undefined) message.open = open.session;
@@ -140,8 +140,8 @@ export function messageOf(items: readonly Item[]): ProposalMessage {
 }
 
 /** Returns the calls from `start` on that fit into one item, at least one. */
-function firstItemOf(calls: readonly Call[], start: number): Call[] {
-  const joined: Call[] = [];
+function firstItemOf(calls: readonly ProposeCall[], start: number): ProposeCall[] {
+  const joined: ProposeCall[] = [];
   let bytes = 0;
   let count = 0;
   for (let at = start; at < calls.length; at++) {
@@ -156,13 +156,13 @@ function firstItemOf(calls: readonly Call[], start: number): Call[] {
   return joined;
 }
 
-const countOf = (calls: readonly Call[]): number => calls.reduce((sum, { count }) => sum + count, 0);
+const countOf = (calls: readonly ProposeCall[]): number => calls.reduce((sum, { count }) => sum + count, 0);
 
 function bytesOf({
   session,
   sequence,
   calls,
   transactions,
-}: Omit<Item, 'bytes' | 'version' | 'progress' | 'uncertainAttempts'>): Uint8Array {
-  return assembleItem({ session, sequence, count: transactions, bodies: calls.map(({ body }) => body) });
+}: Omit<InFlightBatchItem, 'bytes' | 'version' | 'progress' | 'uncertainAttempts'>): Uint8Array {
+  return assembleBatchItem({ session, sequence, count: transactions, bodies: calls.map(({ body }) => body) });
 }

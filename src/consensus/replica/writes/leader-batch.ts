@@ -5,10 +5,10 @@
 import { Fault } from '#src/base/fault.ts';
 import type { CommandVersion } from '#src/base/store/command.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { BATCH_HEADER_BYTES, encodeCommand, ITEM_HEADER_BYTES, joinItems } from '#src/consensus/store/codec.ts';
-import type { Consensus } from '../consensus/consensus.ts';
-import type { Shared } from '../parts.ts';
-import { checkedProposal, type ProposalMessage } from '../received.ts';
+import { BATCH_HEADER_BYTES, encodeCommand, ITEM_HEADER_BYTES, joinBatchItems } from '#src/consensus/store/codec.ts';
+import type { RaftDriver } from '../consensus/consensus.ts';
+import type { ReplicaContext } from '../parts.ts';
+import { type ProposalMessage, validateProposalMessage } from '../received.ts';
 import { ENTRY_BYTES_MAX, UNAPPLIED_BYTES_MAX } from '../settings.ts';
 
 export const PROPOSE_METHOD = 'replica.propose';
@@ -21,8 +21,8 @@ type Taken = {
   reject: (fault: Fault) => void;
 };
 
-interface Parts extends Shared {
-  readonly consensus: Consensus;
+interface Parts extends ReplicaContext {
+  readonly consensus: RaftDriver;
 }
 
 export class LeaderBatch {
@@ -36,7 +36,7 @@ export class LeaderBatch {
     this.#parts = parts;
     parts.peers.onRequest(PROPOSE_METHOD, async (from, payload) => {
       if (!parts.isRunning) throw parts.consensus.notLeader();
-      const message = checkedProposal(payload);
+      const message = validateProposalMessage(payload);
       // Copy the items, because a received frame's bytes may be reused before the turn ends. (A Buffer's `slice` would
       // not copy.)
       await this.accept(from, { ...message, items: message.items.map((item) => new Uint8Array(item)) });
@@ -105,7 +105,7 @@ export class LeaderBatch {
 
   #proposeGroup(group: Taken[]): void {
     const done = this.#propose(
-      joinItems(
+      joinBatchItems(
         group.flatMap(({ items }) => items),
         group[0]?.version,
       ),

@@ -13,8 +13,8 @@
  */
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { assert, Fault, isFault } from '#src/base/fault.ts';
-import { Arena } from '#src/consensus/store/bytes.ts';
-import { encodeTransactions, versionNeeded } from '#src/consensus/store/codec.ts';
+import { ByteArena } from '#src/consensus/store/bytes.ts';
+import { commandVersionNeeded, encodeTransactions } from '#src/consensus/store/codec.ts';
 import type {
   CommandVersion,
   BatchItemOutcome,
@@ -23,35 +23,35 @@ import type {
   Proposer,
 } from '#src/base/store/command.ts';
 import type { AppliedItem } from '#src/consensus/store/store.ts';
-import type { Shared } from '../parts.ts';
-import type { Consensus } from '../consensus/consensus.ts';
-import type { State } from '../state/state.ts';
+import type { ReplicaContext } from '../parts.ts';
+import type { RaftDriver } from '../consensus/consensus.ts';
+import type { ReplicaStateMachine } from '../state/state.ts';
 import * as limits from '../settings.ts';
-import { type Call, Calls, unknownOutcome } from './calls.ts';
-import { grouped, type Item, ItemsInFlight, messageOf } from './items.ts';
+import { PendingProposeCalls, type ProposeCall, unknownOutcomeFault } from './calls.ts';
+import { buildProposalMessage, groupItemsIntoMessages, type InFlightBatchItem, ItemsInFlight } from './items.ts';
 import type { ProposalMessage } from '../received.ts';
 import { LeaderBatch, PROPOSE_METHOD } from './leader-batch.ts';
 
 /** The fault codes after which the proposal is certainly not in the leader's log. After any other failure it may be. */
 const CERTAIN_REFUSALS = new Set(['REPLICA_NOT_LEADER', 'REPLICA_OVERLOADED', 'REPLICA_MESSAGE', 'WIRE_UNREACHABLE']);
 
-interface Parts extends Shared {
-  readonly consensus: Consensus;
-  readonly state: State;
+interface Parts extends ReplicaContext {
+  readonly consensus: RaftDriver;
+  readonly state: ReplicaStateMachine;
 }
 
-export class Writes implements Proposer {
+export class ReplicaWriter implements Proposer {
   /** The component that accepts all members' items while this node is leader. */
   readonly leaderBatch: LeaderBatch;
   readonly #parts: Parts;
-  readonly #calls = new Calls();
+  readonly #calls = new PendingProposeCalls();
   /** The calls that have not been put into an item yet. */
-  #waiting: Call[] = [];
+  #waiting: ProposeCall[] = [];
   readonly #items = new ItemsInFlight();
   #session: { id: string; isOpen: boolean } | undefined;
   #isFlushDue = false;
   /** The memory for the calls' encoded transactions until they are copied into an item. */
-  readonly #arena = new Arena();
+  readonly #arena = new ByteArena();
   #stopped: Fault | undefined;
 
   constructor(parts: Parts) {
@@ -61,7 +61,7 @@ export class Writes implements Proposer {
 
   propose(transactions: Transaction[], options: { deadlineMs: number }): Promise<TransactionResult[]> {
     if (this.#stopped !== undefined) return Promise.reject(this.#stopped);
-    const version = versionNeeded(transactions);
+    const version = commandVersionNeeded(transactions);
     const body = encodeTransactions(transactions, this.#arena);
     return this.proposeEncoded(body, transactions.length, { ...options, version });
   }
@@ -155,7 +155,7 @@ export class Writes implements Proposer {
   tick(): void {
     const { clock, consensus } = this.#parts;
     const now = clock.monotonicMs();
-    const isOver = ({ beganAt, deadlineAt }: Call): boolean =>
+    const isOver = ({ beganAt, deadlineAt }: ProposeCall): boolean =>
       deadlineAt <= now || consensus.leaderWait.isOver(beganAt, now);
     for (const call of this.#waiting) if (isOver(call)) this.#expire(call, false);
     this.#waiting = this.#waiting.filter(({ settled }) => !settled);
@@ -176,7 +176,7 @@ export class Writes implements Proposer {
     for (const call of this.#waiting) this.#calls.fail(call, fault);
     this.#waiting = [];
     for (const item of this.#items.all()) {
-      const error = item.uncertainAttempts > 0 ? unknownOutcome('this replica stopped') : fault;
+      const error = item.uncertainAttempts > 0 ? unknownOutcomeFault('this replica stopped') : fault;
       for (const call of item.calls) if (!call.settled) this.#calls.fail(call, error);
       this.#items.remove(item);
     }
@@ -221,7 +221,7 @@ export class Writes implements Proposer {
     const { leader } = this.#parts.consensus;
     if (leader === undefined) return;
     const now = this.#parts.clock.monotonicMs();
-    const due: Item[] = [];
+    const due: InFlightBatchItem[] = [];
     for (const item of this.#items.all()) {
       if (item.progress.state !== 'unsent' || item.progress.notBefore > now) continue;
       if (item.uncertainAttempts === 0 && this.#endOutdated(item)) continue;
@@ -229,7 +229,7 @@ export class Writes implements Proposer {
       item.uncertainAttempts++;
       due.push(item);
     }
-    for (const group of grouped(due)) void this.#send(leader.id, group);
+    for (const group of groupItemsIntoMessages(due)) void this.#send(leader.id, group);
   }
 
   /**
@@ -252,7 +252,7 @@ export class Writes implements Proposer {
    * Fails an item whose command version is no longer allowed. The cluster's version may have been lowered since the
    * call, and the leader would reject the item until its deadline.
    */
-  #endOutdated(item: Item): boolean {
+  #endOutdated(item: InFlightBatchItem): boolean {
     const refusal = this.#refusalOfVersion(item.version);
     if (refusal === undefined) return false;
     this.#items.remove(item);
@@ -260,10 +260,10 @@ export class Writes implements Proposer {
     return true;
   }
 
-  async #send(leader: NodeId, items: Item[]): Promise<void> {
+  async #send(leader: NodeId, items: InFlightBatchItem[]): Promise<void> {
     const attempt = items.map((item) => item.progress);
     try {
-      await this.#handOver(leader, messageOf(items));
+      await this.#handOver(leader, buildProposalMessage(items));
       for (const [at, item] of items.entries()) {
         // A leader change may have started another attempt in the meantime, which is settled by its own reply.
         if (item.progress === attempt[at] && item.progress.state === 'sent') item.progress.state = 'accepted';
@@ -288,7 +288,7 @@ export class Writes implements Proposer {
 
   // ── the way back ────────────────────────────────────────────────────────────────────────────
 
-  #settle(item: Item, outcome: BatchItemOutcome): void {
+  #settle(item: InFlightBatchItem, outcome: BatchItemOutcome): void {
     this.#items.remove(item);
     if (item.sequence === 0) {
       if (this.#session?.id === item.session) this.#session.isOpen = true;
@@ -301,7 +301,7 @@ export class Writes implements Proposer {
     if (this.#waiting.length > 0) this.#flushLater();
   }
 
-  #answer(item: Item, results: TransactionResult[]): void {
+  #answer(item: InFlightBatchItem, results: TransactionResult[]): void {
     let from = 0;
     for (const call of item.calls) {
       const own = results.slice(from, from + call.count);
@@ -315,20 +315,20 @@ export class Writes implements Proposer {
    * Handles a session that the store has discarded. A new session is opened, and calls that were certainly not executed
    * are resent in it.
    */
-  #sessionLost(item: Item, isUncertain: boolean): void {
+  #sessionLost(item: InFlightBatchItem, isUncertain: boolean): void {
     if (this.#session?.id === item.session) this.#session = undefined;
     const open = item.calls.filter(({ settled }) => !settled);
     if (isUncertain) {
-      for (const call of open) this.#calls.fail(call, unknownOutcome('the store has forgotten the session'));
+      for (const call of open) this.#calls.fail(call, unknownOutcomeFault('the store has forgotten the session'));
       return;
     }
     this.#waiting = [...open, ...this.#waiting];
     this.#flushLater();
   }
 
-  #expire(call: Call, isUncertain: boolean): void {
+  #expire(call: ProposeCall, isUncertain: boolean): void {
     if (isUncertain) {
-      this.#calls.fail(call, unknownOutcome('it was not applied here before the deadline'));
+      this.#calls.fail(call, unknownOutcomeFault('it was not applied here before the deadline'));
       return;
     }
     const { leader } = this.#parts.consensus;

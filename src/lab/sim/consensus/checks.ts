@@ -3,12 +3,12 @@
  * it has changed, so that other events cost nothing.
  */
 import { FNV_START, fnvStep } from '#src/base/fnv1a.ts';
-import { hasQuorum, membersOf } from '#src/consensus/raft/configuration.ts';
-import { SOMEBODY } from '#src/consensus/raft/core.ts';
-import { endsBefore } from '#src/consensus/raft/doubt.ts';
+import { configurationMembers, hasQuorum } from '#src/consensus/raft/configuration.ts';
+import { UNKNOWN_VOTE_RECIPIENT } from '#src/consensus/raft/core.ts';
+import { logEndsBefore } from '#src/consensus/raft/doubt.ts';
 import { createClusterChecker, isDurableOnQuorum } from '#src/consensus/raft/invariants.ts';
-import { configurationOf, type Raft } from '#src/consensus/raft/raft.ts';
-import type { Message, NodeId } from '#src/consensus/raft/types.ts';
+import { configurationInEntry, type Raft } from '#src/consensus/raft/raft.ts';
+import type { NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
 import type { GroupNode, GroupState } from './group-state.ts';
 import type { Delivery } from './network.ts';
 import { brokenRules, VoteRules } from './rules.ts';
@@ -158,7 +158,7 @@ export class GroupChecks {
     if (
       vote !== undefined &&
       raft.currentTerm === vote.term &&
-      ![vote.candidate, SOMEBODY].includes(raft.votedFor ?? '')
+      ![vote.candidate, UNKNOWN_VOTE_RECIPIENT].includes(raft.votedFor ?? '')
     )
       this.#report(`${id} voted for ${vote.candidate} in term ${vote.term} and came back with ${raft.votedFor}`);
     for (const { index, term } of (this.#promised.get(id) ?? []).toReversed()) {
@@ -179,7 +179,7 @@ export class GroupChecks {
   #knowsOfLoss({ id, impaired, lostTo, doubt }: Raft, { index, term }: Promised): boolean {
     if (impaired && index <= lostTo.index) return true;
     if (doubt === undefined || !this.#lostWrites.has(id)) return false;
-    return !endsBefore({ index, term }, { lastLogIndex: doubt.index, lastLogTerm: doubt.term });
+    return !logEndsBefore({ index, term }, { lastLogIndex: doubt.index, lastLogTerm: doubt.term });
   }
 
   /** Records that this node's disk has lost the last write that it had reported as durable. */
@@ -216,7 +216,7 @@ export class GroupChecks {
     this.done += 1;
     const rafts = [...this.#group.running()].map(({ process }) => process.replica.raft);
     const newest = rafts.reduce((best, raft) => (raft.commitIndex > best.commitIndex ? raft : best), rafts[0]!);
-    const members = membersOf(newest.log.configurationAt(newest.commitIndex).configuration);
+    const members = configurationMembers(newest.log.configurationAt(newest.commitIndex).configuration);
     if (kind === 'join' && !members.includes(id) && !this.#everMembers.has(id))
       this.#report(`the leader said that ${id} was added, and no committed configuration has it`);
     if (kind === 'remove' && members.includes(id))
@@ -250,7 +250,7 @@ export class GroupChecks {
       this.#committed.set(index, entry.term);
       if (entry.type !== 'configuration') continue;
       this.configurations += 1;
-      for (const id of membersOf(configurationOf(entry))) this.#everMembers.add(id);
+      for (const id of configurationMembers(configurationInEntry(entry))) this.#everMembers.add(id);
     }
     const term = log.termAt(commitIndex);
     // Skip entry 1: every founding member writes it locally as already committed.
@@ -291,7 +291,7 @@ export class GroupChecks {
   /** Records votes and acknowledgements as they leave a node, because other nodes rely on them from then on. */
   #observe({ from, to, channel, message }: Delivery): void {
     if (channel !== 'raft' || this.#group.isForeign) return;
-    const raftMessage = message as Message;
+    const raftMessage = message as RaftMessage;
     const wrong = this.#voteRules.leaving({ from, to, channel, message });
     if (wrong !== undefined) this.#report(wrong);
     if (raftMessage.type === 'appendReply' && !raftMessage.rejected) {

@@ -11,7 +11,7 @@ import { checkedRules } from '#src/consensus/raft/rule-answers.ts';
 import {
   createReplica,
   recoverReplica,
-  type Found,
+  type RecoveredReplica,
   type Replica,
   type ReplicaMutation,
 } from '#src/consensus/replica/replica.ts';
@@ -454,7 +454,7 @@ function tryPowerCut(group: GroupState, node: RunningNode, cut: number, options:
   const clock = world.clock();
   const medium = node.process.disk.afterPowerCut(group.prng.fork(`cut/${cut}`));
   const disk = createSimDisk({ clock, prng: group.prng.fork(`cut/${cut}/disk`), medium, sha256: host.sha256 });
-  let outcome: { found: Found } | { error: unknown } | undefined;
+  let outcome: { found: RecoveredReplica } | { error: unknown } | undefined;
   recoverReplica({
     ports: { clock, disk, log: createSimLog(clock), random: { below: () => 0 } },
     directory: 'raft',
@@ -469,9 +469,9 @@ function tryPowerCut(group: GroupState, node: RunningNode, cut: number, options:
   );
   host.settle();
   for (let steps = 0; outcome === undefined && steps < openingStepsMax && world.runNext(); steps += 1) host.settle();
-  judge(outcome as { found: Found } | { error: unknown } | undefined);
+  judge(outcome as { found: RecoveredReplica } | { error: unknown } | undefined);
 
-  function judge(what: { found: Found } | { error: unknown } | undefined): void {
+  function judge(what: { found: RecoveredReplica } | { error: unknown } | undefined): void {
     const report = (message: string): void =>
       group.report({ kind: 'consensus', message: `after a power cut ${message}` });
     // A node whose disk gets corrupted may need the leader or an operator to recover.

@@ -4,7 +4,7 @@
  * excludes other leaders, a damaged member trusts only appends, and a leader whose disk hangs steps down.
  */
 import type { Raft } from '#src/consensus/raft/raft.ts';
-import type { Message, NodeId, Ready } from '#src/consensus/raft/types.ts';
+import type { NodeId, RaftMessage, RaftReady } from '#src/consensus/raft/types.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { NodeClock } from '../clock.ts';
 import type { GroupState } from './group-state.ts';
@@ -31,7 +31,7 @@ class WrittenLog {
     this.#last = log.persistedIndex;
   }
 
-  write(entries: Ready['entries'], keepFrom: number): void {
+  write(entries: RaftReady['entries'], keepFrom: number): void {
     const first = entries[0]?.index;
     if (first === undefined) return;
     for (let index = first; index <= this.#last; index += 1) this.#terms.delete(index);
@@ -99,7 +99,7 @@ export class Promises {
       return readIndex(id);
     };
     const receive = raft.receive.bind(raft);
-    raft.receive = (from: NodeId, message: Message) => {
+    raft.receive = (from: NodeId, message: RaftMessage) => {
       if (message.type === 'readIndexReply' && sent.has(message.id)) answers += 1;
       else if (message.type === 'readIndexReply') strange += 1;
       receive(from, message);
@@ -127,7 +127,7 @@ export class Promises {
   /** Checks that entries which count as durable are the written ones, not others with the same index. */
   #watchWrites(raft: Raft): void {
     const written = new WrittenLog(raft);
-    const waiting: Ready[] = [];
+    const waiting: RaftReady[] = [];
     this.#onReady(raft, (ready) => {
       if (ready.entries.length > 0) waiting.push(ready);
     });
@@ -152,7 +152,7 @@ export class Promises {
    */
   #watchInstalls(raft: Raft, isInstalling: () => boolean): void {
     const receive = raft.receive.bind(raft);
-    raft.receive = (from: NodeId, message: Message) => {
+    raft.receive = (from: NodeId, message: RaftMessage) => {
       const { lastIndex, lastTerm } = raft.log;
       receive(from, message);
       if (isInstalling() && (raft.log.lastIndex !== lastIndex || raft.log.lastTerm !== lastTerm))
@@ -163,7 +163,7 @@ export class Promises {
   /** Checks that a damaged member considers entries committed only when an append confirms them. */
   #watchRepair(raft: Raft): void {
     const receive = raft.receive.bind(raft);
-    raft.receive = (from: NodeId, message: Message) => {
+    raft.receive = (from: NodeId, message: RaftMessage) => {
       const { impaired, commitIndex } = raft;
       receive(from, message);
       if (impaired && message.type === 'heartbeat' && raft.commitIndex > commitIndex)
@@ -189,7 +189,7 @@ export class Promises {
       .every(({ voters, votersOutgoing }) => [...voters, ...votersOutgoing].join() === raft.id);
     let heardMs = isAlone ? -Infinity : startedMs;
     const receive = raft.receive.bind(raft);
-    raft.receive = (from: NodeId, message: Message) => {
+    raft.receive = (from: NodeId, message: RaftMessage) => {
       const { currentTerm, hearsLeader, impaired, doubt, votedFor, log } = raft;
       const fits = message.type === 'vote' && log.isUpToDate(message.lastLogIndex, message.lastLogTerm);
       receive(from, message);
@@ -219,7 +219,7 @@ export class Promises {
     };
   }
 
-  #onReady(raft: Raft, look: (ready: Ready) => void): void {
+  #onReady(raft: Raft, look: (ready: RaftReady) => void): void {
     const ready = raft.ready.bind(raft);
     raft.ready = () => {
       const next = ready();

@@ -4,7 +4,7 @@
  */
 import { isJoint, isVoter } from '#src/consensus/raft/configuration.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
-import type { Message, NodeId } from '#src/consensus/raft/types.ts';
+import type { NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
 import type { NodeClock } from '../clock.ts';
 import type { Knobs } from './knobs.ts';
 import type { Delivery } from './network.ts';
@@ -99,7 +99,7 @@ export class VoteRules {
 
   /** Called when a message reaches a node. */
   arriving({ from, to, channel, message }: Delivery): void {
-    const raftMessage = message as Message;
+    const raftMessage = message as RaftMessage;
     if (channel !== 'raft') return;
     if (!('preVote' in raftMessage && raftMessage.preVote))
       this.#toldTerms.set(to, Math.max(this.toldTerm(to), raftMessage.term));
@@ -121,7 +121,7 @@ export class VoteRules {
    */
   watch(raft: Raft): void {
     const receive = raft.receive.bind(raft);
-    raft.receive = (from: NodeId, message: Message) => {
+    raft.receive = (from: NodeId, message: RaftMessage) => {
       if (message.type === 'vote') {
         const key = keyOf(raft.id, from, message);
         if (this.#heard.size > heardMax) this.#heard.clear();
@@ -131,7 +131,7 @@ export class VoteRules {
     };
   }
 
-  #noteReply(pair: string, message: Message): void {
+  #noteReply(pair: string, message: RaftMessage): void {
     if (message.type !== 'appendReply') return;
     const { term, index, rejected, impaired } = message;
     const known = this.#acknowledged.get(pair);
@@ -145,7 +145,7 @@ export class VoteRules {
 
   /** Called when a message leaves a node. Returns a description of the rule that it breaks, if any. */
   leaving({ from, to, message }: Delivery): string | undefined {
-    const raftMessage = message as Message;
+    const raftMessage = message as RaftMessage;
     if (
       this.#heedsLeaders &&
       raftMessage.type === 'voteReply' &&

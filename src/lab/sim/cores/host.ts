@@ -11,7 +11,7 @@ import type { ReadFreshness, StoreView } from '#src/base/store/view.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
-import { createStore, type Store } from '#src/consensus/store/store.ts';
+import { createStore, type KeyValueStore } from '#src/consensus/store/store.ts';
 import type { NodeClock } from '../clock.ts';
 import type { SimDisk } from '../disk.ts';
 import { CheckedCore, type CoreMaker, type Letter } from './core.ts';
@@ -74,7 +74,7 @@ export async function createCoreHost(options: HostOptions): Promise<Replica> {
 }
 
 class CoreHost {
-  readonly store: Store = createStore();
+  readonly store: KeyValueStore = createStore();
   readonly raft: ReturnType<typeof seenAsRaft>;
   readonly writes = {
     propose: (transactions: Transaction[], { deadlineMs }: { deadlineMs: number }) =>

@@ -3,12 +3,12 @@
  * on their own, without the log, snapshots and retries that a complete replica adds around its core.
  */
 import { Raft, RAFT_DEFAULTS, bootstrapState, type RaftRules } from '#src/consensus/raft/raft.ts';
-import type { Entry, HardState, NodeId, Message, Ready } from '#src/consensus/raft/types.ts';
+import type { RaftEntry, HardState, NodeId, RaftMessage, RaftReady } from '#src/consensus/raft/types.ts';
 import type { Core, CoreMaker, Start, Work } from './core.ts';
 
 interface Written {
   hardState: HardState;
-  entries: Entry[];
+  entries: RaftEntry[];
 }
 
 export interface Pace {
@@ -65,7 +65,7 @@ class KontikiCore implements Core {
     if (ticks > 0) this.#raft.tick(ticks);
   }
   receive(from: NodeId, message: unknown): void {
-    this.#raft.receive(from, message as Message);
+    this.#raft.receive(from, message as RaftMessage);
   }
   propose(command: Uint8Array): boolean {
     return this.#raft.propose([command]).accepted;
@@ -101,21 +101,21 @@ class KontikiCore implements Core {
    * Returns the confirmed reads that can be answered. Each read waits until the entry at its read index has been handed
    * over.
    */
-  #confirmed(reads: Ready['reads'], handedIndex = 0): number[] {
+  #confirmed(reads: RaftReady['reads'], handedIndex = 0): number[] {
     this.#reads.push(...reads);
     const index = Math.max(handedIndex, this.#raft.appliedIndex);
     const due = this.#reads.filter((read) => read.index <= index);
     if (due.length > 0) this.#reads = this.#reads.filter((read) => read.index > index);
     return due.map(({ id }) => id);
   }
-  #reads: Ready['reads'] = [];
+  #reads: RaftReady['reads'] = [];
 }
 
 /**
  * Rebuilds the log from the recovered writes. Each write starts at the index of its first entry and truncates what
  * followed.
  */
-function foldedInto(first: { hardState: HardState; entries: Entry[] }, recovered: readonly Written[]): Written {
+function foldedInto(first: { hardState: HardState; entries: RaftEntry[] }, recovered: readonly Written[]): Written {
   let { hardState } = first;
   const log = [...first.entries];
   for (const { hardState: next, entries } of recovered) {

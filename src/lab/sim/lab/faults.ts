@@ -5,7 +5,7 @@
 import type { World } from '#src/lab/experiment.ts';
 import type { FaultKind } from '#src/lab/faults.ts';
 import { linkConditionsOf, type PlannedFault, type LinkConditions } from '#src/lab/chance.ts';
-import type { Message, NodeId } from '#src/consensus/raft/types.ts';
+import type { NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
 import { GroupFaults } from '../consensus/faults.ts';
 import type { SimGroup } from '../consensus/group.ts';
 import type { Delivery } from '../consensus/network.ts';
@@ -136,7 +136,7 @@ export class LabFaults {
       this.#faults.happen({ atMs: 0, kind: 'power', nodes: [leader.id], lastsMs, amount: 0 });
     };
     const filter = ({ from, to, message }: Delivery): boolean => {
-      const told = message as Message;
+      const told = message as RaftMessage;
       if (from !== leader.id) return false;
       if (told.type === 'heartbeat' && !isDying && world.nowMs() > unevenMs) {
         isDying = true;

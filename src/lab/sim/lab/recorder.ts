@@ -1,6 +1,6 @@
 /** Records the steps that `lab trace` shows: every message with its arrival or loss, and each change of a member's state. */
 import { formatUserValue } from '#src/base/shape.ts';
-import type { Message } from '#src/consensus/raft/types.ts';
+import type { RaftMessage } from '#src/consensus/raft/types.ts';
 import type { MemberState, RunTrace, Step } from '#src/lab/trace.ts';
 import type { SimGroup } from '../consensus/group.ts';
 import type { CheckedCore } from '../cores/core.ts';
@@ -39,7 +39,7 @@ export class Recorder {
         atMs,
         from,
         to,
-        text: group.isForeign ? tellAny(message) : tellMessage(message as Message),
+        text: group.isForeign ? tellAny(message) : tellMessage(message as RaftMessage),
         arrivesMs: arrives,
       });
     };
@@ -115,7 +115,7 @@ function tellAny(message: unknown): string {
 }
 const TEXT_MAX = 100;
 
-function tellMessage(message: Message): string {
+function tellMessage(message: RaftMessage): string {
   const { term } = message;
   switch (message.type) {
     case 'vote':

@@ -6,7 +6,7 @@
 import { faultsOf, noise, requestsOf, type PlannedFault } from '#src/lab/chance.ts';
 import type { Ending, Outcome, Run, World } from '#src/lab/experiment.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
-import type { Message, NodeId } from '#src/consensus/raft/types.ts';
+import type { NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
 import type { ReplicaMutation, ReplicaSettings, Replica } from '#src/consensus/replica/replica.ts';
 import type { GroupProcess, RunningNode } from '../consensus/group-state.ts';
 import { SimGroup } from '../consensus/group.ts';
@@ -164,7 +164,7 @@ class Traffic {
     if (channel !== 'raft') return;
     this.messages += 1;
     this.bytes += MESSAGE_BYTES;
-    const told = message as Message;
+    const told = message as RaftMessage;
     // The commands of a custom protocol may be anywhere in a message, so their bytes are not counted.
     if (told.type === 'append') for (const { data } of told.entries) this.bytes += (data?.length ?? 0) + ENTRY_BYTES;
   }

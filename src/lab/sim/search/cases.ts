@@ -1,5 +1,5 @@
 /** The fields of a saved case, for each world. */
-import { DEFAULT_SETTINGS } from '#src/consensus/replica/settings.ts';
+import { DEFAULT_REPLICA_SETTINGS } from '#src/consensus/replica/settings.ts';
 import { FAULTS } from '#src/lab/faults.ts';
 import { DRILL_NAMES } from '../consensus/drills/drills.ts';
 import type { Knobs } from '../consensus/knobs.ts';
@@ -61,7 +61,7 @@ export const CORE_CASES: CaseRules = {
 };
 
 const settings = fields({
-  ...each(Object.keys(DEFAULT_SETTINGS), maybe(amount)),
+  ...each(Object.keys(DEFAULT_REPLICA_SETTINGS), maybe(amount)),
   ...each(['tickMs', 'heartbeatMs', 'electionMs'], maybe(positive)),
   reads: maybe(oneOf(['index', 'lease'])),
 });

@@ -6,8 +6,8 @@ import type { ExecutionContext } from 'ava';
 import { pause } from '#src/base/loop.ts';
 import { PEER_FAILURES, type ByteStream, type Peers } from '#src/base/ports/peers.ts';
 import { STREAMS_PER_LINK_MAX } from '#src/consensus/wire/bulk-link.ts';
-import { WINDOW_BYTES } from '#src/consensus/wire/byte-stream.ts';
-import { REQUESTS_MAX } from '#src/consensus/wire/peer-link.ts';
+import { STREAM_WINDOW_BYTES } from '#src/consensus/wire/byte-stream.ts';
+import { PEER_REQUESTS_MAX } from '#src/consensus/wire/peer-link.ts';
 import { createWire, type Wire } from '#src/consensus/wire/wire.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
@@ -98,7 +98,7 @@ const onAny = (on: On) => ({
   }),
   'request WIRE_OVERLOADED': on(({ a, b, flood }) => {
     b.onRequest('method', never);
-    return flood(() => ask(a), REQUESTS_MAX);
+    return flood(() => ask(a), PEER_REQUESTS_MAX);
   }),
   'request WIRE_NO_METHOD': on(({ a }) => ask(a)),
   'request WIRE_HANDLER': on(({ a, b }) => {
@@ -124,7 +124,7 @@ const onAny = (on: On) => ({
   'write WIRE_LOST': on(async (pair) => {
     const stream = await accepted(pair, () => undefined);
     pair.kill();
-    return stream.write(new Uint8Array(2 * WINDOW_BYTES));
+    return stream.write(new Uint8Array(2 * STREAM_WINDOW_BYTES));
   }),
 });
 

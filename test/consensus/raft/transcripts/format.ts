@@ -1,27 +1,27 @@
 /** Formats messages, Ready batches, nodes and configurations in the short form that transcripts show. */
 import { decodeConfiguration } from '#src/consensus/raft/configuration.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
-import type { Configuration, Entry, Message, Ready } from '#src/consensus/raft/types.ts';
+import type { RaftConfiguration, RaftEntry, RaftMessage, RaftReady } from '#src/consensus/raft/types.ts';
 import type { Outgoing, Transfer } from '../member.ts';
 
-export function formatConfiguration({ voters, votersOutgoing, learners }: Configuration): string {
+export function formatConfiguration({ voters, votersOutgoing, learners }: RaftConfiguration): string {
   const outgoing = votersOutgoing.length > 0 ? ` and ${list(votersOutgoing)}` : '';
   return `voters ${list(voters)}${outgoing}${learners.length > 0 ? ` learners ${list(learners)}` : ''}`;
 }
 
 /** Formats an entry as index/term, followed by its content. */
-export function formatEntry(entry: Entry): string {
+export function formatEntry(entry: RaftEntry): string {
   const id = `${entry.index}/${entry.term}`;
   if (entry.type === 'noop') return `${id} noop`;
   if (entry.type === 'configuration') return `${id} (${formatConfiguration(decodeConfiguration(entry.data))})`;
   return `${id} '${new TextDecoder().decode(entry.data)}'`;
 }
 
-export function formatMessage(message: Message): string {
+export function formatMessage(message: RaftMessage): string {
   return `${body(message)} in term ${message.term}`;
 }
 
-function body(message: Message): string {
+function body(message: RaftMessage): string {
   switch (message.type) {
     case 'vote': {
       const kind = message.transfer ? 'transferVote' : message.preVote ? 'preVote' : 'vote';
@@ -58,7 +58,7 @@ export function formatTransfer({ meta, term }: Transfer): string {
   return `snapshot ${meta.index}/${meta.term} (${formatConfiguration(meta.configuration)}) in term ${term}`;
 }
 
-export function formatReady(id: string, ready: Ready): string[] {
+export function formatReady(id: string, ready: RaftReady): string[] {
   const { soft, hardState, entries, messages, messagesAfterPersist, committed, reads, snapshotsFor } = ready;
   const lines: string[] = [];
   if (soft) {

@@ -4,7 +4,7 @@
  */
 import { bootstrapState, RAFT_DEFAULTS } from '#src/consensus/raft/raft.ts';
 import type { Raft, RaftConfig, RaftMutation } from '#src/consensus/raft/raft.ts';
-import type { Entry, Message, NodeId } from '#src/consensus/raft/types.ts';
+import type { NodeId, RaftEntry, RaftMessage } from '#src/consensus/raft/types.ts';
 import { Checks } from '../checks.ts';
 import { configurationOf, entry } from '../core.ts';
 import { Member } from '../member.ts';
@@ -14,7 +14,7 @@ import { formatMessage, formatReady, formatTransfer } from './format.ts';
 const STABILIZE_STEPS_MAX = 10_000;
 
 export type Envelope = { from: NodeId; to: NodeId } & (
-  | { kind: 'message'; message: Message }
+  | { kind: 'message'; message: RaftMessage }
   | { kind: 'snapshot'; transfer: Transfer }
   | { kind: 'snapshotEnd'; transfer: Transfer; ok: boolean }
 );
@@ -97,7 +97,7 @@ export class Lab {
   begin(id: NodeId, options: { terms: number[]; term: number; commitIndex: number }): void {
     const [first] = this.member(id).disk.entries;
     if (!first) throw new Error(`${id} has no first entry`);
-    const entries: Entry[] = [first, ...options.terms.map((term, i) => entry(i + 2, term, `${i + 2}/${term}`))];
+    const entries: RaftEntry[] = [first, ...options.terms.map((term, i) => entry(i + 2, term, `${i + 2}/${term}`))];
     const hardState = { currentTerm: options.term, votedFor: undefined, commitIndex: options.commitIndex };
     this.members.set(id, new Member(id, this.#around, { hardState, entries }));
   }

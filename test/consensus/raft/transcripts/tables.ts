@@ -2,12 +2,12 @@
 import {
   hasQuorum,
   isJoint,
-  isLost,
+  isQuorumImpossible,
   leaveJoint,
   nextConfiguration,
   quorumIndex,
 } from '#src/consensus/raft/configuration.ts';
-import type { Configuration, ConfigurationChange } from '#src/consensus/raft/types.ts';
+import type { ConfigurationChange, RaftConfiguration } from '#src/consensus/raft/types.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { configurationOf } from '../core.ts';
 import { formatConfiguration } from './format.ts';
@@ -15,7 +15,7 @@ import type { Interpreter } from './transcript.ts';
 
 /** Interprets `voters n1 n2 [and n1 n3] [learners n4]`, followed by changes to that configuration. */
 export class ConfigurationScript implements Interpreter {
-  #current: Configuration = configurationOf([]);
+  #current: RaftConfiguration = configurationOf([]);
 
   run(line: string): string[] {
     const [command = '', ...args] = line.split(/\s+/);
@@ -56,11 +56,11 @@ export class QuorumScript implements Interpreter {
     const { yes = [], no = [], '': members = [] } = sections(words, ['yes', 'no']);
     const configuration = parseConfiguration(members);
     if (hasQuorum(configuration, (id) => yes.includes(id))) return ['won'];
-    return [isLost(configuration, (id) => no.includes(id)) ? 'lost' : 'open'];
+    return [isQuorumImpossible(configuration, (id) => no.includes(id)) ? 'lost' : 'open'];
   }
 }
 
-function parseConfiguration(words: string[]): Configuration {
+function parseConfiguration(words: string[]): RaftConfiguration {
   const { and = [], learners = [], '': voters = [] } = sections(words, ['and', 'learners']);
   return configurationOf(
     voters.filter((id) => id !== 'none'),

@@ -1,14 +1,14 @@
 import test from 'ava';
-import type { Entry, Message, NodeId } from '#src/consensus/raft/types.ts';
-import { Outgoing } from '#src/consensus/replica/consensus/outgoing.ts';
+import type { NodeId, RaftEntry, RaftMessage } from '#src/consensus/raft/types.ts';
+import { RaftMessageSender } from '#src/consensus/replica/consensus/outgoing.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 type Sent = [atMs: number, to: NodeId, what: string];
 
-function leader(): { outgoing: Outgoing; sent: Sent[]; move: (ms: number) => void } {
+function leader(): { outgoing: RaftMessageSender; sent: Sent[]; move: (ms: number) => void } {
   const hand = byHand();
   const sent: Sent[] = [];
-  const outgoing = new Outgoing({
+  const outgoing = new RaftMessageSender({
     clock: hand.clock,
     deliver: (to, message) => void sent.push([hand.clock.monotonicMs(), to, told(message)]),
     heartbeats: (all) => sent.push(...all.map(({ to }): Sent => [hand.clock.monotonicMs(), to, 'heartbeat'])),
@@ -16,17 +16,17 @@ function leader(): { outgoing: Outgoing; sent: Sent[]; move: (ms: number) => voi
   return { outgoing, sent, move: hand.move };
 }
 
-function told(message: Message): string {
+function told(message: RaftMessage): string {
   if (message.type !== 'append') return message.type;
   return `entries ${message.entries.map(({ index }) => index).join(' ')} commit ${message.commitIndex}`;
 }
 
-function append(indexes: number[], prevIndex: number, commitIndex: number): Message {
-  const entries = indexes.map((index): Entry => ({ index, term: 1, type: 'command', data: new Uint8Array(8) }));
+function append(indexes: number[], prevIndex: number, commitIndex: number): RaftMessage {
+  const entries = indexes.map((index): RaftEntry => ({ index, term: 1, type: 'command', data: new Uint8Array(8) }));
   return { type: 'append', term: 1, prevIndex, prevTerm: 1, entries, commitIndex, generation: 1 };
 }
 
-const toBoth = (message: Message): { to: NodeId; message: Message }[] => [
+const toBoth = (message: RaftMessage): { to: NodeId; message: RaftMessage }[] => [
   { to: 'b', message },
   { to: 'c', message },
 ];

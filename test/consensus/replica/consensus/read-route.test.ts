@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { ReadRoute } from '#src/consensus/replica/consensus/read-route.ts';
+import { ReadHeartbeatRouter } from '#src/consensus/replica/consensus/read-route.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 /**
@@ -13,7 +13,7 @@ function leader(voters: NodeId[] = ['a', 'b', 'c']) {
   let sent: string[] = [];
   let term = 1;
   let context = 0;
-  const route = new ReadRoute({
+  const route = new ReadHeartbeatRouter({
     clock: hand.clock,
     self: 'a',
     configuration: () => ({ voters, votersOutgoing: [], learners: [], addresses: {} }),

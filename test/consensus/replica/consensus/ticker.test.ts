@@ -1,5 +1,5 @@
 import test from 'ava';
-import { Ticker } from '#src/consensus/replica/consensus/ticker.ts';
+import { RaftTicker } from '#src/consensus/replica/consensus/ticker.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
 /** Creates a Ticker with an election timeout of `timeoutTicks`, which a heartbeat resets. */
@@ -8,7 +8,7 @@ function waiting(
   { judges = true, alone = false } = {},
 ): {
   hand: ReturnType<typeof byHand>;
-  ticker: Ticker;
+  ticker: RaftTicker;
   heartbeat: () => void;
   /** Delivers a message other than a heartbeat. */
   message: () => void;
@@ -20,7 +20,7 @@ function waiting(
   let elapsed = 0;
   const looks: number[] = [];
   const elections: number[] = [];
-  const ticker = new Ticker({
+  const ticker = new RaftTicker({
     clock: hand.clock,
     tickMs: 10,
     untilDue: () => Math.max(1, timeoutTicks - elapsed),

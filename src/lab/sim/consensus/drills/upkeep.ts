@@ -2,7 +2,7 @@
  * Drills for a group's automatic behaviour: idling, compacting history, surviving a full disk, and replacing a
  * corrupted state.
  */
-import { DEFAULT_SETTINGS, SAMPLE_INTERVAL_MS } from '#src/consensus/replica/settings.ts';
+import { DEFAULT_REPLICA_SETTINGS, RETENTION_SAMPLE_INTERVAL_MS } from '#src/consensus/replica/settings.ts';
 import { readText } from '../clients.ts';
 import { NetworkFaults } from '../network-faults.ts';
 import { deadlineMs, PROMPT_MS, type Operator } from './operator.ts';
@@ -12,7 +12,10 @@ const IDLE_MS = 3000;
 const MESSAGES_PER_HEARTBEAT = 4;
 const RECOVERY_MS = 10_000;
 
-const settingsOf = ({ group }: Operator): typeof DEFAULT_SETTINGS => ({ ...DEFAULT_SETTINGS, ...group.knobs.replica });
+const settingsOf = ({ group }: Operator): typeof DEFAULT_REPLICA_SETTINGS => ({
+  ...DEFAULT_REPLICA_SETTINGS,
+  ...group.knobs.replica,
+});
 
 /**
  * Checks that an idle group keeps its leader, sends few messages and logs no warnings, and that all members report the
@@ -68,7 +71,7 @@ export async function compacts(operator: Operator): Promise<void> {
   const revision = await operator.write(leader);
   const beganMs = group.world.nowMs();
   const isForced = retainMs > RECOVERY_MS;
-  const dueMs = isForced ? 0 : retainMs + 2 * compactionIntervalMs + SAMPLE_INTERVAL_MS;
+  const dueMs = isForced ? 0 : retainMs + 2 * compactionIntervalMs + RETENTION_SAMPLE_INTERVAL_MS;
   if (isForced) await operator.call(leader, 'a forced compaction', async () => state.forgetHistory(revision));
   await group.demand('history is not given up', dueMs + 2 * PROMPT_MS, () => store.compactedRevision >= revision);
   const keptMs = group.world.nowMs() - beganMs;

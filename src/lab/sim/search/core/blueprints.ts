@@ -1,7 +1,7 @@
 /** Builds the members of a setup: their initial disks, and the configuration of their Raft cores. */
 import { bootstrapState, Raft, RAFT_DEFAULTS } from '#src/consensus/raft/raft.ts';
 import type { RaftConfig, RaftMutation, RaftOptions, RaftRules } from '#src/consensus/raft/raft.ts';
-import type { Message } from '#src/consensus/raft/types.ts';
+import type { RaftMessage } from '#src/consensus/raft/types.ts';
 import { createPrng } from '../../random.ts';
 import type { Blueprint } from './member.ts';
 import { idsOf, type CoreSetup } from './setup.ts';
@@ -87,7 +87,7 @@ function configOf({ features }: CoreSetup, code: CoreCode, isOlder: boolean): Ra
   };
 }
 
-function withoutVoters(message: Message): Message {
+function withoutVoters(message: RaftMessage): RaftMessage {
   if (message.type !== 'voteReply') return message;
   const { voters: _voters, ...rest } = message;
   return rest;

@@ -4,8 +4,8 @@
  * combination of state numbers. A message stays in flight forever and may arrive at any time, repeatedly or never.
  * There is no clock: any timer may fire at any moment.
  */
-import type { Core } from '#src/consensus/raft/core.ts';
-import type { Entry } from '#src/consensus/raft/types.ts';
+import type { RaftCoreState } from '#src/consensus/raft/core.ts';
+import type { RaftEntry } from '#src/consensus/raft/types.ts';
 import { deliveryOf } from '../mail.ts';
 import type { Branching, Broken } from '../world.ts';
 import { isPossible, kindsOf, type Kind } from './actions.ts';
@@ -44,7 +44,7 @@ interface Local {
 
 const shown = (value: unknown): string =>
   JSON.stringify(value, (key, one: unknown) => {
-    if (key === 'entries') return (one as Entry[]).map((entry) => `${entry.index} ${nameOf(entry)}`);
+    if (key === 'entries') return (one as RaftEntry[]).map((entry) => `${entry.index} ${nameOf(entry)}`);
     return one instanceof Map || one instanceof Set ? [...one].map(shown).sort() : one;
   });
 
@@ -99,7 +99,7 @@ class Tables {
   #localOf(member: Member, inputs: readonly Input[]): Local {
     const { view } = member;
     const { raft, rest } = member.innards;
-    const { core } = raft as unknown as { core: Core };
+    const { core } = raft as unknown as { core: RaftCoreState };
     const { features, termMax, entriesMax } = this.setup;
     const losable = features.includes('a lost write') ? member.lastBatch : undefined;
     const key = shown([view.id, view.log, view.hearsLeader, fingerprintOf(core), rest, losable]);
@@ -121,7 +121,7 @@ class Tables {
  * Returns all of a core's state except its clocks. Its private lists of reads are also omitted, so no small setup
  * includes reads.
  */
-function fingerprintOf(core: Core): unknown[] {
+function fingerprintOf(core: RaftCoreState): unknown[] {
   const { role, currentTerm, votedFor, leader, commitIndex, appliedIndex, transferee, log, tick } = core;
   const election = role === 'candidate' || role === 'preCandidate' ? [core.votes, core.campaignTransfer] : undefined;
   const progress = [...core.progress].map(([id, { sinceTick, askedTick, contactTick: _, ...rest }]) => [

@@ -3,37 +3,37 @@
  * bytes of the real log are tested in the `replicas` world.
  */
 import { decodeConfiguration, isJoint } from '#src/consensus/raft/configuration.ts';
-import { endsBefore } from '#src/consensus/raft/doubt.ts';
-import type { Entry, HardState, NodeId, Ready, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import { logEndsBefore } from '#src/consensus/raft/doubt.ts';
+import type { HardState, NodeId, RaftEntry, RaftReady, SnapshotMeta } from '#src/consensus/raft/types.ts';
 
 type EntryId = { index: number; term: number };
-export type Write = Pick<Ready, 'hardState' | 'entries'>;
+export type Write = Pick<RaftReady, 'hardState' | 'entries'>;
 
 export interface Disk {
   readonly hardState: HardState | undefined;
   readonly snapshot: SnapshotMeta | undefined;
   /** The names of the entries that the snapshot replaces. */
   readonly prefix: readonly string[];
-  readonly entries: readonly Entry[];
+  readonly entries: readonly RaftEntry[];
   readonly repairTo?: number | undefined;
   readonly repairTerm?: number | undefined;
   readonly doubt?: EntryId | undefined;
 }
 
-const names = new WeakMap<Entry, string>();
+const names = new WeakMap<RaftEntry, string>();
 const decoder = new TextDecoder();
 
 /**
  * Returns a short name made of an entry's term and content: `2` is a no-op, `2a` a command, `2{123&124}` a joint
  * configuration, and `2{12+3}` a configuration with a learner.
  */
-export function nameOf(entry: Entry): string {
+export function nameOf(entry: RaftEntry): string {
   let name = names.get(entry);
   if (name === undefined) names.set(entry, (name = `${entry.term}${contentOf(entry)}`));
   return name;
 }
 
-function contentOf({ type, data }: Entry): string {
+function contentOf({ type, data }: RaftEntry): string {
   if (type !== 'configuration') return data.length === 0 ? '' : decoder.decode(data);
   const configuration = decodeConfiguration(data);
   const { voters, votersOutgoing, learners } = configuration;
@@ -72,7 +72,7 @@ export function withSnapshot(disk: Disk, snapshot: SnapshotMeta, prefix: readonl
  */
 export function cutOff(disk: Disk, { index, term }: EntryId): Disk {
   const isNews = (than: EntryId | undefined): boolean =>
-    than === undefined || endsBefore({ index, term }, { lastLogIndex: than.index, lastLogTerm: than.term });
+    than === undefined || logEndsBefore({ index, term }, { lastLogIndex: than.index, lastLogTerm: than.term });
   return isNews(disk.entries.at(-1) ?? disk.snapshot) && isNews(disk.doubt)
     ? { ...disk, doubt: { index, term } }
     : disk;

@@ -1,5 +1,5 @@
 /** The view of a `core` run that is shared by the random walk, the state sketch and the liveness check. */
-import type { Message, NodeId } from '#src/consensus/raft/types.ts';
+import type { NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
 import type { Mail } from '../mail.ts';
 import type { Broken } from '../world.ts';
 import type { Kind } from './actions.ts';
@@ -14,7 +14,7 @@ export interface Group {
   readonly kinds: readonly Kind[];
   readonly views: readonly View[];
   readonly history: History;
-  readonly mail: Mail<Message | Offer>;
+  readonly mail: Mail<RaftMessage | Offer>;
   readonly broken: Broken | undefined;
   give(on: NodeId, input: Input): void;
   passTick(): boolean;

@@ -2,8 +2,8 @@
  * Checks liveness in the `core` world: once the faults end, a leader must be elected, and every member must learn
  * everything that it commits.
  */
-import { membersOf } from '#src/consensus/raft/configuration.ts';
-import { endsBefore } from '#src/consensus/raft/doubt.ts';
+import { configurationMembers } from '#src/consensus/raft/configuration.ts';
+import { logEndsBefore } from '#src/consensus/raft/doubt.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { deliveryOf, type Letter } from '../mail.ts';
 import type { Broken } from '../world.ts';
@@ -80,7 +80,7 @@ function waitsOutDoubt(views: readonly View[]): boolean {
     if (doubt === undefined) return false;
     const holders = views.filter(
       ({ log }) =>
-        !endsBefore(doubt, { lastLogIndex: log.length, lastLogTerm: Number.parseInt(log.at(-1) ?? '0', 10) }),
+        !logEndsBefore(doubt, { lastLogIndex: log.length, lastLogTerm: Number.parseInt(log.at(-1) ?? '0', 10) }),
     );
     const votes = ({ id, configuration }: View): boolean =>
       [...configuration.voters, ...configuration.votersOutgoing].includes(id);
@@ -161,6 +161,6 @@ function settle(group: Group, passes: (letter: Letter) => boolean): boolean {
 }
 
 function isLevel({ log, configuration }: View, views: readonly View[]): boolean {
-  const members = membersOf(configuration);
+  const members = configurationMembers(configuration);
   return views.every(({ id, commit }) => !members.includes(id) || commit === log.length);
 }

@@ -3,8 +3,8 @@
  * each step.
  */
 import { hasQuorum, isJoint } from '#src/consensus/raft/configuration.ts';
-import { endsBefore } from '#src/consensus/raft/doubt.ts';
-import type { Configuration, NodeId } from '#src/consensus/raft/types.ts';
+import { logEndsBefore } from '#src/consensus/raft/doubt.ts';
+import type { NodeId, RaftConfiguration } from '#src/consensus/raft/types.ts';
 import type { Broken } from '../world.ts';
 import { nameAt } from './disk.ts';
 import { brokenMemberRule } from './member-rules.ts';
@@ -25,7 +25,7 @@ export class History {
   /** The votes that have been sent. */
   votes: readonly { voter: NodeId; term: number; candidate: NodeId }[] = [];
   /** The configurations under which the newest entry was committed. */
-  deciders: readonly Configuration[] = [];
+  deciders: readonly RaftConfiguration[] = [];
   termMax = 1;
   crashes = 0;
   hasLostWrite = false;
@@ -171,7 +171,7 @@ function keepsEntry({ disk, lost, log, impaired, doubt }: View, index: number, n
   if (!lost.includes(`${index} ${name}`)) return false;
   if (log[index - 1] === name || (impaired && index <= (disk.repairTo ?? 0))) return true;
   const entry = { index, term: Number.parseInt(name, 10) };
-  return doubt !== undefined && !endsBefore(entry, { lastLogIndex: doubt.index, lastLogTerm: doubt.term });
+  return doubt !== undefined && !logEndsBefore(entry, { lastLogIndex: doubt.index, lastLogTerm: doubt.term });
 }
 
 /**

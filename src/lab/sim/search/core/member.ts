@@ -1,8 +1,16 @@
 /** One member of the `core` world: the real Raft core, its disk, and the work that a replica does between the two. */
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
-import type { Doubt } from '#src/consensus/raft/doubt.ts';
+import type { TornWriteDoubt } from '#src/consensus/raft/doubt.ts';
 import type { Raft, RaftOptions } from '#src/consensus/raft/raft.ts';
-import type { Configuration, Entry, Message, NodeId, Ready, Role, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import type {
+  NodeId,
+  RaftConfiguration,
+  RaftEntry,
+  RaftMessage,
+  RaftReady,
+  RaftRole,
+  SnapshotMeta,
+} from '#src/consensus/raft/types.ts';
 import { brokenRules } from '../../consensus/rules.ts';
 import type { Broken } from '../world.ts';
 import { cutOff, damaged, nameOf, showsItsLoss, withSnapshot, written, type Disk } from './disk.ts';
@@ -14,7 +22,7 @@ export type Input = Action | { do: 'receive'; letter: CoreLetter };
 /** An immutable view of a member, for the checks and the search. */
 export interface View {
   readonly id: NodeId;
-  readonly role: Role;
+  readonly role: RaftRole;
   readonly term: number;
   readonly votedFor: NodeId | undefined;
   readonly hearsLeader: boolean;
@@ -23,7 +31,7 @@ export interface View {
   readonly commit: number;
   /** The last entry that the core believes to be on its disk. */
   readonly persisted: number;
-  readonly configuration: Configuration;
+  readonly configuration: RaftConfiguration;
   readonly disk: Disk;
   /** The entries that the disk reported as durable and then lost, each as `index name`. */
   readonly lost: readonly string[];
@@ -45,7 +53,7 @@ export interface View {
 export interface Effect {
   readonly view: View;
   readonly sent: readonly CoreLetter[];
-  readonly confirmed: Ready['reads'];
+  readonly confirmed: RaftReady['reads'];
   readonly broken: Broken | undefined;
 }
 
@@ -56,16 +64,16 @@ export interface Blueprint {
   start(recovered: RaftOptions['recovered'], life: number): Raft;
   hasSlowDisk: boolean;
   /** Transforms each outgoing message. */
-  sends?: ((message: Message) => Message) | undefined;
+  sends?: ((message: RaftMessage) => RaftMessage) | undefined;
 }
 
 const encoder = new TextEncoder();
 
-function answersOf({ answeredRounds = 0, lacking }: Partial<Doubt>): number {
+function answersOf({ answeredRounds = 0, lacking }: Partial<TornWriteDoubt>): number {
   return 8 * Math.min(2, answeredRounds) + (lacking?.size ?? 0);
 }
 
-const answeredOf = ({ lacking }: Partial<Doubt>): NodeId[] => [...(lacking?.keys() ?? [])];
+const answeredOf = ({ lacking }: Partial<TornWriteDoubt>): NodeId[] => [...(lacking?.keys() ?? [])];
 
 /** Returns true if this input ends the member's process and starts a new one. */
 export const isRestart = (input: Input): boolean =>
@@ -78,9 +86,9 @@ export class Member {
   #disk: Disk;
   #life = 0;
   /** The Ready batches that wait for the disk, in order. */
-  #writes: Ready[] = [];
+  #writes: RaftReady[] = [];
   /** The disk before its last batch, and the entries of that batch. */
-  #lastBatch: { before: Disk; entries: Entry[] } | undefined;
+  #lastBatch: { before: Disk; entries: RaftEntry[] } | undefined;
   #installing: { from: NodeId; offer: Offer } | undefined;
   #lost: readonly string[] = [];
   #reads = 0;
@@ -89,7 +97,7 @@ export class Member {
   /** The tick of the common clock up to which the core's time was advanced. */
   #tick = 0;
   #sent: CoreLetter[] = [];
-  #confirmed: Ready['reads'] = [];
+  #confirmed: RaftReady['reads'] = [];
 
   constructor(blueprint: Blueprint) {
     this.#blueprint = blueprint;
@@ -218,7 +226,7 @@ export class Member {
 
   #diskAfter(crash: Action): Disk {
     const disk = this.#disk;
-    const lose = (entries: readonly Entry[]): void => {
+    const lose = (entries: readonly RaftEntry[]): void => {
       this.#lost = [...this.#lost, ...entries.map((entry) => `${entry.index} ${nameOf(entry)}`)];
     };
     if (crash.do === 'damage') {
@@ -296,7 +304,7 @@ export class Member {
   /** Makes this many writes durable, as one batch. */
   #sync(count: number): void {
     const before = this.#disk;
-    const entries: Entry[] = [];
+    const entries: RaftEntry[] = [];
     for (let left = count; this.#writes[0] !== undefined && (left > 0 || !this.#writes[0].hardState);) {
       const ready = this.#writes.shift()!;
       if (ready.hardState !== undefined) {
@@ -324,7 +332,7 @@ export class Member {
       this.#disk = { ...this.#disk, doubt: undefined };
   }
 
-  #send(messages: Ready['messages']): void {
+  #send(messages: RaftReady['messages']): void {
     const { id, sends } = this.#blueprint;
     for (const { message } of messages) if (message.type === 'readIndex') this.#asked.push(message.id);
     for (const { to, message } of messages) this.#sent.push(letterOf(id, to, sends?.(message) ?? message));

@@ -1,5 +1,5 @@
 /** One run of the world `core`: members, the messages between them, and the checks after each step. */
-import type { ConfigurationChange, Message, NodeId } from '#src/consensus/raft/types.ts';
+import type { ConfigurationChange, NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
 import type { Prng } from '../../random.ts';
 import { Mail } from '../mail.ts';
 import type { Broken, Run, Situation } from '../world.ts';
@@ -22,7 +22,7 @@ export class CoreRun implements Run<CoreStep> {
   readonly kinds: readonly Kind[];
   readonly views: View[];
   readonly history: History;
-  readonly mail = new Mail<Message | Offer>();
+  readonly mail = new Mail<RaftMessage | Offer>();
   readonly #members: Member[];
   /** The tick of the common clock; undefined if there is none. */
   #now: number | undefined;

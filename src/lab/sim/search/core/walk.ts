@@ -2,7 +2,7 @@
  * Draws the steps of a random walk in the `core` world. Most steps deliver a message. The set of working members and
  * links changes a few times per walk.
  */
-import { membersOf } from '#src/consensus/raft/configuration.ts';
+import { configurationMembers } from '#src/consensus/raft/configuration.ts';
 import type { ConfigurationChange, NodeId } from '#src/consensus/raft/types.ts';
 import type { Prng } from '../../random.ts';
 import { Weather } from '../mail.ts';
@@ -115,7 +115,7 @@ function actionOf(kind: Kind, view: View, views: readonly View[], prng: Prng): A
 }
 
 function changeOf({ configuration }: View, others: readonly NodeId[], prng: Prng): ConfigurationChange {
-  const members = membersOf(configuration);
+  const members = configurationMembers(configuration);
   const joiner = others.find((id) => !members.includes(id));
   if (joiner !== undefined && prng.chance(0.5)) return { type: 'addLearner', id: joiner, address: joiner };
   if (prng.chance(0.1)) return { type: 'remove', id: pick(members, prng) };

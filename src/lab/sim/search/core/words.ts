@@ -1,5 +1,5 @@
 /** Formats the steps of the `core` world as text. Entries appear under their short names (disk.ts). */
-import type { ConfigurationChange, Entry, Message } from '#src/consensus/raft/types.ts';
+import type { ConfigurationChange, RaftEntry, RaftMessage } from '#src/consensus/raft/types.ts';
 import { nameOf } from './disk.ts';
 import type { Healed } from './healing.ts';
 import type { Offer } from './letters.ts';
@@ -79,10 +79,10 @@ function eventOf(input: Input | LateReads): string {
 const changeOf = (change: ConfigurationChange): string =>
   change.type === 'setVoters' ? `the voters ${change.voters.join(', ')}` : `${change.type} ${change.id}`;
 
-const entriesOf = ({ prevIndex, entries }: { prevIndex: number; entries: Entry[] }): string =>
+const entriesOf = ({ prevIndex, entries }: { prevIndex: number; entries: RaftEntry[] }): string =>
   `[${entries.map(nameOf).join(' ')}] after entry ${prevIndex}`;
 
-function messageOf(message: Message | Offer): string {
+function messageOf(message: RaftMessage | Offer): string {
   const { term } = message;
   switch (message.type) {
     case 'vote':

@@ -5,9 +5,9 @@
 import { assert } from '#src/base/fault.ts';
 import type { StoreCommand, Transaction, TransactionResult } from '#src/base/store/command.ts';
 import { encodeCommand } from '#src/consensus/store/codec.ts';
-import { createStore, type Store } from '#src/consensus/store/store.ts';
+import { createStore, type KeyValueStore } from '#src/consensus/store/store.ts';
 
-export type Entry = Parameters<Store['apply']>[0];
+export type Entry = Parameters<KeyValueStore['apply']>[0];
 const SESSION = 'search';
 
 export class Follower {
@@ -24,8 +24,8 @@ export class Follower {
   }
 
   /** Applies `count` entries (by default all of them) and returns the results of the last one. */
-  follow(count = Infinity): ReturnType<Store['apply']> {
-    let results: ReturnType<Store['apply']> = [];
+  follow(count = Infinity): ReturnType<KeyValueStore['apply']> {
+    let results: ReturnType<KeyValueStore['apply']> = [];
     for (let left = Math.min(count, this.lag); left > 0; left -= 1)
       results = this.store.apply(this.#entries[this.#applied++]!);
     return results;
@@ -47,7 +47,7 @@ export class CommittedLog {
     if (entries.length === 0) this.#append({ version: 1, type: 'openSession', session: SESSION });
   }
 
-  get store(): Store {
+  get store(): KeyValueStore {
     return this.#newest.store;
   }
 
@@ -58,7 +58,7 @@ export class CommittedLog {
     return item.outcome.results;
   }
 
-  #append(command: StoreCommand): ReturnType<Store['apply']> {
+  #append(command: StoreCommand): ReturnType<KeyValueStore['apply']> {
     this.entries.push({ index: this.entries.length + 1, term: this.term, data: encodeCommand(command) });
     return this.#newest.follow();
   }

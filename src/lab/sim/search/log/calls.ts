@@ -2,7 +2,7 @@
  * Draws the calls of the `log` world. All bytes are derived from index and term, so whatever recovery finds can be
  * verified.
  */
-import type { Entry, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import type { RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { createPrng, type Prng } from '../../random.ts';
 import { pick } from '../modelled.ts';
 import { lastIndexOf, type Append, type LogState } from './model.ts';
@@ -14,7 +14,7 @@ export const isSameBytes = (a: Uint8Array, b: Uint8Array): boolean =>
   a.length === b.length && a.every((byte, at) => byte === b[at]);
 
 /** Returns the data of an entry. Some entries are all zeros, like the unwritten end of a segment. */
-export function dataOf({ index, term, type }: Omit<Entry, 'data'>, length: number): Uint8Array {
+export function dataOf({ index, term, type }: Omit<RaftEntry, 'data'>, length: number): Uint8Array {
   return type === 'configuration' ? CONFIGURATION_BYTES : new Uint8Array(length).fill((index * term) % 16);
 }
 
@@ -39,7 +39,7 @@ export function drawAppend(state: LogState, entryBytesMax: number, prng: Prng): 
   const isNewTerm = replaces || hardState.currentTerm === 0 || prng.chance(0.15);
   const term = hardState.currentTerm + (isNewTerm ? 1 : 0);
   const from = replaces ? last - prng.below(open) : last + 1;
-  const entries = Array.from({ length: replaces ? 1 + prng.below(3) : prng.below(5) }, (_, at): Entry => {
+  const entries = Array.from({ length: replaces ? 1 + prng.below(3) : prng.below(5) }, (_, at): RaftEntry => {
     const place = { index: from + at, term, type: prng.chance(0.05) ? 'configuration' : 'command' } as const;
     return { ...place, data: dataOf(place, prng.below(entryBytesMax + 1)) };
   });

@@ -1,5 +1,5 @@
 /** Damages one spot in the files of a closed log, and checks how the `kontiki recover` tools handle it. */
-import { isSnapshot, segmentIdOf } from '#src/consensus/wal/names.ts';
+import { isSnapshotFileName, segmentIdOf } from '#src/consensus/wal/names.ts';
 import { salvageLog } from '#src/consensus/wal/salvage.ts';
 import { measureSnapshotFile, salvageSnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
 import type { DiskMedium } from '../../disk.ts';
@@ -27,7 +27,7 @@ export function damage({ names }: DiskMedium, { snapshot }: LogState, prng: Prng
   const all = names.list(DIRECTORY).filter((name) => (names.file(`${DIRECTORY}/${name}`)?.size ?? 0) > 0);
   const segments = all.filter((name) => segmentIdOf(name) !== undefined);
   const name =
-    pick([segments.at(-1), pick(segments, prng), all.find(isSnapshot), pick(all, prng)], prng) ?? segments[0]!;
+    pick([segments.at(-1), pick(segments, prng), all.find(isSnapshotFileName), pick(all, prng)], prng) ?? segments[0]!;
   const file = names.file(`${DIRECTORY}/${name}`)!;
   const written = file.read(0, file.size).findLastIndex((byte) => byte !== 0) + 1;
   const offset = Math.min(
@@ -39,7 +39,8 @@ export function damage({ names }: DiskMedium, { snapshot }: LogState, prng: Prng
   if (kind === 'a flipped bit') file.flipBit(offset, prng.below(8));
   else if (kind === 'an unreadable sector') file.lose(offset);
   else file.overwrite(sector, new Uint8Array(Math.min(sectorBytes, file.size - sector)));
-  const isMendable = kind === 'a flipped bit' && isSnapshot(name) && !isInLength(snapshotChunks(snapshot!), offset);
+  const isMendable =
+    kind === 'a flipped bit' && isSnapshotFileName(name) && !isInLength(snapshotChunks(snapshot!), offset);
   return { name, kind, offset, isMendable };
 }
 
@@ -64,7 +65,7 @@ export async function checkSalvage(machine: LogMachine, state: LogState, done: D
   const { place, disk } = machine;
   const names = await disk.list(DIRECTORY);
   const found = await salvageLog(place, names, { distrustSnapshots: false, lastCopy: true });
-  if (done === undefined || isSnapshot(done.name))
+  if (done === undefined || isSnapshotFileName(done.name))
     demandEqual(RULE, 'the salvaged log', {
       found: [
         describeLog({ ...found, snapshot: found.snapshot?.meta }),

@@ -1,9 +1,9 @@
 /** A reference model of the write-ahead log, without a disk, which defines the effect of each call. */
-import type { Entry, HardState, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import type { Recovered } from '#src/consensus/wal/wal.ts';
+import type { HardState, RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
+import type { RecoveredRaftState } from '#src/consensus/wal/wal.ts';
 
-export type LogState = Pick<Recovered, 'hardState' | 'snapshot' | 'entries'>;
-export type Append = { hardState?: HardState; entries: Entry[] };
+export type LogState = Pick<RecoveredRaftState, 'hardState' | 'snapshot' | 'entries'>;
+export type Append = { hardState?: HardState; entries: RaftEntry[] };
 
 export const EMPTY_LOG: LogState = {
   hardState: { currentTerm: 0, votedFor: undefined, commitIndex: 0 },

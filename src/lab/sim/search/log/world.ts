@@ -8,15 +8,15 @@ import { createSha256, toHex } from '#src/base/sha256.ts';
 import type { SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { WAL_MARKS } from '#src/consensus/wal/marks.ts';
 import {
-  isPartial,
-  isSnapshot,
-  isSpare,
+  isPartialSnapshotName,
+  isSnapshotFileName,
+  isSpareFileName,
   reserveFile,
   snapshotName,
   temporarySuffix,
 } from '#src/consensus/wal/names.ts';
 import { writeSnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
-import type { Recovered, Wal, WalOptions } from '#src/consensus/wal/wal.ts';
+import type { RecoveredRaftState, Wal, WalOptions } from '#src/consensus/wal/wal.ts';
 import type { DiskFaults } from '../../disk.ts';
 import type { SimHost } from '../../engine.ts';
 import type { Prng } from '../../random.ts';
@@ -110,7 +110,7 @@ class LogUser implements Subject<Kind> {
   /** The index up to which recovery must report a repair; 0 for no repair, or undefined if either is valid. */
   #repairTo: number | undefined = 0;
   /** The doubt about a torn write that recovery must report. */
-  #doubt: Recovered['doubt'];
+  #doubt: RecoveredRaftState['doubt'];
   /** True if a fault was injected into this process's disk, so that calls may fail. */
   #isFaulty = false;
   #highestIndex = 0;
@@ -301,7 +301,10 @@ class LogUser implements Subject<Kind> {
   }
 
   /** Opens the log. The first attempts may crash or hit a disk fault. */
-  async #open(prng: Prng, options: Partial<WalOptions> = {}): Promise<{ wal: Wal; recovered: Recovered } | Fault> {
+  async #open(
+    prng: Prng,
+    options: Partial<WalOptions> = {},
+  ): Promise<{ wal: Wal; recovered: RecoveredRaftState } | Fault> {
     const machine = this.#machine;
     for (;;) {
       machine.boot();
@@ -319,7 +322,7 @@ class LogUser implements Subject<Kind> {
     }
   }
 
-  async #start(prng: Prng): Promise<Recovered> {
+  async #start(prng: Prng): Promise<RecoveredRaftState> {
     const opened = await this.#open(prng);
     if (isFault(opened)) demand(false, 'Recovery', `a log without damage does not open: ${opened.message}`);
     const { recovered } = opened;
@@ -333,14 +336,14 @@ class LogUser implements Subject<Kind> {
     return recovered;
   }
 
-  #checkFound(recovered: Recovered): void {
+  #checkFound(recovered: RecoveredRaftState): void {
     const found = describeLog(recovered);
     const possible = this.#possible.map(describeLog);
     demand(possible.includes(found), 'Durability', `a start finds ${found}\nand not ${possible.join('\nor ')}`);
   }
 
   /** Adopts the recovered state and verifies its bytes. Returns false if the snapshot is reported as damaged. */
-  async #adopt({ wal, recovered }: { wal: Wal; recovered: Recovered }): Promise<boolean> {
+  async #adopt({ wal, recovered }: { wal: Wal; recovered: RecoveredRaftState }): Promise<boolean> {
     this.#wal = wal;
     this.#possible = [recovered];
     this.#repairTo = recovered.repairTo ?? 0;
@@ -399,7 +402,7 @@ class LogUser implements Subject<Kind> {
     }
     if (isFault(opened)) {
       const isJustified =
-        /cannot know how it voted|repair\.json is damaged/.test(opened.message) && !isSnapshot(done!.name);
+        /cannot know how it voted|repair\.json is damaged/.test(opened.message) && !isSnapshotFileName(done!.name);
       demand(isJustified, 'Repair', `${what} is not repaired: ${opened.message}`);
       machine.medium = sound;
       return;
@@ -483,11 +486,15 @@ class LogUser implements Subject<Kind> {
     const count = (isOfKind: (name: string) => boolean): number => names.filter(isOfKind).length;
     const isTidy =
       count((name) => name.endsWith(temporarySuffix)) === 0 &&
-      count(isSnapshot) <= 1 &&
-      count(isPartial) <= 1 &&
-      count(isSpare) <= SPARES_MAX &&
+      count(isSnapshotFileName) <= 1 &&
+      count(isPartialSnapshotName) <= 1 &&
+      count(isSpareFileName) <= SPARES_MAX &&
       count((name) => name.startsWith('segment-')) === this.#wal!.stats().segments;
     demand(isTidy, 'Space', `a start leaves ${names.join(', ')}`);
-    demand(names.includes(reserveFile) && count(isSpare) > 0, 'Space', 'a start prepares no reserve or no spare');
+    demand(
+      names.includes(reserveFile) && count(isSpareFileName) > 0,
+      'Space',
+      'a start prepares no reserve or no spare',
+    );
   }
 }

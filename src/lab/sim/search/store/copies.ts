@@ -4,7 +4,7 @@
  */
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import { SnapshotSalvage } from '#src/consensus/store/salvage.ts';
-import { createStore, REVISION_JUMP, SnapshotReader, type Store } from '#src/consensus/store/store.ts';
+import { createStore, type KeyValueStore, REVISION_JUMP, StoreSnapshotReader } from '#src/consensus/store/store.ts';
 import type { Prng } from '../../random.ts';
 import { demand, demandEqual, pick } from '../modelled.ts';
 import type { Model } from './model.ts';
@@ -22,18 +22,18 @@ export function* recut(chunks: Iterable<Uint8Array>, prng: Prng): Generator<Uint
     }
 }
 
-function restored(chunks: Iterable<Uint8Array>): Store {
+function restored(chunks: Iterable<Uint8Array>): KeyValueStore {
   const store = createStore();
   store.restore(chunks);
   return store;
 }
 
-export function checkCountersAndLeases(store: Store, model: Model): void {
+export function checkCountersAndLeases(store: KeyValueStore, model: Model): void {
   demandEqual('Transactions', 'the list of counters', {
     found: COUNTERS.map((key) => store.counter(key)),
     wanted: COUNTERS.map((key) => model.counters.get(key) ?? 0),
   });
-  const listed = (leases: Store['leases']): string[] =>
+  const listed = (leases: KeyValueStore['leases']): string[] =>
     [...leases].map(([id, { ttlMs, renewedAt, keys }]) => [id, ttlMs, renewedAt, ...[...keys].sort()].join()).sort();
   demandEqual('Transactions', 'the list of leases', { found: listed(store.leases), wanted: listed(model.leases) });
 }
@@ -42,7 +42,7 @@ export function checkCountersAndLeases(store: Store, model: Model): void {
  * Checks that a restored store keeps the values and reuses no revision. An old watch may continue only if the original
  * and the restored store share its revision and it has missed nothing.
  */
-export function checkRestore(store: Store, model: Model, prng: Prng): void {
+export function checkRestore(store: KeyValueStore, model: Model, prng: Prng): void {
   const rule = 'Restores';
   const known = prng.below(store.revision + 1);
   const next = restored(store.snapshotAfterJump({ known }).chunks());
@@ -65,7 +65,7 @@ export function checkRestore(store: Store, model: Model, prng: Prng): void {
     found: refusalOf(oldest),
     wanted: store.commandVersion > 1 ? 'SNAPSHOT_VERSION' : undefined,
   });
-  const reader = new SnapshotReader({ isWanted: (key) => key.startsWith(KINDS[0]) });
+  const reader = new StoreSnapshotReader({ isWanted: (key) => key.startsWith(KINDS[0]) });
   for (const chunk of store.snapshotAfterJump().chunks()) reader.push(chunk);
   next.install(reader);
   const { from, to } = rangeOfKind(KINDS[0]);
@@ -76,7 +76,7 @@ export function checkRestore(store: Store, model: Model, prng: Prng): void {
 }
 
 /** Checks that a value corrupted in memory does not get into a snapshot. */
-export function checkRot(store: Store, model: Model, prng: Prng): void {
+export function checkRot(store: KeyValueStore, model: Model, prng: Prng): void {
   const keys = model.keys(ALL_KEYS.from, ALL_KEYS.to);
   if (keys.length === 0) return;
   const copy = restored(store.snapshot().chunks());
@@ -90,7 +90,7 @@ export function checkRot(store: Store, model: Model, prng: Prng): void {
  * Checks that an undamaged snapshot is salvaged completely, and that one wrong byte loses only the nearby keys and is
  * reported.
  */
-export function checkSalvage(store: Store, model: Model, prng: Prng): void {
+export function checkSalvage(store: KeyValueStore, model: Model, prng: Prng): void {
   const rule = 'Salvage';
   const pieces = [...recut(store.snapshot().chunks(), prng)];
   const damaged = prng.chance(0.5) ? pick(pieces, prng) : undefined;

@@ -1,13 +1,13 @@
 /** Encodes a batch the way a real proposal is encoded, and applies the leader's checks to it. */
 import type { BatchItem, CommandVersion, Transaction } from '#src/base/store/command.ts';
-import type { Arena } from '#src/consensus/store/bytes.ts';
+import type { ByteArena } from '#src/consensus/store/bytes.ts';
 import {
-  assembleItem,
-  checkItem,
+  assembleBatchItem,
+  checkEncodedBatchItem,
   checkTransactions,
+  commandVersionNeeded,
   encodeTransactions,
-  joinItems,
-  versionNeeded,
+  joinBatchItems,
 } from '#src/consensus/store/codec.ts';
 import { demand, demandEqual } from '../modelled.ts';
 
@@ -26,22 +26,30 @@ function throws(act: () => void): boolean {
   }
 }
 
-export function encodeBatch(items: readonly BatchItem[], arena: Arena): Uint8Array {
+export function encodeBatch(items: readonly BatchItem[], arena: ByteArena): Uint8Array {
   const versionOf = (transactions: Transaction[]): CommandVersion => (transactions.some(usesLeases) ? 2 : 1);
   const encoded = items.map(({ session, sequence, transactions }) => {
     const version = versionOf(transactions);
-    demandEqual(RULE, 'the version of a proposal', { found: versionNeeded(transactions), wanted: version });
+    demandEqual(RULE, 'the version of a proposal', { found: commandVersionNeeded(transactions), wanted: version });
     const bodies = transactions.map((one) => encodeTransactions([one], arena));
     if (version === 1)
       demandEqual(RULE, 'the number of operations', {
         found: bodies.map((body) => checkTransactions(body, 1)),
         wanted: transactions.map(({ operations }) => operations.length),
       });
-    const item = assembleItem({ session, sequence, count: transactions.length, bodies });
-    checkItem(item, version);
-    demand(version === 1 || throws(() => checkItem(item, 1)), RULE, 'a proposal with leases passes as version 1');
-    demand(sequence % 8 > 0 || throws(() => checkItem(item.subarray(0, -1), version)), RULE, 'a cut proposal passes');
+    const item = assembleBatchItem({ session, sequence, count: transactions.length, bodies });
+    checkEncodedBatchItem(item, version);
+    demand(
+      version === 1 || throws(() => checkEncodedBatchItem(item, 1)),
+      RULE,
+      'a proposal with leases passes as version 1',
+    );
+    demand(
+      sequence % 8 > 0 || throws(() => checkEncodedBatchItem(item.subarray(0, -1), version)),
+      RULE,
+      'a cut proposal passes',
+    );
     return item;
   });
-  return joinItems(encoded, versionOf(items.flatMap(({ transactions }) => transactions)));
+  return joinBatchItems(encoded, versionOf(items.flatMap(({ transactions }) => transactions)));
 }

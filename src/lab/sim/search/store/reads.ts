@@ -3,7 +3,7 @@ import { FIRST_KEY, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { keyValueStateBytes } from '#src/base/store/command.ts';
 import { isFault } from '#src/base/fault.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
-import type { Store } from '#src/consensus/store/store.ts';
+import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import type { Prng } from '../../random.ts';
 import { demand, demandEqual, pick } from '../modelled.ts';
 import type { Model, ModelValue } from './model.ts';
@@ -37,7 +37,7 @@ function demandValue(key: string, found: StoredValue | undefined, wanted: ModelV
 }
 
 /** Checks that all keys of the store have the model's values at this revision. */
-export function checkAllValues(store: Store, model: Model, revision = store.revision): void {
+export function checkAllValues(store: KeyValueStore, model: Model, revision = store.revision): void {
   const { items } = store.range({ ...ALL_KEYS, ...WHOLE_RANGE });
   const wanted = model.keys(ALL_KEYS.from, ALL_KEYS.to, revision);
   demandEqual(RULE, 'the list of all keys', { found: items.map(({ key }) => key), wanted });
@@ -55,7 +55,7 @@ export function checkAllValues(store: Store, model: Model, revision = store.revi
 
 /** Checks a read of a key and of a range, at a revision that may be compacted or in the future. */
 export function checkRead(
-  store: Store,
+  store: KeyValueStore,
   { model, draw, prng }: { model: Model; draw: TransactionDraw; prng: Prng },
 ): void {
   const { revision, compactedRevision } = store;

@@ -5,7 +5,7 @@
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { StoreEvent } from '#src/base/store/command.ts';
 import type { StoreWatch } from '#src/base/store/view.ts';
-import type { Store } from '#src/consensus/store/store.ts';
+import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { eventBytes } from '#src/consensus/store/version.ts';
 import { demand } from '../modelled.ts';
 import type { Model, ModelEvent } from './model.ts';
@@ -26,9 +26,9 @@ type Answer = { events: StoreEvent[] | undefined } | { error: unknown };
 
 export class Watcher {
   isEnded = false;
-  readonly store: Store;
+  readonly store: KeyValueStore;
   readonly #model: Model;
-  readonly #options: Parameters<Store['watch']>[0];
+  readonly #options: Parameters<KeyValueStore['watch']>[0];
   readonly #watch: StoreWatch;
   /** Every event up to this revision has been read. */
   #through: number;
@@ -38,7 +38,7 @@ export class Watcher {
   /** True if the store's state was replaced by one that does not continue its history. */
   #isDoubted = false;
 
-  constructor(store: Store, model: Model, options: Parameters<Store['watch']>[0]) {
+  constructor(store: KeyValueStore, model: Model, options: Parameters<KeyValueStore['watch']>[0]) {
     this.store = store;
     this.#model = model;
     this.#options = options;

@@ -2,7 +2,7 @@
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
-import { WINDOW_BYTES } from '#src/consensus/wire/byte-stream.ts';
+import { STREAM_WINDOW_BYTES } from '#src/consensus/wire/byte-stream.ts';
 import type { Prng } from '../../random.ts';
 import { pick } from '../modelled.ts';
 import type { WireNodes, WireProcess } from './nodes.ts';
@@ -22,10 +22,10 @@ const ENDINGS = {
   refuses: 'SIM_REFUSED',
   'is unknown': 'WIRE_REFUSED',
 };
-const LENGTHS = [0, 1, 5000, 5000, WINDOW_BYTES, 2 * WINDOW_BYTES + 1];
+const LENGTHS = [0, 1, 5000, 5000, STREAM_WINDOW_BYTES, 2 * STREAM_WINDOW_BYTES + 1];
 /** A pause longer than a link may stay idle, so that only its pings keep it open. */
 const LONG_PAUSE_MS = 7000;
-const PATTERN = Uint8Array.from({ length: 3 * WINDOW_BYTES }, (_, at) => at % 251);
+const PATTERN = Uint8Array.from({ length: 3 * STREAM_WINDOW_BYTES }, (_, at) => at % 251);
 
 /** One direction of a stream. */
 interface Flow {
@@ -115,7 +115,10 @@ export class Streams {
         const end = Math.min(out.length, out.written + out.chunkBytes);
         await stream.write(PATTERN.subarray(out.written, end));
         out.written = end;
-        nodes.expect(end - out.read <= WINDOW_BYTES, `a stream takes ${end - out.read} bytes that nobody has read`);
+        nodes.expect(
+          end - out.read <= STREAM_WINDOW_BYTES,
+          `a stream takes ${end - out.read} bytes that nobody has read`,
+        );
       }
       stream.end();
     };

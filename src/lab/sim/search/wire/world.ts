@@ -4,8 +4,8 @@
  * Read next: traffic.ts and streams.ts (the workload and its checks), outsiders.ts (admission), nodes.ts.
  */
 import type { PeerState } from '#src/base/ports/peers.ts';
-import { encodeFrame } from '#src/consensus/wire/frames.ts';
-import { PING_INTERVAL_MS, SILENCE_MAX_MS } from '#src/consensus/wire/heartbeat.ts';
+import { encodeWireFrame } from '#src/consensus/wire/frames.ts';
+import { LINK_SILENCE_MAX_MS, PING_INTERVAL_MS } from '#src/consensus/wire/heartbeat.ts';
 import type { End } from '../../connection.ts';
 import type { SimHost } from '../../engine.ts';
 import { createPrng, type Prng } from '../../random.ts';
@@ -44,7 +44,7 @@ const SERVERS = ['a', 'b', 'c'];
 /** Long enough for a dead link to be given up, and for the longest pause before the next dial. */
 const RECOVERY_MS = 25_000;
 const NO_FRAMES = [[['m']], [['q', -1, 'ask', 0]], [['h', {}]], ['d', 1, 'text'], 'text'].map((value) =>
-  Uint8Array.from(encodeFrame(value as never)),
+  Uint8Array.from(encodeWireFrame(value as never)),
 );
 
 export const WIRE_CASES = modelledCases(WEIGHTS, { latencyMs: between(1, 100) });
@@ -191,7 +191,7 @@ class Servers implements Subject<Kind> {
       for (const { name, connected, heardAgoMs = 0 } of process.wire.states()) {
         const what = `the link from ${process.machine} to ${name}`;
         demand(connected || !seen.has(name), 'Links', `${what} has ended unannounced`);
-        const isInTime = heardAgoMs <= SILENCE_MAX_MS + PING_INTERVAL_MS + 1;
+        const isInTime = heardAgoMs <= LINK_SILENCE_MAX_MS + PING_INTERVAL_MS + 1;
         demand(!connected || isInTime, 'Links', `${what} is kept after ${heardAgoMs} ms of silence`);
         if (connected) seen.add(name);
       }
