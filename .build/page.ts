@@ -8,7 +8,7 @@ import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { brotliCompressSync, constants } from 'node:zlib';
 import { build } from 'esbuild';
-import { livesOfPage } from '../src/dashboard/lifecycle-charts.ts';
+import { buildLifecycleGraphs } from '../src/dashboard/lifecycle-charts.ts';
 
 const SOURCES = fileURLToPath(new URL('../src/page/', import.meta.url));
 const LIVES = 'virtual:lives';
@@ -48,7 +48,7 @@ async function buildPage(target: string, isPacked: boolean): Promise<void> {
         setup(page) {
           page.onResolve({ filter: /^virtual:lives$/ }, () => ({ path: LIVES, namespace: 'lives' }));
           page.onLoad({ filter: /.*/, namespace: 'lives' }, () => ({
-            contents: JSON.stringify(livesOfPage()),
+            contents: JSON.stringify(buildLifecycleGraphs()),
             loader: 'json',
           }));
         },

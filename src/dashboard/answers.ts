@@ -1,6 +1,6 @@
 /** The response types of the routes below /ui/api, shared by the node and the web page. Imports nothing. */
 
-export interface Trouble {
+export interface ObjectIssue {
   /** 'bad' needs attention; 'wait' may resolve by itself. */
   severity: 'bad' | 'wait';
   kind: string;
@@ -15,7 +15,7 @@ export interface Trouble {
   sinceMs: number;
 }
 
-export interface Change {
+export interface RecentChange {
   atMs: number;
   kind: string;
   namespace?: string;
@@ -25,35 +25,35 @@ export interface Change {
 }
 
 /** CPU in millicores, memory in bytes, and the number of Pods. */
-export interface Room {
+export interface ResourceTotals {
   cpu: number;
   memory: number;
   pods: number;
 }
 
-export interface NodeRoom {
+export interface NodeCapacityUsage {
   name: string;
   isReady: boolean;
   isCordoned: boolean;
-  has: Room;
+  has: ResourceTotals;
   /** The sum of the requests of the node's Pods. */
-  taken: Room;
+  taken: ResourceTotals;
 }
 
-export interface ObjectsNow {
+export interface OverviewResponse {
   atMs: number;
   /** Current issues, the most severe first. A workload with many failing Pods is listed once. */
-  troubles: Trouble[];
+  troubles: ObjectIssue[];
   /** The changes of the last hour, the newest first. */
-  changes: Change[];
+  changes: RecentChange[];
   /** Present only if the user may list all nodes and Pods. */
-  room?: NodeRoom[];
+  room?: NodeCapacityUsage[];
   counts: { pods: number; running: number; nodes: number; workloads: number };
   /** The resources that this user may not list in all namespaces. */
   hidden: string[];
 }
 
-export interface Found {
+export interface ObjectSearchResult {
   group: string;
   version: string;
   resource: string;
@@ -63,13 +63,13 @@ export interface Found {
 }
 
 /** The port and single-use path at which a browser can open a forwarded port of a Pod. */
-export interface Door {
+export interface PortForwardTicket {
   port: number;
   path: string;
 }
 
 /** The objects that are deleted together with an object. */
-export interface Along {
+export interface DeletePreview {
   kinds: { kind: string; count: number; names: string[] }[];
   /** Set if the result may be incomplete, because the user may not list some kinds. */
   isInPart?: true;
@@ -102,7 +102,7 @@ export interface MemberStatus {
 }
 
 /** The state of the cluster as its leader sees it. */
-export interface MembersNow {
+export interface MembersResponse {
   by: string;
   nodes: MemberStatus[];
   /** For each member that reported no status, the reason, keyed by member name. */
@@ -114,7 +114,7 @@ export interface MembersNow {
 }
 
 /** The revisions at which lists can still be read (`resourceVersionMatch=Exact`), for the dashboard's 'Time' page. */
-export interface MomentsNow {
+export interface RevisionsResponse {
   /** The current time on the node's clock, which all times in this response use. */
   nowMs: number;
   /**
@@ -135,7 +135,7 @@ export interface ChangedField {
 }
 
 /** An object that differs between two points in time. */
-export interface ChangedObject extends Found {
+export interface ChangedObject extends ObjectSearchResult {
   what: 'made' | 'deleted' | 'changed' | 'made anew';
   firstMs: number;
   lastMs: number;
@@ -151,7 +151,7 @@ export interface ChangedObject extends Found {
 }
 
 /** The differences in the cluster between two points in time. */
-export interface ChangedThen {
+export interface HistoryDiffResponse {
   fromMs: number;
   /** True if the history does not reach back to the requested time; `fromMs` is then the start of the history. */
   isShort?: boolean;

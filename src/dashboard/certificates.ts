@@ -9,7 +9,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Gateway } from '#src/network/ingress/gateway/objects.ts';
-import type { Change, Trouble } from './answers.ts';
+import type { ObjectIssue, RecentChange } from './answers.ts';
 
 /**
  * A certificate is reported this long before it expires. Renewal normally happens much earlier, and two weeks leave
@@ -22,7 +22,7 @@ const LATE_PART = 0.15;
 const FRESH_MS = 15_000;
 
 /** A certificate, together with the Ingress or Gateway that serves it. */
-export interface Served {
+export interface ServedCertificate {
   kind: 'Ingress' | 'Gateway';
   namespace: string;
   name: string;
@@ -34,8 +34,8 @@ export interface Served {
   notAfterMs: number;
 }
 
-type Facts = Pick<Served, 'dnsNames' | 'notBeforeMs' | 'notAfterMs'>;
-type Reader = (of: { ingresses: readonly Ingress[]; gateways: readonly Gateway[] }) => Promise<Served[]>;
+type Facts = Pick<ServedCertificate, 'dnsNames' | 'notBeforeMs' | 'notAfterMs'>;
+type Reader = (of: { ingresses: readonly Ingress[]; gateways: readonly Gateway[] }) => Promise<ServedCertificate[]>;
 
 /**
  * `client` may read all Secrets. Only what any TLS client would see is returned, so users need no permission to read the
@@ -57,7 +57,7 @@ export function createCertificateReader(of: { client: Client; clock: Clock; cryp
   return async ({ ingresses, gateways }) => {
     const nowMs = clock.monotonicMs();
     const next: typeof known = new Map();
-    const served: Served[] = [];
+    const served: ServedCertificate[] = [];
     for (const { kind, object, secrets } of usersOf(ingresses, gateways)) {
       const { namespace = '', name = '', uid } = object.metadata ?? {};
       for (const secret of new Set(secrets)) {
@@ -99,14 +99,23 @@ function usersOf(ingresses: readonly Ingress[], gateways: readonly Gateway[]) {
  * Finds problems with the served certificates. `events` are the Events of existing objects; some explain why a
  * certificate could not be renewed.
  */
-export function certificateTroubles(served: readonly Served[], events: readonly Event[], nowMs: number): Trouble[] {
+export function findCertificateIssues(
+  served: readonly ServedCertificate[],
+  events: readonly Event[],
+  nowMs: number,
+): ObjectIssue[] {
   const refusals = refusalsIn(events);
-  const troubles = served.flatMap((one): Trouble[] => {
+  const troubles = served.flatMap((one): ObjectIssue[] => {
     const { kind, namespace, name, secret, dnsNames, notBeforeMs, notAfterMs } = one;
     const soonMs = Math.min(SOON_MS, (notAfterMs - notBeforeMs) * LATE_PART);
     const its = `its certificate for ${dnsNames.join(', ') || 'no name'} (Secret ${secret})`;
     const refusal = refusals.get(`${kind}/${namespace}/${name}`)?.message;
-    const trouble = (severity: Trouble['severity'], state: string, reason: string, sinceMs: number): Trouble[] => {
+    const trouble = (
+      severity: ObjectIssue['severity'],
+      state: string,
+      reason: string,
+      sinceMs: number,
+    ): ObjectIssue[] => {
       const why = refusal === undefined ? '' : `. ${refusal}`;
       return [{ severity, kind, namespace, name, state, reason: `${reason}${why}`, sinceMs }];
     };
@@ -132,7 +141,7 @@ export function certificateTroubles(served: readonly Served[], events: readonly 
 const dayOf = (ms: number): string => formatTime(ms).slice(0, 10);
 
 /** Lists expired certificates as changes, dated at their expiry. Callers drop those that are more than an hour old. */
-export const certificateChanges = (served: readonly Served[], nowMs: number): Change[] =>
+export const certificateChanges = (served: readonly ServedCertificate[], nowMs: number): RecentChange[] =>
   served.flatMap(({ kind, namespace, name, secret, notAfterMs }) =>
     notAfterMs > nowMs
       ? []

@@ -12,8 +12,8 @@ import { sha256 } from '#src/base/sha256.ts';
 import { readClusterSettingsSection } from '#src/client/cluster-settings.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import type { ChartRepository } from './answers.ts';
-import { CHART_NAME, versionsIn } from '#src/dashboard/helm/repository.ts';
-import { OWN_IDENTITY } from './lists.ts';
+import { CHART_NAME, parseChartVersions } from '#src/dashboard/helm/repository.ts';
+import { DASHBOARD_SERVER_IDENTITY } from './lists.ts';
 
 const REPOSITORIES_MAX = 10;
 const INDEX = { bytesMax: 20 * 1024 * 1024, timeoutMs: 15_000 };
@@ -35,7 +35,7 @@ interface Repository {
 /**
  * Parses the configured Helm repositories. @throws Error that names the invalid entry, its value and the expected form.
  */
-export function repositoriesIn(data: Readonly<Record<string, string>> = {}): Repository[] {
+export function parseChartRepositories(data: Readonly<Record<string, string>> = {}): Repository[] {
   const all = Object.entries(data).map(([name, text]) => {
     const url = text.trim().replace(/\/+$/, '');
     if (!ADDRESS.test(url) || !URL.canParse(url))
@@ -49,7 +49,7 @@ export function repositoriesIn(data: Readonly<Record<string, string>> = {}): Rep
   return all;
 }
 
-export interface Charts {
+export interface ChartFetcher {
   /**
    * Lists the versions of a chart in each repository. If a repository fails, its `problem` field holds the reason.
    * @throws ApiError 400, 503.
@@ -59,16 +59,16 @@ export interface Charts {
   archive(asked: { repository: string; chart: string; version: string }): Promise<Uint8Array>;
 }
 
-export function createCharts(of: { registry: Registry; http: Pick<Http, 'fetch'>; clock: Clock }): Charts {
+export function createChartFetcher(of: { registry: Registry; http: Pick<Http, 'fetch'>; clock: Clock }): ChartFetcher {
   const { registry, http, clock } = of;
   const indexes = new Map<string, Promise<string>>();
   let archives = 0;
 
   async function named(): Promise<Repository[]> {
-    const own = registry.clientFor(OWN_IDENTITY);
+    const own = registry.clientFor(DASHBOARD_SERVER_IDENTITY);
     const found = await readClusterSettingsSection(own, 'helmRepositories', { resourceVersion: '0' });
     try {
-      return repositoriesIn(found?.data);
+      return parseChartRepositories(found?.data);
     } catch {
       // The error message quotes the configuration object, which users may not read, so it is not passed on.
       throw unavailable(`${found?.place} is invalid; an administrator sees the reason when applying it`);
@@ -79,7 +79,7 @@ export function createCharts(of: { registry: Registry; http: Pick<Http, 'fetch'>
    * Downloads a URL and follows redirects. Only the origin of the configured repository (`home`) may have a local
    * address. @throws Error
    */
-  async function fetched(first: URL, home: URL, { bytesMax, timeoutMs }: typeof INDEX): Promise<Uint8Array> {
+  async function download(first: URL, home: URL, { bytesMax, timeoutMs }: typeof INDEX): Promise<Uint8Array> {
     const endMs = clock.monotonicMs() + timeoutMs;
     let url = first;
     for (let redirects = 0; redirects <= REDIRECTS_MAX; redirects += 1) {
@@ -105,7 +105,7 @@ export function createCharts(of: { registry: Registry; http: Pick<Http, 'fetch'>
     const known = indexes.get(url);
     if (known !== undefined) return known;
     const forget = (): void => void indexes.delete(url);
-    const asked = fetched(new URL(`${url}/index.yaml`), new URL(url), INDEX).then((bytes) => {
+    const asked = download(new URL(`${url}/index.yaml`), new URL(url), INDEX).then((bytes) => {
       clock.after(FRESH_MS, forget);
       return new TextDecoder().decode(bytes);
     });
@@ -115,11 +115,11 @@ export function createCharts(of: { registry: Registry; http: Pick<Http, 'fetch'>
   }
 
   async function archiveFrom(repository: Repository, { chart, version }: { chart: string; version: string }) {
-    const entry = versionsIn(await indexOf(repository), chart).find((one) => one.version === version);
+    const entry = parseChartVersions(await indexOf(repository), chart).find((one) => one.version === version);
     if (entry === undefined)
       throw new ApiError(404, 'NotFound', `the repository ${repository.name} has no chart ${chart} ${version}`);
     if (!URL.canParse(entry.url, `${repository.url}/`)) throw new Error(`its index has the wrong URL '${entry.url}'`);
-    const bytes = await fetched(new URL(entry.url, `${repository.url}/`), new URL(repository.url), ARCHIVE);
+    const bytes = await download(new URL(entry.url, `${repository.url}/`), new URL(repository.url), ARCHIVE);
     const digest = entry.digest?.replace(/^sha256:/, '').toLowerCase();
     if (digest !== undefined && digest !== sha256(bytes).toHex())
       throw new Error(`the archive of ${chart} ${version} is not the one in the index: its SHA-256 differs`);
@@ -133,7 +133,7 @@ export function createCharts(of: { registry: Registry; http: Pick<Http, 'fetch'>
       return await Promise.all(
         (await named()).map(async (repository) => {
           try {
-            const all = versionsIn(await indexOf(repository), chart);
+            const all = parseChartVersions(await indexOf(repository), chart);
             const versions = all.filter(({ url }) => !url.startsWith('oci:'));
             return {
               ...repository,

@@ -23,12 +23,16 @@ import type { OtherCluster } from './answers.ts';
  * Where kubeconfig Secrets are stored. Only administrators write to this namespace, so no other user can make a node
  * contact an arbitrary server.
  */
-export const KUBECONFIGS = { namespace: 'kube-system', type: 'kontiki.io/kubeconfig', entry: 'kubeconfig' } as const;
+export const KUBECONFIG_SECRETS = {
+  namespace: 'kube-system',
+  type: 'kontiki.io/kubeconfig',
+  entry: 'kubeconfig',
+} as const;
 const ANSWER_MS_MAX = 30_000;
 const FAR_GROUP = 'cluster.karmada.io';
 const PATH = /^\/clusters\/([a-z0-9][-.a-z0-9]{0,252})(\/[\x21-\x7e]*)$/;
 
-export interface Clusters {
+export interface ClusterProxy {
   list(identity: Identity): Promise<OtherCluster[]>;
   /** Splits a path below /ui into the cluster name and the API path in that cluster. */
   read(path: string): { name: string; path: string } | undefined;
@@ -36,8 +40,8 @@ export interface Clusters {
   pass(identity: Identity, request: HttpRequest, response: HttpResponse): Promise<void>;
 }
 
-export function createClusters({ registry, http }: { registry: Registry; http: Pick<Http, 'open'> }): Clusters {
-  const read: Clusters['read'] = (path) => {
+export function createClusterProxy({ registry, http }: { registry: Registry; http: Pick<Http, 'open'> }): ClusterProxy {
+  const read: ClusterProxy['read'] = (path) => {
     const [, name, rest] = PATH.exec(path) ?? [];
     return name === undefined || rest === undefined ? undefined : { name, path: rest };
   };
@@ -52,7 +56,7 @@ export function createClusters({ registry, http }: { registry: Registry; http: P
   }
 
   async function byKubeconfig(identity: Identity): Promise<OtherCluster[]> {
-    const { namespace, type } = KUBECONFIGS;
+    const { namespace, type } = KUBECONFIG_SECRETS;
     const options = { namespace, fieldSelector: `type=${type}`, resourceVersion: '0' };
     const { items } = await unless403(() => registry.clientFor(identity).list<Secret>(SECRETS, options));
     return items.map(({ metadata }) => ({ name: metadata?.name ?? '', by: 'kubeconfig' }));
@@ -74,7 +78,7 @@ export function createClusters({ registry, http }: { registry: Registry; http: P
       const [path = '', ...query] = request.url.slice('/ui'.length).split('?');
       const asked = read(path);
       if (asked === undefined) throw new ApiError(404, 'NotFound', `there is no cluster at ${path}`);
-      const { namespace, type, entry } = KUBECONFIGS;
+      const { namespace, type, entry } = KUBECONFIG_SECRETS;
       // The Secret is read with the user's permissions, so a user who may not read it cannot reach the cluster.
       const secret = await consulting(registry, () =>
         registry.clientFor(identity).get<Secret>(SECRETS, asked.name, { namespace }),
@@ -86,7 +90,7 @@ export function createClusters({ registry, http }: { registry: Registry; http: P
           'Invalid',
           `Secret ${namespace}/${asked.name} must have the type ${type} and an entry '${entry}'`,
         );
-      const { server, headers, ...trust } = accessIn(asked.name, Uint8Array.fromBase64(text));
+      const { server, headers, ...trust } = parseKubeconfigAccess(asked.name, Uint8Array.fromBase64(text));
       const body = ['GET', 'HEAD'].includes(request.method) ? undefined : request.parts?.();
       const length = request.headers['content-length'];
       const answer = await http
@@ -135,7 +139,10 @@ type Access = Pick<
  * Reads the server and credentials of a kubeconfig's current context. File references and exec credential plugins are
  * not supported.
  */
-export function accessIn(name: string, bytes: Uint8Array): Access & { server: string; headers: HttpHeaders } {
+export function parseKubeconfigAccess(
+  name: string,
+  bytes: Uint8Array,
+): Access & { server: string; headers: HttpHeaders } {
   const wrong = (why: string): ApiError => new ApiError(422, 'Invalid', `the kubeconfig of cluster ${name} ${why}`);
   const config = fieldsOf(parseYaml(bytes).value);
   const named = (list: string, entry: string, wanted: unknown): Fields => {

@@ -42,18 +42,18 @@ import {
   thePath,
 } from '#src/server/apiserver/route.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { inNamespace, owned } from './delete-preview.ts';
-import type { Found, MembersNow, MomentsNow } from './answers.ts';
-import type { Charts } from './charts.ts';
-import type { Clusters } from './clusters.ts';
-import type { Doors } from './port-forwards.ts';
-import type { Network } from './network/network.ts';
-import type { OpenId } from './openid.ts';
-import type { Objects } from './overview.ts';
-import type { Past } from './past/past.ts';
-import { bearerOf, type Sessions } from './sessions.ts';
-import type { StorageView } from './storage/storage.ts';
-import { UserTurns } from './user-turns.ts';
+import { countDependents, countNamespaceObjects } from './delete-preview.ts';
+import type { MembersResponse, ObjectSearchResult, RevisionsResponse } from './answers.ts';
+import type { ChartFetcher } from './charts.ts';
+import type { ClusterProxy } from './clusters.ts';
+import type { BrowserPortForwards } from './port-forwards.ts';
+import type { NetworkInspector } from './network/network.ts';
+import type { OpenIdLogin } from './openid.ts';
+import type { OverviewSource } from './overview.ts';
+import type { ObjectHistory } from './past/past.ts';
+import { type DashboardSessions, readBearerToken } from './sessions.ts';
+import type { StorageSummarizer } from './storage/storage.ts';
+import { DashboardRequestLimiter } from './user-turns.ts';
 
 export interface PageFile {
   bytes: Uint8Array;
@@ -72,20 +72,20 @@ export interface DashboardOptions {
   random: Random;
   /** Undefined on a node without the page, as in the simulator. */
   files: PageFiles | undefined;
-  sessions: Sessions;
-  objects: Objects;
-  find: (identity: Identity, query: string) => Promise<Found[]>;
+  sessions: DashboardSessions;
+  objects: OverviewSource;
+  find: (identity: Identity, query: string) => Promise<ObjectSearchResult[]>;
   namespaces: (identity: Identity, listed?: { group: string; resource: string }) => Promise<string[]>;
-  members: () => Promise<MembersNow>;
-  network: Network;
-  storage: StorageView;
-  moments: () => MomentsNow;
-  doors: Doors;
-  openid?: OpenId;
-  clusters?: Clusters;
-  charts?: Charts;
+  members: () => Promise<MembersResponse>;
+  network: NetworkInspector;
+  storage: StorageSummarizer;
+  moments: () => RevisionsResponse;
+  doors: BrowserPortForwards;
+  openid?: OpenIdLogin;
+  clusters?: ClusterProxy;
+  charts?: ChartFetcher;
   /** Absent on a node that keeps no history. */
-  past?: Past | undefined;
+  past?: ObjectHistory | undefined;
 }
 
 const ROOT = '/ui';
@@ -114,23 +114,23 @@ const toForward: Permissions = ({ query }) => [
 
 export function createDashboard(options: DashboardOptions): Route[] {
   const { registry, random, files, sessions, openid, clusters } = options;
-  const turns = new UserTurns();
+  const turns = new DashboardRequestLimiter();
 
   /**
    * A forwarded port needs a session that it can check on later requests, so a user who authenticated with a
    * certificate gets a session for it.
    */
-  async function openDoor({ request, identity, query }: Call): Promise<unknown> {
+  async function openPortForward({ request, identity, query }: Call): Promise<unknown> {
     const [namespace = '', name = ''] = valuesIn(query, 'namespace', 'pod');
     const port = Number(query.get('port'));
     if (!Number.isInteger(port) || port < 1 || port > 65_535)
       throw new ApiError(400, 'BadRequest', "'port' must be a number from 1 to 65535");
-    const token = bearerOf(request) || (await sessions.open((await sessions.login(request)).token)).token;
+    const token = readBearerToken(request) || (await sessions.open((await sessions.login(request)).token)).token;
     return await options.doors.open(identity, { namespace, name, port, token });
   }
 
   /** Returns the object history. @throws ApiError 410 if this node keeps no history. */
-  function pastOf(): Past {
+  function pastOf(): ObjectHistory {
     if (options.past !== undefined) return options.past;
     throw new ApiError(410, 'Gone', 'this node keeps no history: its setting telemetry is false');
   }
@@ -175,7 +175,7 @@ export function createDashboard(options: DashboardOptions): Route[] {
     pageRoute('* /*', 'open', answerPage),
     // These routes check a certificate, a login or a session themselves.
     pageRoute('POST /login', 'open', ({ request }) => sessions.login(request)),
-    pageRoute('POST /session', 'open', ({ request }) => sessions.open(bearerOf(request))),
+    pageRoute('POST /session', 'open', ({ request }) => sessions.open(readBearerToken(request))),
     pageRoute('POST /logout', 'open', ({ request }) => sessions.close(request)),
     pageRoute('GET /openid', 'open', () => ({ issuer: openid?.issuer ?? null })),
     ...(openid === undefined
@@ -193,7 +193,7 @@ export function createDashboard(options: DashboardOptions): Route[] {
             ),
           ),
         ]),
-    pageRoute('POST /api/open', ['signed-in', toForward], openDoor),
+    pageRoute('POST /api/open', ['signed-in', toForward], openPortForward),
     data('members', ['signed-in', thePath], () => options.members()),
     data('overview', 'signed-in', ({ identity }) => options.objects.overview(identity)),
     data('namespaces', 'signed-in', ({ identity, query }) => {
@@ -225,8 +225,8 @@ export function createDashboard(options: DashboardOptions): Route[] {
     data('then', 'signed-in', ({ identity, query }) => pastOf().objects(identity, query)),
     data('along', 'signed-in', ({ identity, query }) => {
       const namespace = query.get('namespace');
-      if (namespace !== null) return inNamespace(registry, identity, namespace);
-      return owned(registry, identity, { uids: query.getAll('uid'), namespace: query.get('in') ?? '' });
+      if (namespace !== null) return countNamespaceObjects(registry, identity, namespace);
+      return countDependents(registry, identity, { uids: query.getAll('uid'), namespace: query.get('in') ?? '' });
     }),
   ];
 }

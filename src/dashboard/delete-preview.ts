@@ -6,8 +6,8 @@ import type { ApiKind } from '#src/api/kinds.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import type { Along } from './answers.ts';
-import { listsFor } from './lists.ts';
+import type { DeletePreview } from './answers.ts';
+import { createUserLister } from './lists.ts';
 
 const NAMES_MAX = 5;
 /** The longest chain of owners that is followed; the usual one is CronJob, Job, Pod. */
@@ -17,12 +17,12 @@ const DEPTH_MAX = 5;
  * Counts, by kind, the objects that the given owners own directly or indirectly. `namespace` is the owners' namespace,
  * outside of which they cannot own anything. Cluster-scoped owners may own objects in all namespaces.
  */
-export async function owned(
+export async function countDependents(
   registry: Registry,
   identity: Identity,
   { uids, namespace }: { uids: readonly string[]; namespace: string },
-): Promise<Along> {
-  const lists = listsFor(registry, identity, namespace);
+): Promise<DeletePreview> {
+  const lists = createUserLister(registry, identity, namespace);
   const objects: KubeObject[] = [];
   for (const kind of ownedKinds(registry)) {
     if (namespace !== '' && !kind.namespaced) continue;
@@ -31,7 +31,7 @@ export async function owned(
     for (const object of found)
       if (object.metadata?.ownerReferences?.length) objects.push({ kind: kind.kind, metadata: object.metadata });
   }
-  return { ...ownedBy(uids, objects), ...(lists.hidden.length === 0 ? {} : { isInPart: true }) };
+  return { ...findDependents(uids, objects), ...(lists.hidden.length === 0 ? {} : { isInPart: true }) };
 }
 
 /** The kinds that can be dependents. A kind with several versions or groups is listed once. */
@@ -46,7 +46,7 @@ function ownedKinds(registry: Registry): ApiKind[] {
  * Finds the objects that are deleted with the given owners. An object with several owners remains as long as any of
  * them does.
  */
-export function ownedBy(uids: readonly string[], objects: readonly KubeObject[]): Along {
+export function findDependents(uids: readonly string[], objects: readonly KubeObject[]): DeletePreview {
   const chosen = new Set(uids);
   const gone = new Set(uids);
   const owned = new Map<string, KubeObject>();
@@ -70,7 +70,7 @@ export function ownedBy(uids: readonly string[], objects: readonly KubeObject[])
 }
 
 /** Counts the objects in a namespace by kind, for those kinds that the user may list there. */
-export function inNamespace(registry: Registry, identity: Identity, namespace: string): Along {
+export function countNamespaceObjects(registry: Registry, identity: Identity, namespace: string): DeletePreview {
   const verbs = registry.verbsFor(identity);
   const counted = ownedKinds(registry).flatMap((kind) => {
     if (!kind.namespaced) return [];

@@ -7,8 +7,8 @@ import type { Identity } from '#src/client/client.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { objectRange } from '#src/server/registry/keys.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { askedListingOf, listingOf } from './listing.ts';
-import { type Found } from './answers.ts';
+import { createListChecker, listCheckerWithWebhook } from './listing.ts';
+import { type ObjectSearchResult } from './answers.ts';
 
 const FOUND_MAX = 60;
 /** The maximum number of namespaces that are checked with the authorization webhook. */
@@ -39,7 +39,7 @@ const READING = ['get', 'list', 'watch', '*'];
  * GET /ui/api/namespaces: the namespaces in which the user may read something, for users who may not list the
  * namespaces themselves. With `?group=…&resource=…`, returns the namespaces in which the user may list that resource.
  */
-export async function namespacesOf(
+export async function listReadableNamespaces(
   { registry, view, clock }: { registry: Registry; view: () => StoreView; clock?: Clock },
   identity: Identity,
   listed?: { group: string; resource: string },
@@ -50,8 +50,8 @@ export async function namespacesOf(
   if (namespaces === undefined || kind === undefined) return [];
   const names = [...namesOf(namespaces, view())].map(([, name]) => name);
   if (registry.webhook !== undefined)
-    await Promise.all(names.slice(0, ASKED_MAX).map((name) => askedListingOf(registry, identity, kind, name)));
-  const may = listingOf(registry, identity, kind);
+    await Promise.all(names.slice(0, ASKED_MAX).map((name) => listCheckerWithWebhook(registry, identity, kind, name)));
+  const may = createListChecker(registry, identity, kind);
   if (listed !== undefined) return names.filter((name) => may(name));
   const found: string[] = [];
   for (const [at, name] of names.entries()) {
@@ -88,22 +88,24 @@ async function mayReadIn(registry: Registry, identity: Identity, namespace: stri
   );
 }
 
-export function createFind(of: { registry: Registry; clock: Clock; view: () => StoreView }) {
+export function createObjectSearch(of: { registry: Registry; clock: Clock; view: () => StoreView }) {
   const { registry, clock, view } = of;
-  return async (identity: Identity, query: string): Promise<Found[]> => {
+  return async (identity: Identity, query: string): Promise<ObjectSearchResult[]> => {
     const words = query
       .toLowerCase()
       .split(/[\s/]+/)
       .filter((word) => word !== '');
     if (words.length === 0) return [];
-    const found: { rank: number; at: Found }[] = [];
+    const found: { rank: number; at: ObjectSearchResult }[] = [];
     const kinds = new Map(registry.kinds.all().map((kind) => [kind.storagePrefix, kind]));
     for (const kind of kinds.values()) {
       if (!kind.verbs.includes('list') || NEVER.includes(kind.resource)) continue;
       // The authorization webhook is called only for the common kinds; calling it for all kinds on each search would be
       // too many requests.
       const isAsked = FIRST.includes(kind.resource);
-      const may = isAsked ? await askedListingOf(registry, identity, kind) : listingOf(registry, identity, kind);
+      const may = isAsked
+        ? await listCheckerWithWebhook(registry, identity, kind)
+        : createListChecker(registry, identity, kind);
       for (const [namespace, name] of namesOf(kind, view())) {
         const rank = rankOf(kind, { namespace, name, words });
         if (rank === undefined || !may(namespace)) continue;

@@ -30,7 +30,7 @@ const LIVES = {
   VolumeAttachment: ATTACHMENT_STATES,
 };
 
-export function livesOfPage(): Record<string, LifecycleGraph> {
+export function buildLifecycleGraphs(): Record<string, LifecycleGraph> {
   return Object.fromEntries(
     Object.entries(LIVES).map(([kind, source]) => [kind, buildLifecycleGraph(buildLifecycle(source))]),
   );

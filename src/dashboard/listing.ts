@@ -5,10 +5,10 @@ import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 
 /**
- * Like `listingOf`, but first queries the authorization webhook for all namespaces and, if that is denied, for the
+ * Like `createListChecker`, but first queries the authorization webhook for all namespaces and, if that is denied, for the
  * given one.
  */
-export async function askedListingOf(
+export async function listCheckerWithWebhook(
   registry: Registry,
   identity: Identity,
   kind: ApiKind,
@@ -21,11 +21,15 @@ export async function askedListingOf(
       () => false,
     );
   if (!(await ask({})) && namespace !== '' && kind.namespaced) await ask({ namespace });
-  return listingOf(registry, identity, kind);
+  return createListChecker(registry, identity, kind);
 }
 
 /** Returns a function that tells whether the user may list this kind in a namespace, or in all of them if none is given. */
-export function listingOf(registry: Registry, identity: Identity, kind: ApiKind): (namespace?: string) => boolean {
+export function createListChecker(
+  registry: Registry,
+  identity: Identity,
+  kind: ApiKind,
+): (namespace?: string) => boolean {
   const verbs = registry.verbsFor(identity);
   const answers = new Map<string | undefined, boolean>();
   const ask = (namespace: string | undefined): boolean => {

@@ -9,7 +9,7 @@ import type { ResourceRef } from '#src/api/resources.ts';
 import type { Client, Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 
-export interface Lists {
+export interface UserLister {
   /**
    * Lists the objects in the chosen namespace, or in all namespaces. The result is empty for a kind that this cluster
    * does not have.
@@ -19,7 +19,7 @@ export interface Lists {
   hidden: string[];
 }
 
-export function listsFor(registry: Registry, identity: Identity, namespace: string): Lists {
+export function createUserLister(registry: Registry, identity: Identity, namespace: string): UserLister {
   const client: Client = registry.clientFor(identity);
   const hidden: string[] = [];
   return {
@@ -47,18 +47,21 @@ export function listsFor(registry: Registry, identity: Identity, namespace: stri
  * The API server's own privileged identity. Use it only for responses that mention nothing but what the user has been
  * authorized to see.
  */
-export const OWN_IDENTITY: Identity = {
+export const DASHBOARD_SERVER_IDENTITY: Identity = {
   user: 'system:apiserver',
   groups: ['system:masters', 'system:authenticated'],
 };
 
-export const ownLists = (registry: Registry): Lists => listsFor(registry, OWN_IDENTITY, '');
+export const createPrivilegedLister = (registry: Registry): UserLister =>
+  createUserLister(registry, DASHBOARD_SERVER_IDENTITY, '');
 
 /** The maximum number of rows per list in one response. If there are more, the user has to choose a namespace. */
 const ROWS_MAX = 500;
 
 /** Truncates the lists of a response. `cut` holds the full length of each list that was truncated. */
-export function cutTo<T extends Record<string, readonly unknown[]>>(lists: T): T & { cut: Record<string, number> } {
+export function truncateLists<T extends Record<string, readonly unknown[]>>(
+  lists: T,
+): T & { cut: Record<string, number> } {
   const all = Object.entries(lists);
   const cut = Object.fromEntries(all.flatMap(([name, { length }]) => (length > ROWS_MAX ? [[name, length]] : [])));
   return { ...(Object.fromEntries(all.map(([name, rows]) => [name, rows.slice(0, ROWS_MAX)])) as unknown as T), cut };

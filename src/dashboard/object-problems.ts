@@ -7,14 +7,14 @@ import type { ReplicaSet, DaemonSet, StatefulSet, Deployment } from '#src/api/ob
 import type { Node } from '#src/api/objects/node.ts';
 import { findCondition, isConditionTrue, type KubeObject } from '#src/api/object.ts';
 import type { ContainerStatus, Pod } from '#src/api/objects/pod.ts';
-import { certificateTroubles, type Served } from './certificates.ts';
-import { workloadFinder } from './workloads.ts';
-import { type Trouble } from './answers.ts';
+import { findCertificateIssues, type ServedCertificate } from './certificates.ts';
+import { createWorkloadFinder } from './workloads.ts';
+import { type ObjectIssue } from './answers.ts';
 import { nodeProblemsOf, OWN_NETWORK_REASONS } from '#src/api/node-problems.ts';
 import { problemText } from '#src/base/problems.ts';
 
 /** The objects from which the overview is built, limited to those that the user may list. */
-export interface Seen {
+export interface OverviewObjects {
   pods: Pod[];
   nodes: Node[];
   deployments: Deployment[];
@@ -38,9 +38,13 @@ const LATELY_MS = 10 * 60_000;
 const REASON_CHARACTERS_MAX = 400;
 
 /** The key of the taint that the cluster gives to a cordoned node. */
-export const CORDONED = 'node.kubernetes.io/unschedulable';
+export const CORDONED_TAINT_KEY = 'node.kubernetes.io/unschedulable';
 
-export function troublesIn(seen: Seen, nowMs: number, certificates: readonly Served[] = []): Trouble[] {
+export function findObjectIssues(
+  seen: OverviewObjects,
+  nowMs: number,
+  certificates: readonly ServedCertificate[] = [],
+): ObjectIssue[] {
   const pods = podTroubles(seen, nowMs);
   const serving = new Set([
     ...seen.ingresses.map(({ metadata }) => metadata.uid),
@@ -53,17 +57,17 @@ export function troublesIn(seen: Seen, nowMs: number, certificates: readonly Ser
     ...workloadTroubles(seen, pods),
     ...jobTroubles(seen),
     ...scalerTroubles(seen),
-    ...certificateTroubles(certificates, events, nowMs),
+    ...findCertificateIssues(certificates, events, nowMs),
   ];
-  const rank = ({ severity, kind }: Trouble): number => (severity === 'bad' ? 0 : 2) + (kind === 'Node' ? 0 : 1);
+  const rank = ({ severity, kind }: ObjectIssue): number => (severity === 'bad' ? 0 : 2) + (kind === 'Node' ? 0 : 1);
   // A node's problem is bounded already, and the command that helps comes late in its text.
-  const bounded = (one: Trouble): Trouble =>
+  const bounded = (one: ObjectIssue): ObjectIssue =>
     one.state === 'Problem' ? one : { ...one, reason: shortened(one.reason) };
   return all.map(bounded).toSorted((a, b) => rank(a) - rank(b) || b.sinceMs - a.sinceMs);
 }
 
-function nodeTroubles({ nodes }: Seen): Trouble[] {
-  return nodes.flatMap((node): Trouble[] => {
+function nodeTroubles({ nodes }: OverviewObjects): ObjectIssue[] {
+  return nodes.flatMap((node): ObjectIssue[] => {
     const named = { kind: 'Node', name: node.metadata.name ?? '' };
     const conditions = node.status?.conditions;
     const ready = findCondition(conditions, 'Ready');
@@ -75,7 +79,7 @@ function nodeTroubles({ nodes }: Seen): Trouble[] {
     // Resource pressure has its own node condition, which is handled below.
     const problems = nodeProblemsOf(node)
       .filter(({ part }) => part !== 'pressure')
-      .map((problem): Trouble => ({
+      .map((problem): ObjectIssue => ({
         ...named,
         severity: 'bad',
         state: 'Problem',
@@ -87,12 +91,12 @@ function nodeTroubles({ nodes }: Seen): Trouble[] {
         ({ type, status, reason }) =>
           PRESSURES.includes(type) && status === 'True' && reason !== OWN_NETWORK_REASONS.True,
       )
-      .map(({ type, message = '', lastTransitionTime }): Trouble => {
+      .map(({ type, message = '', lastTransitionTime }): ObjectIssue => {
         const sinceMs = timeOf(lastTransitionTime, node);
         return { ...named, severity: 'bad', state: type, reason: message, sinceMs };
       });
     if (node.spec?.unschedulable !== true) return [...problems, ...pressures];
-    const { timeAdded } = node.spec.taints?.find(({ key }) => key === CORDONED) ?? {};
+    const { timeAdded } = node.spec.taints?.find(({ key }) => key === CORDONED_TAINT_KEY) ?? {};
     const reason = 'no new Pods are scheduled until it is uncordoned';
     return [
       ...problems,
@@ -102,12 +106,12 @@ function nodeTroubles({ nodes }: Seen): Trouble[] {
   });
 }
 
-type PodTrouble = Pick<Trouble, 'severity' | 'state' | 'reason' | 'sinceMs'>;
+type PodTrouble = Pick<ObjectIssue, 'severity' | 'state' | 'reason' | 'sinceMs'>;
 
 /** Finds issues of Pods. Pods of one workload that fail for the same reason count as one issue. */
-function podTroubles(seen: Seen, nowMs: number): Trouble[] {
-  const found = new Map<string, Trouble>();
-  const workloadOf = workloadFinder(seen.replicaSets);
+function podTroubles(seen: OverviewObjects, nowMs: number): ObjectIssue[] {
+  const found = new Map<string, ObjectIssue>();
+  const workloadOf = createWorkloadFinder(seen.replicaSets);
   for (const pod of seen.pods) {
     const trouble = troubleOf(pod, nowMs);
     if (trouble === undefined) continue;
@@ -125,7 +129,7 @@ function podTroubles(seen: Seen, nowMs: number): Trouble[] {
   return all.filter((one) => one.severity === 'bad' || !bad.has(nameOf(one)));
 }
 
-const nameOf = ({ kind, namespace, name }: Trouble): string => `${kind}/${namespace}/${name}`;
+const nameOf = ({ kind, namespace, name }: ObjectIssue): string => `${kind}/${namespace}/${name}`;
 
 function troubleOf(pod: Pod, nowMs: number): PodTrouble | undefined {
   const { metadata, spec, status } = pod;
@@ -148,7 +152,7 @@ function troubleOf(pod: Pod, nowMs: number): PodTrouble | undefined {
     if (reason === GATED) return { severity: 'wait', state: GATED, reason: gatesOf(pod), sinceMs };
     if (message !== undefined) return { severity: 'bad', state: 'Unschedulable', reason: message, sinceMs };
     if (nowMs - bornMs < START_MS) return undefined;
-    return { severity: 'bad', state: 'NotScheduled', reason: untakenBy(pod), sinceMs: bornMs };
+    return { severity: 'bad', state: 'NotScheduled', reason: describeMissingScheduler(pod), sinceMs: bornMs };
   }
   return containerTrouble(pod, statuses, nowMs) ?? readinessTrouble(pod, nowMs);
 }
@@ -158,7 +162,8 @@ const gatesOf = ({ spec }: Pod): string =>
   `it waits for its scheduling gates: ${(spec?.schedulingGates ?? []).map(({ name }) => name).join(', ')}`;
 
 /** A scheduler reports on each Pod that it handles, so a Pod without any report has no scheduler. */
-export const untakenBy = ({ spec }: Pod): string => `no scheduler named ${spec?.schedulerName ?? ''} has picked it up`;
+export const describeMissingScheduler = ({ spec }: Pod): string =>
+  `no scheduler named ${spec?.schedulerName ?? ''} has picked it up`;
 
 function containerTrouble(pod: Pod, statuses: readonly ContainerStatus[], nowMs: number): PodTrouble | undefined {
   for (const { name, state, lastState } of statuses) {
@@ -198,10 +203,13 @@ const endOf = (statuses: readonly ContainerStatus[]): string | undefined => {
 };
 
 /** Finds workloads that cannot create Pods, or have fewer than desired although no Pod reports a reason. */
-function workloadTroubles({ deployments, statefulSets, daemonSets }: Seen, known: readonly Trouble[]): Trouble[] {
+function workloadTroubles(
+  { deployments, statefulSets, daemonSets }: OverviewObjects,
+  known: readonly ObjectIssue[],
+): ObjectIssue[] {
   const reported = new Set(known.map(nameOf));
-  const found: Trouble[] = [];
-  const look = (
+  const found: ObjectIssue[] = [];
+  const checkWorkload = (
     kind: string,
     object: KubeObject,
     of: { wanted?: number; has?: number; all?: number | undefined; refusal?: string | undefined },
@@ -223,26 +231,29 @@ function workloadTroubles({ deployments, statefulSets, daemonSets }: Seen, known
   for (const one of deployments) {
     const failure = findCondition(one.status?.conditions, 'ReplicaFailure');
     const refusal = failure?.status === 'True' ? failure.message : undefined;
-    look('Deployment', one, { ...countsOf(one), refusal });
+    checkWorkload('Deployment', one, { ...countsOf(one), refusal });
   }
-  for (const one of statefulSets) look('StatefulSet', one, countsOf(one));
+  for (const one of statefulSets) checkWorkload('StatefulSet', one, countsOf(one));
   for (const one of daemonSets)
-    look('DaemonSet', one, { wanted: one.status?.desiredNumberScheduled ?? 0, has: one.status?.numberAvailable ?? 0 });
+    checkWorkload('DaemonSet', one, {
+      wanted: one.status?.desiredNumberScheduled ?? 0,
+      has: one.status?.numberAvailable ?? 0,
+    });
   return found;
 }
 
-const countsOf = ({ spec, status }: Seen['deployments' | 'statefulSets'][number]) => ({
+const countsOf = ({ spec, status }: OverviewObjects['deployments' | 'statefulSets'][number]) => ({
   wanted: spec?.replicas ?? 1,
   has: status?.availableReplicas ?? 0,
   all: status?.replicas,
 });
 
 /** Autoscalers that cannot scale, or may not scale further. */
-function scalerTroubles({ autoscalers }: Seen): Trouble[] {
-  return autoscalers.flatMap((one): Trouble[] => {
+function scalerTroubles({ autoscalers }: OverviewObjects): ObjectIssue[] {
+  return autoscalers.flatMap((one): ObjectIssue[] => {
     const { namespace = '', name = '' } = one.metadata;
     const conditions = one.status?.conditions;
-    const trouble = (type: string, severity: Trouble['severity'], state: string): Trouble[] => {
+    const trouble = (type: string, severity: ObjectIssue['severity'], state: string): ObjectIssue[] => {
       const { message = '', lastTransitionTime } = findCondition(conditions, type) ?? {};
       const sinceMs = timeOf(lastTransitionTime, one);
       return [{ severity, kind: 'HorizontalPodAutoscaler', namespace, name, state, reason: message, sinceMs }];
@@ -259,7 +270,7 @@ function scalerTroubles({ autoscalers }: Seen): Trouble[] {
   });
 }
 
-function jobTroubles({ jobs }: Seen): Trouble[] {
+function jobTroubles({ jobs }: OverviewObjects): ObjectIssue[] {
   return jobs
     .filter(({ status }) => isConditionTrue(status?.conditions, 'Failed'))
     .map((job) => {

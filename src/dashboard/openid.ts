@@ -17,7 +17,7 @@ import { sha256 } from '#src/base/sha256.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { decodeJwt } from '#src/server/registry/tokens/jwt.ts';
-import type { Opened } from './sessions.ts';
+import type { IssuedSessionToken } from './sessions.ts';
 import type { OidcSettings } from '#src/server/registry/config.ts';
 
 /** How long a login attempt stays valid. Users may need time to find their phone or change their password. */
@@ -32,7 +32,7 @@ const FRESH_MS = 3_600_000;
 const SECRET_BYTES = 32;
 const SCOPES = ['openid', 'profile', 'email'];
 
-export interface OpenId {
+export interface OpenIdLogin {
   /** The issuer's host name, which users recognize; undefined if no issuer is configured. */
   readonly issuer: string | undefined;
   begin(request: HttpRequest, response: HttpResponse): Promise<void>;
@@ -40,22 +40,22 @@ export interface OpenId {
   back(request: HttpRequest, response: HttpResponse): Promise<void>;
 }
 
-interface Places {
+interface IssuerEndpoints {
   authorization_endpoint: string;
   token_endpoint: string;
 }
 
-export function createOpenId(of: {
+export function createOpenIdLogin(of: {
   settings: OidcSettings | undefined;
   http: Pick<Http, 'fetch'>;
   clock: Clock;
   random: Random;
   judge: Registry['judgeToken'];
   /** Issues a login. `untilMs` is the expiry time of the ID token. */
-  login: (identity: Identity, untilMs: number) => Promise<Opened>;
-}): OpenId {
+  login: (identity: Identity, untilMs: number) => Promise<IssuedSessionToken>;
+}): OpenIdLogin {
   const { settings, http, clock, random, judge, login } = of;
-  let known: { places: Places; atMs: number } | undefined;
+  let known: { places: IssuerEndpoints; atMs: number } | undefined;
 
   async function fetched(url: string, form?: URLSearchParams): Promise<Record<string, unknown>> {
     const { authorityPem, clientId, clientSecret } = required();
@@ -88,7 +88,7 @@ export function createOpenId(of: {
     throw new ApiError(404, 'NotFound', 'this cluster has no OpenID issuer (authentication.oidc in its settings)');
   }
 
-  async function places(): Promise<Places> {
+  async function places(): Promise<IssuerEndpoints> {
     if (known !== undefined && clock.monotonicMs() - known.atMs < FRESH_MS) return known.places;
     const { issuerUrl } = required();
     const found = await fetched(`${issuerUrl.replace(/\/$/, '')}/.well-known/openid-configuration`);
@@ -104,7 +104,7 @@ export function createOpenId(of: {
 
   const secret = (): string => random.bytes(SECRET_BYTES).toBase64({ alphabet: 'base64url', omitPadding: true });
 
-  async function loginFrom(request: HttpRequest): Promise<Opened> {
+  async function loginFrom(request: HttpRequest): Promise<IssuedSessionToken> {
     const query = new URL(request.url, 'https://node').searchParams;
     const [state, verifier, nonce] = attemptIn(request);
     if (state === undefined || verifier === undefined || nonce === undefined || query.get('state') !== state)

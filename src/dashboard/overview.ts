@@ -27,11 +27,21 @@ import { GROUP, type Gateway } from '#src/network/ingress/gateway/objects.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { CERTIFICATE_EVENTS, certificateChanges, createCertificateReader, type Served } from './certificates.ts';
-import { askedListingOf } from './listing.ts';
-import { OWN_IDENTITY, ownLists } from './lists.ts';
-import { type ObjectsNow, type NodeRoom, type Change } from './answers.ts';
-import { CORDONED, troublesIn, untakenBy, type Seen } from './object-problems.ts';
+import {
+  CERTIFICATE_EVENTS,
+  certificateChanges,
+  createCertificateReader,
+  type ServedCertificate,
+} from './certificates.ts';
+import { listCheckerWithWebhook } from './listing.ts';
+import { createPrivilegedLister, DASHBOARD_SERVER_IDENTITY } from './lists.ts';
+import { type OverviewResponse, type NodeCapacityUsage, type RecentChange } from './answers.ts';
+import {
+  CORDONED_TAINT_KEY,
+  findObjectIssues,
+  describeMissingScheduler,
+  type OverviewObjects,
+} from './object-problems.ts';
 import { addResourceAmounts, nodeAllocatable, podRequests, type ResourceAmounts } from '#src/api/pod-requests.ts';
 
 const LATELY_MS = 3_600_000;
@@ -50,7 +60,11 @@ const SHOWN_EVENTS: readonly string[] = [SCALED, RESCALED, REMOVED];
  * The changes of the last hour that the stored objects show: new Deployment revisions, new objects and exited
  * containers. Pure.
  */
-export function changesOf(seen: Seen, nowMs: number, certificates: readonly Served[] = []): Change[] {
+export function findRecentChanges(
+  seen: OverviewObjects,
+  nowMs: number,
+  certificates: readonly ServedCertificate[] = [],
+): RecentChange[] {
   const isNew = (ms: number): boolean => nowMs - ms < LATELY_MS;
   const changes = [
     ...seen.replicaSets.flatMap(versionOf),
@@ -63,13 +77,13 @@ export function changesOf(seen: Seen, nowMs: number, certificates: readonly Serv
     ...seen.pods.flatMap(untakenOf),
     ...seen.nodes.flatMap(nodeChanges),
     ...scalesIn(seen),
-    ...seen.events.flatMap(saidBy),
+    ...seen.events.flatMap(changesFromEvent),
     ...certificateChanges(certificates, nowMs),
   ];
   return changes.filter(({ atMs }) => isNew(atMs)).toSorted((a, b) => b.atMs - a.atMs);
 }
 
-function born(kind: string, objects: readonly KubeObject[], what: string): Change[] {
+function born(kind: string, objects: readonly KubeObject[], what: string): RecentChange[] {
   return objects
     .filter((object) => controllerOf(object) === undefined)
     .map(({ metadata: { creationTimestamp = '', namespace, name = '' } = {} }) => {
@@ -79,7 +93,7 @@ function born(kind: string, objects: readonly KubeObject[], what: string): Chang
 }
 
 /** The first revision is omitted, because its Deployment is already listed as a new object. */
-function versionOf(set: Seen['replicaSets'][number]): Change[] {
+function versionOf(set: OverviewObjects['replicaSets'][number]): RecentChange[] {
   const owner = controllerOf(set);
   const { annotations, namespace = '', creationTimestamp = '' } = set.metadata;
   const revision = annotations?.[REVISION] ?? '1';
@@ -89,7 +103,7 @@ function versionOf(set: Seen['replicaSets'][number]): Change[] {
   return [{ atMs: Date.parse(creationTimestamp), kind: 'Deployment', namespace, name: owner.name, what }];
 }
 
-function endsOf({ metadata: { namespace = '', name = '' }, status }: Seen['pods'][number]): Change[] {
+function endsOf({ metadata: { namespace = '', name = '' }, status }: OverviewObjects['pods'][number]): RecentChange[] {
   return (status?.containerStatuses ?? []).flatMap(({ name: container, lastState, restartCount }) => {
     const ended = lastState?.terminated;
     if (ended === undefined) return [];
@@ -99,24 +113,30 @@ function endsOf({ metadata: { namespace = '', name = '' }, status }: Seen['pods'
   });
 }
 
-function untakenOf(pod: Seen['pods'][number]): Change[] {
+function untakenOf(pod: OverviewObjects['pods'][number]): RecentChange[] {
   const { metadata, spec, status } = pod;
   if (spec?.nodeName || metadata.deletionTimestamp !== undefined || status?.conditions?.length) return [];
   const { creationTimestamp = '', namespace = '', name = '' } = metadata;
   return [
-    { atMs: Date.parse(creationTimestamp), kind: 'Pod', namespace, name, what: `was created; ${untakenBy(pod)}` },
+    {
+      atMs: Date.parse(creationTimestamp),
+      kind: 'Pod',
+      namespace,
+      name,
+      what: `was created; ${describeMissingScheduler(pod)}`,
+    },
   ];
 }
 
 /** The time that a new node needs to become ready. */
 const BEGINNING_MS = 60_000;
 
-function nodeChanges({ metadata, spec, status }: Node): Change[] {
+function nodeChanges({ metadata, spec, status }: Node): RecentChange[] {
   const { name = '', creationTimestamp = '' } = metadata;
   const ready = findCondition(status?.conditions, 'Ready');
   const atMs = Date.parse(ready?.lastTransitionTime ?? '');
   const isNew = atMs - Date.parse(creationTimestamp) < BEGINNING_MS;
-  const cordonedMs = Date.parse(spec?.taints?.find(({ key }) => key === CORDONED)?.timeAdded ?? '');
+  const cordonedMs = Date.parse(spec?.taints?.find(({ key }) => key === CORDONED_TAINT_KEY)?.timeAdded ?? '');
   const what =
     ready?.status === 'True' ? 'is ready again' : ready?.status === 'False' ? 'is not ready' : 'became unreachable';
   return [
@@ -125,7 +145,7 @@ function nodeChanges({ metadata, spec, status }: Node): Change[] {
   ];
 }
 
-function saidBy({ reason, message = '', involvedObject, ...event }: Event): Change[] {
+function changesFromEvent({ reason, message = '', involvedObject, ...event }: Event): RecentChange[] {
   const { kind = '', namespace, name = '' } = involvedObject;
   const atMs = timeOf(event);
   if (reason === REMOVED) return [{ atMs, kind, name, what: 'was removed' }];
@@ -142,7 +162,7 @@ const SCALE = /^Scaled (?:up|down) replica set (\S+) from (\d+) to (\d+)$/;
  * Derives scaling changes from a Deployment's Events, which report each step by which one ReplicaSet grows and another
  * shrinks. The Deployment was scaled if the total number of Pods differs afterwards.
  */
-function scalesIn({ events, deployments }: Seen): Change[] {
+function scalesIn({ events, deployments }: OverviewObjects): RecentChange[] {
   const steps = events
     .filter(({ reason }) => reason === SCALED)
     .flatMap((event) => {
@@ -154,14 +174,14 @@ function scalesIn({ events, deployments }: Seen): Change[] {
   const bornMs = new Map(
     deployments.map(({ metadata: { uid, creationTimestamp = '' } }) => [uid, Date.parse(creationTimestamp)]),
   );
-  return [...Map.groupBy(steps, ({ of }) => of.uid)].flatMap(([uid, own]): Change[] => {
+  return [...Map.groupBy(steps, ({ of }) => of.uid)].flatMap(([uid, own]): RecentChange[] => {
     const beganMs = bornMs.get(uid);
     if (beganMs === undefined) return [];
     const sizes = new Map<string, number>();
     for (const { set, from } of own) if (!sizes.has(set)) sizes.set(set, from);
     const sum = (): number => [...sizes.values()].reduce((all, one) => all + one, 0);
     let before = sum();
-    return own.flatMap(({ atMs, of, set, to }): Change[] => {
+    return own.flatMap(({ atMs, of, set, to }): RecentChange[] => {
       sizes.set(set, to);
       const after = sum();
       // While two ReplicaSets have Pods, a rollout is in progress and one is replacing the other.
@@ -203,25 +223,30 @@ const TROUBLES_MAX = 100;
 const CHANGES_MAX = 60;
 const UNUSED_MS = 60_000;
 
-type Views = Record<keyof Seen, Informer<KubeObject>>;
+type Views = Record<keyof OverviewObjects, Informer<KubeObject>>;
 
-export interface Objects {
-  overview(identity: Identity): Promise<ObjectsNow>;
+export interface OverviewSource {
+  overview(identity: Identity): Promise<OverviewResponse>;
   /**
    * Returns the objects that the user may list. `hidden` names the resources that may be incomplete in this namespace,
    * or in all namespaces if none is given.
    */
-  look(identity: Identity, namespace?: string): Promise<{ seen: Seen; hidden: string[] }>;
+  look(identity: Identity, namespace?: string): Promise<{ seen: OverviewObjects; hidden: string[] }>;
   /**
    * Returns every object without a permission check. Use it only for responses that mention nothing but what the user
    * may see.
    */
-  all(): Promise<Seen>;
+  all(): Promise<OverviewObjects>;
 }
 
-export function createObjects(of: { cache: ServerCache; clock: Clock; crypto: Crypto; registry: Registry }): Objects {
+export function createOverviewSource(of: {
+  cache: ServerCache;
+  clock: Clock;
+  crypto: Crypto;
+  registry: Registry;
+}): OverviewSource {
   const { cache, clock, registry } = of;
-  const certificatesOf = createCertificateReader({ ...of, client: registry.clientFor(OWN_IDENTITY) });
+  const certificatesOf = createCertificateReader({ ...of, client: registry.clientFor(DASHBOARD_SERVER_IDENTITY) });
   const viewOf = (resource: ResourceRef): Informer<KubeObject> =>
     cache.whole<KubeObject>(resource, resource === EVENTS ? { only } : {});
   // The views are requested before anything starts, because the cache decides at that point what it keeps in memory.
@@ -250,24 +275,28 @@ export function createObjects(of: { cache: ServerCache; clock: Clock; crypto: Cr
     return current;
   }
 
-  async function look(identity: Identity, namespace = ''): Promise<{ seen: Seen; hidden: string[] }> {
+  async function listVisibleObjects(
+    identity: Identity,
+    namespace = '',
+  ): Promise<{ seen: OverviewObjects; hidden: string[] }> {
     const current = await opened();
     const hidden: string[] = [];
     const rights = await Promise.all(
       Object.entries(RESOURCES).map(async ([name, resource]) => {
         const kind = findKindByResource(resource);
-        const may = kind === undefined ? () => false : await askedListingOf(registry, identity, kind, namespace);
+        const may =
+          kind === undefined ? () => false : await listCheckerWithWebhook(registry, identity, kind, namespace);
         return { name, resource, may };
       }),
     );
     const seen = Object.fromEntries(
       rights.map(({ name, resource, may }) => {
-        const all = current[name as keyof Seen].list();
+        const all = current[name as keyof OverviewObjects].list();
         if (may()) return [name, all];
         if (namespace === '' || !may(namespace)) hidden.push(resource.resource);
         return [name, all.filter(({ metadata }) => may(metadata?.namespace))];
       }),
-    ) as unknown as Seen;
+    ) as unknown as OverviewObjects;
     return { seen, hidden };
   }
 
@@ -277,12 +306,14 @@ export function createObjects(of: { cache: ServerCache; clock: Clock; crypto: Cr
   async function gatewaysFor(identity: Identity): Promise<Gateway[]> {
     const kind = registry.kinds.all().find(({ group, resource }) => group === GROUP && resource === GATEWAYS.resource);
     if (kind === undefined) return [];
-    const may = await askedListingOf(registry, identity, kind);
-    return (await ownLists(registry).read<Gateway>(GATEWAYS)).filter(({ metadata }) => may(metadata.namespace));
+    const may = await listCheckerWithWebhook(registry, identity, kind);
+    return (await createPrivilegedLister(registry).read<Gateway>(GATEWAYS)).filter(({ metadata }) =>
+      may(metadata.namespace),
+    );
   }
 
-  async function overview(identity: Identity): Promise<ObjectsNow> {
-    const { seen, hidden } = await look(identity);
+  async function overview(identity: Identity): Promise<OverviewResponse> {
+    const { seen, hidden } = await listVisibleObjects(identity);
     const certificates = await certificatesOf({
       ingresses: seen.ingresses,
       gateways: await gatewaysFor(identity),
@@ -292,9 +323,9 @@ export function createObjects(of: { cache: ServerCache; clock: Clock; crypto: Cr
     const isWhole = !hidden.includes('pods') && !hidden.includes('nodes');
     return {
       atMs: nowMs,
-      troubles: troublesIn(seen, nowMs, certificates).slice(0, TROUBLES_MAX),
-      changes: changesOf(seen, nowMs, certificates).slice(0, CHANGES_MAX),
-      ...(isWhole ? { room: roomOf(nodes, pods) } : {}),
+      troubles: findObjectIssues(seen, nowMs, certificates).slice(0, TROUBLES_MAX),
+      changes: findRecentChanges(seen, nowMs, certificates).slice(0, CHANGES_MAX),
+      ...(isWhole ? { room: computeNodeCapacityUsage(nodes, pods) } : {}),
       counts: {
         pods: pods.length,
         running: pods.filter(isRunning).length,
@@ -307,9 +338,11 @@ export function createObjects(of: { cache: ServerCache; clock: Clock; crypto: Cr
 
   return {
     overview,
-    look,
+    look: listVisibleObjects,
     all: async () =>
-      Object.fromEntries(Object.entries(await opened()).map(([name, view]) => [name, view.list()])) as unknown as Seen,
+      Object.fromEntries(
+        Object.entries(await opened()).map(([name, view]) => [name, view.list()]),
+      ) as unknown as OverviewObjects,
   };
 }
 
@@ -320,7 +353,7 @@ const isRunning = ({ status }: Pod): boolean =>
 const ENDED = ['Succeeded', 'Failed'];
 
 /** The capacity of the nodes, and the requests of their Pods. */
-export function roomOf(nodes: readonly Node[], pods: readonly Pod[]): NodeRoom[] {
+export function computeNodeCapacityUsage(nodes: readonly Node[], pods: readonly Pod[]): NodeCapacityUsage[] {
   const taken = new Map<string, ResourceAmounts>();
   for (const pod of pods) {
     const node = pod.spec?.nodeName;
@@ -344,4 +377,8 @@ export function roomOf(nodes: readonly Node[], pods: readonly Pod[]): NodeRoom[]
     .toSorted((a, b) => (a.name < b.name ? -1 : 1));
 }
 
-const threeOf = ({ cpu = 0, memory = 0, pods = 0 }: ResourceAmounts): NodeRoom['has'] => ({ cpu, memory, pods });
+const threeOf = ({ cpu = 0, memory = 0, pods = 0 }: ResourceAmounts): NodeCapacityUsage['has'] => ({
+  cpu,
+  memory,
+  pods,
+});

@@ -21,8 +21,8 @@ import type { Random } from '#src/base/ports/random.ts';
 import type { Http, HttpRequest, HttpServer, HttpServerIdentity, HttpUpgrade } from '#src/base/ports/http.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { OWN_IDENTITY } from './lists.ts';
-import type { Door } from './answers.ts';
+import { DASHBOARD_SERVER_IDENTITY } from './lists.ts';
+import type { PortForwardTicket } from './answers.ts';
 import { isDashboardCookie } from '#src/base/own-cookies.ts';
 
 /** A forwarded port that is unused for this long is closed. */
@@ -39,16 +39,16 @@ const HTTPS_PORTS = [443, 8443];
 /** Headers that apply to a single connection and are not forwarded (RFC 9110 §7.6.1). */
 const HOP_BY_HOP = ['connection', 'keep-alive', 'proxy-connection', 'te', 'trailer', 'transfer-encoding', 'upgrade'];
 
-interface Place {
+interface PodPort {
   namespace: string;
   name: string;
   port: number;
 }
 
-interface OpenDoor {
+interface OpenForward {
   key: string;
   user: string;
-  place: Place;
+  place: PodPort;
   isTls: boolean;
   /** The bearer token of the session that opened the forward. */
   token: string;
@@ -61,14 +61,14 @@ interface OpenDoor {
   lasting: number;
 }
 
-export interface Doors {
+export interface BrowserPortForwards {
   /**
    * Opens a forward to a port of a Pod. @throws ApiError 400 if the port does not speak HTTP, and 403, 404, 429 or 503.
    */
-  open(identity: Identity, asked: Place & { token: string }): Promise<Door>;
+  open(identity: Identity, asked: PodPort & { token: string }): Promise<PortForwardTicket>;
 }
 
-export function createDoors(of: {
+export function createBrowserPortForwards(of: {
   http: Http;
   clock: Clock;
   random: Random;
@@ -80,20 +80,22 @@ export function createDoors(of: {
   /** The local ports to choose from; if absent, any free port is used. */
   ports?: readonly number[] | undefined;
   certificate: () => Promise<Pick<HttpServerIdentity, 'certificatePem' | 'privateKeyPem'>>;
-}): Doors {
+}): BrowserPortForwards {
   const { http, clock, random, registry, streams, host } = of;
-  const doors = new Map<string, OpenDoor>();
+  const doors = new Map<string, OpenForward>();
 
   /** Checks the port-forward permission and reads the Pod. @throws ApiError 403, 404. */
-  async function podFor(identity: Identity, { namespace, name }: Place): Promise<Pod> {
+  async function podFor(identity: Identity, { namespace, name }: PodPort): Promise<Pod> {
     const kind = findKindByResource(PODS);
     if (kind === undefined) throw new ApiError(503, 'ServiceUnavailable', 'there are no Pods');
     registry.verbsFor(identity).require(kind, 'create', { namespace, name, subresource: 'portforward' });
-    return await registry.clientFor(OWN_IDENTITY).get<Pod>(PODS, name, { namespace, resourceVersion: '0' });
+    return await registry
+      .clientFor(DASHBOARD_SERVER_IDENTITY)
+      .get<Pod>(PODS, name, { namespace, resourceVersion: '0' });
   }
 
   /** Returns whether the port speaks HTTP over TLS. @throws ApiError 400. */
-  async function tried(pod: Pod, port: number): Promise<boolean> {
+  async function detectTls(pod: Pod, port: number): Promise<boolean> {
     const isHttp = async (isTls: boolean): Promise<boolean> => {
       // A port that is open but does not speak TLS fails the second attempt.
       const stream = await dialPod({ streams, pod }, port, isTls).catch((error: unknown) => {
@@ -134,7 +136,7 @@ export function createDoors(of: {
 
   const closing = createLoop({ clock, look: closeUnused, pauseMs: UNUSED_MS / 10 });
 
-  function close(door: OpenDoor): void {
+  function close(door: OpenForward): void {
     doors.delete(door.key);
     void door.server?.close(GRACE_MS);
   }
@@ -142,7 +144,7 @@ export function createDoors(of: {
   /**
    * Authenticates a request by its cookie, which represents the session that opened the forward. @throws ApiError 403.
    */
-  function withSession(door: OpenDoor, request: HttpRequest): HttpRequest {
+  function withSession(door: OpenForward, request: HttpRequest): HttpRequest {
     if (isFromOtherSite(request)) throw new ApiError(403, 'Forbidden', 'this address answers its own pages only');
     if (!hasKey(door, request)) throw notInvited();
     door.usedMs = clock.monotonicMs();
@@ -150,7 +152,7 @@ export function createDoors(of: {
     return { ...rest, headers: { authorization: `Bearer ${door.token}` } };
   }
 
-  function routesOf(door: OpenDoor): Route[] {
+  function routesOf(door: OpenForward): Route[] {
     const { namespace, name } = door.place;
     const refusal = (error: unknown): Reply => {
       const status = error instanceof ApiError ? error.status : 502;
@@ -173,7 +175,7 @@ export function createDoors(of: {
     ];
   }
 
-  async function ask(door: OpenDoor, request: HttpRequest, pod: Pod, extra: HeaderList) {
+  async function requestFromPod(door: OpenForward, request: HttpRequest, pod: Pod, extra: HeaderList) {
     const stream = await dialPod({ streams, pod }, door.place.port, door.isTls);
     const isUpgrade = extra.some(([name]) => name === 'Upgrade');
     const body = isUpgrade || ['GET', 'HEAD'].includes(request.method) ? undefined : request.parts?.();
@@ -186,9 +188,9 @@ export function createDoors(of: {
     }
   }
 
-  async function serve(door: OpenDoor, { request, response, identity }: Call): Promise<void> {
+  async function serve(door: OpenForward, { request, response, identity }: Call): Promise<void> {
     const pod = await podFor(identity, door.place);
-    const { stream, answer } = await ask(door, request, pod, [['Connection', 'close']]);
+    const { stream, answer } = await requestFromPod(door, request, pod, [['Connection', 'close']]);
     response.onClose(() => stream.cancel('the client went away'));
     response.head(answer.status, answerHeaders(answer));
     try {
@@ -204,10 +206,10 @@ export function createDoors(of: {
     stream.cancel('the answer is whole');
   }
 
-  async function upgrade(door: OpenDoor, asked: HttpUpgrade, identity: Identity): Promise<void> {
+  async function upgrade(door: OpenForward, asked: HttpUpgrade, identity: Identity): Promise<void> {
     const { request } = asked;
     const pod = await podFor(identity, door.place);
-    const { stream, answer } = await ask(door, request, pod, [
+    const { stream, answer } = await requestFromPod(door, request, pod, [
       ['Connection', 'Upgrade'],
       ['Upgrade', request.headers['upgrade'] ?? ''],
     ]);
@@ -230,7 +232,7 @@ export function createDoors(of: {
     }
   }
 
-  async function listen(door: OpenDoor): Promise<HttpServer> {
+  async function listen(door: OpenForward): Promise<HttpServer> {
     const own = await of.certificate();
     const serve = (port: number): Promise<HttpServer> =>
       http.serve({
@@ -255,7 +257,7 @@ export function createDoors(of: {
   return {
     async open(identity, { token, ...place }) {
       const pod = await podFor(identity, place);
-      const isTls = await tried(pod, place.port);
+      const isTls = await detectTls(pod, place.port);
       const newSecret = (): string => random.bytes(SECRET_BYTES).toHex();
       const key = `${identity.user}/${place.namespace}/${place.name}/${place.port}`;
       const known = doors.get(key);
@@ -267,7 +269,7 @@ export function createDoors(of: {
           'TooManyRequests',
           `${ALL_MAX} ports are open at this node; close one, or use kubectl port-forward`,
         );
-      const door: OpenDoor = known ?? {
+      const door: OpenForward = known ?? {
         key,
         user: identity.user,
         place,
@@ -289,7 +291,7 @@ export function createDoors(of: {
 }
 
 /** Handles the single-use URL, which gives the browser its access cookie. @throws ApiError 403. */
-function enter(door: OpenDoor, { request, response }: Call): void {
+function enter(door: OpenForward, { request, response }: Call): void {
   if (door.entry !== '' && request.url === ENTRY + door.entry) door.entry = '';
   else if (!hasKey(door, request)) throw notInvited();
   const cookie = `${cookieOf(door)}=${door.secret}; Path=/; HttpOnly; Secure; SameSite=Strict`;
@@ -301,14 +303,14 @@ function enter(door: OpenDoor, { request, response }: Call): void {
   );
 }
 
-const hasKey = (door: OpenDoor, request: HttpRequest): boolean =>
+const hasKey = (door: OpenForward, request: HttpRequest): boolean =>
   cookiesIn(request).find(([name]) => name === cookieOf(door))?.[1] === door.secret;
 
 const notInvited = (): ApiError =>
   new ApiError(403, 'Forbidden', 'this address opens from the dashboard only, in the browser that asked for it');
 
 /** Cookies are shared by all ports of a host, so each forward needs its own cookie name. */
-const cookieOf = ({ server }: OpenDoor): string => `kontiki-door-${server?.ports[0] ?? 0}`;
+const cookieOf = ({ server }: OpenForward): string => `kontiki-door-${server?.ports[0] ?? 0}`;
 
 const cookiesIn = ({ headers }: HttpRequest): [name: string, value: string][] =>
   (headers['cookie'] ?? '').split(/[;,] */).map((one) => {

@@ -1,11 +1,11 @@
 /** GET /ui/api/moments: the revisions of the last minutes with their times, as far as the store still has their objects. */
 import type { Clock } from '#src/base/ports/clock.ts';
-import type { MomentsNow } from './answers.ts';
+import type { RevisionsResponse } from './answers.ts';
 
 /** The maximum number of revisions returned. A longer history is thinned out evenly. */
 const MOMENTS_MAX = 600;
 
-export interface MomentFacts {
+export interface RecentRevisionSources {
   clock: Clock;
   /** Recent revisions with their monotonic times in milliseconds, the oldest first. */
   moments: () => readonly { atMs: number; revision: number }[];
@@ -13,7 +13,7 @@ export interface MomentFacts {
   compactedRevision: () => number;
 }
 
-export function momentsNow({ clock, moments, compactedRevision }: MomentFacts): MomentsNow {
+export function listRecentRevisions({ clock, moments, compactedRevision }: RecentRevisionSources): RevisionsResponse {
   const nowMs = clock.wallMs();
   const monotonicMs = clock.monotonicMs();
   const oldest = compactedRevision();

@@ -16,28 +16,28 @@ import { issuePersonToken, type Person, readPersonToken } from '#src/server/regi
 import type { TokenKeys } from '#src/server/registry/tokens/tokens.ts';
 
 /** How long the login URL that `kontiki ui` prints stays valid. */
-export const LOGIN_MS = 2 * 60_000;
+export const DASHBOARD_LOGIN_TTL_MS = 2 * 60_000;
 /**
  * The lifetime of a session: one long working day. A session never outlives the certificate or ID token that it was
  * issued for.
  */
-export const SESSION_MS = 12 * 3_600_000;
+export const DASHBOARD_SESSION_TTL_MS = 12 * 3_600_000;
 
 /** The size of this node's in-memory cache of used logins, enough for the last 10,000. */
 const USED_BYTES_MAX = 8 * MIB;
 
-export interface Opened {
+export interface IssuedSessionToken {
   token: string;
   expiresMs: number;
 }
 
-export interface Sessions {
+export interface DashboardSessions {
   /** Issues a login to the owner of a client certificate. @throws ApiError 401 without a certificate. */
-  login(request: HttpRequest): Promise<Opened>;
+  login(request: HttpRequest): Promise<IssuedSessionToken>;
   /** Issues a login to an OpenID user. The resulting session expires with the ID token, at `untilMs`. */
-  loginOf(identity: Identity, untilMs: number): Promise<Opened>;
+  loginOf(identity: Identity, untilMs: number): Promise<IssuedSessionToken>;
   /** Exchanges a login for a session. @throws ApiError 401 if the login has expired or was already used. */
-  open(login: string): Promise<Opened>;
+  open(login: string): Promise<IssuedSessionToken>;
   /**
    * Ends a session on all nodes. A request with only a certificate ends all sessions of its owner; a browser may
    * present a certificate in addition to the session that it ends. Other kinds of tokens, such as ServiceAccount
@@ -46,12 +46,12 @@ export interface Sessions {
   close(request: HttpRequest): Promise<void>;
 }
 
-export function createSessions(of: {
+export function createDashboardSessions(of: {
   keys: TokenKeys | undefined;
   clock: Clock;
   random: Random;
   registry: Pick<Registry, 'spendToken' | 'spendTokensOf'>;
-}): Sessions {
+}): DashboardSessions {
   const { clock, random, registry } = of;
   const usedHere = new BoundedCache<string, true>({ bytesMax: USED_BYTES_MAX });
   /**
@@ -75,13 +75,13 @@ export function createSessions(of: {
         throw refusal('a login needs a client certificate; with a token, sign in on the page itself');
       const untilMs = request.client?.expiresMs;
       const via = request.client?.fingerprint;
-      const what = { identity, use: 'login', lifeMs: LOGIN_MS, untilMs, via } as const;
+      const what = { identity, use: 'login', lifeMs: DASHBOARD_LOGIN_TTL_MS, untilMs, via } as const;
       return await issuePersonToken({ keys: requireKeys(), clock, random }, what);
     },
     loginOf: async (identity, untilMs) =>
       await issuePersonToken(
         { keys: requireKeys(), clock, random },
-        { identity, use: 'login', lifeMs: LOGIN_MS, untilMs },
+        { identity, use: 'login', lifeMs: DASHBOARD_LOGIN_TTL_MS, untilMs },
       ),
     async open(login) {
       const keys = requireKeys();
@@ -89,11 +89,11 @@ export function createSessions(of: {
       if (person === undefined || person === 'other' || !(await isFirstUse(person)))
         throw refusal("this address was used already, or is older than two minutes; 'kontiki ui' prints a new one");
       const { identity, untilMs, via } = person;
-      const lifeMs = Math.min(SESSION_MS, untilMs - clock.wallMs());
+      const lifeMs = Math.min(DASHBOARD_SESSION_TTL_MS, untilMs - clock.wallMs());
       return await issuePersonToken({ keys, clock, random }, { identity, use: 'session', lifeMs, via });
     },
     async close(request) {
-      const token = bearerOf(request);
+      const token = readBearerToken(request);
       const owner = token !== '' || asksToStandIn(request) ? undefined : certifiedIdentity(request);
       if (owner !== undefined) {
         await registry.spendTokensOf(owner.user);
@@ -107,6 +107,6 @@ export function createSessions(of: {
 
 const refusal = (why: string): ApiError => new ApiError(401, 'Unauthorized', why);
 
-export function bearerOf({ headers }: HttpRequest): string {
+export function readBearerToken({ headers }: HttpRequest): string {
   return (headers['authorization'] ?? '').replace(/^bearer +/i, '').trim();
 }

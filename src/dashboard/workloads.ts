@@ -3,7 +3,7 @@ import { controllerOf } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ReplicaSet } from '#src/api/objects/workloads.ts';
 
-export interface Workload {
+export interface WorkloadRef {
   kind: string;
   namespace: string;
   name: string;
@@ -11,7 +11,7 @@ export interface Workload {
 }
 
 /** Returns a function that finds a Pod's workload. A Pod without a controller is its own workload. */
-export function workloadFinder(replicaSets: readonly ReplicaSet[]): (pod: Pod) => Workload {
+export function createWorkloadFinder(replicaSets: readonly ReplicaSet[]): (pod: Pod) => WorkloadRef {
   const deploymentOf = new Map(replicaSets.map((set) => [set.metadata.uid, controllerOf(set)]));
   return (pod) => {
     const { namespace = '', name = '', uid } = pod.metadata;

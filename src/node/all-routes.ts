@@ -13,18 +13,18 @@ import type { LeaderDuties } from './duties.ts';
 import { timeTrouble } from '#src/node/health/why/certificates.ts';
 import type { Gate } from '#src/server/apiserver/gate.ts';
 import type { Route } from '#src/server/apiserver/route.ts';
-import { createClusters } from '#src/dashboard/clusters.ts';
+import { createClusterProxy } from '#src/dashboard/clusters.ts';
 import { createDashboard } from '#src/dashboard/dashboard.ts';
-import { createDoors } from '#src/dashboard/port-forwards.ts';
-import { createCharts } from '#src/dashboard/charts.ts';
-import { createFind, namespacesOf } from '#src/dashboard/find.ts';
-import { momentsNow } from '#src/dashboard/recent-revisions.ts';
-import { createNetwork } from '#src/dashboard/network/network.ts';
-import { createObjects } from '#src/dashboard/overview.ts';
-import { createOpenId } from '#src/dashboard/openid.ts';
-import { createPast } from '#src/dashboard/past/past.ts';
-import { createSessions } from '#src/dashboard/sessions.ts';
-import { createStorage } from '#src/dashboard/storage/storage.ts';
+import { createBrowserPortForwards } from '#src/dashboard/port-forwards.ts';
+import { createChartFetcher } from '#src/dashboard/charts.ts';
+import { createObjectSearch, listReadableNamespaces } from '#src/dashboard/find.ts';
+import { listRecentRevisions } from '#src/dashboard/recent-revisions.ts';
+import { createNetworkInspector } from '#src/dashboard/network/network.ts';
+import { createOverviewSource } from '#src/dashboard/overview.ts';
+import { createOpenIdLogin } from '#src/dashboard/openid.ts';
+import { createObjectHistory } from '#src/dashboard/past/past.ts';
+import { createDashboardSessions } from '#src/dashboard/sessions.ts';
+import { createStorageSummarizer } from '#src/dashboard/storage/storage.ts';
 import type { Telemetry } from '#src/telemetry/telemetry.ts';
 import { BACKUP_GAUGE } from './backups.ts';
 import { createOverview } from './overview.ts';
@@ -149,16 +149,16 @@ function dashboardOf(
     replica,
   } = ground;
   const { clock, crypto, random } = ports;
-  const objects = createObjects({ cache, clock, crypto, registry });
-  const sessions = createSessions({ keys: registry.tokens, clock, random, registry });
+  const objects = createOverviewSource({ cache, clock, crypto, registry });
+  const sessions = createDashboardSessions({ keys: registry.tokens, clock, random, registry });
   return createDashboard({
     registry,
     random,
     files: host.dashboard,
     sessions,
-    clusters: createClusters({ registry, http: ports.http }),
-    charts: createCharts({ registry, http: ports.http, clock }),
-    openid: createOpenId({
+    clusters: createClusterProxy({ registry, http: ports.http }),
+    charts: createChartFetcher({ registry, http: ports.http, clock }),
+    openid: createOpenIdLogin({
       settings: config.access?.oidc,
       http: ports.http,
       clock,
@@ -167,12 +167,13 @@ function dashboardOf(
       login: (identity, untilMs) => sessions.loginOf(identity, untilMs),
     }),
     objects,
-    find: createFind({ registry, clock, view: () => replica.store }),
-    namespaces: (identity, listed) => namespacesOf({ registry, clock, view: () => replica.store }, identity, listed),
+    find: createObjectSearch({ registry, clock, view: () => replica.store }),
+    namespaces: (identity, listed) =>
+      listReadableNamespaces({ registry, clock, view: () => replica.store }, identity, listed),
     members,
-    network: createNetwork({ registry, objects }),
-    storage: createStorage({ registry, objects, copiesOf: (volume) => volumes.copiesOf(volume) }),
-    doors: createDoors({
+    network: createNetworkInspector({ registry, objects }),
+    storage: createStorageSummarizer({ registry, objects, copiesOf: (volume) => volumes.copiesOf(volume) }),
+    doors: createBrowserPortForwards({
       clock,
       random,
       registry,
@@ -185,7 +186,7 @@ function dashboardOf(
     }),
     past:
       telemetry &&
-      createPast({
+      createObjectHistory({
         registry,
         clock,
         nodeName: config.name,
@@ -194,7 +195,11 @@ function dashboardOf(
         askAll: (question, body, how) => telemetry.askAll(question, body, how),
       }),
     moments: () =>
-      momentsNow({ clock, moments: () => replica.moments(), compactedRevision: () => replica.store.compactedRevision }),
+      listRecentRevisions({
+        clock,
+        moments: () => replica.moments(),
+        compactedRevision: () => replica.store.compactedRevision,
+      }),
   });
 }
 

@@ -1,7 +1,7 @@
 /** Creates the components that run as helper processes of a node: the ingress proxy and telemetry. */
 import { createRepeatedReadClient } from '#src/client/rereading.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
-import { createRecorder, type Recorder } from '#src/dashboard/past/recorder.ts';
+import { createHistoryRecorder, type ObjectHistoryRecorder } from '#src/dashboard/past/recorder.ts';
 import type { KnownPlaces } from '#src/kubelet/figures.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import { createIngress, type Ingress } from '#src/network/ingress/ingress.ts';
@@ -71,7 +71,7 @@ export function telemetryOf(
     nodeName: config.name,
     settings: (secrets) => logSettingsWith(settingsClient, () => secrets),
   });
-  let recorder: Recorder | undefined;
+  let recorder: ObjectHistoryRecorder | undefined;
   const { maxObjectsMb } = config.telemetry;
   return createTelemetry({
     ...common,
@@ -92,7 +92,7 @@ export function telemetryOf(
       });
       serveAgents(peers, (member, question) => follower.answerAgent(nodeNameOfMember(member), question));
       if (maxObjectsMb === 0) return follower;
-      recorder = createRecorder({
+      recorder = createHistoryRecorder({
         ...common,
         ...given,
         view: () => sealing.reader.local(),
@@ -114,7 +114,7 @@ export function telemetryOf(
   });
 }
 
-const together = (follower: Follower, recorder: Recorder): Follower => ({
+const together = (follower: Follower, recorder: ObjectHistoryRecorder): Follower => ({
   start() {
     follower.start();
     recorder.start();

@@ -14,7 +14,7 @@ import type { Explanation } from '#src/node/health/why/read-objects.ts';
 import type { Route } from '#src/server/apiserver/route.ts';
 import type { FarClusters } from '#src/server/apiserver/far-clusters.ts';
 import type { Identity } from '#src/client/client.ts';
-import { roomOf } from '#src/dashboard/overview.ts';
+import { computeNodeCapacityUsage } from '#src/dashboard/overview.ts';
 import { allClusterKeys, keyringForStoreState } from '#src/cluster/own-key.ts';
 import type { Federation, FederationWork } from '#src/federation/federation.ts';
 import { visitorOf, visitorsGroupOf } from '#src/federation/identities.ts';
@@ -331,7 +331,9 @@ async function capacityOf({ cache }: Ground): Promise<Capacity> {
   pods.start();
   try {
     await Promise.all([nodes.synced(), pods.synced()]);
-    const rooms = roomOf(nodes.list(), pods.list()).filter(({ isReady, isCordoned }) => isReady && !isCordoned);
+    const rooms = computeNodeCapacityUsage(nodes.list(), pods.list()).filter(
+      ({ isReady, isCordoned }) => isReady && !isCordoned,
+    );
     const sum = (field: 'has' | 'taken'): Room => ({
       cpuMillis: rooms.reduce((all, room) => all + room[field].cpu, 0),
       memoryBytes: rooms.reduce((all, room) => all + room[field].memory, 0),

@@ -33,7 +33,7 @@ import { type ClusterRecords, createClusterRecords } from '#src/cluster/records.
 import { storeLimitOf } from '#src/cluster/store-limit.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
-import { repositoriesIn } from '#src/dashboard/charts.ts';
+import { parseChartRepositories } from '#src/dashboard/charts.ts';
 import { isFederated } from '#src/federation/own-records.ts';
 import { settingsOf as acmeSettingsOf } from '#src/network/ingress/acme/settings.ts';
 import { parseYaml } from '#src/server/apiserver/body.ts';
@@ -223,7 +223,7 @@ export const SETTINGS_CHECKS: SettingsChecks = {
     const settings = acmeSettingsOf(data);
     if ('problem' in settings) throw new Error(settings.problem);
   },
-  [SETTINGS_SECTIONS.helmRepositories.name]: (data) => repositoriesIn(data),
+  [SETTINGS_SECTIONS.helmRepositories.name]: (data) => parseChartRepositories(data),
 };
 
 /** Returns the peer name of the agent that runs the given node; undefined if the node is a server. */

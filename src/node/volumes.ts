@@ -26,7 +26,7 @@ import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { reportOrClearProblem } from '#src/base/problems.ts';
 import { createEventRecorder } from '#src/client/event-recorder.ts';
 import { findCurrentMember, nodeNameOfMember } from '#src/cluster/member-names.ts';
-import type { CopiesNow } from '#src/dashboard/storage/answer.ts';
+import type { VolumeCopiesSummary } from '#src/dashboard/storage/answer.ts';
 import type { NodeKeys } from '#src/cluster/identity.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { findInvalidField, isText, optionalCheck } from '#src/base/shape.ts';
@@ -107,7 +107,7 @@ export interface ServerVolumes {
    * Returns the state of a volume's copies from local records, without querying their nodes; undefined if the volume is
    * not replicated.
    */
-  copiesOf(volume: PersistentVolume): CopiesNow | undefined;
+  copiesOf(volume: PersistentVolume): VolumeCopiesSummary | undefined;
 }
 
 /** Creates the client of the volume process; undefined if this node has no such process. */
@@ -223,7 +223,7 @@ export function serverVolumesOf(ground: Ground): ServerVolumes {
     return Math.max(1, clock.wallMs() - Date.parse(ready.lastTransitionTime ?? ''));
   }
 
-  const copiesNow = (record: VolumeRecord): CopiesNow => ({
+  const copiesNow = (record: VolumeRecord): VolumeCopiesSummary => ({
     copies: record.copies.map(({ node, state, isEmpty }) => ({
       node,
       state: isEmpty ? 'behind' : state,

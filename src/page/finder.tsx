@@ -1,7 +1,7 @@
 /** Finds any object by a part of its name, and any kind. */
 import type { JSX } from 'preact';
 import { useEffect, useId, useRef, useState } from 'preact/hooks';
-import type { Found } from '#src/dashboard/answers.ts';
+import type { ObjectSearchResult } from '#src/dashboard/answers.ts';
 import { kinds } from './cluster/kinds.ts';
 import { ask, wordsOf } from './cluster/request.ts';
 import { Dialog } from './parts/dialog.tsx';
@@ -19,7 +19,7 @@ const KINDS_MAX = 5;
 
 export function Finder({ close }: { close: () => void }): JSX.Element {
   const [text, setText] = useState('');
-  const [found, setFound] = useState<readonly Found[]>([]);
+  const [found, setFound] = useState<readonly ObjectSearchResult[]>([]);
   const [problem, setProblem] = useState('');
   const [chosen, setChosen] = useState(0);
   const list = useRef<HTMLUListElement>(null);
@@ -28,7 +28,7 @@ export function Finder({ close }: { close: () => void }): JSX.Element {
     setChosen(0);
     const work = new AbortController();
     const timer = setTimeout(() => {
-      ask<Found[]>(`/ui/api/find?q=${encodeURIComponent(text)}`, { signal: work.signal }).then(
+      ask<ObjectSearchResult[]>(`/ui/api/find?q=${encodeURIComponent(text)}`, { signal: work.signal }).then(
         (answer) => {
           setFound(answer);
           setProblem('');
@@ -108,7 +108,7 @@ function kindHits(text: string): Hit[] {
     .map((kind) => ({ href: listHref(kind), kind: kind.group || 'list', name: kind.kind }));
 }
 
-const hitOf = (found: Found): Hit => ({
+const hitOf = (found: ObjectSearchResult): Hit => ({
   href: objectHref(found, found),
   kind: found.kind,
   name: found.name,

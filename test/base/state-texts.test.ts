@@ -1,14 +1,14 @@
 /** Tests the user-facing descriptions of the state machines' states. */
 import test from 'ava';
 import { decisionText, findStateDescription, transitionText, whyLinkStateText } from '#src/base/state-texts.ts';
-import { livesOfPage } from '#src/dashboard/lifecycle-charts.ts';
+import { buildLifecycleGraphs } from '#src/dashboard/lifecycle-charts.ts';
 import { controlPlane } from '#test/support/control-plane.ts';
 
 test('every state of every controller, of a Pod and of a container has a description that fits into a chart', async (t) => {
   const { controllers } = await controlPlane();
   const states = [
     ...controllers.lives().flatMap(({ kind, life }) => [...life.states.keys()].map((name) => ({ kind, name }))),
-    ...Object.entries(livesOfPage()).flatMap(([kind, graph]) =>
+    ...Object.entries(buildLifecycleGraphs()).flatMap(([kind, graph]) =>
       graph.states.flatMap(({ name, isChoice }) => (isChoice ? [] : [{ kind, name }])),
     ),
   ];

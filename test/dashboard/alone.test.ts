@@ -7,7 +7,7 @@ import { brotliCompressSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
 import type { Browser, Page } from 'playwright-core';
 import type { KubeObject } from '#src/api/object.ts';
-import { accessIn } from '#src/dashboard/clusters.ts';
+import { parseKubeconfigAccess } from '#src/dashboard/clusters.ts';
 import { decodeValue, splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { CHROMIUM, goTo, launchBrowser } from '#test/support/dashboard.ts';
 import { needs } from '#test/support/needs.ts';
@@ -236,5 +236,5 @@ for (const [what, change, says] of wrong)
   test(`an unusable kubeconfig is rejected with a specific message: ${what}`, (t) => {
     const pems = { authorityPem: 'a', certificatePem: 'b', privateKeyPem: 'c' };
     const text = change(kubeconfigOf({ port: 1, ...pems }));
-    t.throws(() => accessIn('berlin', new TextEncoder().encode(text)), { message: says });
+    t.throws(() => parseKubeconfigAccess('berlin', new TextEncoder().encode(text)), { message: says });
   });

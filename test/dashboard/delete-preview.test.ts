@@ -1,7 +1,7 @@
 /** Tests of the dashboard's delete preview, which lists the dependents that would be deleted with an object. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
-import { owned, ownedBy } from '#src/dashboard/delete-preview.ts';
+import { countDependents, findDependents } from '#src/dashboard/delete-preview.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 
 const ownedOf = (name: string, ...owners: string[]): KubeObject => ({
@@ -15,8 +15,8 @@ const ownedOf = (name: string, ...owners: string[]): KubeObject => ({
 
 test('the delete preview includes indirect dependents, and omits an object that has another owner', (t) => {
   const objects = [ownedOf('c', 'b'), ownedOf('b', 'a'), ownedOf('shared', 'a', 'other'), ownedOf('both', 'a', 'c')];
-  t.deepEqual(ownedBy(['a'], objects), { kinds: [{ kind: 'ConfigMap', count: 3, names: ['b', 'c', 'both'] }] });
-  t.deepEqual(ownedBy(['other'], objects), { kinds: [] });
+  t.deepEqual(findDependents(['a'], objects), { kinds: [{ kind: 'ConfigMap', count: 3, names: ['b', 'c', 'both'] }] });
+  t.deepEqual(findDependents(['other'], objects), { kinds: [] });
 });
 
 test('the delete preview covers all kinds including custom resources, and is marked partial if the user may not list some', async (t) => {
@@ -50,7 +50,7 @@ test('the delete preview covers all kinds including custom resources, and is mar
     ),
   );
   const ask = (user: string, ...groups: string[]) =>
-    f.run(owned(f.registry, { user, groups }, { uids: [uid], namespace: 'default' }));
+    f.run(countDependents(f.registry, { user, groups }, { uids: [uid], namespace: 'default' }));
   const { kinds, isInPart } = await ask('root', 'system:masters');
   t.deepEqual(
     [kinds.map(({ kind, names }) => [kind, names]), isInPart],

@@ -1,8 +1,8 @@
 /** Tests of the dashboard's search by partial name, and of its lifecycle diagrams. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
-import { createFind, namespacesOf } from '#src/dashboard/find.ts';
-import { livesOfPage } from '#src/dashboard/lifecycle-charts.ts';
+import { createObjectSearch, listReadableNamespaces } from '#src/dashboard/find.ts';
+import { buildLifecycleGraphs } from '#src/dashboard/lifecycle-charts.ts';
 import { ADMIN, apiFixture } from '#test/support/api-fixture.ts';
 
 const CONFIG_MAPS = { group: '', version: 'v1', resource: 'configmaps' };
@@ -21,7 +21,7 @@ test('the dashboard search ranks the best match first and finds only objects tha
         { namespace },
       ),
     );
-  const find = createFind({ registry: f.registry, clock: f.clock, view: () => f.replica.reader.local() });
+  const find = createObjectSearch({ registry: f.registry, clock: f.clock, view: () => f.replica.reader.local() });
   const names = async (query: string, as = ADMIN) => (await f.run(find(as, query))).map(({ name }) => name);
   t.deepEqual(await names('web'), ['web', 'web-2', 'cobweb']);
   t.deepEqual(await names('cm default web'), ['web-2', 'cobweb']);
@@ -44,14 +44,14 @@ test('the namespace picker offers a namespace in which the user may read only Co
   await f.run(f.admin.create(rbac('rolebindings'), binding, place));
   const of = { registry: f.registry, view: () => f.replica.reader.local() };
   const ann = { user: 'ann', groups: ['system:authenticated'] };
-  t.deepEqual(await f.run(namespacesOf(of, ann)), ['kube-public']);
-  t.deepEqual(await f.run(namespacesOf(of, ann, CONFIG_MAPS)), ['kube-public']);
-  t.deepEqual(await f.run(namespacesOf(of, ann, { group: '', resource: 'pods' })), []);
-  t.deepEqual(await f.run(namespacesOf(of, { user: 'ben', groups: ['system:authenticated'] })), []);
+  t.deepEqual(await f.run(listReadableNamespaces(of, ann)), ['kube-public']);
+  t.deepEqual(await f.run(listReadableNamespaces(of, ann, CONFIG_MAPS)), ['kube-public']);
+  t.deepEqual(await f.run(listReadableNamespaces(of, ann, { group: '', resource: 'pods' })), []);
+  t.deepEqual(await f.run(listReadableNamespaces(of, { user: 'ben', groups: ['system:authenticated'] })), []);
 });
 
 test('every transition in a lifecycle diagram leads from a known state or group to a known state', (t) => {
-  for (const [kind, { initial, states, arrows }] of Object.entries(livesOfPage())) {
+  for (const [kind, { initial, states, arrows }] of Object.entries(buildLifecycleGraphs())) {
     const known = new Set(states.flatMap(({ name, group }) => [name, group]));
     t.true(known.has(initial), kind);
     for (const { from, to } of arrows)

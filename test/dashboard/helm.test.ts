@@ -8,12 +8,12 @@ import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
-import { createCharts, repositoriesIn, type Charts } from '#src/dashboard/charts.ts';
-import { ChartProblem, readChart, withValues, type Fields } from '#src/dashboard/helm/chart.ts';
-import { checkInstalled } from '#src/dashboard/helm/installed.ts';
-import { versionsIn } from '#src/dashboard/helm/repository.ts';
-import { renderChart, type Cluster } from '#src/dashboard/helm/render.ts';
-import { type Rendered } from '#src/dashboard/helm/manifest.ts';
+import { createChartFetcher, parseChartRepositories, type ChartFetcher } from '#src/dashboard/charts.ts';
+import { ChartProblem, readChart, applyChartValues, type ChartFields } from '#src/dashboard/helm/chart.ts';
+import { checkReleaseReproducible } from '#src/dashboard/helm/installed.ts';
+import { parseChartVersions } from '#src/dashboard/helm/repository.ts';
+import { renderChart, type HelmTargetCluster } from '#src/dashboard/helm/render.ts';
+import { type RenderedRelease } from '#src/dashboard/helm/manifest.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
@@ -21,11 +21,15 @@ import { archiveOf, filesOf, type ChartFiles } from '#test/support/charts.ts';
 
 const fixture = (name: string): string => readFileSync(new URL(`../fixtures/helm/${name}`, import.meta.url), 'utf8');
 
-async function rendered(files: ChartFiles, values: Fields = {}, lookup: Cluster['lookup'] = async () => ({})) {
+async function rendered(
+  files: ChartFiles,
+  values: ChartFields = {},
+  lookup: HelmTargetCluster['lookup'] = async () => ({}),
+) {
   const chart = await readChart(new Uint8Array(await archiveOf('any', files)));
   const prng = createPrng(3);
   return await renderChart({
-    ...withValues(chart, values),
+    ...applyChartValues(chart, values),
     release: { name: 'r1', namespace: 'shop', revision: 1 },
     cluster: { version: 'v1.35.0', apis: ['v1', 'apps/v1'], lookup },
     nowMs: Date.UTC(2026, 0, 1),
@@ -34,7 +38,7 @@ async function rendered(files: ChartFiles, values: Fields = {}, lookup: Cluster[
 }
 
 const CHART = { 'Chart.yaml': 'name: boat\nversion: 1.0.0\n' };
-const one = async (template: string, lookup?: Cluster['lookup']): Promise<Rendered> =>
+const one = async (template: string, lookup?: HelmTargetCluster['lookup']): Promise<RenderedRelease> =>
   await rendered({ ...CHART, 'templates/a.yaml': template }, {}, lookup);
 
 test("a chart with subcharts, a library chart and most template functions renders to exactly Helm's manifest", async (t) => {
@@ -83,7 +87,7 @@ test('a Helm upgrade requires that the renderer reproduces the stored manifest, 
       chart,
       manifest,
     };
-    await checkInstalled(record, next, { version: 'v1.35.0', apis: [], lookup: async () => ({}) });
+    await checkReleaseReproducible(record, next, { version: 'v1.35.0', apis: [], lookup: async () => ({}) });
   };
   await check('a: X-Y\nb: qwer\nc: 2025\nd: true');
   await check('a: X-Y\nb: qwer\nc: 2025\nd: false', 'Rollback to 2');
@@ -124,7 +128,7 @@ test('an archive that is not a valid chart is rejected, and so is a chart that l
   );
   const lacking = { 'Chart.yaml': 'name: boat\nversion: 1.0.0\ndependencies: [{ name: sail, version: 1.0.0 }]\n' };
   const chart = await readChart(new Uint8Array(await archiveOf('boat', lacking)));
-  t.throws(() => withValues(chart, {}), { instanceOf: ChartProblem, message: /lacks the chart sail/ });
+  t.throws(() => applyChartValues(chart, {}), { instanceOf: ChartProblem, message: /lacks the chart sail/ });
 });
 
 type Answers = Record<string, string | Uint8Array | { status: number; location?: string }>;
@@ -147,10 +151,10 @@ async function serverOf(t: ExecutionContext, answers: Answers) {
   return { asked, byAddress, byName: `http://localhost:${port}` };
 }
 
-function chartsOf(data: Record<string, string> | undefined): Charts {
+function chartsOf(data: Record<string, string> | undefined): ChartFetcher {
   const get = async () => await Promise.resolve({ data });
   const registry = { clientFor: () => ({ get, kinds: () => [] }) } as never;
-  return createCharts({ registry, http: createHttp(), clock: createClock() });
+  return createChartFetcher({ registry, http: createHttp(), clock: createClock() });
 }
 
 const entry = (version: string, url: string, more = ''): string =>
@@ -219,10 +223,10 @@ test('a repository index cannot direct a download to another local server, by IP
 
 test('versionsIn accepts a JSON or empty repository index and rejects text that is not an index', (t) => {
   const json = JSON.stringify({ entries: { boat: [{ version: '1.0.0', urls: ['a.tgz'] }, { version: 1 }, null] } });
-  t.is(versionsIn(json, 'boat').length, 1);
-  t.deepEqual(versionsIn(json, 'constructor'), []);
-  t.deepEqual(versionsIn('apiVersion: v1\nentries: {}\n', 'boat'), []);
-  t.throws(() => versionsIn('<html>', 'boat'), { message: /no entries/ });
+  t.is(parseChartVersions(json, 'boat').length, 1);
+  t.deepEqual(parseChartVersions(json, 'constructor'), []);
+  t.deepEqual(parseChartVersions('apiVersion: v1\nentries: {}\n', 'boat'), []);
+  t.throws(() => parseChartVersions('<html>', 'boat'), { message: /no entries/ });
 });
 
 for (const url of [
@@ -232,5 +236,7 @@ for (const url of [
   'https://a.example/$(id)',
 ])
   test(`an invalid chart repository URL is rejected: ${url}`, (t) => {
-    t.throws(() => repositoriesIn({ shop: url }), { message: /^'shop' is '.*'; it must be the https:\/\/ or http:/ });
+    t.throws(() => parseChartRepositories({ shop: url }), {
+      message: /^'shop' is '.*'; it must be the https:\/\/ or http:/,
+    });
   });

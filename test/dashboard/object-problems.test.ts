@@ -3,12 +3,12 @@ import test from 'ava';
 import { PROBLEMS_ANNOTATION } from '#src/api/node-problems.ts';
 import type { Event } from '#src/api/objects/event.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { Served } from '#src/dashboard/certificates.ts';
-import { changesOf } from '#src/dashboard/overview.ts';
-import { type Seen, troublesIn } from '#src/dashboard/object-problems.ts';
+import type { ServedCertificate } from '#src/dashboard/certificates.ts';
+import { findRecentChanges } from '#src/dashboard/overview.ts';
+import { findObjectIssues, type OverviewObjects } from '#src/dashboard/object-problems.ts';
 
 const NOW = Date.parse('2026-12-21T10:00:00Z');
-const none: Seen = {
+const none: OverviewObjects = {
   pods: [],
   nodes: [],
   deployments: [],
@@ -51,7 +51,7 @@ const waiting = (reason: string, message: string): Pod['status'] => ({
 
 test("the overview groups a Deployment's Pods that fail for the same reason into one problem with that reason", (t) => {
   const pods = ['a', 'b', 'c'].map((name) => pod(name, { status: waiting('ImagePullBackOff', 'no such image') }));
-  const troubles = troublesIn({ ...none, pods, replicaSets: [set] }, NOW);
+  const troubles = findObjectIssues({ ...none, pods, replicaSets: [set] }, NOW);
   t.is(troubles.length, 1);
   t.like(troubles[0], { severity: 'bad', kind: 'Deployment', name: 'web', state: 'ImagePullBackOff', pods: 3 });
   t.is(troubles[0]?.reason, 'web: no such image');
@@ -64,7 +64,7 @@ test('the overview reports no problem for a Pod that is starting, finished or re
     pod('ready', { status: { phase: 'Running', conditions: [ready] } }),
     pod('done', { status: { phase: 'Succeeded' } }),
   ].map((one) => ({ ...one, metadata: { ...one.metadata, creationTimestamp: '2026-12-21T09:59:50Z' } }));
-  t.deepEqual(troublesIn({ ...none, pods }, NOW), []);
+  t.deepEqual(findObjectIssues({ ...none, pods }, NOW), []);
 });
 
 test('the overview reports a Pod that no scheduler handles after 30 seconds, and shows a gated Pod as waiting', (t) => {
@@ -75,7 +75,7 @@ test('the overview reports a Pod that no scheduler handles after 30 seconds, and
   };
   const gated = { type: 'PodScheduled', status: 'False', reason: 'SchedulingGated', message: 'blocked' };
   const pods = [alone('lonely', {}), alone('gated', { status: { conditions: [gated] } })];
-  const told = troublesIn({ ...none, pods }, NOW).map(({ name, severity, state, reason }) => [
+  const told = findObjectIssues({ ...none, pods }, NOW).map(({ name, severity, state, reason }) => [
     name,
     severity,
     state,
@@ -85,7 +85,7 @@ test('the overview reports a Pod that no scheduler handles after 30 seconds, and
     ['lonely', 'bad', 'NotScheduled', 'no scheduler named defualt-scheduler has picked it up'],
     ['gated', 'wait', 'SchedulingGated', 'it waits for its scheduling gates: '],
   ]);
-  t.deepEqual(troublesIn({ ...none, pods: pods.slice(0, 1) }, Date.parse(OLD) + 10_000), []);
+  t.deepEqual(findObjectIssues({ ...none, pods: pods.slice(0, 1) }, Date.parse(OLD) + 10_000), []);
 });
 
 test('the overview reports a cordoned node with the time at which it was cordoned', (t) => {
@@ -98,21 +98,25 @@ test('the overview reports a cordoned node with the time at which it was cordone
       status: { conditions: [ready] },
     },
   ];
-  t.like(troublesIn({ ...none, nodes }, NOW)[0], { state: 'Cordoned', severity: 'wait', sinceMs: Date.parse(LATELY) });
+  t.like(findObjectIssues({ ...none, nodes }, NOW)[0], {
+    state: 'Cordoned',
+    severity: 'wait',
+    sinceMs: Date.parse(LATELY),
+  });
   t.deepEqual(
-    changesOf({ ...none, nodes }, NOW).map(({ what }) => what),
+    findRecentChanges({ ...none, nodes }, NOW).map(({ what }) => what),
     ['was cordoned'],
   );
   const lost = { ...ready, status: 'Unknown' as const, lastTransitionTime: LATELY };
   const silent = [{ ...nodes[0]!, spec: {}, status: { conditions: [lost] } }];
   t.deepEqual(
-    changesOf({ ...none, nodes: silent }, NOW).map(({ what }) => what),
+    findRecentChanges({ ...none, nodes: silent }, NOW).map(({ what }) => what),
     ['became unreachable'],
   );
 });
 
 test("the overview reports expired and soon-expiring certificates, with the authority's response to the renewal", (t) => {
-  const served = (name: string, days: number, life = 90): Served => ({
+  const served = (name: string, days: number, life = 90): ServedCertificate => ({
     kind: 'Ingress',
     namespace: 'shop',
     name,
@@ -136,7 +140,7 @@ test("the overview reports expired and soon-expiring certificates, with the auth
     event('soon', 'CertificateIssued', LATELY),
     event('gone', 'CertificateFailed', LATELY),
   ];
-  const told = troublesIn({ ...none, events }, NOW, certificates);
+  const told = findObjectIssues({ ...none, events }, NOW, certificates);
   t.deepEqual(
     told.map(({ name, severity, state }) => [name, severity, state]),
     [
@@ -148,7 +152,7 @@ test("the overview reports expired and soon-expiring certificates, with the auth
     told[0]?.reason,
     'its certificate for shop.example (Secret tls) expired on 2026-12-20: browsers refuse it. the authority refuses it',
   );
-  const [change] = changesOf(none, NOW, [served('ended', -0.01)]);
+  const [change] = findRecentChanges(none, NOW, [served('ended', -0.01)]);
   t.is(change?.what, 'has an expired certificate (Secret tls)');
 });
 
@@ -164,7 +168,7 @@ test('the overview reports a HorizontalPodAutoscaler that cannot get metrics or 
     scaler('full', 'ScalingLimited', 'True', 'TooManyReplicas'),
   ];
   t.deepEqual(
-    troublesIn({ ...none, autoscalers }, NOW).map(({ name, state }) => [name, state]),
+    findObjectIssues({ ...none, autoscalers }, NOW).map(({ name, state }) => [name, state]),
     [
       ['blind', 'NotScaling'],
       ['full', 'AtMaximum'],
@@ -192,7 +196,7 @@ test('the overview lists each scaling of a Deployment once, and does not list ro
     return { metadata: {}, involvedObject, reason: 'ScalingReplicaSet', message, lastTimestamp };
   });
   t.deepEqual(
-    changesOf({ ...none, events, deployments: [deployment('web'), deployment('roll')] }, NOW).map(
+    findRecentChanges({ ...none, events, deployments: [deployment('web'), deployment('roll')] }, NOW).map(
       ({ name, what }) => `${name} ${what}`,
     ),
     ['web was scaled from 5 to 0', 'web was scaled from 2 to 5'],
@@ -209,7 +213,7 @@ test('the overview lists an unresponsive node before all other problems', (t) =>
     },
   ];
   const pods = [pod('a', { status: waiting('ErrImagePull', 'x') })];
-  const [first] = troublesIn({ ...none, nodes, pods }, NOW);
+  const [first] = findObjectIssues({ ...none, nodes, pods }, NOW);
   t.like(first, { kind: 'Node', name: 'n2', state: 'Silent', reason: 'no word since 09:58' });
 });
 
@@ -222,7 +226,7 @@ test('the overview reports a ResourceQuota that blocks new Pods as a problem of 
       status: { conditions },
     },
   ];
-  t.like(troublesIn({ ...none, deployments }, NOW)[0], { state: 'NoPods', reason: 'exceeded quota: team' });
+  t.like(findObjectIssues({ ...none, deployments }, NOW)[0], { state: 'NoPods', reason: 'exceeded quota: team' });
 });
 
 test('the overview lists the rollouts and restarts of the last hour, but not older ones', (t) => {
@@ -241,7 +245,7 @@ test('the overview lists the rollouts and restarts of the last hour, but not old
       spec: { selector: {}, template: {} },
     },
   ];
-  t.deepEqual(changesOf({ ...none, replicaSets: [version], deployments }, NOW), [
+  t.deepEqual(findRecentChanges({ ...none, replicaSets: [version], deployments }, NOW), [
     {
       atMs: Date.parse('2026-12-21T09:40:00Z'),
       kind: 'Deployment',
@@ -259,5 +263,5 @@ test("a node's long problem is shown whole, with the command at its end", (t) =>
     metadata: { name: 'n1', annotations: { [PROBLEMS_ANNOTATION]: problems } },
     status: { conditions: [{ type: 'Ready', status: 'True' }] },
   };
-  t.like(troublesIn({ ...none, nodes: [node] }, NOW), [{ reason: `elections: ${cause}. Requests wait.` }]);
+  t.like(findObjectIssues({ ...none, nodes: [node] }, NOW), [{ reason: `elections: ${cause}. Requests wait.` }]);
 });

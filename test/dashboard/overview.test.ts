@@ -2,7 +2,7 @@
 import test from 'ava';
 import { createCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
-import { createObjects } from '#src/dashboard/overview.ts';
+import { createOverviewSource } from '#src/dashboard/overview.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
@@ -17,7 +17,7 @@ test('an overview request made while the cluster has no leader is answered once 
       isLost ? Promise.reject(new Error('there is no leader')) : f.admin.list(resource, options),
   };
   const cache = createCache({ client, clock: f.clock, log: f.log, random: createSimRandom(createPrng(1)) });
-  const objects = createObjects({ cache, clock: f.clock, crypto: createCrypto(), registry: f.registry });
+  const objects = createOverviewSource({ cache, clock: f.clock, crypto: createCrypto(), registry: f.registry });
   let hidden: string[] | undefined;
   void objects.overview({ user: 'ann', groups: ['system:masters'] }).then((now) => (hidden = now.hidden));
   await runFor(f.world, 150_000);

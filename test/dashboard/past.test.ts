@@ -8,10 +8,10 @@ import { join } from 'node:path';
 import { gunzipSync } from 'node:zlib';
 import test, { type ExecutionContext } from 'ava';
 import { changesText } from '#src/cli/commands/changes.ts';
-import type { ChangedThen } from '#src/dashboard/answers.ts';
+import type { HistoryDiffResponse } from '#src/dashboard/answers.ts';
 import { createDashboard } from '#src/dashboard/dashboard.ts';
-import { fieldChanges, createPast } from '#src/dashboard/past/past.ts';
-import { createRecorder } from '#src/dashboard/past/recorder.ts';
+import { diffObjectFields, createObjectHistory } from '#src/dashboard/past/past.ts';
+import { createHistoryRecorder } from '#src/dashboard/past/recorder.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { createObjects, openObjects } from '#src/telemetry/objects/objects.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
@@ -45,14 +45,14 @@ async function fixture(t: ExecutionContext) {
     const ask = async (question: string, body: unknown): Promise<unknown> =>
       JSON.parse(JSON.stringify((await part?.questions[question]?.(body)) ?? null)) as unknown;
     const view = () => reader.local();
-    const recorder = createRecorder({ clock, log, ask, view, moments: () => [] });
+    const recorder = createHistoryRecorder({ clock, log, ask, view, moments: () => [] });
     record = () => recorder.record();
     return {
       extraRoutes: createDashboard({
         registry,
         random: createSimRandom(createPrng(2)),
         files: undefined,
-        past: createPast({
+        past: createObjectHistory({
           registry,
           clock,
           view,
@@ -80,9 +80,9 @@ async function fixture(t: ExecutionContext) {
     await part?.close();
     rmSync(directory, { recursive: true });
   });
-  const changed = async (query: Record<string, string>, client?: object): Promise<ChangedThen> => {
+  const changed = async (query: Record<string, string>, client?: object): Promise<HistoryDiffResponse> => {
     const url = `/ui/api/changed?${new URLSearchParams(query).toString()}`;
-    return (await f.ask({ url, ...(client !== undefined && { client: client as never }) })).json as ChangedThen;
+    return (await f.ask({ url, ...(client !== undefined && { client: client as never }) })).json as HistoryDiffResponse;
   };
   return {
     ...f,
@@ -105,7 +105,7 @@ const SECRETS = { group: '', version: 'v1', resource: 'secrets' };
 const place = { namespace: 'default' };
 const map = (name: string, data: Record<string, string>) => ({ metadata: { name, ...place }, data });
 
-const shortly = ({ changed }: ChangedThen): string[] =>
+const shortly = ({ changed }: HistoryDiffResponse): string[] =>
   changed.map(({ kind, name, what, fields }) =>
     [kind, name, what, ...fields.map(({ path, from, to }) => `${path}: ${from} → ${to}`)].join(' '),
   );
@@ -247,7 +247,7 @@ test('the object history file stays within its size and age limits, and reports 
 test('fieldChanges names changed fields by their YAML path, and list items by their name', (t) => {
   const pod = (image: string, phase: string, env: object[] = []) =>
     ({ kind: 'Pod', spec: { containers: [{ name: 'web', image, env }] }, status: { phase } }) as never;
-  t.deepEqual(fieldChanges(pod('a:1', 'Pending'), pod('a:2', 'Running', [{ name: 'A', value: '1' }])), {
+  t.deepEqual(diffObjectFields(pod('a:1', 'Pending'), pod('a:2', 'Running', [{ name: 'A', value: '1' }])), {
     fields: [
       { path: 'spec.containers[web].image', from: 'a:1', to: 'a:2' },
       { path: 'spec.containers[web].env[A]', to: '{"name":"A","value":"1"}' },
@@ -255,7 +255,7 @@ test('fieldChanges names changed fields by their YAML path, and list items by th
     more: 0,
     isStatus: false,
   });
-  t.like(fieldChanges(pod('a:1', 'Pending'), pod('a:1', 'Running')), { isStatus: true });
+  t.like(diffObjectFields(pod('a:1', 'Pending'), pod('a:1', 'Running')), { isStatus: true });
 });
 
 test('when the store compacts changes that were not yet recorded, the object history restarts and reports its new start', async (t) => {

@@ -6,7 +6,7 @@ import { createServer, type Server } from 'node:http';
 import { connect, createServer as createTcp, type AddressInfo, type Socket } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
 import type { ByteStream } from '#src/base/ports/peers.ts';
-import { createDoors } from '#src/dashboard/port-forwards.ts';
+import { createBrowserPortForwards } from '#src/dashboard/port-forwards.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
@@ -56,7 +56,7 @@ async function fixture(ports?: number[]) {
     openStream: (_node: string, _method: string, { port, tls }: { port: number; tls: boolean }) =>
       tls ? Promise.reject(new Error('no TLS there')) : dial(port),
   };
-  const doors = createDoors({
+  const doors = createBrowserPortForwards({
     http,
     clock: createClock(),
     random: createRandom(),

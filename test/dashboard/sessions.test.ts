@@ -2,12 +2,12 @@
 import test from 'ava';
 import { ApiError } from '#src/api/api-error.ts';
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
-import { ANSWERS_PER_USER_MAX, UserTurns } from '#src/dashboard/user-turns.ts';
+import { DASHBOARD_REQUESTS_PER_USER_MAX, DashboardRequestLimiter } from '#src/dashboard/user-turns.ts';
 import { parseAuditPolicy } from '#src/server/apiserver/audit/policy.ts';
 import { isFromOtherSite } from '#src/server/apiserver/authenticate.ts';
 import { createDashboard } from '#src/dashboard/dashboard.ts';
-import { namespacesOf } from '#src/dashboard/find.ts';
-import { createSessions, SESSION_MS } from '#src/dashboard/sessions.ts';
+import { listReadableNamespaces } from '#src/dashboard/find.ts';
+import { createDashboardSessions, DASHBOARD_SESSION_TTL_MS } from '#src/dashboard/sessions.ts';
 import type { TokenKeys } from '#src/server/registry/tokens/tokens.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import type { FakeAnswer, FakeRequest } from '#test/support/fake-exchange.ts';
@@ -31,14 +31,14 @@ async function fixture() {
                 : undefined,
             ),
         },
-        sessions: createSessions({ keys, clock, random, registry }),
+        sessions: createDashboardSessions({ keys, clock, random, registry }),
         objects: undefined as never,
         network: undefined as never,
         storage: undefined as never,
         moments: undefined as never,
         doors: undefined as never,
         find: undefined as never,
-        namespaces: (identity) => namespacesOf({ registry, view: () => reader.local() }, identity),
+        namespaces: (identity) => listReadableNamespaces({ registry, view: () => reader.local() }, identity),
         members: () => Promise.resolve({ by: 'n1', nodes: [], silent: {}, survival: null }),
       }),
     }),
@@ -71,7 +71,7 @@ test('a client certificate gets a login token, which opens one session that auth
 
   t.is((await f.ask({ method: 'POST', url: '/ui/session', ...f.bearer(login) })).status, 401, 'a login works once');
   t.is((await f.ask({ url: '/api/v1/pods', ...f.bearer(login) })).status, 401, 'a login is no session');
-  await f.pass(SESSION_MS);
+  await f.pass(DASHBOARD_SESSION_TTL_MS);
   t.is((await f.ask({ url: '/api/v1/pods', ...f.bearer(session) })).status, 401);
 });
 
@@ -93,7 +93,7 @@ test('a used login token and a sign-out apply on all nodes, and no token is writ
   // This simulates another node with the same store and the same key.
   const { registry, clock } = f;
   const keys = registry.tokens;
-  const other = createSessions({ keys, clock, random: createSimRandom(createPrng(3)), registry });
+  const other = createDashboardSessions({ keys, clock, random: createSimRandom(createPrng(3)), registry });
   const { token } = await f.run(other.open(login));
   t.is((await f.ask({ method: 'POST', url: '/ui/session', ...f.bearer(login) })).status, 401, 'used on the other node');
 
@@ -212,9 +212,9 @@ test('users who may not list namespaces still get the namespaces in which they m
 test('the dashboard API rejects anonymous requests and limits the concurrent requests of each user', async (t) => {
   const f = await fixture();
   t.is((await f.ask({ url: '/ui/api/namespaces', client: false })).status, 401);
-  const turns = new UserTurns();
+  const turns = new DashboardRequestLimiter();
   const end = Promise.withResolvers<void>();
-  const running = Array.from({ length: ANSWERS_PER_USER_MAX }, () => turns.take('ann', () => end.promise));
+  const running = Array.from({ length: DASHBOARD_REQUESTS_PER_USER_MAX }, () => turns.take('ann', () => end.promise));
   await t.throwsAsync(
     turns.take('ann', () => end.promise),
     { message: /try again/ },
@@ -265,7 +265,7 @@ test('opening a port from the dashboard appears in the audit log as a port-forwa
         registry,
         random,
         files: undefined,
-        sessions: createSessions({ keys, clock, random, registry }),
+        sessions: createDashboardSessions({ keys, clock, random, registry }),
         objects: undefined as never,
         network: undefined as never,
         storage: undefined as never,

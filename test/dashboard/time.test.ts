@@ -1,13 +1,13 @@
 /** Tests of the dashboard's Time page: which revisions can still be read, and how objects have changed since then. */
 import test from 'ava';
-import { momentsNow } from '#src/dashboard/recent-revisions.ts';
+import { listRecentRevisions } from '#src/dashboard/recent-revisions.ts';
 import { compareRows, type ThenRow } from '#src/page/time/compare.ts';
 
 const clock = { wallMs: () => 1_000_000, monotonicMs: () => 50_000 } as never;
 
 test('the Time page lists moments with wall-clock times, and omits compacted revisions', (t) => {
   const moments = () => [10, 20, 30].map((revision, at) => ({ revision, atMs: 40_000 + at * 1_000 }));
-  const now = momentsNow({ clock, moments, compactedRevision: () => 20 });
+  const now = listRecentRevisions({ clock, moments, compactedRevision: () => 20 });
   t.deepEqual(now, {
     nowMs: 1_000_000,
     moments: [
@@ -19,7 +19,7 @@ test('the Time page lists moments with wall-clock times, and omits compacted rev
 
 test('the Time page thins out a long history to 600 moments and keeps the newest', (t) => {
   const all = Array.from({ length: 3600 }, (_, at) => ({ revision: at + 1, atMs: at }));
-  const { moments } = momentsNow({ clock, moments: () => all, compactedRevision: () => 0 });
+  const { moments } = listRecentRevisions({ clock, moments: () => all, compactedRevision: () => 0 });
   t.is(moments.length, 600);
   t.is(moments.at(-1)?.revision, 3600);
 });

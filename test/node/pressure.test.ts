@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import { defaultStoreQuotaBytes, storeLimitOf, storeQuotaRecordOf } from '#src/cluster/store-limit.ts';
-import type { Trouble } from '#src/dashboard/answers.ts';
+import type { ObjectIssue } from '#src/dashboard/answers.ts';
 import { parseNodeConfig } from '#src/node/config.ts';
 import { ELECTIONS_MIN } from '#src/node/pressure.ts';
 import { Stage } from '#test/cluster/stage.ts';
@@ -36,7 +36,7 @@ test('the smallest server sets the store quota, the problem names the largest co
     },
   ]);
   await stage.pass(5000);
-  const { troubles } = (await stage.call('n2', 'GET', '/ui/api/overview')).body as { troubles: Trouble[] };
+  const { troubles } = (await stage.call('n2', 'GET', '/ui/api/overview')).body as { troubles: ObjectIssue[] };
   t.regex(
     troubles.map(({ reason }) => reason).join('\n'),
     /^store: .*configmaps in namespace default take the most, 6 MiB: 'kubectl get configmaps -n default'/m,

@@ -1,13 +1,13 @@
 /** Serves the dashboard on a real port, over a store without consensus and without kubelets, for browser tests. */
 import { createCache } from '#src/client/cache.ts';
-import { createClusters } from '#src/dashboard/clusters.ts';
+import { createClusterProxy } from '#src/dashboard/clusters.ts';
 import { createDashboard, type DashboardOptions } from '#src/dashboard/dashboard.ts';
-import { createFind, namespacesOf } from '#src/dashboard/find.ts';
-import { createNetwork } from '#src/dashboard/network/network.ts';
-import { createOpenId } from '#src/dashboard/openid.ts';
-import { createObjects } from '#src/dashboard/overview.ts';
-import { createSessions } from '#src/dashboard/sessions.ts';
-import { createStorage } from '#src/dashboard/storage/storage.ts';
+import { createObjectSearch, listReadableNamespaces } from '#src/dashboard/find.ts';
+import { createNetworkInspector } from '#src/dashboard/network/network.ts';
+import { createOpenIdLogin } from '#src/dashboard/openid.ts';
+import { createOverviewSource } from '#src/dashboard/overview.ts';
+import { createDashboardSessions } from '#src/dashboard/sessions.ts';
+import { createStorageSummarizer } from '#src/dashboard/storage/storage.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createWebKeys } from '#src/drivers/crypto/web-keys.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
@@ -29,14 +29,14 @@ export async function pageServer(
   const { oidc, more } = given;
   const keys = await tokenKeys();
   const http = createHttp();
-  let sessions: ReturnType<typeof createSessions> | undefined;
+  let sessions: ReturnType<typeof createDashboardSessions> | undefined;
   const server = await realServer(
     ({ registry, clock, random, log, reader }) => {
       const client = registry.clientFor({ user: 'system:apiserver', groups: ['system:masters'] });
       const cache = createCache({ client, clock, log, random });
-      const objects = createObjects({ cache, clock, crypto: createCrypto(), registry });
+      const objects = createOverviewSource({ cache, clock, crypto: createCrypto(), registry });
       const view = () => reader.local();
-      const own = createSessions({ keys, clock, random, registry });
+      const own = createDashboardSessions({ keys, clock, random, registry });
       sessions = own;
       return {
         extraRoutes: createDashboard({
@@ -45,15 +45,15 @@ export async function pageServer(
           objects,
           sessions: own,
           files: createPageFiles(),
-          find: createFind({ registry, clock, view }),
-          namespaces: (identity, listed) => namespacesOf({ registry, clock, view }, identity, listed),
+          find: createObjectSearch({ registry, clock, view }),
+          namespaces: (identity, listed) => listReadableNamespaces({ registry, clock, view }, identity, listed),
           members: () => Promise.resolve({ by: 'n1', nodes: [], silent: {}, survival: null }),
-          network: createNetwork({ registry, objects }),
-          storage: createStorage({ registry, objects }),
+          network: createNetworkInspector({ registry, objects }),
+          storage: createStorageSummarizer({ registry, objects }),
           moments: () => ({ nowMs: clock.wallMs(), moments: [] }),
           doors: { open: () => Promise.reject(new Error('there are no Pods to open')) },
-          clusters: createClusters({ registry, http }),
-          openid: createOpenId({
+          clusters: createClusterProxy({ registry, http }),
+          openid: createOpenIdLogin({
             settings: oidc,
             http,
             clock,

@@ -1,7 +1,7 @@
 /**
  * `kontiki changes --since 3h`: shows what changed in the whole cluster between two points in time within the last day.
  */
-import type { ChangedObject, ChangedThen } from '#src/dashboard/answers.ts';
+import type { ChangedObject, HistoryDiffResponse } from '#src/dashboard/answers.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { resolveUserAndNamespace } from '../local/user-kubeconfig.ts';
@@ -30,7 +30,7 @@ export async function changesCommand(args: string[]): Promise<number> {
   const { user } = resolveUserAndNamespace(flags);
   const found = (
     user === undefined ? await queryCluster(textFlag(flags, 'data', '.kontiki'), path) : await user.get(path)
-  ) as ChangedThen;
+  ) as HistoryDiffResponse;
   console.log(output === 'json' ? JSON.stringify(found, null, 2) : changesText(found, values['all'] === true));
   return 0;
 }
@@ -45,7 +45,7 @@ async function queryCluster(directory: string, path: string): Promise<unknown> {
   });
 }
 
-export function changesText({ changed, isCut, fromMs, isShort }: ChangedThen, isWhole: boolean): string {
+export function changesText({ changed, isCut, fromMs, isShort }: HistoryDiffResponse, isWhole: boolean): string {
   const shown = isWhole ? changed : changed.filter(({ isOwned, isStatus }) => !isOwned && !isStatus);
   const left = changed.length - shown.length;
   return [

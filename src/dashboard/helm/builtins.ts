@@ -15,68 +15,71 @@ import {
   unwrapGoCollection,
 } from '#src/base/go-template/values.ts';
 import {
-  any,
-  binary,
-  byBytes,
-  data,
-  fail,
+  anyArg,
+  binaryArg,
+  compareGoStrings,
+  failTemplate,
+  failUnsupported,
   GO_TYPES,
-  int,
-  ofType,
-  string,
-  typed,
-  unsupported,
-  variadic,
+  intArg,
+  plainDataArg,
+  stringArg,
+  typedFunction,
+  variadicFunction,
+  withGoType,
 } from './arguments.ts';
-import { Bytes, bytesOf } from './bytes.ts';
+import { encodeGoString, GoByteSlice } from './bytes.ts';
 
 function isEqual(a: TemplateValue, b: TemplateValue): boolean {
   if (a === undefined || b === undefined)
-    return typeof (a ?? b) === 'object' ? unsupported('this comparison') : a === b;
-  return typeof a === typeof b && typeof a !== 'object' ? a === b : fail('incompatible types for comparison');
+    return typeof (a ?? b) === 'object' ? failUnsupported('this comparison') : a === b;
+  return typeof a === typeof b && typeof a !== 'object' ? a === b : failTemplate('incompatible types for comparison');
 }
 
 function order(a: TemplateValue, b: TemplateValue): number {
-  if (typeof a === 'string' && typeof b === 'string') return byBytes(string(a), string(b));
+  if (typeof a === 'string' && typeof b === 'string') return compareGoStrings(stringArg(a), stringArg(b));
   const isNumber = (one: TemplateValue): one is number | bigint => typeof one === 'number' || typeof one === 'bigint';
-  if (!isNumber(a) || !isNumber(b) || typeof a !== typeof b) return fail('incompatible types for comparison');
+  if (!isNumber(a) || !isNumber(b) || typeof a !== typeof b) return failTemplate('incompatible types for comparison');
   return a < b ? -1 : a > b ? 1 : 0;
 }
 
 /** The value that a Go map returns for a missing key. */
-export const missingIn = (container: object): TemplateValue =>
+export const missingKeyValue = (container: object): TemplateValue =>
   GO_TYPES.get(container)?.type === 'map[string]string' ? '' : undefined;
 
 function itemOf(container: TemplateValue, key: TemplateValue): TemplateValue {
   const content = unwrapGoCollection(container);
-  if (isTemplateMap(content)) return Object.hasOwn(content, binary(key)) ? content[binary(key)] : missingIn(content);
+  if (isTemplateMap(content))
+    return Object.hasOwn(content, binaryArg(key)) ? content[binaryArg(key)] : missingKeyValue(content);
   if (!isTemplateList(content))
     return typeof content === 'string'
-      ? unsupported('an index into a string')
-      : fail(`cannot index ${formatTemplateValue(content)}`);
-  return int(key) >= 0 && int(key) < content.length ? content[int(key)] : fail(`index out of range: ${int(key)}`);
+      ? failUnsupported('an index into a string')
+      : failTemplate(`cannot index ${formatTemplateValue(content)}`);
+  return intArg(key) >= 0 && intArg(key) < content.length
+    ? content[intArg(key)]
+    : failTemplate(`index out of range: ${intArg(key)}`);
 }
 
 /** Sprig replaces Go's `slice` function with a version that accepts only lists. */
 function slice([all, from = 0n, to]: TemplateValue[]): TemplateValue {
-  if (!isTemplateList(all)) return fail(`cannot slice ${formatTemplateValue(all)}`);
+  if (!isTemplateList(all)) return failTemplate(`cannot slice ${formatTemplateValue(all)}`);
   if (all.length === 0) return undefined;
-  const start = int(from);
-  const end = to === undefined ? all.length : int(to);
-  if (start < 0 || start > end || end > all.length) fail('slice index out of range');
+  const start = intArg(from);
+  const end = to === undefined ? all.length : intArg(to);
+  if (start < 0 || start > end || end > all.length) failTemplate('slice index out of range');
   const type = GO_TYPES.get(all)?.type;
-  return type === undefined ? all.slice(start, end) : ofType(type, all.slice(start, end));
+  return type === undefined ? all.slice(start, end) : withGoType(type, all.slice(start, end));
 }
 
 const DIRECTIVE = /%([-+0]?)(\d{0,2})(?:\.(\d))?([^]?)/g;
 
 function directiveText([whole, flag, width, places, verb]: RegExpExecArray, value: TemplateValue): string {
   const isBare = `${flag}${width}${places ?? ''}` === '';
-  if (value instanceof Bytes && isBare && verb === 's') return value.string;
-  if (isBare && verb === 'v') return formatTemplateValue(data(value));
+  if (value instanceof GoByteSlice && isBare && verb === 's') return value.string;
+  if (isBare && verb === 'v') return formatTemplateValue(plainDataArg(value));
   if (isBare && value === undefined && /[sdq]/.test(verb ?? '')) return `%!${verb}(<nil>)`;
   if (isBare && typeof value === 'string' && verb === 's') return value;
-  if (isBare && typeof value === 'string' && verb === 'q') return goQuote(string(value));
+  if (isBare && typeof value === 'string' && verb === 'q') return goQuote(stringArg(value));
   // A wrong format verb for a float or a string is a frequent mistake in charts, and is printed the way Go prints it.
   const verbs = { string: isBare ? 'dx' : '', boolean: isBare ? 'ts' : '', bigint: 'd', number: isBare ? 'gsd' : '' }[
     typeof value as 'string'
@@ -89,12 +92,12 @@ function directiveText([whole, flag, width, places, verb]: RegExpExecArray, valu
   const isKnown =
     isPadded || isRounded || (places === undefined && (isHex || (verb !== '' && (verbs ?? '').includes(verb ?? ' '))));
   if (!isKnown || (typeof value === 'number' && Math.abs(value) >= 1e21))
-    unsupported(`${whole} for ${formatTemplateValue(value).slice(0, 80)}`);
-  return sprintf(whole, [typeof value === 'string' ? string(value) : value]);
+    failUnsupported(`${whole} for ${formatTemplateValue(value).slice(0, 80)}`);
+  return sprintf(whole, [typeof value === 'string' ? stringArg(value) : value]);
 }
 
 function printf([format, ...values]: TemplateValue[]): string {
-  const text = binary(format);
+  const text = binaryArg(format);
   let result = '';
   let at = 0;
   for (const found of text.matchAll(DIRECTIVE)) {
@@ -103,9 +106,9 @@ function printf([format, ...values]: TemplateValue[]): string {
     if (found[0] === '%%') result += '%';
     else
       result +=
-        values.length === 0 ? unsupported('a format with too few arguments') : directiveText(found, values.shift());
+        values.length === 0 ? failUnsupported('a format with too few arguments') : directiveText(found, values.shift());
   }
-  return values.length > 0 ? unsupported('a format with too many arguments') : result + text.slice(at);
+  return values.length > 0 ? failUnsupported('a format with too many arguments') : result + text.slice(at);
 }
 
 const passed =
@@ -113,29 +116,29 @@ const passed =
   (around, ...values) =>
     GO_STANDARD_FUNCTIONS[name]?.(around, ...values.map(read));
 
-export const BUILTINS: TemplateFunctions = {
-  print: passed('print', data),
-  println: passed('println', data),
-  printf: variadic(1, any, printf),
-  html: passed('html', (value) => (string(value).includes('\0') ? unsupported('a NUL character') : value)),
-  urlquery: variadic(0, string, (parts) =>
+export const GO_TEMPLATE_BUILTINS: TemplateFunctions = {
+  print: passed('print', plainDataArg),
+  println: passed('println', plainDataArg),
+  printf: variadicFunction(1, anyArg, printf),
+  html: passed('html', (value) => (stringArg(value).includes('\0') ? failUnsupported('a NUL character') : value)),
+  urlquery: variadicFunction(0, stringArg, (parts) =>
     encodeURIComponent(parts.join(''))
       .replaceAll(/[!'()*]/g, (one) => `%${one.charCodeAt(0).toString(16).toUpperCase()}`)
       .replaceAll('%20', '+'),
   ),
-  len: typed([unwrapGoCollection], (value) => {
-    if (typeof value === 'string') return BigInt(bytesOf(value).length);
+  len: typedFunction([unwrapGoCollection], (value) => {
+    if (typeof value === 'string') return BigInt(encodeGoString(value).length);
     return isTemplateList(value) || isTemplateMap(value)
       ? BigInt(Object.keys(value).length)
-      : fail(`${formatTemplateValue(value)} has no length`);
+      : failTemplate(`${formatTemplateValue(value)} has no length`);
   }),
-  index: variadic(2, any, ([value, ...keys]) => keys.reduce(itemOf, value)),
-  slice: variadic(1, any, slice),
-  not: typed([any], (value) => !isTemplateTruthy(value)),
-  eq: variadic(2, any, ([first, ...others]) => others.some((other) => isEqual(first, other))),
-  ne: typed([any, any], (a, b) => !isEqual(a, b)),
-  lt: typed([any, any], (a, b) => order(a, b) < 0),
-  le: typed([any, any], (a, b) => order(a, b) <= 0),
-  gt: typed([any, any], (a, b) => order(a, b) > 0),
-  ge: typed([any, any], (a, b) => order(a, b) >= 0),
+  index: variadicFunction(2, anyArg, ([value, ...keys]) => keys.reduce(itemOf, value)),
+  slice: variadicFunction(1, anyArg, slice),
+  not: typedFunction([anyArg], (value) => !isTemplateTruthy(value)),
+  eq: variadicFunction(2, anyArg, ([first, ...others]) => others.some((other) => isEqual(first, other))),
+  ne: typedFunction([anyArg, anyArg], (a, b) => !isEqual(a, b)),
+  lt: typedFunction([anyArg, anyArg], (a, b) => order(a, b) < 0),
+  le: typedFunction([anyArg, anyArg], (a, b) => order(a, b) <= 0),
+  gt: typedFunction([anyArg, anyArg], (a, b) => order(a, b) > 0),
+  ge: typedFunction([anyArg, anyArg], (a, b) => order(a, b) >= 0),
 };

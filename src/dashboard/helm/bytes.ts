@@ -8,7 +8,7 @@ const ESCAPED = 0xdc00;
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const encoder = new TextEncoder();
 
-export function stringOf(bytes: Uint8Array): string {
+export function decodeGoString(bytes: Uint8Array): string {
   try {
     return decoder.decode(bytes);
   } catch {
@@ -17,7 +17,7 @@ export function stringOf(bytes: Uint8Array): string {
   }
 }
 
-export function bytesOf(text: string): Uint8Array {
+export function encodeGoString(text: string): Uint8Array {
   if (text.isWellFormed()) return encoder.encode(text);
   return Uint8Array.from(
     Array.from(text).flatMap((one) =>
@@ -27,11 +27,11 @@ export function bytesOf(text: string): Uint8Array {
 }
 
 /** A `[]byte` of Go. It prints as a list of numbers, and as text only through `toString` or `%s`. */
-export class Bytes extends GoStruct {
+export class GoByteSlice extends GoStruct {
   readonly string: string;
 
   constructor(bytes: Uint8Array) {
     super({}, `[${bytes.join(' ')}]`, Array.from(bytes, BigInt));
-    this.string = stringOf(bytes);
+    this.string = decodeGoString(bytes);
   }
 }

@@ -6,10 +6,10 @@
 import { isRecord } from '#src/base/is-record.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
-import { stringOf } from './bytes.ts';
-import { isInRange } from './semver.ts';
+import { decodeGoString } from './bytes.ts';
+import { satisfiesSemverRange } from './semver.ts';
 
-export type Fields = Record<string, unknown>;
+export type ChartFields = Record<string, unknown>;
 
 export interface ChartFile {
   name: string;
@@ -17,14 +17,14 @@ export interface ChartFile {
 }
 
 export interface Chart {
-  metadata: Fields & { name: string; version: string };
-  values: Fields;
+  metadata: ChartFields & { name: string; version: string };
+  values: ChartFields;
   /** All files below templates/. */
   templates: ChartFile[];
   /** All other files of the chart, which templates may read. */
   files: ChartFile[];
   schema?: ChartFile;
-  lock?: Fields;
+  lock?: ChartFields;
   dependencies: Chart[];
 }
 
@@ -65,7 +65,7 @@ async function unpacked(archive: Uint8Array<ArrayBuffer>): Promise<Uint8Array<Ar
 }
 
 const decoder = new TextDecoder();
-export const textOf = ({ data }: ChartFile): string => stringOf(data);
+export const chartFileText = ({ data }: ChartFile): string => decodeGoString(data);
 
 /** The regular files of a tar archive. Source: POSIX pax, and GNU's long names. */
 function filesIn(tar: Uint8Array<ArrayBuffer>): ChartFile[] {
@@ -94,9 +94,9 @@ function filesIn(tar: Uint8Array<ArrayBuffer>): ChartFile[] {
 
 async function chartOf(all: readonly ChartFile[], depth: number): Promise<Chart> {
   const find = (name: string): ChartFile | undefined => all.find((one) => one.name === name);
-  const fieldsIn = (name: string): Fields | undefined => {
+  const fieldsIn = (name: string): ChartFields | undefined => {
     const file = find(name);
-    return file && readFields(textOf(file), name);
+    return file && parseChartYaml(chartFileText(file), name);
   };
   const metadata = metadataIn(fieldsIn('Chart.yaml'), fieldsIn('requirements.yaml'));
   if (typeof metadata['name'] !== 'string') throw new ChartProblem('the archive has no Chart.yaml with a name');
@@ -117,15 +117,15 @@ async function chartOf(all: readonly ChartFile[], depth: number): Promise<Chart>
 }
 
 /** Charts of apiVersion v1 list their dependencies in a separate file. */
-function metadataIn(chart: Fields = {}, requirements: Fields = {}): Fields {
+function metadataIn(chart: ChartFields = {}, requirements: ChartFields = {}): ChartFields {
   const { deprecated, dependencies, ...metadata } = {
     ...chart,
     ...(requirements['dependencies'] ? { dependencies: requirements['dependencies'] } : {}),
-  } as Fields;
-  const parts = Array.isArray(dependencies) ? (dependencies as Fields[]) : undefined;
+  } as ChartFields;
+  const parts = Array.isArray(dependencies) ? (dependencies as ChartFields[]) : undefined;
   return {
     apiVersion: 'v1',
-    ...(asStrings(metadata) as Fields),
+    ...(asStrings(metadata) as ChartFields),
     ...(deprecated === true && { deprecated }),
     ...(parts && { dependencies: parts.map(({ enabled: _enabled, ...part }) => asStrings(part)) }),
   };
@@ -166,7 +166,7 @@ async function dependenciesIn(files: readonly ChartFile[], depth: number): Promi
 }
 
 /** Reads YAML as Helm does; the documents of one text are merged. @throws ChartProblem for a text that is not a map. */
-export function readFields(text: string, name: string): Fields {
+export function parseChartYaml(text: string, name: string): ChartFields {
   let documents: unknown[];
   try {
     documents = readYamlDocuments(text).map((one) => one ?? {});
@@ -176,12 +176,12 @@ export function readFields(text: string, name: string): Fields {
   if (!documents.every(isRecord)) throw new ChartProblem(`${name} is not a map of names and values`);
   // Helm represents all numbers as floats.
   const plain = JSON.stringify(documents, (_, one: unknown) => (typeof one === 'bigint' ? Number(one) : one));
-  return (JSON.parse(plain) as Fields[]).reduce((base, next) => over(next, base, true), {});
+  return (JSON.parse(plain) as ChartFields[]).reduce((base, next) => over(next, base, true), {});
 }
 
 /** Merges `own` over `base` into a new map. A null in `own` removes the value from the base. */
-function over(own: Fields, base: Fields, keepsNull = false): Fields {
-  const all: Fields = { ...own };
+function over(own: ChartFields, base: ChartFields, keepsNull = false): ChartFields {
+  const all: ChartFields = { ...own };
   for (const [name, value] of Object.entries(base)) {
     const mine = own[name];
     if (!Object.hasOwn(own, name)) all[name] = value;
@@ -192,14 +192,14 @@ function over(own: Fields, base: Fields, keepsNull = false): Fields {
 }
 
 /** Returns the chart without the subcharts that the values disable, and the values of all of its charts. @throws ChartProblem. */
-export function withValues(chart: Chart, own: Fields): { chart: Chart; values: Fields } {
+export function applyChartValues(chart: Chart, own: ChartFields): { chart: Chart; values: ChartFields } {
   const needed = withDefaults(enabled(chart, own, ''));
   return { chart: needed, values: structuredClone(coalesced(needed, own, false)) };
 }
 
 const GLOBAL = 'global';
 
-function coalesced(chart: Chart, own: Fields, keepsNull: boolean): Fields {
+function coalesced(chart: Chart, own: ChartFields, keepsNull: boolean): ChartFields {
   const values = { ...chart.values, ...own };
   for (const [name, its] of Object.entries(chart.values)) {
     const mine = own[name];
@@ -215,10 +215,10 @@ function coalesced(chart: Chart, own: Fields, keepsNull: boolean): Fields {
     values[name] = coalesced(part, withGlobals(given, values), keepsNull);
   }
   // The values are deep-copied because templates can modify maps, so no two charts may share one.
-  return JSON.parse(JSON.stringify(values)) as Fields;
+  return JSON.parse(JSON.stringify(values)) as ChartFields;
 }
 
-function withGlobals(own: Fields, parent: Fields): Fields {
+function withGlobals(own: ChartFields, parent: ChartFields): ChartFields {
   const { [GLOBAL]: inner = {} } = own;
   const { [GLOBAL]: outer = {} } = parent;
   if (!isRecord(inner) || !isRecord(outer)) return own;
@@ -246,7 +246,7 @@ interface Dependency {
   'import-values'?: unknown[];
 }
 
-function enabled(chart: Chart, given: Fields, path: string): Chart {
+function enabled(chart: Chart, given: ChartFields, path: string): Chart {
   const wanted = dependenciesOf(chart);
   if (chart.metadata['dependencies'] === undefined) return chart;
   if (wanted.some((one) => (one['import-values'] ?? []).length > 0))
@@ -271,7 +271,7 @@ function subchartFor({ name, alias, version = '' }: Dependency, { dependencies }
   const fits = ({ metadata }: Chart): boolean => {
     try {
       // Helm ignores the alias of a dependency that has no version.
-      return metadata.name === name && (version === '' ? !alias : isInRange(version, metadata.version));
+      return metadata.name === name && (version === '' ? !alias : satisfiesSemverRange(version, metadata.version));
     } catch (error) {
       throw new ChartProblem(`the dependency ${name}: ${errorMessageOf(error)}`, { cause: error });
     }
@@ -282,7 +282,7 @@ function subchartFor({ name, alias, version = '' }: Dependency, { dependencies }
   return alias ? { ...found, metadata: { ...found.metadata, name: alias } } : found;
 }
 
-function isWanted({ condition = '', tags = [] }: Dependency, values: Fields, path: string): boolean {
+function isWanted({ condition = '', tags = [] }: Dependency, values: ChartFields, path: string): boolean {
   for (const one of condition.trim().split(',')) {
     const found = `${path}${one}`
       .split('.')

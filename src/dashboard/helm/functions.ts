@@ -15,38 +15,38 @@ import {
 import { goTimeFromSeconds } from '#src/base/go-template/times.ts';
 import { readYamlDocuments, YamlProblem } from '#src/base/kubernetes-yaml.ts';
 import {
-  any,
-  binary,
-  bool,
-  bounded,
-  byBytes,
-  fail,
+  anyArg,
+  binaryArg,
+  boolArg,
+  checkItemCount,
+  compareGoStrings,
+  failTemplate,
+  failUnsupported,
   GO_TYPES,
-  int,
+  intArg,
   isNil,
-  string,
-  typed,
-  unsupported,
-  variadic,
+  stringArg,
+  typedFunction,
+  variadicFunction,
 } from './arguments.ts';
-import { BUILTINS } from './builtins.ts';
-import { COLLECTIONS } from './collections.ts';
-import { NUMBERS } from './numbers.ts';
-import { isInRange, versionOf } from './semver.ts';
-import { capital, TEXTS } from './texts.ts';
+import { GO_TEMPLATE_BUILTINS } from './builtins.ts';
+import { SPRIG_COLLECTION_FUNCTIONS } from './collections.ts';
+import { SPRIG_NUMBER_FUNCTIONS } from './numbers.ts';
+import { parseChartSemver, satisfiesSemverRange } from './semver.ts';
+import { capitalizeWord, SPRIG_STRING_FUNCTIONS } from './texts.ts';
 import { toYaml } from './to-yaml.ts';
 
 /**
  * Converts parsed YAML or JSON to a template value. All numbers become floats, as in Go, unless `integers` is set: then
  * whole numbers become integers.
  */
-export function valueOf(value: unknown, integers = false): TemplateValue {
+export function toTemplateValue(value: unknown, integers = false): TemplateValue {
   if (value === null || value === undefined) return undefined;
-  if (Array.isArray(value)) return value.map((one) => valueOf(one, integers));
+  if (Array.isArray(value)) return value.map((one) => toTemplateValue(one, integers));
   if (typeof value === 'bigint') return Number(value);
   if (typeof value !== 'object')
     return integers && Number.isInteger(value) ? BigInt(value as number) : (value as TemplateValue);
-  return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, valueOf(one, integers)]));
+  return Object.fromEntries(Object.entries(value).map(([name, one]) => [name, toTemplateValue(one, integers)]));
 }
 
 /**
@@ -54,10 +54,10 @@ export function valueOf(value: unknown, integers = false): TemplateValue {
  */
 function jsonOf(value: TemplateValue, how: { isRaw?: boolean; indent?: string }): string {
   if (isNil(value)) return 'null';
-  if (value instanceof GoStruct) return unsupported('this object in JSON');
+  if (value instanceof GoStruct) return failUnsupported('this object in JSON');
   if (typeof value === 'string') {
     const escaped = how.isRaw ? /[\u2028\u2029]/g : /[<>&\u2028\u2029]/g;
-    return JSON.stringify(string(value)).replaceAll(
+    return JSON.stringify(stringArg(value)).replaceAll(
       escaped,
       (one) => `\\u${one.charCodeAt(0).toString(16).padStart(4, '0')}`,
     );
@@ -67,7 +67,7 @@ function jsonOf(value: TemplateValue, how: { isRaw?: boolean; indent?: string })
   const items = isTemplateList(value)
     ? value.map((one) => jsonOf(one, inner))
     : Object.keys(value)
-        .toSorted(byBytes)
+        .toSorted(compareGoStrings)
         .map((key) => `${jsonOf(key, how)}:${how.indent ? ' ' : ''}${jsonOf(value[key], inner)}`);
   const body =
     items.length === 0 ? '' : `${items.map((one) => (inner.indent ?? '') + one).join(',')}${how.indent ?? ''}`;
@@ -78,9 +78,11 @@ const LETTERS = 'abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ';
 const DIGITS = '0123456789';
 
 /** Builds the template functions that need randomness. `numbers` returns random integers below 2^32. */
-export function randomFunctions(numbers: (count: number) => Uint32Array): TemplateFunctions {
+export function createSprigRandomFunctions(numbers: (count: number) => Uint32Array): TemplateFunctions {
   const from = (letters: string): TemplateFunction =>
-    typed([int], (count) => Array.from(numbers(bounded(count)), (one) => letters[one % letters.length]).join(''));
+    typedFunction([intArg], (count) =>
+      Array.from(numbers(checkItemCount(count)), (one) => letters[one % letters.length]).join(''),
+    );
   return {
     randAlphaNum: from(LETTERS + DIGITS),
     randAlpha: from(LETTERS),
@@ -94,10 +96,11 @@ export function randomFunctions(numbers: (count: number) => Uint32Array): Templa
   };
 }
 
-/** The Go type name of a value. Integers are unsupported, because Go's `int` and `int64` are one type here. */
+/** The Go type name of a value. Integers are unsupported, because Go's `intArg` and `int64` are one type here. */
 function typeOf(value: TemplateValue): string {
   if (value === undefined) return '<nil>';
-  if (typeof value === 'bigint' || value instanceof GoStruct) return unsupported('the type of an integer or a struct');
+  if (typeof value === 'bigint' || value instanceof GoStruct)
+    return failUnsupported('the type of an integer or a struct');
   if (typeof value !== 'object')
     return { number: 'float64', boolean: 'bool', string: 'string' }[typeof value as 'number'];
   return GO_TYPES.get(value)?.type ?? (isTemplateList(value) ? '[]interface {}' : 'map[string]interface {}');
@@ -107,7 +110,7 @@ const kindOf = (value: TemplateValue): string =>
   value === undefined ? 'invalid' : isTemplateList(value) ? 'slice' : isTemplateMap(value) ? 'map' : typeOf(value);
 
 const comparing = (nameOf: (value: TemplateValue) => string): TemplateFunction =>
-  typed([string, any], (name, value) =>
+  typedFunction([stringArg, anyArg], (name, value) =>
     typeof value === 'bigint' && !name.startsWith('int') ? false : nameOf(value) === name,
   );
 
@@ -116,20 +119,20 @@ const comparing = (nameOf: (value: TemplateValue) => string): TemplateFunction =
  * and throws instead.
  */
 const reading = (read: (text: string) => unknown, wantsList: boolean): TemplateFunction =>
-  typed([string], (text) => {
+  typedFunction([stringArg], (text) => {
     try {
-      const value = valueOf(read(text));
+      const value = toTemplateValue(read(text));
       if (value === undefined && read === readYaml) return wantsList ? [] : {};
       if (wantsList ? isTemplateList(value) : isTemplateMap(value)) return value;
     } catch (error) {
       if (!(error instanceof SyntaxError || error instanceof YamlProblem)) throw error;
     }
-    return unsupported(`reading a text that is not a valid ${wantsList ? 'list' : 'map'}`);
+    return failUnsupported(`reading a text that is not a valid ${wantsList ? 'list' : 'map'}`);
   });
 /** Go's parser rejects control characters, and tabs where indentation counts. */
 const readYaml = (text: string): unknown =>
   /[^\P{Cc}\t\n\r]|\r(?!\n)|^[ -]*\t/mu.test(text)
-    ? unsupported('control characters in YAML')
+    ? failUnsupported('control characters in YAML')
     : readYamlDocuments(text)[0];
 
 /** The supported parts of Go's time layouts. Other parts, such as the day of the year, are rejected. */
@@ -141,34 +144,36 @@ function dated(layout: string, time: TemplateValue): TemplateValue {
   const format = moment instanceof GoStruct ? moment.fields['Format'] : undefined;
   return typeof format === 'function' && LAYOUT.test(layout) && !/\.0/.test(layout.replaceAll(/\.0[1-6]/g, ''))
     ? format(layout)
-    : unsupported('this date');
+    : failUnsupported('this date');
 }
 
 const OTHERS: TemplateFunctions = {
-  default: variadic(1, any, ([otherwise, one]) => (isTemplateTruthy(one) ? one : otherwise)),
-  empty: typed([any], (one) => !isTemplateTruthy(one)),
+  default: variadicFunction(1, anyArg, ([otherwise, one]) => (isTemplateTruthy(one) ? one : otherwise)),
+  empty: typedFunction([anyArg], (one) => !isTemplateTruthy(one)),
   coalesce: (_, ...values) => values.find(isTemplateTruthy),
   all: (_, ...values) => values.every(isTemplateTruthy),
   any: (_, ...values) => values.some(isTemplateTruthy),
-  ternary: typed([any, any, bool], (yes, no, isYes) => (isYes ? yes : no)),
-  required: typed([string, any], (why, one) => (one === undefined || one === '' ? fail(why) : one)),
-  fail: typed([string], fail),
-  include: (around, ...given) => typed([binary, any], around.run)(around, ...given),
-  toYaml: typed([any], toYaml),
-  toJson: typed([any], (one) => jsonOf(one, {})),
-  toRawJson: typed([any], (one) => jsonOf(one, { isRaw: true })),
-  toPrettyJson: typed([any], (one) => jsonOf(one, { indent: '\n' })),
+  ternary: typedFunction([anyArg, anyArg, boolArg], (yes, no, isYes) => (isYes ? yes : no)),
+  required: typedFunction([stringArg, anyArg], (why, one) =>
+    one === undefined || one === '' ? failTemplate(why) : one,
+  ),
+  fail: typedFunction([stringArg], failTemplate),
+  include: (around, ...given) => typedFunction([binaryArg, anyArg], around.run)(around, ...given),
+  toYaml: typedFunction([anyArg], toYaml),
+  toJson: typedFunction([anyArg], (one) => jsonOf(one, {})),
+  toRawJson: typedFunction([anyArg], (one) => jsonOf(one, { isRaw: true })),
+  toPrettyJson: typedFunction([anyArg], (one) => jsonOf(one, { indent: '\n' })),
   fromYaml: reading(readYaml, false),
   fromJson: reading(JSON.parse, false),
   fromYamlArray: reading(readYaml, true),
   fromJsonArray: reading(JSON.parse, true),
-  kindOf: typed([any], kindOf),
+  kindOf: typedFunction([anyArg], kindOf),
   kindIs: comparing(kindOf),
-  typeOf: typed([any], typeOf),
+  typeOf: typedFunction([anyArg], typeOf),
   typeIs: comparing(typeOf),
   typeIsLike: comparing(typeOf),
-  semver: typed([string], (text) => {
-    const { major, minor, patch, pre } = versionOf(text);
+  semver: typedFunction([stringArg], (text) => {
+    const { major, minor, patch, pre } = parseChartSemver(text);
     const [, metadata = ''] = text.split('+');
     return new GoStruct(
       {
@@ -182,23 +187,29 @@ const OTHERS: TemplateFunctions = {
       `${major}.${minor}.${patch}${pre && `-${pre}`}${metadata && `+${metadata}`}`,
     );
   }),
-  semverCompare: typed([string, string], isInRange),
-  now: (around, ...given) => typed([], () => goTimeFromSeconds(around.nowMs / 1000))(around, ...given),
+  semverCompare: typedFunction([stringArg, stringArg], satisfiesSemverRange),
+  now: (around, ...given) => typedFunction([], () => goTimeFromSeconds(around.nowMs / 1000))(around, ...given),
   // Helm uses the time zone of its machine; here it is UTC.
-  date: typed([string, any], dated),
-  dateInZone: typed([string, any, string], (layout, time, zone) =>
-    zone === 'UTC' ? dated(layout, time) : unsupported(`the time zone ${zone}`),
+  date: typedFunction([stringArg, anyArg], dated),
+  dateInZone: typedFunction([stringArg, anyArg, stringArg], (layout, time, zone) =>
+    zone === 'UTC' ? dated(layout, time) : failUnsupported(`the time zone ${zone}`),
   ),
-  htmlDate: typed([any], (time) => dated('2006-01-02', time)),
-  unixEpoch: typed([any], (time) => {
+  htmlDate: typedFunction([anyArg], (time) => dated('2006-01-02', time)),
+  unixEpoch: typedFunction([anyArg], (time) => {
     const seconds = time instanceof GoStruct ? time.fields['Unix'] : undefined;
-    return typeof seconds === 'function' ? String(seconds() as bigint) : fail('expected a time');
+    return typeof seconds === 'function' ? String(seconds() as bigint) : failTemplate('expected a time');
   }),
   // By default Helm does not resolve host names either.
-  getHostByName: typed([string], (_host: string) => ''),
+  getHostByName: typedFunction([stringArg], (_host: string) => ''),
 };
 
-const ALL: TemplateFunctions = { ...BUILTINS, ...TEXTS, ...NUMBERS, ...COLLECTIONS, ...OTHERS };
+const ALL: TemplateFunctions = {
+  ...GO_TEMPLATE_BUILTINS,
+  ...SPRIG_STRING_FUNCTIONS,
+  ...SPRIG_NUMBER_FUNCTIONS,
+  ...SPRIG_COLLECTION_FUNCTIONS,
+  ...OTHERS,
+};
 
 /**
  * Functions that also have a `must…` variant. In Helm that variant fails where the plain one returns nothing; here both
@@ -207,11 +218,11 @@ const ALL: TemplateFunctions = { ...BUILTINS, ...TEXTS, ...NUMBERS, ...COLLECTIO
 const STRICT =
   /^(regex(?!Quote)|(toJson|toRawJson|toPrettyJson|toYaml|fromJson|first|last|rest|initial|append|push|prepend|reverse|uniq|without|has|compact|slice|chunk|merge|mergeOverwrite|deepCopy)$)/;
 
-export const FUNCTIONS: TemplateFunctions = {
+export const HELM_TEMPLATE_FUNCTIONS: TemplateFunctions = {
   ...ALL,
   ...Object.fromEntries(
     Object.entries(ALL)
       .filter(([name]) => STRICT.test(name))
-      .map(([name, call]) => [`must${capital(name)}`, call]),
+      .map(([name, call]) => [`must${capitalizeWord(name)}`, call]),
   ),
 };

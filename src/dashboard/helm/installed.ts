@@ -2,13 +2,13 @@
  * The check before an upgrade: the installed revision is rendered again from Helm's record of it. If the result differs from the manifest
  * that Helm stored, this renderer cannot be trusted with the chart.
  */
-import { ChartProblem, withValues, type Chart, type ChartFile, type Fields } from './chart.ts';
-import { renderChart, type Cluster } from './render.ts';
+import { ChartProblem, applyChartValues, type Chart, type ChartFile, type ChartFields } from './chart.ts';
+import { renderChart, type HelmTargetCluster } from './render.ts';
 
 type Packed = readonly { name: string; data?: string | null }[] | null;
 
 /** The parts of Helm's record that rendering needs. */
-export interface Installed {
+export interface InstalledRelease {
   name: string;
   namespace: string;
   version: number;
@@ -22,13 +22,17 @@ export interface Installed {
  * Checks that this renderer reproduces the installed revision. Subcharts are taken from `next`, because Helm's records
  * omit them. @throws ChartProblem with the first line that differs.
  */
-export async function checkInstalled(installed: Installed, next: Chart, cluster: Cluster): Promise<void> {
+export async function checkReleaseReproducible(
+  installed: InstalledRelease,
+  next: Chart,
+  cluster: HelmTargetCluster,
+): Promise<void> {
   const { chart, isCompared } = chartOf(installed, next);
   const stored = linesOf(installed.manifest ?? '', isCompared);
   const { name, namespace, version } = installed;
   const render = async (isInstall: boolean, variant: number): Promise<Lines> => {
     const { manifest } = await renderChart({
-      ...withValues(chart, (installed.config ?? {}) as Fields),
+      ...applyChartValues(chart, (installed.config ?? {}) as ChartFields),
       release: { name, namespace, revision: version + variant, isInstall },
       cluster,
       nowMs: variant * OTHER_TIME_MS,
@@ -66,7 +70,10 @@ interface Dependency {
   version?: string;
 }
 
-function chartOf({ chart = {} }: Installed, next: Chart): { chart: Chart; isCompared: (source: string) => boolean } {
+function chartOf(
+  { chart = {} }: InstalledRelease,
+  next: Chart,
+): { chart: Chart; isCompared: (source: string) => boolean } {
   const unpacked = (files: Packed = []): ChartFile[] =>
     (files ?? []).map(({ name, data }) => ({ name, data: Uint8Array.fromBase64(data ?? '') }));
   const metadata = (chart.metadata ?? {}) as Chart['metadata'] & { dependencies?: Dependency[] };
@@ -85,7 +92,7 @@ function chartOf({ chart = {} }: Installed, next: Chart): { chart: Chart; isComp
   return {
     chart: {
       metadata: { ...metadata, dependencies },
-      values: (chart.values ?? {}) as Fields,
+      values: (chart.values ?? {}) as ChartFields,
       templates: unpacked(chart.templates),
       files: unpacked(chart.files),
       dependencies: next.dependencies,

@@ -1,11 +1,11 @@
 /** The manifest of a release: the documents of all templates, in the order in which Helm creates objects, without the hooks. */
 import { isRecord } from '#src/base/is-record.ts';
 import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
-import { byBytes } from './arguments.ts';
+import { compareGoStrings } from './arguments.ts';
 import { ChartProblem } from './chart.ts';
 import { trimSpace } from './texts.ts';
 
-export interface Hook {
+export interface HelmHook {
   name: string;
   kind: string;
   path: string;
@@ -15,9 +15,9 @@ export interface Hook {
   delete_policies?: string[];
 }
 
-export interface Rendered {
+export interface RenderedRelease {
   manifest: string;
-  hooks: Hook[];
+  hooks: HelmHook[];
   notes: string;
 }
 
@@ -36,9 +36,9 @@ interface Document {
   metadata?: { name?: string; annotations?: Record<string, string> | null };
 }
 
-export function manifestOf(pages: ReadonlyMap<string, string>): Pick<Rendered, 'manifest' | 'hooks'> {
+export function buildReleaseManifest(pages: ReadonlyMap<string, string>): Pick<RenderedRelease, 'manifest' | 'hooks'> {
   const objects: { kind: string; text: string }[] = [];
-  const hooks: Hook[] = [];
+  const hooks: HelmHook[] = [];
   for (const path of [...pages.keys()].toSorted()) {
     if (path.endsWith('NOTES.txt')) continue;
     for (const text of trimSpace(pages.get(path) ?? '').split(/(?:^|\n)---\s*/)) {
@@ -63,7 +63,7 @@ export function manifestOf(pages: ReadonlyMap<string, string>): Pick<Rendered, '
     }
   }
   const rank = ({ kind }: { kind: string }): number => (ORDER.includes(kind) ? ORDER.indexOf(kind) : ORDER.length);
-  const inOrder = objects.toSorted((a, b) => rank(a) - rank(b) || byBytes(a.kind, b.kind));
+  const inOrder = objects.toSorted((a, b) => rank(a) - rank(b) || compareGoStrings(a.kind, b.kind));
   return { manifest: inOrder.map(({ text }) => `---\n${text}\n`).join(''), hooks };
 }
 

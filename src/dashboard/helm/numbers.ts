@@ -1,25 +1,25 @@
 /** The number functions of charts. Source: Masterminds/sprig 3. */
 import type { TemplateFunction, TemplateFunctions } from '#src/base/go-template/go.ts';
 import {
-  bounded,
-  fail,
-  int,
-  int64,
-  ofType,
-  string,
-  stringified,
-  toFloat,
-  toInt,
-  typed,
-  unsupported,
-  variadic,
+  castToFloat64,
+  castToInt64,
+  checkItemCount,
+  failTemplate,
+  failUnsupported,
+  intArg,
+  stringArg,
+  stringifyArg,
+  typedFunction,
+  variadicFunction,
+  withGoType,
+  wrapToInt64,
 } from './arguments.ts';
 
-const divisor = (value: bigint): bigint => (value === 0n ? fail('integer divide by zero') : value);
+const divisor = (value: bigint): bigint => (value === 0n ? failTemplate('integer divide by zero') : value);
 
 function until(from: number, to: number, step: number): bigint[] {
   if (step === 0 || (to - from) / step <= 0) return [];
-  return Array.from({ length: bounded(Math.ceil((to - from) / step)) }, (_, at) => BigInt(from + at * step));
+  return Array.from({ length: checkItemCount(Math.ceil((to - from) / step)) }, (_, at) => BigInt(from + at * step));
 }
 
 /**
@@ -36,7 +36,7 @@ const ten = (power: number): bigint => 10n ** BigInt(power);
 function decimalOf(value: number): Decimal {
   const [, whole, fraction = ''] = /^(-?\d+)(?:\.(\d+))?$/.exec(String(value)) ?? [];
   return whole === undefined
-    ? unsupported(`the number ${value}`)
+    ? failUnsupported(`the number ${value}`)
     : { digits: BigInt(whole + fraction), places: fraction.length };
 }
 
@@ -52,45 +52,45 @@ function quotient(a: Decimal, b: Decimal): Decimal {
 }
 
 const decimals = (join: (a: Decimal, b: Decimal) => Decimal): TemplateFunction =>
-  variadic(1, toFloat, (values) => {
+  variadicFunction(1, castToFloat64, (values) => {
     const { digits, places } = values.map(decimalOf).reduce((a, b) => join(a, b));
     return Number(`${digits}e-${places}`);
   });
 
-export const NUMBERS: TemplateFunctions = {
-  int: typed([toInt], (value) => value),
-  int64: typed([toInt], (value) => value),
-  float64: typed([toFloat], (value) => value),
-  atoi: typed([string], (text) =>
-    /^[+-]?\d{19}/.test(text) ? unsupported(`the number '${text}'`) : /^[+-]?\d+$/.test(text) ? BigInt(text) : 0n,
+export const SPRIG_NUMBER_FUNCTIONS: TemplateFunctions = {
+  int: typedFunction([castToInt64], (value) => value),
+  int64: typedFunction([castToInt64], (value) => value),
+  float64: typedFunction([castToFloat64], (value) => value),
+  atoi: typedFunction([stringArg], (text) =>
+    /^[+-]?\d{19}/.test(text) ? failUnsupported(`the number '${text}'`) : /^[+-]?\d+$/.test(text) ? BigInt(text) : 0n,
   ),
-  toDecimal: typed([stringified], (text) =>
-    /^[0-7]{1,20}$/.test(text) ? BigInt(`0o${text}`) : unsupported(`the number '${text}'`),
+  toDecimal: typedFunction([stringifyArg], (text) =>
+    /^[0-7]{1,20}$/.test(text) ? BigInt(`0o${text}`) : failUnsupported(`the number '${text}'`),
   ),
-  add1: typed([toInt], (value) => int64(value + 1n)),
-  add: variadic(0, toInt, (values) => int64(values.reduce((a, b) => a + b, 0n))),
-  sub: typed([toInt, toInt], (a, b) => int64(a - b)),
-  mul: variadic(1, toInt, (values) => int64(values.reduce((a, b) => a * b))),
-  div: typed([toInt, toInt], (a, b) => int64(a / divisor(b))),
-  mod: typed([toInt, toInt], (a, b) => a % divisor(b)),
-  max: variadic(1, toInt, (values) => values.reduce((a, b) => (a > b ? a : b))),
-  min: variadic(1, toInt, (values) => values.reduce((a, b) => (a < b ? a : b))),
+  add1: typedFunction([castToInt64], (value) => wrapToInt64(value + 1n)),
+  add: variadicFunction(0, castToInt64, (values) => wrapToInt64(values.reduce((a, b) => a + b, 0n))),
+  sub: typedFunction([castToInt64, castToInt64], (a, b) => wrapToInt64(a - b)),
+  mul: variadicFunction(1, castToInt64, (values) => wrapToInt64(values.reduce((a, b) => a * b))),
+  div: typedFunction([castToInt64, castToInt64], (a, b) => wrapToInt64(a / divisor(b))),
+  mod: typedFunction([castToInt64, castToInt64], (a, b) => a % divisor(b)),
+  max: variadicFunction(1, castToInt64, (values) => values.reduce((a, b) => (a > b ? a : b))),
+  min: variadicFunction(1, castToInt64, (values) => values.reduce((a, b) => (a < b ? a : b))),
   addf: decimals(sum),
   subf: decimals((a, b) => sum(a, b, -1n)),
   mulf: decimals((a, b) => ({ digits: a.digits * b.digits, places: a.places + b.places })),
   divf: decimals(quotient),
-  maxf: variadic(1, toFloat, (values) => Math.max(...values)),
-  minf: variadic(1, toFloat, (values) => Math.min(...values)),
-  floor: typed([toFloat], Math.floor),
-  ceil: typed([toFloat], Math.ceil),
-  round: typed([toFloat, int], (value, places) => {
-    if (places < 0 || places > 15) unsupported(`${places} decimal places`);
+  maxf: variadicFunction(1, castToFloat64, (values) => Math.max(...values)),
+  minf: variadicFunction(1, castToFloat64, (values) => Math.min(...values)),
+  floor: typedFunction([castToFloat64], Math.floor),
+  ceil: typedFunction([castToFloat64], Math.ceil),
+  round: typedFunction([castToFloat64, intArg], (value, places) => {
+    if (places < 0 || places > 15) failUnsupported(`${places} decimal places`);
     const scaled = value * 10 ** places;
     return (scaled % 1 >= 0.5 ? Math.ceil(scaled) : Math.floor(scaled)) / 10 ** places;
   }),
-  until: typed([int], (to) => ofType('[]int', until(0, to, to < 0 ? -1 : 1))),
-  untilStep: typed([int, int, int], (from, to, step) => ofType('[]int', until(from, to, step))),
-  seq: variadic(1, int, (numbers) => {
+  until: typedFunction([intArg], (to) => withGoType('[]int', until(0, to, to < 0 ? -1 : 1))),
+  untilStep: typedFunction([intArg, intArg, intArg], (from, to, step) => withGoType('[]int', until(from, to, step))),
+  seq: variadicFunction(1, intArg, (numbers) => {
     const from = numbers.length === 1 ? 1 : (numbers[0] ?? 0);
     const to = numbers.at(-1) ?? 0;
     const direction = from <= to ? 1 : -1;

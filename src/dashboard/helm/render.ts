@@ -13,30 +13,39 @@ import {
   type TemplateValue,
 } from '#src/base/go-template/values.ts';
 import { RegexpError } from '#src/base/re2.ts';
-import { any, byBytes, ofType, string, strings, typed, unsupported, type ValueMap } from './arguments.ts';
-import { missingIn } from './builtins.ts';
-import { Bytes, bytesOf } from './bytes.ts';
-import { ChartProblem, textOf, type Chart, type ChartFile, type Fields } from './chart.ts';
-import { FUNCTIONS, randomFunctions, valueOf } from './functions.ts';
-import { isInRange } from './semver.ts';
+import {
+  anyArg,
+  compareGoStrings,
+  failUnsupported,
+  goStringSlice,
+  stringArg,
+  typedFunction,
+  type ValueMap,
+  withGoType,
+} from './arguments.ts';
+import { missingKeyValue } from './builtins.ts';
+import { encodeGoString, GoByteSlice } from './bytes.ts';
+import { ChartProblem, chartFileText, type Chart, type ChartFile, type ChartFields } from './chart.ts';
+import { createSprigRandomFunctions, HELM_TEMPLATE_FUNCTIONS, toTemplateValue } from './functions.ts';
+import { satisfiesSemverRange } from './semver.ts';
 import { toYaml } from './to-yaml.ts';
-import { type Rendered, manifestOf } from './manifest.ts';
+import { type RenderedRelease, buildReleaseManifest } from './manifest.ts';
 
-export interface Cluster {
+export interface HelmTargetCluster {
   /** The Kubernetes version, such as v1.36.0. */
   version: string;
   /** The available APIs, in the forms 'apps/v1' and 'apps/v1/Deployment'. */
   apis: readonly string[];
   /** Reads one object, or a list if the name is empty. Returns {} if nothing is found. */
-  lookup: (apiVersion: string, kind: string, namespace: string, name: string) => Promise<Fields>;
+  lookup: (apiVersion: string, kind: string, namespace: string, name: string) => Promise<ChartFields>;
 }
 
-interface Asked {
+interface RenderRequest {
   /** The chart with the release's values applied; see `withValues`. */
   chart: Chart;
-  values: Fields;
+  values: ChartFields;
   release: { name: string; namespace: string; revision: number; isInstall?: boolean };
-  cluster: Cluster;
+  cluster: HelmTargetCluster;
   nowMs: number;
   /** Returns random integers below 2^32. */
   random: (count: number) => Uint32Array;
@@ -48,7 +57,7 @@ const MANNER: TemplateRunOptions = {
   charactersMax: 50_000_000,
   depthMax: 200,
   stepsMax: 5_000_000,
-  lacking: missingIn,
+  lacking: missingKeyValue,
   nothing: NO_VALUE,
   isStrict: true,
 };
@@ -59,25 +68,25 @@ const LOOKUPS_MAX = 200;
  * Thrown out of a template that looks up an object which has not been fetched yet. Rendering restarts once the object
  * is fetched.
  */
-class Wanted extends Error {
+class LookupNeeded extends Error {
   readonly question: readonly [string, string, string, string];
 
-  constructor(question: Wanted['question']) {
+  constructor(question: LookupNeeded['question']) {
     super('an object of the cluster is read first');
     this.question = question;
   }
 }
 
 /** Renders a chart's templates. @throws ChartProblem that names the template and the reason. */
-export async function renderChart(asked: Asked): Promise<Rendered> {
+export async function renderChart(asked: RenderRequest): Promise<RenderedRelease> {
   const known = new Map<string, TemplateValue>();
   for (;;) {
     try {
       return rendered(asked, known);
     } catch (error) {
-      if (!(error instanceof Wanted)) throw error;
+      if (!(error instanceof LookupNeeded)) throw error;
       if (known.size === LOOKUPS_MAX) throw new ChartProblem(`the chart looks for more than ${LOOKUPS_MAX} objects`);
-      known.set(error.question.join('|'), valueOf(await asked.cluster.lookup(...error.question), true));
+      known.set(error.question.join('|'), toTemplateValue(await asked.cluster.lookup(...error.question), true));
     }
   }
 }
@@ -89,36 +98,36 @@ interface Template {
   data: { [name: string]: TemplateValue };
 }
 
-function rendered(asked: Asked, known: ReadonlyMap<string, TemplateValue>): Rendered {
+function rendered(asked: RenderRequest, known: ReadonlyMap<string, TemplateValue>): RenderedRelease {
   const defined = new Map<string, TemplateNode[]>();
   const around = { nowMs: asked.nowMs, externalUrl: '', query: () => [] };
   const functions: TemplateFunctions = {
-    ...FUNCTIONS,
-    ...randomFunctions(asked.random),
-    tpl: typed([string, any], (text, data) => {
+    ...HELM_TEMPLATE_FUNCTIONS,
+    ...createSprigRandomFunctions(asked.random),
+    tpl: typedFunction([stringArg, anyArg], (text, data) => {
       const { nodes, defined: own } = parseTemplate(text, functions);
       const all = { nodes, defined: own.size === 0 ? defined : new Map([...defined, ...own]), functions };
       return runTemplate(all, around, data, {}, MANNER).replaceAll(NO_VALUE, '');
     }),
-    lookup: typed([string, string, string, string], (...question) => {
+    lookup: typedFunction([stringArg, stringArg, stringArg, stringArg], (...question) => {
       const key = question.join('|');
-      if (!known.has(key)) throw new Wanted(question);
+      if (!known.has(key)) throw new LookupNeeded(question);
       return known.get(key);
     }),
   };
   const { kubeVersion } = asked.chart.metadata;
   if (
     typeof kubeVersion === 'string' &&
-    !named({ path: 'Chart.yaml' }, () => isInRange(kubeVersion, asked.cluster.version))
+    !named({ path: 'Chart.yaml' }, () => satisfiesSemverRange(kubeVersion, asked.cluster.version))
   )
     throw new ChartProblem(`the chart requires Kubernetes ${kubeVersion}, and the cluster is ${asked.cluster.version}`);
   const templates = templatesOf(asked);
   // Template definitions of a parent chart override those of its subcharts.
   const depth = ({ path }: Template): number => path.split('/').length;
   const read = templates
-    .toSorted((a, b) => depth(b) - depth(a) || byBytes(b.path, a.path))
+    .toSorted((a, b) => depth(b) - depth(a) || compareGoStrings(b.path, a.path))
     .map((template) => {
-      const { nodes, defined: own } = named(template, () => parseTemplate(textOf(template.file), functions));
+      const { nodes, defined: own } = named(template, () => parseTemplate(chartFileText(template.file), functions));
       for (const [name, body] of own) if (!isBlankTemplate(body) || !defined.has(name)) defined.set(name, body);
       defined.set(template.path, nodes);
       return { ...template, nodes };
@@ -130,26 +139,26 @@ function rendered(asked: Asked, known: ReadonlyMap<string, TemplateValue>): Rend
     pages.set(
       path,
       named(template, () =>
-        string(runTemplate({ nodes, defined, functions }, around, data, {}, MANNER)).replaceAll(NO_VALUE, ''),
+        stringArg(runTemplate({ nodes, defined, functions }, around, data, {}, MANNER)).replaceAll(NO_VALUE, ''),
       ),
     );
   }
   const root = `${asked.chart.metadata.name}/templates/NOTES.txt`;
-  return { ...manifestOf(pages), notes: pages.get(root) ?? '' };
+  return { ...buildReleaseManifest(pages), notes: pages.get(root) ?? '' };
 }
 
 function named<T>({ path }: Pick<Template, 'path'>, work: () => T): T {
   try {
     return work();
   } catch (error) {
-    if (error instanceof Wanted) throw error;
+    if (error instanceof LookupNeeded) throw error;
     const isOurs = [TemplateProblem, RangeError, ChartProblem, RegexpError].some((type) => error instanceof type);
     if (!isOurs || !(error instanceof Error)) throw error;
     throw new ChartProblem(`${path}: ${error.message}`, { cause: error });
   }
 }
 
-function templatesOf({ chart, values, release, cluster }: Asked): Template[] {
+function templatesOf({ chart, values, release, cluster }: RenderRequest): Template[] {
   const { name, namespace, revision, isInstall = false } = release;
   const [, major = '', minor = ''] = /^v?(\d+)\.(\d+)/.exec(cluster.version) ?? [];
   const Version = cluster.version;
@@ -180,7 +189,7 @@ function templatesOf({ chart, values, release, cluster }: Asked): Template[] {
       ...common,
       Chart: chartData(one, path === one.metadata.name),
       Values: own,
-      Files: filesData(one.files.map((file) => [file.name, new Bytes(file.data)])),
+      Files: filesData(one.files.map((file) => [file.name, new GoByteSlice(file.data)])),
       Subcharts: parts,
     };
     for (const part of one.dependencies) {
@@ -195,7 +204,7 @@ function templatesOf({ chart, values, release, cluster }: Asked): Template[] {
     }
     return data;
   };
-  add(chart, valueOf(values) as ValueMap, chart.metadata.name);
+  add(chart, toTemplateValue(values) as ValueMap, chart.metadata.name);
   return all;
 }
 
@@ -215,24 +224,24 @@ const CHART_STRINGS = [
 
 /** The fields of Chart.yaml under their Go names. Missing fields are empty. */
 function chartData({ metadata }: Chart, isRoot: boolean): GoStruct {
-  const fieldsOf = (from: Fields, names: readonly string[]): ValueMap =>
+  const fieldsOf = (from: ChartFields, names: readonly string[]): ValueMap =>
     Object.fromEntries(
       names.map((name) => [
         name,
-        valueOf(Object.entries(from).find(([key]) => key.toLowerCase() === name.toLowerCase())?.[1] ?? ''),
+        toTemplateValue(Object.entries(from).find(([key]) => key.toLowerCase() === name.toLowerCase())?.[1] ?? ''),
       ]),
     );
   const structs = (field: string, names: readonly string[]): TemplateValue =>
-    ((metadata[field] ?? []) as Fields[]).map((one) => new GoStruct(fieldsOf(one, names)));
+    ((metadata[field] ?? []) as ChartFields[]).map((one) => new GoStruct(fieldsOf(one, names)));
   const stringsIn = (field: string): TemplateValue =>
-    ofType('[]string', [...((metadata[field] ?? []) as string[])], metadata[field] === undefined);
+    withGoType('[]string', [...((metadata[field] ?? []) as string[])], metadata[field] === undefined);
   return new GoStruct({
     ...fieldsOf(metadata, CHART_STRINGS),
     IsRoot: isRoot,
     Deprecated: metadata['deprecated'] === true,
     Keywords: stringsIn('keywords'),
     Sources: stringsIn('sources'),
-    Annotations: ofType(
+    Annotations: withGoType(
       'map[string]string',
       { ...(metadata['annotations'] as ValueMap | undefined) },
       metadata['annotations'] === undefined,
@@ -242,9 +251,9 @@ function chartData({ metadata }: Chart, isRoot: boolean): GoStruct {
   });
 }
 
-function filesData(files: readonly (readonly [name: string, content: Bytes])[]): GoStruct {
-  const find = (name: TemplateValue): Bytes =>
-    files.find(([own]) => own === string(name))?.[1] ?? new Bytes(new Uint8Array());
+function filesData(files: readonly (readonly [name: string, content: GoByteSlice])[]): GoStruct {
+  const find = (name: TemplateValue): GoByteSlice =>
+    files.find(([own]) => own === stringArg(name))?.[1] ?? new GoByteSlice(new Uint8Array());
   function inYaml(encode: (content: string) => TemplateValue): string {
     const byName = Object.fromEntries(
       files.map(([name, content]) => [name.split('/').at(-1) ?? '', encode(content.string)]),
@@ -252,16 +261,16 @@ function filesData(files: readonly (readonly [name: string, content: Bytes])[]):
     // Among files with the same name, Helm keeps a random one.
     return Object.keys(byName).length === files.length
       ? toYaml(byName)
-      : unsupported('files with the same name in one map');
+      : failUnsupported('files with the same name in one map');
   }
   return new GoStruct(
     {
       Get: (name) => find(name).string,
       GetBytes: find,
-      Lines: (name) => strings(find(name).string === '' ? [] : find(name).string.replace(/\n$/, '').split('\n')),
-      Glob: (pattern) => filesData(files.filter(([name]) => globOf(string(pattern)).test(name))),
+      Lines: (name) => goStringSlice(find(name).string === '' ? [] : find(name).string.replace(/\n$/, '').split('\n')),
+      Glob: (pattern) => filesData(files.filter(([name]) => globOf(stringArg(pattern)).test(name))),
       AsConfig: () => inYaml((content) => content),
-      AsSecrets: () => inYaml((content) => bytesOf(content).toBase64()),
+      AsSecrets: () => inYaml((content) => encodeGoString(content).toBase64()),
     },
     '',
     Object.fromEntries(files),

@@ -25,7 +25,7 @@ const FIELDS = /^(?:version|appVersion|digest|urls):/;
  * Reads the versions of one chart from a repository index. Only the needed fields of that chart are parsed as YAML,
  * because parsing a whole index would block the node for seconds. @throws Error if the text is not an index.
  */
-export function versionsIn(index: string, chart: string): Entry[] {
+export function parseChartVersions(index: string, chart: string): Entry[] {
   if (!CHART_NAME.test(chart)) return [];
   if (/^\s*\{/.test(index)) {
     const { entries } = JSON.parse(index) as { entries?: Record<string, unknown> | null };

@@ -1,6 +1,6 @@
 /** Semantic versions and their ranges. Source: Masterminds/semver 3. */
 import { TemplateProblem } from '#src/base/go-template/values.ts';
-import { unsupported } from './arguments.ts';
+import { failUnsupported } from './arguments.ts';
 
 interface Version {
   major: number;
@@ -11,7 +11,7 @@ interface Version {
 
 const VERSION = /^v?(\d+)(?:\.(\d+))?(?:\.(\d+))?(?:-([\dA-Za-z-]+(?:\.[\dA-Za-z-]+)*))?(?:\+[\dA-Za-z.-]+)?$/;
 
-export function versionOf(text: string): Version {
+export function parseChartSemver(text: string): Version {
   const [, major, minor = '0', patch = '0', pre = ''] = VERSION.exec(text) ?? [];
   if (major === undefined) throw new TemplateProblem(`'${text}' is not a semantic version`);
   return { major: Number(major), minor: Number(minor), patch: Number(patch), pre };
@@ -41,15 +41,16 @@ const RANGE = /([<>=!~^]*)\s*v?(\d+|[xX*])(?:\.(\d+|[xX*]))?(?:\.(\d+|[xX*]))?(?
  * Whether a version satisfies a range. Alternatives are separated by `||`, and all constraints of one alternative must
  * match.
  */
-export function isInRange(range: string, text: string): boolean {
-  const version = versionOf(text);
+export function satisfiesSemverRange(range: string, text: string): boolean {
+  const version = parseChartSemver(text);
   return range.split('||').some((all) => {
     const parts = [...all.replaceAll(/(\S+)\s+-\s+(\S+)/g, '>=$1 <=$2').matchAll(RANGE)];
     if (parts.length === 0 || !/^[\s,]*$/.test(all.replaceAll(' - ', ' ').replaceAll(RANGE, '')))
-      unsupported(`the range '${range}'`);
+      failUnsupported(`the range '${range}'`);
     // A pre-release matches only a range that itself names a pre-release.
     const isExcluded = version.pre !== '' && parts.every((part) => part[5] === undefined);
-    if (isExcluded && parts.some(([, sign]) => sign === '!=')) unsupported(`the range '${range}' for a pre-release`);
+    if (isExcluded && parts.some(([, sign]) => sign === '!='))
+      failUnsupported(`the range '${range}' for a pre-release`);
     return parts.map((part) => fits(version, part)).every(Boolean) && !isExcluded;
   });
 }
@@ -75,7 +76,7 @@ function fits(version: Version, [, sign = '', ...given]: readonly (string | unde
     (sign.startsWith('~') && major + minor + patch === 0) ||
     numbers.slice(known).some((one) => one !== undefined)
   )
-    unsupported('this version range');
+    failUnsupported('this version range');
   const isBelow = (end: Version): boolean => byAge(version, end) < 0;
   const isAlike = known === 0 || (known === 3 ? order === 0 : order >= 0 && isBelow(after(known - 1)));
   switch (sign) {

@@ -12,7 +12,7 @@ import {
   type TemplateValue,
 } from '#src/base/go-template/values.ts';
 import { isPlainYamlString } from '#src/base/kubernetes-yaml.ts';
-import { isNil, string, unsupported } from './arguments.ts';
+import { failUnsupported, isNil, stringArg } from './arguments.ts';
 
 const WIDTH = 80;
 const KEY_BYTES_MAX = 128;
@@ -20,7 +20,7 @@ const KEY_BYTES_MAX = 128;
 export const toYaml = (value: TemplateValue): string =>
   `${block(value, { column: 0, indent: 0, isRoot: true })}`.replace(/\n$/, '');
 
-interface Place {
+interface YamlPosition {
   /** The column at which the value begins. */
   column: number;
   /** The indentation of the value's continuation lines. */
@@ -32,7 +32,7 @@ const isFilled = (value: TemplateValue): boolean =>
   (isTemplateList(value) || isTemplateMap(value)) && Object.keys(value).length > 0;
 
 /** Formats a value starting at the current column, including its final line break. */
-function block(value: TemplateValue, place: Place): string {
+function block(value: TemplateValue, place: YamlPosition): string {
   const { indent } = place;
   const blanks = ' '.repeat(indent);
   if (!isFilled(value)) return scalar(value, place.isRoot ? { column: 0, indent: 2 } : place);
@@ -52,17 +52,17 @@ function block(value: TemplateValue, place: Place): string {
 
 function keyText(name: string): string {
   if (name.includes('\n') || name === '<<' || new TextEncoder().encode(name).length > KEY_BYTES_MAX)
-    unsupported(`the key '${name}' in YAML`);
+    failUnsupported(`the key '${name}' in YAML`);
   return stringText(name, { column: -Infinity, indent: 0 }).slice(0, -1);
 }
 
-function scalar(value: TemplateValue, place: Place): string {
+function scalar(value: TemplateValue, place: YamlPosition): string {
   if (isNil(value)) return 'null\n';
-  if (value instanceof GoStruct) return unsupported('this object in YAML');
+  if (value instanceof GoStruct) return failUnsupported('this object in YAML');
   if (typeof value === 'object') return isTemplateList(value) ? '[]\n' : '{}\n';
   if (typeof value === 'string') return stringText(value, place);
   if (typeof value !== 'number') return `${String(value)}\n`;
-  if (!(Math.abs(value) < 2 ** 63) || Object.is(value, -0)) unsupported(`the number ${value} in YAML`);
+  if (!(Math.abs(value) < 2 ** 63) || Object.is(value, -0)) failUnsupported(`the number ${value} in YAML`);
   return `${Number.isInteger(value) ? String(value) : formatGoFloat(value)}\n`;
 }
 
@@ -78,15 +78,17 @@ function isTimestamp(text: string): boolean {
   // The remaining cases are dates at the end of a month, and fields with a single digit.
   const [date = ''] = /^\d{4}-\d\d-\d\d/.exec(text) ?? [];
   const isDay = !Number.isNaN(Date.parse(date)) && new Date(date).toISOString().startsWith(date);
-  return (isDay && TIME.test(`2000-01-01${text.slice(date.length)}`)) || unsupported(`the string '${text}' in YAML`);
+  return (
+    (isDay && TIME.test(`2000-01-01${text.slice(date.length)}`)) || failUnsupported(`the string '${text}' in YAML`)
+  );
 }
 
-function stringText(text: string, place: Place): string {
+function stringText(text: string, place: YamlPosition): string {
   if (
-    /[\u007F-\u009F\u2028\u2029\uFEFF\uFFFE\uFFFF]/.test(string(text)) ||
+    /[\u007F-\u009F\u2028\u2029\uFEFF\uFFFE\uFFFF]/.test(stringArg(text)) ||
     /^[-+]?[\d._]+[eE][-+]?\d{3,}$|^[-+]?0[xXbBoO]\w{16,}$/.test(text)
   )
-    unsupported(`the string ${JSON.stringify(text)} in YAML`);
+    failUnsupported(`the string ${JSON.stringify(text)} in YAML`);
   const isSpecial = NOT_PRINTABLE.test(text);
   if (text.includes('\n')) return isSpecial || / \n| $/.test(text) ? doubleQuoted(text, place) : literal(text, place);
   if (isSpecial || (!isPlainYamlString(text) && text !== '<<') || BASE_60.test(text) || isTimestamp(text))
@@ -95,7 +97,7 @@ function stringText(text: string, place: Place): string {
   return `${folded(`'${text.replaceAll("'", "''")}'`, place, false)}\n`;
 }
 
-function literal(text: string, { indent }: Place): string {
+function literal(text: string, { indent }: YamlPosition): string {
   const chomping = !text.endsWith('\n') ? '-' : text === '\n' || text.endsWith('\n\n') ? '+' : '';
   const lines = text.replace(/\n$/, '').split('\n');
   const body = lines.map((line) => (line === '' ? '\n' : `${' '.repeat(indent)}${line}\n`)).join('');
@@ -116,7 +118,7 @@ const ESCAPES: Readonly<Record<string, string>> = {
   '\\': '\\',
 };
 
-function doubleQuoted(text: string, place: Place): string {
+function doubleQuoted(text: string, place: YamlPosition): string {
   const escaped = Array.from(text, (one) => {
     if (ESCAPES[one] !== undefined) return `\\${ESCAPES[one]}`;
     if (!NOT_PRINTABLE.test(one)) return one;
@@ -127,7 +129,7 @@ function doubleQuoted(text: string, place: Place): string {
 }
 
 /** Replaces a space after column 80 by a line break. Only double quotes can keep a second space that follows it. */
-function folded(text: string, { column: start, indent }: Place, isDouble: boolean): string {
+function folded(text: string, { column: start, indent }: YamlPosition, isDouble: boolean): string {
   const all = Array.from(text);
   const margin = /^['"]/.test(text) ? 1 : 0;
   let result = '';

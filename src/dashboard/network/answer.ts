@@ -2,13 +2,13 @@
  * The response types of GET /ui/api/network and /ui/api/reach, shared by the node and the web page. Imports nothing.
  */
 
-export interface Place {
+export interface NetworkObjectRef {
   kind: string;
   namespace: string;
   name: string;
 }
 
-export interface ServiceNow {
+export interface ServiceSummary {
   namespace: string;
   name: string;
   type: string;
@@ -27,10 +27,10 @@ export interface ServiceNow {
 }
 
 /** An entry point of the cluster: one host and path of an Ingress, or of a Gateway's route. */
-export interface Way {
-  by: Place;
+export interface ExternalRoute {
+  by: NetworkObjectRef;
   /** The Gateway through which a route is reached. */
-  gateway?: Place;
+  gateway?: NetworkObjectRef;
   host: string;
   path: string;
   /** The URL of the route. Absent if a browser cannot open it, as for a wildcard host. */
@@ -42,37 +42,37 @@ export interface Way {
 }
 
 /** One side of a connection. */
-export interface Party {
+export interface TrafficPeer {
   /** A description of the rule's selector: 'everybody', 'Pods app=web in namespaces team=shop', '10.0.0.0/8'. */
   text: string;
   /** The workloads that currently have matching Pods; at most WORKLOADS_MAX. */
-  workloads: (Place & { pods: number })[];
+  workloads: (NetworkObjectRef & { pods: number })[];
   more: number;
 }
 
 /** The traffic that one NetworkPolicy rule allows. */
-export interface Talk {
+export interface AllowedTraffic {
   direction: 'ingress' | 'egress';
-  from: Party;
-  to: Party;
+  from: TrafficPeer;
+  to: TrafficPeer;
   /** The allowed ports; empty means every port. */
   ports: string[];
   /** The NetworkPolicy that contains the rule. Absent if no policy restricts this direction. */
   policy?: { namespace: string; name: string };
 }
 
-export interface NetworkNow {
-  services: ServiceNow[];
-  ways: Way[];
+export interface NetworkResponse {
+  services: ServiceSummary[];
+  ways: ExternalRoute[];
   /** The allowed traffic. Empty unless the request has `talks=true`. */
-  talks: Talk[];
+  talks: AllowedTraffic[];
   /** The resources that this user may not list here. */
   hidden: string[];
   /** The full length of each list that was truncated. */
   cut: Record<string, number>;
 }
 
-export interface Reach {
+export interface ReachabilityResponse {
   passes: boolean;
   /** The steps from the sender to the receiver, one sentence each. */
   steps: string[];

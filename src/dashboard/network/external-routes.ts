@@ -6,39 +6,39 @@ import { findCondition } from '#src/api/object.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Ingress, IngressBackend, IngressLoadBalancerIngress } from '#src/api/objects/networking.ts';
 import type { AnyRoute, Gateway, GatewayListener, ParentReference } from '#src/network/ingress/gateway/objects.ts';
-import type { Place, Way } from './answer.ts';
+import type { ExternalRoute, NetworkObjectRef } from './answer.ts';
 
 const ANY_HOST = '';
 const USUAL = { http: 80, https: 443 };
 type Scheme = keyof typeof USUAL;
 
-const placeOf = (kind: string, { metadata }: KubeObject): Place => ({
+const placeOf = (kind: string, { metadata }: KubeObject): NetworkObjectRef => ({
   kind,
   namespace: metadata?.namespace ?? '',
   name: metadata?.name ?? '',
 });
 
-export function waysOf(of: {
+export function listExternalRoutes(of: {
   ingresses: readonly Ingress[];
   gateways: readonly Gateway[];
   routes: readonly AnyRoute[];
-}): Way[] {
+}): ExternalRoute[] {
   return [...of.ingresses.flatMap(waysOfIngress), ...of.routes.flatMap((route) => waysOfRoute(route, of.gateways))];
 }
 
-function waysOfIngress(ingress: Ingress): Way[] {
+function waysOfIngress(ingress: Ingress): ExternalRoute[] {
   const { spec, status } = ingress;
   const namespace = ingress.metadata.namespace ?? '';
   const entries = status?.loadBalancer?.ingress ?? [];
   const common = { by: placeOf('Ingress', ingress), addresses: entries.map(addressText) };
   const trouble =
     entries.length === 0 ? { trouble: 'No controller serves it, or no node accepts external traffic.' } : {};
-  const servicesOf = ({ service }: IngressBackend): Way['services'] =>
+  const servicesOf = ({ service }: IngressBackend): ExternalRoute['services'] =>
     service === undefined
       ? []
       : [{ namespace, name: service.name, port: String(service.port?.name ?? service.port?.number ?? '') }];
   const secured = (spec?.tls ?? []).flatMap(({ hosts = [] }) => hosts);
-  const way = (host: string, path: string, backend: IngressBackend): Way => {
+  const way = (host: string, path: string, backend: IngressBackend): ExternalRoute => {
     const scheme = secured.some((one) => covers(one, host)) ? 'https' : 'http';
     const url = urlOf({ scheme, host, path, entry: entries[0] });
     return { ...common, host, path, services: servicesOf(backend), ...(url === undefined ? {} : { url }), ...trouble };
@@ -81,7 +81,7 @@ function addressOfPage(of: { scheme: Scheme; host: string; port: number; path: s
   return /^[\w.:[\]-]+$/.test(host) && URL.canParse(text) ? text : undefined;
 }
 
-function waysOfRoute(route: AnyRoute, gateways: readonly Gateway[]): Way[] {
+function waysOfRoute(route: AnyRoute, gateways: readonly Gateway[]): ExternalRoute[] {
   const { namespace = '' } = route.metadata;
   return (route.spec.parentRefs ?? []).flatMap((parent) => {
     const gateway = gateways.find(
@@ -106,7 +106,7 @@ function waysOfRoute(route: AnyRoute, gateways: readonly Gateway[]): Way[] {
           port: String(one.port ?? ''),
         }));
         const paths = route.kind === 'HTTPRoute' ? (matches as { path?: { value?: string } }[] | undefined) : undefined;
-        return [...new Set((paths ?? [{}]).map(({ path }) => path?.value ?? '/'))].map((path): Way => {
+        return [...new Set((paths ?? [{}]).map(({ path }) => path?.value ?? '/'))].map((path): ExternalRoute => {
           const url =
             route.kind === 'HTTPRoute' ? urlAt(listeners, { host, path, address: common.addresses[0] }) : undefined;
           return { ...common, host, path, services, ...(url === undefined ? {} : { url }) };

@@ -10,25 +10,30 @@ import { ENDPOINT_SLICES, INGRESSES, NAMESPACES, NETWORK_POLICIES, SERVICES } fr
 import type { Identity } from '#src/client/client.ts';
 import { type AnyRoute, type Gateway, GROUP } from '#src/network/ingress/gateway/objects.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { cutTo, listsFor, ownLists } from '../lists.ts';
-import type { Objects } from '../overview.ts';
-import { workloadFinder } from '../workloads.ts';
-import type { NetworkNow, Reach } from './answer.ts';
-import { askedEnds, reachOf, type ReachQuestion, requireSight } from './reach.ts';
-import { servicesNow } from './services.ts';
-import { talksOf } from './policy-summaries.ts';
-import { waysOf } from './external-routes.ts';
+import { createPrivilegedLister, createUserLister, truncateLists } from '../lists.ts';
+import type { OverviewSource } from '../overview.ts';
+import { createWorkloadFinder } from '../workloads.ts';
+import type { NetworkResponse, ReachabilityResponse } from './answer.ts';
+import {
+  authorizeReachabilityQuery,
+  checkReachability,
+  parseReachabilityEnds,
+  type ReachabilityQuery,
+} from './reach.ts';
+import { summarizeServices } from './services.ts';
+import { summarizeAllowedTraffic } from './policy-summaries.ts';
+import { listExternalRoutes } from './external-routes.ts';
 
 const gatewayKind = (resource: string) => ({ group: GROUP, version: 'v1', resource });
 
-export interface Network {
+export interface NetworkInspector {
   /**
    * Summarizes the network. `withTalks` adds the traffic that NetworkPolicies allow, which is the slowest part to
    * compute.
    */
-  now(identity: Identity, of: { namespace: string; withTalks: boolean }): Promise<NetworkNow>;
+  now(identity: Identity, of: { namespace: string; withTalks: boolean }): Promise<NetworkResponse>;
   /** Checks whether one Pod can reach another Pod or a Service. @throws ApiError 400, 403. */
-  reach(identity: Identity, question: ReachQuestion): Promise<Reach>;
+  reach(identity: Identity, question: ReachabilityQuery): Promise<ReachabilityResponse>;
 }
 
 /**
@@ -36,17 +41,23 @@ export interface Network {
  * only the Gateways of the given namespace.
  */
 async function gatewaysFor(registry: Registry, identity: Identity, namespace: string): Promise<Gateway[]> {
-  const everywhere = listsFor(registry, identity, '');
+  const everywhere = createUserLister(registry, identity, '');
   const gateways = await everywhere.read<Gateway>(gatewayKind('gateways'));
   if (everywhere.hidden.length === 0 || namespace === '') return gateways;
-  return await listsFor(registry, identity, namespace).read<Gateway>(gatewayKind('gateways'));
+  return await createUserLister(registry, identity, namespace).read<Gateway>(gatewayKind('gateways'));
 }
 
-export function createNetwork({ registry, objects }: { registry: Registry; objects: Objects }): Network {
+export function createNetworkInspector({
+  registry,
+  objects,
+}: {
+  registry: Registry;
+  objects: OverviewSource;
+}): NetworkInspector {
   return {
     async now(identity, { namespace, withTalks }) {
       const { seen, hidden } = await objects.look(identity, namespace);
-      const own = listsFor(registry, identity, namespace);
+      const own = createUserLister(registry, identity, namespace);
       const [services, slices, ingresses, policies, namespaces, gateways, ...routes] = await Promise.all([
         own.read<Service>(SERVICES),
         own.read<EndpointSlice>(ENDPOINT_SLICES),
@@ -56,23 +67,23 @@ export function createNetwork({ registry, objects }: { registry: Registry; objec
         gatewaysFor(registry, identity, namespace),
         ...['httproutes', 'grpcroutes', 'tlsroutes'].map((name) => own.read<AnyRoute>(gatewayKind(name))),
       ]);
-      const workloadOf = workloadFinder(seen.replicaSets);
+      const workloadOf = createWorkloadFinder(seen.replicaSets);
       const lists = {
-        services: servicesNow({ services, slices, pods: hidden.includes('pods') ? undefined : seen.pods }),
-        ways: waysOf({ ingresses, gateways, routes: routes.flat() }),
+        services: summarizeServices({ services, slices, pods: hidden.includes('pods') ? undefined : seen.pods }),
+        ways: listExternalRoutes({ ingresses, gateways, routes: routes.flat() }),
         talks:
           !withTalks || own.hidden.includes(NETWORK_POLICIES.resource)
             ? []
-            : talksOf({ policies, pods: seen.pods, namespaces, workloadOf }, namespace),
+            : summarizeAllowedTraffic({ policies, pods: seen.pods, namespaces, workloadOf }, namespace),
       };
       const isInPart = hidden.includes('pods');
-      return { ...cutTo(lists), hidden: [...own.hidden, ...(isInPart ? ['pods'] : [])] };
+      return { ...truncateLists(lists), hidden: [...own.hidden, ...(isInPart ? ['pods'] : [])] };
     },
     async reach(identity, question) {
-      const ends = askedEnds(question);
-      requireSight(registry, identity, ends);
+      const ends = parseReachabilityEnds(question);
+      authorizeReachabilityQuery(registry, identity, ends);
       const { pods, nodes, replicaSets } = await objects.all();
-      const all = ownLists(registry);
+      const all = createPrivilegedLister(registry);
       const [services, slices, policies, namespaces] = await Promise.all([
         all.read<Service>(SERVICES),
         all.read<EndpointSlice>(ENDPOINT_SLICES),
@@ -80,7 +91,7 @@ export function createNetwork({ registry, objects }: { registry: Registry; objec
         all.read<Namespace>(NAMESPACES),
       ]);
       const facts = { pods, nodes, replicaSets, services, slices, policies, namespaces };
-      return reachOf(facts, { ...ends, port: question.port });
+      return checkReachability(facts, { ...ends, port: question.port });
     },
   };
 }

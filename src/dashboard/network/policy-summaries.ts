@@ -10,8 +10,8 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { formatLabelSelector, labelSelectorMatcher } from '#src/api/selectors.ts';
 import { type Direction, directionsOf } from '#src/network/policy-rules.ts';
-import type { Workload } from '../workloads.ts';
-import type { Party, Talk } from './answer.ts';
+import type { WorkloadRef } from '../workloads.ts';
+import type { AllowedTraffic, TrafficPeer } from './answer.ts';
 
 /** The maximum number of workloads that the page lists for one side of a rule. */
 const WORKLOADS_MAX = 8;
@@ -21,35 +21,38 @@ interface TalkFacts {
   /** The Pods that the user may see. */
   pods: readonly Pod[];
   namespaces: readonly Namespace[];
-  workloadOf: (pod: Pod) => Workload;
+  workloadOf: (pod: Pod) => WorkloadRef;
 }
 
-const EVERYBODY: Party = { text: 'everybody', workloads: [], more: 0 };
-const ANYWHERE: Party = { text: 'anywhere', workloads: [], more: 0 };
-const NOBODY: Party = { text: 'nobody', workloads: [], more: 0 };
-const NOWHERE: Party = { text: 'nowhere', workloads: [], more: 0 };
+const EVERYBODY: TrafficPeer = { text: 'everybody', workloads: [], more: 0 };
+const ANYWHERE: TrafficPeer = { text: 'anywhere', workloads: [], more: 0 };
+const NOBODY: TrafficPeer = { text: 'nobody', workloads: [], more: 0 };
+const NOWHERE: TrafficPeer = { text: 'nowhere', workloads: [], more: 0 };
 
 /**
  * A group of Pods of one workload with the same labels, which selectors cannot tell apart. Thousands of Pods reduce to
  * a few groups.
  */
-interface Alike {
+interface PodGroup {
   /** The workload; all of its Pods share this one object, so it can be compared by identity. */
-  workload: Workload;
+  workload: WorkloadRef;
   namespace: string | undefined;
   labels: Pod['metadata']['labels'];
   pods: number;
 }
 
 interface Known {
-  alike: readonly Alike[];
+  alike: readonly PodGroup[];
   namespaces: readonly Namespace[];
 }
 
 /** Describes each NetworkPolicy rule, with the workloads that it currently selects. Pure. */
-export function talksOf({ policies, pods, namespaces, workloadOf }: TalkFacts, namespace: string): Talk[] {
-  const known = { alike: alikeOf(pods, workloadOf), namespaces };
-  const limited = new Set<Alike>();
+export function summarizeAllowedTraffic(
+  { policies, pods, namespaces, workloadOf }: TalkFacts,
+  namespace: string,
+): AllowedTraffic[] {
+  const known = { alike: groupPods(pods, workloadOf), namespaces };
+  const limited = new Set<PodGroup>();
   const talks = policies.flatMap((policy) => {
     const matcher = labelSelectorMatcher(policy.spec?.podSelector ?? {});
     const own = known.alike.filter((one) => one.namespace === policy.metadata.namespace && matcher.matches(one.labels));
@@ -66,9 +69,9 @@ export function talksOf({ policies, pods, namespaces, workloadOf }: TalkFacts, n
  * Groups Pods by workload and labels. Pods that use the host network are skipped, because policies do not apply to
  * them.
  */
-function alikeOf(pods: readonly Pod[], workloadOf: TalkFacts['workloadOf']): Alike[] {
-  const found = new Map<string, Alike>();
-  const workloads = new Map<string, Workload>();
+function groupPods(pods: readonly Pod[], workloadOf: TalkFacts['workloadOf']): PodGroup[] {
+  const found = new Map<string, PodGroup>();
+  const workloads = new Map<string, WorkloadRef>();
   for (const pod of pods) {
     if (pod.spec?.hostNetwork === true || isPodTerminal(pod)) continue;
     const { namespace, labels } = pod.metadata;
@@ -84,11 +87,11 @@ function alikeOf(pods: readonly Pod[], workloadOf: TalkFacts['workloadOf']): Ali
   return [...found.values()];
 }
 
-function talksOfPolicy(policy: NetworkPolicy, subjects: readonly Alike[], known: Known): Talk[] {
+function talksOfPolicy(policy: NetworkPolicy, subjects: readonly PodGroup[], known: Known): AllowedTraffic[] {
   const { namespace = '', name = '' } = policy.metadata;
   const own = partyOf(podsText(policy.spec?.podSelector), subjects);
-  return [...directionsOf(policy)].flatMap((direction): Talk[] => {
-    const talk = (other: Party, ports: readonly NetworkPolicyPort[] = []): Talk => ({
+  return [...directionsOf(policy)].flatMap((direction): AllowedTraffic[] => {
+    const talk = (other: TrafficPeer, ports: readonly NetworkPolicyPort[] = []): AllowedTraffic => ({
       direction,
       ...(direction === 'ingress' ? { from: other, to: own } : { from: own, to: other }),
       ports: ports.map(portText),
@@ -113,7 +116,11 @@ function rulesOf(
     : (spec?.egress ?? []).map(({ to = [], ports = [] }) => ({ peers: to, ports }));
 }
 
-function peerOf({ ipBlock, podSelector, namespaceSelector }: NetworkPolicyPeer, own: string, known: Known): Party {
+function peerOf(
+  { ipBlock, podSelector, namespaceSelector }: NetworkPolicyPeer,
+  own: string,
+  known: Known,
+): TrafficPeer {
   if (ipBlock !== undefined) {
     const except = ipBlock.except?.length ? `, except ${ipBlock.except.join(', ')}` : '';
     return { text: `addresses in ${ipBlock.cidr}${except}`, workloads: [], more: 0 };
@@ -136,8 +143,8 @@ function podsText(selector: NetworkPolicyPeer['podSelector']): string {
   return labels === '' ? 'all Pods' : `Pods with ${labels}`;
 }
 
-function partyOf(text: string, alike: readonly Alike[]): Party {
-  const counts = new Map<Workload, number>();
+function partyOf(text: string, alike: readonly PodGroup[]): TrafficPeer {
+  const counts = new Map<WorkloadRef, number>();
   for (const { workload, pods } of alike) counts.set(workload, (counts.get(workload) ?? 0) + pods);
   const shown = [...counts].slice(0, WORKLOADS_MAX);
   const workloads = shown.map(([{ kind, namespace, name }, pods]) => ({ kind, namespace, name, pods }));

@@ -10,8 +10,8 @@ import { NETWORK_POLICIES, PODS, SERVICES } from '#src/api/resources.ts';
 import type { Identity } from '#src/client/client.ts';
 import { explainFlow, type FlowFacts } from '#src/network/explain-flow.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { type Workload, workloadFinder } from '../workloads.ts';
-import type { Reach } from './answer.ts';
+import { createWorkloadFinder, type WorkloadRef } from '../workloads.ts';
+import type { ReachabilityResponse } from './answer.ts';
 
 /**
  * The response names Pods, endpoints and policies of both sides, so the user must be allowed to list these resources.
@@ -23,7 +23,7 @@ interface End {
   name: string;
 }
 
-export interface ReachQuestion {
+export interface ReachabilityQuery {
   /** NAMESPACE/NAME of a Pod or a workload. */
   from: string;
   /** NAMESPACE/NAME of a Service, a Pod or a workload. */
@@ -36,7 +36,7 @@ export interface ReachQuestion {
  * Parses the source and the destination of a query. @throws ApiError 400 for an invalid query, 403 if the user may not
  * see one of the sides.
  */
-export function askedEnds(question: ReachQuestion): { from: End; to: End } {
+export function parseReachabilityEnds(question: ReachabilityQuery): { from: End; to: End } {
   return { from: endOf('from', question.from), to: endOf('to', question.to) };
 }
 
@@ -47,7 +47,11 @@ function endOf(field: string, text: string): End {
   return { namespace, name };
 }
 
-export function requireSight(registry: Registry, identity: Identity, { from, to }: { from: End; to: End }): void {
+export function authorizeReachabilityQuery(
+  registry: Registry,
+  identity: Identity,
+  { from, to }: { from: End; to: End },
+): void {
   const verbs = registry.verbsFor(identity);
   for (const namespace of new Set([from.namespace, to.namespace]))
     for (const resource of NEEDED) {
@@ -56,11 +60,11 @@ export function requireSight(registry: Registry, identity: Identity, { from, to 
     }
 }
 
-export function reachOf(
-  facts: FlowFacts & { replicaSets: Parameters<typeof workloadFinder>[0] },
+export function checkReachability(
+  facts: FlowFacts & { replicaSets: Parameters<typeof createWorkloadFinder>[0] },
   { from, to, port }: { from: End; to: End; port: string },
-): Reach {
-  const workloadOf = workloadFinder(facts.replicaSets);
+): ReachabilityResponse {
+  const workloadOf = createWorkloadFinder(facts.replicaSets);
   const sender = podFor(facts.pods, from, workloadOf);
   const isService = facts.services.some(
     ({ metadata }) => metadata.namespace === to.namespace && metadata.name === to.name,
@@ -74,7 +78,7 @@ export function reachOf(
  * Resolves a name to a Pod. For a workload any of its Pods will do, preferably a ready one, because policies select by
  * labels, which these Pods share.
  */
-function podFor(pods: readonly Pod[], end: End, workloadOf: (pod: Pod) => Workload): End {
+function podFor(pods: readonly Pod[], end: End, workloadOf: (pod: Pod) => WorkloadRef): End {
   const here = pods.filter(({ metadata }) => metadata.namespace === end.namespace);
   if (here.some(({ metadata }) => metadata.name === end.name)) return end;
   const own = here.filter((pod) => isPodActive(pod) && workloadOf(pod).name === end.name);

@@ -4,17 +4,17 @@ import type { EndpointSlice, Service, ServicePort } from '#src/api/objects/servi
 import { isPodReady } from '#src/api/pod-state.ts';
 import { formatLabels, labelMapMatcher } from '#src/api/selectors.ts';
 import { isDnsServedByNodes, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
-import type { ServiceNow } from './answer.ts';
+import type { ServiceSummary } from './answer.ts';
 
 /** The maximum number of endpoints that the page lists for one Service. */
 const ENDPOINTS_MAX = 20;
 
-export function servicesNow(of: {
+export function summarizeServices(of: {
   services: readonly Service[];
   slices: readonly EndpointSlice[];
   /** Undefined if the user may not see all the Pods that the Services could select. */
   pods: readonly Pod[] | undefined;
-}): ServiceNow[] {
+}): ServiceSummary[] {
   const slicesOf = Map.groupBy(
     of.slices,
     ({ metadata }) => `${metadata.namespace}/${metadata.labels?.[SERVICE_NAME_LABEL]}`,
@@ -50,7 +50,7 @@ function addressOf({ spec }: Service): string {
   return spec?.clusterIP === 'None' ? 'headless' : (spec?.clusterIP ?? '');
 }
 
-function portOf({ port, name, protocol = 'TCP', targetPort, nodePort }: ServicePort): ServiceNow['ports'][number] {
+function portOf({ port, name, protocol = 'TCP', targetPort, nodePort }: ServicePort): ServiceSummary['ports'][number] {
   return {
     port,
     protocol,
@@ -69,9 +69,9 @@ function outsideOf({ spec, status }: Service): string[] {
  * The endpoints of a Service. Each Pod of a dual-stack Service appears in the slices of both IP families, but is
  * counted once.
  */
-function endpointsOf({ spec }: Service, slices: readonly EndpointSlice[]): ServiceNow['endpoints'] {
+function endpointsOf({ spec }: Service, slices: readonly EndpointSlice[]): ServiceSummary['endpoints'] {
   const family = spec?.ipFamilies?.[0] ?? slices[0]?.addressType;
-  const found = new Map<string, ServiceNow['endpoints'][number]>();
+  const found = new Map<string, ServiceSummary['endpoints'][number]>();
   for (const { addressType, endpoints = [] } of slices) {
     if (addressType !== family) continue;
     for (const { addresses, conditions, nodeName, targetRef } of endpoints)

@@ -30,9 +30,9 @@ import type {
   ThenAnswer,
   Was,
 } from '#src/telemetry/object-questions.ts';
-import { askedListingOf, listingOf } from '../listing.ts';
-import { type ChangedObject, type ChangedThen, type ChangedField } from '../answers.ts';
-import { withoutValues } from './recorder.ts';
+import { createListChecker, listCheckerWithWebhook } from '../listing.ts';
+import { type ChangedObject, type HistoryDiffResponse, type ChangedField } from '../answers.ts';
+import { redactSecretValues } from './recorder.ts';
 import type { NamespaceLife } from '#src/server/registry/namespace-life.ts';
 
 const ASK_MS_MAX = 20_000;
@@ -47,17 +47,17 @@ const RANGES_MAX = 900;
 /** The maximum number of kinds that are checked with the authorization webhook. */
 const ASKED_MAX = 100;
 
-export interface Past {
+export interface ObjectHistory {
   /**
    * Lists the changes in an interval, starting no earlier than the recorded history. @throws ApiError 410 if the
    * history starts after the end of the interval.
    */
-  changed(identity: Identity, query: URLSearchParams): Promise<ChangedThen>;
+  changed(identity: Identity, query: URLSearchParams): Promise<HistoryDiffResponse>;
   /** Returns the objects of a kind, or one object, as of a past time. @throws ApiError 403, 404, 410. */
   objects(identity: Identity, query: URLSearchParams): Promise<MetaTable | KubeObject>;
 }
 
-export interface PastOptions {
+export interface ObjectHistoryOptions {
   registry: Registry;
   clock: Clock;
   /** A view of the store that decrypts encrypted values. */
@@ -71,14 +71,14 @@ export interface PastOptions {
   ) => Promise<{ answers: { node: string; answer: unknown }[]; away: { why: string }[] }>;
 }
 
-export function createPast(options: PastOptions): Past {
+export function createObjectHistory(options: ObjectHistoryOptions): ObjectHistory {
   const { registry, clock, view, nodeName, askAll } = options;
 
   /**
    * Queries this node, or the node whose history reaches back farthest. If no history covers `atMs`, the earliest
    * recorded time is used instead, provided that it is not after `latestMs`. @throws ApiError 410, 503.
    */
-  async function askWhoKnows(
+  async function queryNodeWithHistory(
     { atMs, latestMs = atMs }: { atMs: number; latestMs?: number },
     question: string,
     bodyAt: (ms: number) => unknown,
@@ -123,8 +123,8 @@ export function createPast(options: PastOptions): Past {
       if (namespace !== '' && !kind.namespaced) continue;
       const isAsked = registry.webhook !== undefined && asked++ < ASKED_MAX;
       const may = await (isAsked
-        ? askedListingOf(registry, identity, kind, namespace)
-        : listingOf(registry, identity, kind));
+        ? listCheckerWithWebhook(registry, identity, kind, namespace)
+        : createListChecker(registry, identity, kind));
       if (namespace !== '') {
         if (may(namespace)) ranges.push(objectRange(kind, namespace));
       } else if (may()) ranges.push(objectRange(kind, undefined));
@@ -141,7 +141,8 @@ export function createPast(options: PastOptions): Past {
   function limitsOf(identity: Identity): (kind: ApiKind, namespace: string) => NamespaceLife | undefined {
     const isUnlimited = new Map<ApiKind, boolean>();
     return (kind, namespace) => {
-      if (!isUnlimited.has(kind)) isUnlimited.set(kind, !kind.namespaced || listingOf(registry, identity, kind)());
+      if (!isUnlimited.has(kind))
+        isUnlimited.set(kind, !kind.namespaced || createListChecker(registry, identity, kind)());
       return isUnlimited.get(kind) === true ? undefined : registry.lifeOf(namespace);
     };
   }
@@ -155,7 +156,7 @@ export function createPast(options: PastOptions): Past {
         throw new ApiError(400, 'BadRequest', `until is '${query.get('until')}'; it must be later than since`);
       const ranges = await rangesFor(identity, query.get('namespace') ?? '');
       const question = { untilMs, ranges: ranges.slice(0, RANGES_MAX), max: CHANGED_MAX };
-      const { answer, fromMs, sinceMs } = await askWhoKnows(
+      const { answer, fromMs, sinceMs } = await queryNodeWithHistory(
         { atMs: askedMs, latestMs: untilMs },
         'objects.between',
         (ms) => ({ fromMs: ms, ...question }) satisfies BetweenQuestion,
@@ -192,7 +193,7 @@ export function createPast(options: PastOptions): Past {
         name === ''
           ? objectRange(kind, namespace === '' ? undefined : namespace)
           : rangeOfKey(objectKey(kind, namespace, name));
-      const { answer } = await askWhoKnows({ atMs }, 'objects.then', () => ({ atMs, ...range }));
+      const { answer } = await queryNodeWithHistory({ atMs }, 'objects.then', () => ({ atMs, ...range }));
       const { changed, isCut } = answer as ThenAnswer;
       const life = limitsOf(identity)(kind, namespace);
       const objects = objectsThen(kind, { view: view(), range, changed, life, max: name === '' ? ROWS_MAX + 1 : 1 });
@@ -232,7 +233,7 @@ const isSecret = ({ group, resource }: ApiKind): boolean => group === '' && reso
 function presentOf(kind: ApiKind, value: StoredValue | undefined): KubeObject | undefined {
   if (value === undefined || isSealed(value)) return undefined;
   const object = objectOf(kind, value, true);
-  return isSecret(kind) ? withoutValues(object) : object;
+  return isSecret(kind) ? redactSecretValues(object) : object;
 }
 
 const pastOf = (kind: ApiKind, { text }: Was): KubeObject | undefined =>
@@ -273,7 +274,7 @@ function changeOf(
   if (before === undefined || after === undefined)
     return { ...common, what: before === undefined ? 'made' : 'deleted', fields: [], more: 0, isStatus: false };
   const isAnew = before.metadata?.uid !== after.metadata?.uid;
-  const changes = fieldChanges(before, after, one.entries);
+  const changes = diffObjectFields(before, after, one.entries);
   // The object was changed and then changed back.
   if (!isAnew && changes.fields.length === 0) return undefined;
   return { ...common, what: isAnew ? 'made anew' : 'changed', ...changes };
@@ -328,7 +329,7 @@ export interface FieldChanges {
 }
 
 /** `entries` are the keys of a Secret whose values changed; the values themselves are not recorded. */
-export function fieldChanges(before: KubeObject, after: KubeObject, entries: readonly string[] = []): FieldChanges {
+export function diffObjectFields(before: KubeObject, after: KubeObject, entries: readonly string[] = []): FieldChanges {
   const found: ChangedField[] = entries.map((name) => ({ path: `data.${name}` }));
   compare(before, after, '', found);
   const wanted = found.filter(({ path }) => !path.startsWith('status.'));

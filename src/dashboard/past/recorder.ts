@@ -39,14 +39,14 @@ const SECRETS = '/registry/core/secrets/';
 /** Heartbeat and probe timestamps, which nodes update regularly even when nothing has changed. */
 const HEARTBEATS = /"last(?:Heartbeat|Probe)Time":"[^"]*",?/g;
 
-export interface Recorder {
+export interface ObjectHistoryRecorder {
   start(): void;
   stop(): void;
   /** Immediately sends all changes up to now. */
   record(): Promise<void>;
 }
 
-export interface RecorderOptions {
+export interface HistoryRecorderOptions {
   clock: Clock;
   log: Log;
   /** A view of the store that decrypts encrypted values. */
@@ -63,7 +63,13 @@ interface Change {
   after: StoredValue | undefined;
 }
 
-export function createRecorder({ clock, log, view, moments, ask }: RecorderOptions): Recorder {
+export function createHistoryRecorder({
+  clock,
+  log,
+  view,
+  moments,
+  ask,
+}: HistoryRecorderOptions): ObjectHistoryRecorder {
   /** The round in progress. A caller that arrives during it waits for the next round. */
   let running: Promise<number> | undefined;
   /** The revision up to which all changes have been sent; undefined until the telemetry process has been queried. */
@@ -201,7 +207,7 @@ function secretWas(before: StoredValue, after: StoredValue | undefined): Was {
   const [was, is] = [decodeValue(before, true), after && decodeValue(after, true)] as [Secret, Secret | undefined];
   const names = new Set([...Object.keys(was.data ?? {}), ...Object.keys(is?.data ?? {})]);
   const entries = is === undefined ? [] : [...names].filter((name) => was.data?.[name] !== is.data?.[name]);
-  return { text: JSON.stringify(withoutValues(was)), ...(entries.length > 0 && { entries }) };
+  return { text: JSON.stringify(redactSecretValues(was)), ...(entries.length > 0 && { entries }) };
 }
 
 type Secret = KubeObject & { data?: Record<string, string> };
@@ -209,7 +215,7 @@ type Secret = KubeObject & { data?: Record<string, string> };
 /** `kubectl apply` keeps a copy of the whole Secret in this annotation. */
 const APPLIED = 'kubectl.kubernetes.io/last-applied-configuration';
 
-export function withoutValues<T extends KubeObject>(secret: T): T {
+export function redactSecretValues<T extends KubeObject>(secret: T): T {
   const { data, ...rest } = secret as T & Secret;
   const { managedFields: _fields, annotations, ...metadata } = rest.metadata ?? {};
   const { [APPLIED]: _applied, ...others } = annotations ?? {};

@@ -1,6 +1,6 @@
 /** The response type of GET /ui/api/storage, shared by the node and the web page. Imports nothing. */
 
-export interface ClaimNow {
+export interface ClaimSummary {
   namespace: string;
   name: string;
   /** The claim's state: Pending, Bound or Lost, or Terminating while it waits for its Pods to end. */
@@ -17,7 +17,7 @@ export interface ClaimNow {
 }
 
 /** The state of the copies of a replicated volume. */
-export interface CopiesNow {
+export interface VolumeCopiesSummary {
   copies: { node: string; state: 'whole' | 'behind'; isThere: boolean }[];
   wanted: number;
   /** A description of what losing a node would mean for the volume. */
@@ -25,7 +25,7 @@ export interface CopiesNow {
   snapshots: number;
 }
 
-export interface VolumeNow {
+export interface VolumeSummary {
   name: string;
   state: string;
   bytes: number;
@@ -38,10 +38,10 @@ export interface VolumeNow {
   /** The nodes that can use the volume according to its node affinity; empty means every node. */
   nodes: string[];
   /** The state of the volume's copies; present only for a replicated volume. */
-  replicated?: CopiesNow;
+  replicated?: VolumeCopiesSummary;
 }
 
-export interface ClassNow {
+export interface StorageClassSummary {
   name: string;
   provisioner: string;
   isDefault: boolean;
@@ -51,10 +51,10 @@ export interface ClassNow {
   mayGrow: boolean;
 }
 
-export interface StorageNow {
-  claims: ClaimNow[];
-  volumes: VolumeNow[];
-  classes: ClassNow[];
+export interface StorageResponse {
+  claims: ClaimSummary[];
+  volumes: VolumeSummary[];
+  classes: StorageClassSummary[];
   /** The resources that this user may not list here. */
   hidden: string[];
   /** The full length of each list that was truncated. */

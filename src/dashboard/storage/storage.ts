@@ -7,29 +7,35 @@ import { PERSISTENT_VOLUMES, STORAGE_CLASSES, VOLUME_CLAIMS } from '#src/api/res
 import { storageClassNameOf, volumeClaimNamesOf, waitsForFirstConsumer } from '#src/api/volume-binding.ts';
 import type { Identity } from '#src/client/client.ts';
 import type { Registry } from '#src/server/registry/registry.ts';
-import { cutTo, listsFor } from '../lists.ts';
-import type { Objects } from '../overview.ts';
-import type { ClaimNow, ClassNow, CopiesNow, StorageNow, VolumeNow } from './answer.ts';
+import { createUserLister, truncateLists } from '../lists.ts';
+import type { OverviewSource } from '../overview.ts';
+import type {
+  ClaimSummary,
+  StorageClassSummary,
+  StorageResponse,
+  VolumeCopiesSummary,
+  VolumeSummary,
+} from './answer.ts';
 
 const PODS_MAX = 5;
 const DEFAULT_CLASS = 'storageclass.kubernetes.io/is-default-class';
 
-export type StorageView = (identity: Identity, namespace: string) => Promise<StorageNow>;
+export type StorageSummarizer = (identity: Identity, namespace: string) => Promise<StorageResponse>;
 
-export function createStorage(options: {
+export function createStorageSummarizer(options: {
   registry: Registry;
-  objects: Objects;
+  objects: OverviewSource;
   /** Returns the state of a volume's copies, or undefined if the volume is not replicated. */
-  copiesOf?: (volume: PersistentVolume) => CopiesNow | undefined;
-}): StorageView {
+  copiesOf?: (volume: PersistentVolume) => VolumeCopiesSummary | undefined;
+}): StorageSummarizer {
   const { registry, objects, copiesOf = () => undefined } = options;
-  const shown = (volume: PersistentVolume): VolumeNow => {
+  const shown = (volume: PersistentVolume): VolumeSummary => {
     const replicated = copiesOf(volume);
-    return { ...volumeNow(volume), ...(replicated && { replicated }) };
+    return { ...summarizeVolume(volume), ...(replicated && { replicated }) };
   };
   return async (identity, namespace) => {
     const { seen, hidden } = await objects.look(identity, namespace);
-    const own = listsFor(registry, identity, namespace);
+    const own = createUserLister(registry, identity, namespace);
     const [claims, volumes, classes] = await Promise.all([
       own.read<PersistentVolumeClaim>(VOLUME_CLAIMS),
       own.read<PersistentVolume>(PERSISTENT_VOLUMES),
@@ -38,18 +44,18 @@ export function createStorage(options: {
     const isHere = ({ spec }: PersistentVolume): boolean =>
       namespace === '' || spec?.claimRef === undefined || spec.claimRef.namespace === namespace;
     const lists = {
-      claims: claimsNow(claims, seen.pods),
+      claims: summarizeClaims(claims, seen.pods),
       volumes: volumes.filter(isHere).map(shown),
-      classes: classes.map(classNow),
+      classes: classes.map(summarizeStorageClass),
     };
-    return { ...cutTo(lists), hidden: [...own.hidden, ...(hidden.includes('pods') ? ['pods'] : [])] };
+    return { ...truncateLists(lists), hidden: [...own.hidden, ...(hidden.includes('pods') ? ['pods'] : [])] };
   };
 }
 
 const bytesOf = (quantity: string | undefined): number | undefined =>
   quantity === undefined ? undefined : quantityWholeValue(parseQuantity(quantity));
 
-export function claimsNow(claims: readonly PersistentVolumeClaim[], pods: readonly Pod[]): ClaimNow[] {
+export function summarizeClaims(claims: readonly PersistentVolumeClaim[], pods: readonly Pod[]): ClaimSummary[] {
   const users = new Map<string, string[]>();
   for (const pod of pods) {
     if (isPodTerminal(pod)) continue;
@@ -93,7 +99,7 @@ const NO_SOURCE = [
   'volumeMode',
 ];
 
-export function volumeNow(volume: PersistentVolume): VolumeNow {
+export function summarizeVolume(volume: PersistentVolume): VolumeSummary {
   const { metadata, spec = {}, status } = volume;
   const { claimRef, nodeAffinity, csi } = spec;
   const terms = nodeAffinity?.required?.nodeSelectorTerms ?? [];
@@ -113,7 +119,7 @@ export function volumeNow(volume: PersistentVolume): VolumeNow {
   };
 }
 
-export function classNow(storageClass: StorageClass): ClassNow {
+export function summarizeStorageClass(storageClass: StorageClass): StorageClassSummary {
   const { metadata, provisioner, reclaimPolicy = 'Delete', allowVolumeExpansion = false } = storageClass;
   return {
     name: metadata.name ?? '',

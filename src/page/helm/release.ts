@@ -1,6 +1,6 @@
 /** The records that Helm keeps of its releases: one Secret for each revision, with JSON that is compressed and encoded twice. */
 import { isRecord } from '#src/base/is-record.ts';
-import type { Hook } from '#src/dashboard/helm/manifest.ts';
+import type { HelmHook } from '#src/dashboard/helm/manifest.ts';
 import type { KubeObject } from '../cluster/object.ts';
 
 export const RECORD = 'helm.sh/release.v1';
@@ -30,7 +30,7 @@ export interface Release {
   /** The values that the user set, which override those of the chart. */
   config?: object | null;
   manifest?: string;
-  hooks?: Partial<Hook>[];
+  hooks?: Partial<HelmHook>[];
   /** How Helm 4 applied the release: 'ssa' for server-side apply, or 'csa' for a three-way merge, as in Helm 3. */
   apply_method?: string;
 }

@@ -4,10 +4,10 @@
  */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { ChartProblem, readChart, readFields, withValues, type Chart } from '#src/dashboard/helm/chart.ts';
+import { ChartProblem, readChart, parseChartYaml, applyChartValues, type Chart } from '#src/dashboard/helm/chart.ts';
 import { writeYamlDocument } from '#src/base/kubernetes-yaml.ts';
-import { checkInstalled } from '#src/dashboard/helm/installed.ts';
-import { renderChart, type Cluster } from '#src/dashboard/helm/render.ts';
+import { checkReleaseReproducible } from '#src/dashboard/helm/installed.ts';
+import { renderChart, type HelmTargetCluster } from '#src/dashboard/helm/render.ts';
 import { kindNamed, kinds, pathOf } from '../cluster/kinds.ts';
 import { ask, Refusal, wordsOf } from '../cluster/request.ts';
 import { ChangeDialog } from '../edit/change-dialog.tsx';
@@ -52,7 +52,7 @@ export function Upgrade(props: {
         throw new ChartProblem(`another operation on this release is in progress (${now.info.status})`);
       const cluster = await clusterNow();
       const next = await nextOf(now, { chart, text, cluster });
-      await checkInstalled(deployed[0] ?? now, chart, cluster);
+      await checkReleaseReproducible(deployed[0] ?? now, chart, cluster);
       const { unknown } = objectsOf(next);
       if (unknown.length > 0) throw new ChartProblem(`kinds unknown to this cluster: ${unknown.join(', ')}`);
       setMade({ next, change: await changeOf({ now, next, deployed }, Date.now()) });
@@ -125,12 +125,12 @@ const reasonOf = (error: unknown): string =>
 /** Renders the next revision with its objects. @throws `ChartProblem` */
 async function nextOf(
   now: Release,
-  { chart, text, cluster }: { chart: Chart; text: string; cluster: Cluster },
+  { chart, text, cluster }: { chart: Chart; text: string; cluster: HelmTargetCluster },
 ): Promise<Release> {
-  const config = readFields(text, 'the overrides');
+  const config = parseChartYaml(text, 'the overrides');
   const { name, namespace, version } = now;
   const { manifest, hooks, notes } = await renderChart({
-    ...withValues(chart, config),
+    ...applyChartValues(chart, config),
     release: { name, namespace, revision: version + 1 },
     cluster,
     nowMs: Date.now(),
@@ -158,7 +158,7 @@ async function nextOf(
   };
 }
 
-async function clusterNow(): Promise<Cluster> {
+async function clusterNow(): Promise<HelmTargetCluster> {
   const { gitVersion } = await ask<{ gitVersion: string }>('/version');
   const versions = kinds.value.map(({ group, version, kind }) => ({
     version: group === '' ? version : `${group}/${version}`,

@@ -2,7 +2,13 @@
  * The cluster's network: Services with their endpoints, entry points from outside, and which Pods may talk to which.
  */
 import type { JSX } from 'preact';
-import type { NetworkNow, Party, Talk, Way, ServiceNow } from '#src/dashboard/network/answer.ts';
+import type {
+  NetworkResponse,
+  TrafficPeer,
+  AllowedTraffic,
+  ExternalRoute,
+  ServiceSummary,
+} from '#src/dashboard/network/answer.ts';
 import { Missing, Notice } from '../parts/notice.tsx';
 import { NamespaceChoice } from '../parts/namespace-select.tsx';
 import { usePolled } from '../parts/polled.ts';
@@ -20,7 +26,7 @@ interface Part {
   title: string;
   /** The resource that the user must be able to read for this tab to show anything. */
   needs: string;
-  show: (now: NetworkNow, ns: string) => JSX.Element;
+  show: (now: NetworkResponse, ns: string) => JSX.Element;
 }
 
 const PARTS: readonly [Part, ...Part[]] = [
@@ -68,7 +74,7 @@ export function NetworkView(): JSX.Element {
  * request.
  */
 function Shown({ path, part, ns }: { path: string; part: Part; ns: string }): JSX.Element {
-  const { value, problem } = usePolled<NetworkNow>(path, EVERY_MS);
+  const { value, problem } = usePolled<NetworkResponse>(path, EVERY_MS);
   return (
     <>
       {problem !== '' && <Notice tone="wait">{problem}</Notice>}
@@ -79,7 +85,7 @@ function Shown({ path, part, ns }: { path: string; part: Part; ns: string }): JS
   );
 }
 
-const TALK_COLUMNS: readonly Column<Talk>[] = [
+const TALK_COLUMNS: readonly Column<AllowedTraffic>[] = [
   { title: 'From', value: ({ from }) => from.text, cell: ({ from }) => <Side party={from} /> },
   { title: 'To', value: ({ to }) => to.text, cell: ({ to }) => <Side party={to} /> },
   {
@@ -103,7 +109,7 @@ const TALK_COLUMNS: readonly Column<Talk>[] = [
 ];
 
 /** The NetworkPolicies as a list: from, to, ports, and the policy that decides. */
-function TalkList({ talks }: { talks: readonly Talk[] }): JSX.Element {
+function TalkList({ talks }: { talks: readonly AllowedTraffic[] }): JSX.Element {
   return (
     <section class="card">
       <h2>Rules</h2>
@@ -117,7 +123,7 @@ function TalkList({ talks }: { talks: readonly Talk[] }): JSX.Element {
   );
 }
 
-function Side({ party: { text, workloads, more } }: { party: Party }): JSX.Element {
+function Side({ party: { text, workloads, more } }: { party: TrafficPeer }): JSX.Element {
   return (
     <>
       {text}
@@ -137,7 +143,7 @@ function Side({ party: { text, workloads, more } }: { party: Party }): JSX.Eleme
 }
 
 /** Lists the entry points into the cluster: URLs that open in the browser, and the Services behind them. */
-function WayList({ ways }: { ways: readonly Way[] }): JSX.Element {
+function WayList({ ways }: { ways: readonly ExternalRoute[] }): JSX.Element {
   if (ways.length === 0) return <p class="soft">No Ingresses or Gateway routes.</p>;
   return (
     <section class="card">
@@ -152,7 +158,7 @@ function WayList({ ways }: { ways: readonly Way[] }): JSX.Element {
   );
 }
 
-const WAY_COLUMNS: readonly Column<Way>[] = [
+const WAY_COLUMNS: readonly Column<ExternalRoute>[] = [
   {
     title: 'Address',
     isName: true,
@@ -207,7 +213,7 @@ const WAY_COLUMNS: readonly Column<Way>[] = [
 ];
 
 /** Lists each Service with its ports and the Pods that serve it. */
-function ServiceList({ services }: { services: readonly ServiceNow[] }): JSX.Element {
+function ServiceList({ services }: { services: readonly ServiceSummary[] }): JSX.Element {
   if (services.length === 0) return <p class="soft">There are no Services.</p>;
   return (
     <section class="card">
@@ -222,7 +228,7 @@ function ServiceList({ services }: { services: readonly ServiceNow[] }): JSX.Ele
   );
 }
 
-const SERVICE_COLUMNS: readonly Column<ServiceNow>[] = [
+const SERVICE_COLUMNS: readonly Column<ServiceSummary>[] = [
   {
     title: 'Service',
     isName: true,
@@ -268,7 +274,7 @@ const SERVICE_COLUMNS: readonly Column<ServiceNow>[] = [
   },
 ];
 
-function Endpoints({ service }: { service: ServiceNow }): JSX.Element {
+function Endpoints({ service }: { service: ServiceSummary }): JSX.Element {
   const { namespace, type, endpoints, count, isAtNodes, trouble } = service;
   if (isAtNodes) return <State state="Served by every node" tone="good" />;
   if (type === 'ExternalName') return <span class="soft">external name</span>;

@@ -1,7 +1,7 @@
 /** Checks whether one Pod may reach another Pod or a Service, and shows the deciding rule. */
 import type { JSX } from 'preact';
 import { useMemo } from 'preact/hooks';
-import type { NetworkNow, Reach } from '#src/dashboard/network/answer.ts';
+import type { NetworkResponse, ReachabilityResponse } from '#src/dashboard/network/answer.ts';
 import { Notice } from '../parts/notice.tsx';
 import { usePolled } from '../parts/polled.ts';
 import { State } from '../parts/state.tsx';
@@ -10,7 +10,7 @@ import { go, route, viewHref } from '../route.ts';
 
 const EVERY_MS = 10_000;
 
-export function ReachForm({ now, namespace }: { now: NetworkNow; namespace: string }): JSX.Element {
+export function ReachForm({ now, namespace }: { now: NetworkResponse; namespace: string }): JSX.Element {
   const { query } = useStore(route);
   const { from = '', to = '', port = '' } = query;
   const { senders, receivers } = useMemo(() => placesIn(now), [now]);
@@ -53,12 +53,12 @@ export function ReachForm({ now, namespace }: { now: NetworkNow; namespace: stri
 }
 
 function Answer({ question }: { question: string }): JSX.Element {
-  const { value, problem } = usePolled<Reach>(`/ui/api/reach?${question}`, EVERY_MS);
+  const { value, problem } = usePolled<ReachabilityResponse>(`/ui/api/reach?${question}`, EVERY_MS);
   if (problem !== '') return <Notice tone="wait">{problem}</Notice>;
   return value === undefined ? <p class="soft">Checking …</p> : <Verdict reach={value} />;
 }
 
-function Verdict({ reach: { passes, steps, decides, from } }: { reach: Reach }): JSX.Element {
+function Verdict({ reach: { passes, steps, decides, from } }: { reach: ReachabilityResponse }): JSX.Element {
   return (
     <div role="status">
       <p>
@@ -90,7 +90,7 @@ function Choices({ id, names }: { id: string; names: readonly string[] }): JSX.E
 const placeIn = (text: string, namespace: string): string =>
   text.includes('/') ? text : `${namespace || 'default'}/${text}`;
 
-function placesIn({ services, talks }: NetworkNow): { senders: string[]; receivers: string[] } {
+function placesIn({ services, talks }: NetworkResponse): { senders: string[]; receivers: string[] } {
   const nameOf = ({ namespace, name }: { namespace: string; name: string }): string => `${namespace}/${name}`;
   const workloads = talks.flatMap(({ from, to }) => [...from.workloads, ...to.workloads].map(nameOf));
   const senders = [...new Set(workloads)].toSorted();

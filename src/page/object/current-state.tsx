@@ -14,7 +14,7 @@ import { OpenPort } from './open-port.tsx';
 import { podSelectorOf } from './pods-of.ts';
 import { hasUsage } from './usage-queries.ts';
 import { WhyChain } from './why.tsx';
-import type { ObjectsNow } from '#src/dashboard/answers.ts';
+import type { OverviewResponse } from '#src/dashboard/answers.ts';
 import { usePolled } from '../parts/polled.ts';
 import { RoomLeft } from '../views/overview.tsx';
 import { Command } from '../parts/command.tsx';
@@ -168,7 +168,7 @@ const EVERY_MS = 5_000;
 /** The free capacity of a node, and its Pods. */
 function NodePanel({ node }: { node: KubeObject }): JSX.Element {
   const { name } = node.metadata;
-  const { value } = usePolled<ObjectsNow>('/ui/api/overview', EVERY_MS);
+  const { value } = usePolled<OverviewResponse>('/ui/api/overview', EVERY_MS);
   const room = value?.room?.filter((one) => one.name === name) ?? [];
   const pods = kindOf('', 'pods');
   return (

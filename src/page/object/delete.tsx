@@ -1,7 +1,7 @@
 /** Deletes objects after showing what is deleted with them. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { Along } from '#src/dashboard/answers.ts';
+import type { DeletePreview } from '#src/dashboard/answers.ts';
 import type { Kind } from '../cluster/kinds.ts';
 import type { Owner } from '../cluster/live-object.ts';
 import { ask, wordsOf } from '../cluster/request.ts';
@@ -34,7 +34,7 @@ export function DeleteDialog(props: {
   const [first] = objects;
   const isOne = objects.length === 1;
   const what = isOne ? `${kind.kind} ${first?.name}` : `${objects.length} ${plural(kind.kind)}`;
-  const [along, setAlong] = useState<Along>();
+  const [along, setAlong] = useState<DeletePreview>();
   const [typed, setTyped] = useState('');
   const [problem, setProblem] = useState('');
   const isHeavy = HEAVY.includes(kind.kind);
@@ -97,7 +97,7 @@ export function DeleteDialog(props: {
   );
 }
 
-async function alongWith(kind: Kind, objects: readonly Chosen[]): Promise<Along> {
+async function alongWith(kind: Kind, objects: readonly Chosen[]): Promise<DeletePreview> {
   const places = new Set(objects.map(({ namespace = '' }) => namespace));
   const [place = ''] = places.size === 1 ? places : [''];
   const uids = objects.map(({ uid = '' }) => uid);
@@ -108,9 +108,9 @@ async function alongWith(kind: Kind, objects: readonly Chosen[]): Promise<Along>
           const own = uids.slice(at * ASKED, (at + 1) * ASKED).map((uid): [string, string] => ['uid', uid]);
           return new URLSearchParams([...own, ['in', place]]);
         });
-  const answers: Along[] = [];
+  const answers: DeletePreview[] = [];
   // The requests are sent one at a time, because each reads many objects.
-  for (const question of questions) answers.push(await ask<Along>(`/ui/api/along?${question.toString()}`));
+  for (const question of questions) answers.push(await ask<DeletePreview>(`/ui/api/along?${question.toString()}`));
   const kinds = Map.groupBy(
     answers.flatMap((one) => one.kinds),
     (one) => one.kind,

@@ -1,7 +1,7 @@
 /** The button that opens an HTTP port of a Pod or a Service in a new tab. */
 import type { JSX } from 'preact';
 import { useState } from 'preact/hooks';
-import type { Door } from '#src/dashboard/answers.ts';
+import type { PortForwardTicket } from '#src/dashboard/answers.ts';
 import { kindOf } from '../cluster/kinds.ts';
 import { ask, wordsOf } from '../cluster/request.ts';
 import { may } from '../cluster/rights.ts';
@@ -20,7 +20,7 @@ export function OpenPort(props: Props): JSX.Element {
     try {
       const target = 'pod' in props ? { pod: props.pod, port } : await endpointOf(props);
       const query = new URLSearchParams({ namespace, pod: target.pod, port: String(target.port) });
-      const door = await ask<Door>(`/ui/api/open?${query.toString()}`, { method: 'POST' });
+      const door = await ask<PortForwardTicket>(`/ui/api/open?${query.toString()}`, { method: 'POST' });
       const address = `https://${location.hostname}:${door.port}${door.path}`;
       // `noopener` keeps the opened page from accessing this one.
       open(address, '_blank', 'noopener');

@@ -1,6 +1,11 @@
 /** Storage: claims with the Pods that use them, how full their volumes are, and what a claim without a volume waits for. */
 import type { JSX } from 'preact';
-import type { CopiesNow, StorageNow, ClassNow, VolumeNow } from '#src/dashboard/storage/answer.ts';
+import type {
+  VolumeCopiesSummary,
+  StorageResponse,
+  StorageClassSummary,
+  VolumeSummary,
+} from '#src/dashboard/storage/answer.ts';
 import { bytesText } from '../parts/amounts.ts';
 import { Missing, Notice } from '../parts/notice.tsx';
 import { NamespaceChoice } from '../parts/namespace-select.tsx';
@@ -18,7 +23,7 @@ interface Part {
   id: string;
   title: string;
   needs: string;
-  show: (now: StorageNow, ns: string) => JSX.Element;
+  show: (now: StorageResponse, ns: string) => JSX.Element;
 }
 
 const PARTS: readonly [Part, ...Part[]] = [
@@ -65,7 +70,7 @@ export function StorageView(): JSX.Element {
  * request.
  */
 function Shown({ path, part, ns }: { path: string; part: Part; ns: string }): JSX.Element {
-  const { value, problem } = usePolled<StorageNow>(path, EVERY_MS);
+  const { value, problem } = usePolled<StorageResponse>(path, EVERY_MS);
   return (
     <>
       {problem !== '' && <Notice tone="wait">{problem}</Notice>}
@@ -80,7 +85,7 @@ function Shown({ path, part, ns }: { path: string; part: Part; ns: string }): JS
 const afterText = (policy: string): string =>
   policy === 'Delete' ? 'Delete (with the claim)' : policy === 'Retain' ? 'Retain' : policy;
 
-const VOLUME_COLUMNS: readonly Column<VolumeNow>[] = [
+const VOLUME_COLUMNS: readonly Column<VolumeSummary>[] = [
   {
     title: 'Volume',
     isName: true,
@@ -122,7 +127,7 @@ const VOLUME_COLUMNS: readonly Column<VolumeNow>[] = [
 ];
 
 /** Lists the volumes with their claims and StorageClasses. */
-function VolumeList({ volumes }: { volumes: readonly VolumeNow[] }): JSX.Element {
+function VolumeList({ volumes }: { volumes: readonly VolumeSummary[] }): JSX.Element {
   if (volumes.length === 0) return <p class="soft">There are no volumes.</p>;
   return (
     <section class="card">
@@ -132,7 +137,7 @@ function VolumeList({ volumes }: { volumes: readonly VolumeNow[] }): JSX.Element
 }
 
 /** Shows which copies of a replicated volume are in sync, and what losing one would cost. */
-function Copies({ of: { copies, wanted, loss, snapshots } }: { of: CopiesNow }): JSX.Element {
+function Copies({ of: { copies, wanted, loss, snapshots } }: { of: VolumeCopiesSummary }): JSX.Element {
   const noted = copies.map(({ node, state, isThere }) => ({
     node,
     note: isThere ? (state === 'whole' ? '' : 'resyncing') : 'unreachable',
@@ -157,7 +162,7 @@ function Copies({ of: { copies, wanted, loss, snapshots } }: { of: CopiesNow }):
   );
 }
 
-const CLASS_COLUMNS: readonly Column<ClassNow>[] = [
+const CLASS_COLUMNS: readonly Column<StorageClassSummary>[] = [
   {
     title: 'Class',
     isName: true,
@@ -175,7 +180,7 @@ const CLASS_COLUMNS: readonly Column<ClassNow>[] = [
   { title: 'Reclaim policy', value: ({ afterwards }) => afterText(afterwards) },
 ];
 
-function ClassList({ classes }: { classes: readonly ClassNow[] }): JSX.Element {
+function ClassList({ classes }: { classes: readonly StorageClassSummary[] }): JSX.Element {
   if (classes.length === 0)
     return <p class="soft">No StorageClasses. Claims can only bind to existing PersistentVolumes.</p>;
   return (

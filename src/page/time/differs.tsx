@@ -4,7 +4,7 @@
  */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { ChangedField, ChangedObject, ChangedThen } from '#src/dashboard/answers.ts';
+import type { ChangedField, ChangedObject, HistoryDiffResponse } from '#src/dashboard/answers.ts';
 import { kindOf } from '../cluster/kinds.ts';
 import type { KubeObject } from '../cluster/live-object.ts';
 import { ask, Refusal, wordsOf } from '../cluster/request.ts';
@@ -29,7 +29,7 @@ const WORDS: Record<ChangedObject['what'], string> = {
 /** Lists the changes between `atMs` and `untilMs`, which is undefined for the present. */
 export function Differs(props: { atMs: number; untilMs: number | undefined; namespace: string }): JSX.Element {
   const { atMs, untilMs, namespace } = props;
-  const [read, setRead] = useState<ChangedThen | string>();
+  const [read, setRead] = useState<HistoryDiffResponse | string>();
   const [count, setCount] = useState(0);
   useEffect(() => {
     const work = new AbortController();
@@ -39,7 +39,7 @@ export function Differs(props: { atMs: number; untilMs: number | undefined; name
     const look = async (): Promise<void> => {
       try {
         if (document.visibilityState === 'visible')
-          setRead(await ask<ChangedThen>(`/ui/api/changed?${query.toString()}`, { signal: work.signal }));
+          setRead(await ask<HistoryDiffResponse>(`/ui/api/changed?${query.toString()}`, { signal: work.signal }));
       } catch (error) {
         if (work.signal.aborted) return;
         setRead(error instanceof Refusal && error.status === GONE ? goneText(error) : wordsOf(error));
@@ -80,7 +80,7 @@ function Found({
   isPresent,
   again,
 }: {
-  found: ChangedThen;
+  found: HistoryDiffResponse;
   isPresent: boolean;
   again: () => void;
 }): JSX.Element {

@@ -1,6 +1,6 @@
 /** The point in time that the page shows, as given in its URL, and how far back each kind of history reaches. */
 import { useEffect, useState } from 'preact/hooks';
-import type { MomentsNow } from '#src/dashboard/answers.ts';
+import type { RevisionsResponse } from '#src/dashboard/answers.ts';
 import { go, viewHref } from '../route.ts';
 
 export interface Span {
@@ -45,7 +45,7 @@ export function change(
 }
 
 /** Returns the newest revision that existed at the given time; undefined if the store no longer has it. */
-export function revisionAt({ moments }: MomentsNow, atMs: number): number | undefined {
+export function revisionAt({ moments }: RevisionsResponse, atMs: number): number | undefined {
   return moments.findLast((moment) => moment.atMs <= atMs)?.revision;
 }
 

@@ -1,7 +1,7 @@
 /** All clusters that this page can show: this one, those of its federation, and others by their kubeconfigs. */
 import type { JSX } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import type { ObjectsNow, OtherCluster } from '#src/dashboard/answers.ts';
+import type { OtherCluster, OverviewResponse } from '#src/dashboard/answers.ts';
 import { kindOf } from '../cluster/kinds.ts';
 import { may, rightsStore } from '../cluster/rights.ts';
 import { pause } from '../cluster/live-table.ts';
@@ -159,7 +159,7 @@ function Kubeconfig({ name }: { name: string }): JSX.Element {
 async function lookAt(root: string, signal: AbortSignal): Promise<Look> {
   const asked = { signal, isHome: true };
   try {
-    const { counts, room = [], troubles } = await ask<ObjectsNow>(`${root}/ui/api/overview`, asked);
+    const { counts, room = [], troubles } = await ask<OverviewResponse>(`${root}/ui/api/overview`, asked);
     const ready = room.filter(({ isReady }) => isReady).length;
     return {
       nodes: counts.nodes,

@@ -1,6 +1,6 @@
 /** The state of consensus: the leader, the voters, the progress of each member, and what would happen if one of them died. */
 import type { ComponentChildren, JSX } from 'preact';
-import type { MembersNow, MemberStatus, NodeRoom, ObjectsNow } from '#src/dashboard/answers.ts';
+import type { MembersResponse, MemberStatus, NodeCapacityUsage, OverviewResponse } from '#src/dashboard/answers.ts';
 import { countText } from '../parts/amounts.ts';
 import { Notice } from '../parts/notice.tsx';
 import { usePolled } from '../parts/polled.ts';
@@ -15,8 +15,8 @@ const SECOND_MS = 1_000;
 const DECISIONS_MAX = 12;
 
 export function MembersView(): JSX.Element {
-  const { value, problem, isRefused } = usePolled<MembersNow>('/ui/api/members', EVERY_MS);
-  const objects = usePolled<ObjectsNow>('/ui/api/overview', ROOM_EVERY_MS);
+  const { value, problem, isRefused } = usePolled<MembersResponse>('/ui/api/members', EVERY_MS);
+  const objects = usePolled<OverviewResponse>('/ui/api/overview', ROOM_EVERY_MS);
   if (isRefused)
     return (
       <Notice tone="wait">
@@ -94,7 +94,7 @@ interface Silent {
 }
 
 /** Returns the columns of the member table. Unreachable members show a reason instead of their figures. */
-function memberColumns({ nodes }: MembersNow): Column<MemberStatus | Silent>[] {
+function memberColumns({ nodes }: MembersResponse): Column<MemberStatus | Silent>[] {
   const leader = nodes.find(({ replica }) => replica.role === 'leader');
   const behind = ({ replica }: MemberStatus): number =>
     Math.max(0, (leader?.replica.commitIndex ?? replica.commitIndex) - replica.appliedIndex);
@@ -160,7 +160,7 @@ function Role({ node }: { node: MemberStatus | Silent }): JSX.Element {
  * Describes whether the other nodes have capacity for a node's Pods. The Pods are recreated there once the node has
  * been unreachable for its grace period.
  */
-function moveText(room: readonly NodeRoom[] | undefined, name: string): string {
+function moveText(room: readonly NodeCapacityUsage[] | undefined, name: string): string {
   const lost = room?.find((node) => node.name === name);
   if (room === undefined || lost === undefined) return '';
   const { taken } = lost;
@@ -198,7 +198,7 @@ const HEIGHT = { line: 96, ring: 260 };
 const RADIUS = { x: 165, y: 92 };
 
 /** A picture of the members: the leader in the middle, and what it sends to each of the others. */
-function MembersPicture({ now }: { now: MembersNow }): JSX.Element {
+function MembersPicture({ now }: { now: MembersResponse }): JSX.Element {
   const own = now.nodes.find(({ name }) => name === now.by) ?? now.nodes[0];
   const { voters = [], learners = [], leader } = own?.replica ?? {};
   const status = now.nodes.find(({ replica }) => replica.self === leader);

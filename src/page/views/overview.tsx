@@ -1,6 +1,13 @@
 /** The first page: problems, recent changes, free capacity, and which failures the cluster survives. */
 import type { JSX } from 'preact';
-import type { Change, MembersNow, NodeRoom, ObjectsNow, Room, Trouble } from '#src/dashboard/answers.ts';
+import type {
+  MembersResponse,
+  NodeCapacityUsage,
+  ObjectIssue,
+  OverviewResponse,
+  RecentChange,
+  ResourceTotals,
+} from '#src/dashboard/answers.ts';
 import { bytesText, coresText, countText } from '../parts/amounts.ts';
 import { plainWords } from '../parts/words.ts';
 import { Notice } from '../parts/notice.tsx';
@@ -15,8 +22,8 @@ const EVERY_MS = 4_000;
 const ALERTS_EVERY_MS = 30_000;
 
 export function OverviewView(): JSX.Element {
-  const { value, problem } = usePolled<ObjectsNow>('/ui/api/overview', EVERY_MS);
-  const members = usePolled<MembersNow>('/ui/api/members', EVERY_MS);
+  const { value, problem } = usePolled<OverviewResponse>('/ui/api/overview', EVERY_MS);
+  const members = usePolled<MembersResponse>('/ui/api/members', EVERY_MS);
   if (value === undefined) return problem === '' ? <p class="opening">Loading …</p> : <Notice>{problem}</Notice>;
   const { troubles, changes, counts, room, hidden } = value;
   // An unreachable member is soon reported through its Node object too, and is then shown only once.
@@ -85,7 +92,7 @@ export function OverviewView(): JSX.Element {
 }
 
 /** The summary shown while nothing is wrong. It makes no claims about what this user may not see. */
-function calmOf({ counts, hidden }: ObjectsNow): { title: string; state: string; tone: Tone; says: string } {
+function calmOf({ counts, hidden }: OverviewResponse): { title: string; state: string; tone: Tone; says: string } {
   const isSeen = (resource: string): boolean => !hidden.includes(resource);
   const sees = counts.pods + counts.nodes + counts.workloads > 0;
   if (!sees && !isSeen('pods'))
@@ -111,9 +118,9 @@ function calmOf({ counts, hidden }: ObjectsNow): { title: string; state: string;
   };
 }
 
-const keyOf = ({ kind, namespace = '', name, state }: Trouble): string => `${kind}/${namespace}/${name}/${state}`;
+const keyOf = ({ kind, namespace = '', name, state }: ObjectIssue): string => `${kind}/${namespace}/${name}/${state}`;
 
-function TroubleLine({ trouble }: { trouble: Trouble }): JSX.Element {
+function TroubleLine({ trouble }: { trouble: ObjectIssue }): JSX.Element {
   const { severity, kind, namespace, name, state, reason, pods, sinceMs } = trouble;
   return (
     <li>
@@ -161,7 +168,7 @@ function Alerts(): JSX.Element | null {
   );
 }
 
-function Changes({ changes }: { changes: readonly Change[] }): JSX.Element {
+function Changes({ changes }: { changes: readonly RecentChange[] }): JSX.Element {
   return (
     <section class="card">
       <h2>Changed in the last hour</h2>
@@ -180,7 +187,13 @@ function Changes({ changes }: { changes: readonly Change[] }): JSX.Element {
   );
 }
 
-function Survival({ members, isRefused }: { members: MembersNow | undefined; isRefused: boolean }): JSX.Element | null {
+function Survival({
+  members,
+  isRefused,
+}: {
+  members: MembersResponse | undefined;
+  isRefused: boolean;
+}): JSX.Element | null {
   if (isRefused || members === undefined) return null;
   const { survival, nodes } = members;
   const alarms = nodes.flatMap(({ name, replica }) => replica.alarms.map((alarm) => `${name}: ${alarm}`));
@@ -200,20 +213,20 @@ function Survival({ members, isRefused }: { members: MembersNow | undefined; isR
   );
 }
 
-const AMOUNTS: readonly { of: keyof Room; title: string; text: (amount: number) => string }[] = [
+const AMOUNTS: readonly { of: keyof ResourceTotals; title: string; text: (amount: number) => string }[] = [
   { of: 'cpu', title: 'CPU', text: (millis) => `${coresText(millis)} cores` },
   { of: 'memory', title: 'Memory', text: bytesText },
   { of: 'pods', title: 'Pods', text: String },
 ];
 
-const ROOM_COLUMNS: readonly Column<NodeRoom>[] = [
+const ROOM_COLUMNS: readonly Column<NodeCapacityUsage>[] = [
   {
     title: 'Node',
     isName: true,
     value: ({ name }) => name,
     cell: ({ name }) => <ObjectLink kind="Node" name={name} />,
   },
-  ...AMOUNTS.map(({ of, title, text }, at): Column<NodeRoom> => ({
+  ...AMOUNTS.map(({ of, title, text }, at): Column<NodeCapacityUsage> => ({
     title,
     value: ({ has, taken }) => has[of] - taken[of],
     cell: ({ isReady, has, taken }) =>
@@ -222,7 +235,7 @@ const ROOM_COLUMNS: readonly Column<NodeRoom>[] = [
   })),
 ];
 
-export function RoomLeft({ nodes }: { nodes: readonly NodeRoom[] }): JSX.Element {
+export function RoomLeft({ nodes }: { nodes: readonly NodeCapacityUsage[] }): JSX.Element {
   return (
     <section class="card">
       <h2>Free capacity</h2>

@@ -9,8 +9,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { ExecutionContext } from 'ava';
-import { ChartProblem, readChart, withValues, type Chart, type Fields } from '#src/dashboard/helm/chart.ts';
-import { FUNCTIONS } from '#src/dashboard/helm/functions.ts';
+import { ChartProblem, readChart, applyChartValues, type Chart, type ChartFields } from '#src/dashboard/helm/chart.ts';
+import { HELM_TEMPLATE_FUNCTIONS } from '#src/dashboard/helm/functions.ts';
 import { renderChart } from '#src/dashboard/helm/render.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { archiveOf, HELM, type ChartFiles } from '#test/support/charts.ts';
@@ -203,10 +203,10 @@ const chartOf = async (files: ChartFiles): Promise<Chart> =>
   await readChart(new Uint8Array(await archiveOf('c', files)));
 
 /** Renders a chart with the dashboard's renderer. Returns undefined if the renderer rejects it. */
-async function ours(chart: Chart, values: Fields = {}): Promise<string | undefined> {
+async function ours(chart: Chart, values: ChartFields = {}): Promise<string | undefined> {
   try {
     const { manifest } = await renderChart({
-      ...withValues(chart, values),
+      ...applyChartValues(chart, values),
       release: { name: 'r', namespace: 'shop', revision: 1 },
       cluster: { version: 'v1.35.0', apis: ['v1'], lookup: async () => ({}) },
       nowMs: Date.now(),
@@ -219,7 +219,7 @@ async function ours(chart: Chart, values: Fields = {}): Promise<string | undefin
   }
 }
 
-async function helms(t: ExecutionContext, files: ChartFiles, values: Fields = {}): Promise<string> {
+async function helms(t: ExecutionContext, files: ChartFiles, values: ChartFields = {}): Promise<string> {
   const folder = await mkdtemp(join(tmpdir(), 'kontiki-chart-'));
   t.teardown(() => rm(folder, { recursive: true }));
   await writeFile(join(folder, 'c.tgz'), await archiveOf('c', files));
@@ -265,7 +265,7 @@ withHelm('every template function returns the same result as in Helm, or the ren
       const strict = `must${name.charAt(0).toUpperCase()}${name.slice(1)}`;
       return Array.from({ length: CALLS }, (_, at) =>
         [
-          at % 2 === 1 && strict in FUNCTIONS ? strict : name,
+          at % 2 === 1 && strict in HELM_TEMPLATE_FUNCTIONS ? strict : name,
           ...Array.from(signature, (letter) => ARGUMENTS[letter]?.()),
         ].join(' '),
       );
@@ -276,7 +276,7 @@ withHelm('every template function returns the same result as in Helm, or the ren
     `{{ $v := ${call} }}{{ $v }}${call.startsWith('semver ') ? '' : ' {{ toJson $v }}'}`;
   const accepted = new Set((await compare(t, calls.map(shown))).map((template) => template.split(' ')[3]));
   t.deepEqual(
-    Object.keys(FUNCTIONS).filter((name) => !accepted.has(name) && !AMONG_CONSTRUCTS.includes(name)),
+    Object.keys(HELM_TEMPLATE_FUNCTIONS).filter((name) => !accepted.has(name) && !AMONG_CONSTRUCTS.includes(name)),
     [],
     'never compared',
   );
@@ -294,13 +294,13 @@ withHelm('template constructs, chart files and built-in objects render the same 
 withHelm('values, conditions, tags and aliases of subcharts render to the same manifest as in Helm', async (t) => {
   t.timeout(300_000);
   prng = createPrng(SEED);
-  const tree = (depth: number): Fields =>
+  const tree = (depth: number): ChartFields =>
     Object.fromEntries(
       some(3, () => [pick(['a', 'b']), depth > 0 && below(2) === 0 ? tree(depth - 1) : pick([1, 'x', null, []])]),
     );
-  const maybe = (name: string, make: () => unknown): Fields => (below(2) === 0 ? {} : { [name]: make() });
+  const maybe = (name: string, make: () => unknown): ChartFields => (below(2) === 0 ? {} : { [name]: make() });
   const flag = (): boolean => below(3) > 0;
-  const values = (...subcharts: string[]): Fields => ({
+  const values = (...subcharts: string[]): ChartFields => ({
     ...tree(2),
     ...maybe('enabled', flag),
     ...maybe('global', () => tree(1)),
@@ -309,7 +309,7 @@ withHelm('values, conditions, tags and aliases of subcharts render to the same m
       subcharts.flatMap((name) => Object.entries(maybe(name, () => (name === 'db' ? values('disk') : values())))),
     ),
   });
-  const filesOf = (path: string, name: string, dependencies: Fields[]): ChartFiles => {
+  const filesOf = (path: string, name: string, dependencies: ChartFields[]): ChartFiles => {
     const isOld = flag();
     const listed = dependencies.length > 0 ? { dependencies } : {};
     return {
@@ -324,7 +324,7 @@ withHelm('values, conditions, tags and aliases of subcharts render to the same m
       [`${path}templates/a.yaml`]: `kind: ${pick(['Secret', 'Job', 'Boat', 'Raft'])}\nvalues: {{ toJson .Values }}\n---\n\n# {{ .Chart.Name }}\n`,
     };
   };
-  const on = (name: string, alias?: string): Fields => ({
+  const on = (name: string, alias?: string): ChartFields => ({
     name,
     version: '1.x',
     ...(alias && { alias }),

@@ -3,13 +3,13 @@ import test from 'ava';
 import type { Ingress, NetworkPolicy } from '#src/api/objects/networking.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
-import { createNetwork } from '#src/dashboard/network/network.ts';
-import { reachOf } from '#src/dashboard/network/reach.ts';
-import { servicesNow } from '#src/dashboard/network/services.ts';
-import { talksOf } from '#src/dashboard/network/policy-summaries.ts';
-import { waysOf } from '#src/dashboard/network/external-routes.ts';
-import type { Objects } from '#src/dashboard/overview.ts';
-import { workloadFinder } from '#src/dashboard/workloads.ts';
+import { createNetworkInspector } from '#src/dashboard/network/network.ts';
+import { checkReachability } from '#src/dashboard/network/reach.ts';
+import { summarizeServices } from '#src/dashboard/network/services.ts';
+import { summarizeAllowedTraffic } from '#src/dashboard/network/policy-summaries.ts';
+import { listExternalRoutes } from '#src/dashboard/network/external-routes.ts';
+import type { OverviewSource } from '#src/dashboard/overview.ts';
+import { createWorkloadFinder } from '#src/dashboard/workloads.ts';
 import type { AnyRoute, Gateway } from '#src/network/ingress/gateway/objects.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 
@@ -36,13 +36,13 @@ const slice = (of: string, isReady: boolean): EndpointSlice => ({
 
 test('the Network page lists the ready Pods of a Service, or the reason why it has none', (t) => {
   const services = [service('db', { app: 'db' }), service('lost', { app: 'gone' }), service('bare', {})];
-  const [db, lost, bare] = servicesNow({ services, slices: [slice('db', true)], pods });
+  const [db, lost, bare] = summarizeServices({ services, slices: [slice('db', true)], pods });
   t.like(db, { count: { ready: 1, all: 1 }, endpoints: [{ pod: 'db-0', isReady: true }], trouble: undefined });
   t.is(lost?.trouble, 'No Pod matches its selector: app=gone.');
   t.regex(bare?.trouble ?? '', /has no selector/);
-  const [ill] = servicesNow({ services: [service('db', { app: 'db' })], slices: [slice('db', false)], pods: [] });
+  const [ill] = summarizeServices({ services: [service('db', { app: 'db' })], slices: [slice('db', false)], pods: [] });
   t.like(ill, { count: { ready: 0, all: 1 } });
-  const [unseen] = servicesNow({ services: [service('lost', { app: 'gone' })], slices: [], pods: undefined });
+  const [unseen] = summarizeServices({ services: [service('lost', { app: 'gone' })], slices: [], pods: undefined });
   t.is(unseen?.trouble, 'It has no endpoints.', 'nothing is said of Pods that the user may not see');
 });
 
@@ -54,8 +54,8 @@ const forDb = policy('db-for-web', {
 
 test('the Network page describes each NetworkPolicy rule with its workloads, and shows Pods without a policy as open', (t) => {
   const closed = policy('closed', { podSelector: { matchLabels: { app: 'web' } }, policyTypes: ['Egress'] });
-  const facts = { policies: [forDb, closed], pods, namespaces: [], workloadOf: workloadFinder([]) };
-  const told = talksOf(facts, namespace).map(({ from, to, ports, policy: by }) => [
+  const facts = { policies: [forDb, closed], pods, namespaces: [], workloadOf: createWorkloadFinder([]) };
+  const told = summarizeAllowedTraffic(facts, namespace).map(({ from, to, ports, policy: by }) => [
     `${from.text} → ${to.text}`,
     ports.join(),
     by?.name,
@@ -83,7 +83,7 @@ test('the reachability check names the deciding NetworkPolicy rule, and accepts 
     namespaces: [],
   };
   const ask = (from: string) =>
-    reachOf(facts, { from: { namespace, name: from }, to: { namespace, name: 'db' }, port: '' });
+    checkReachability(facts, { from: { namespace, name: from }, to: { namespace, name: 'db' }, port: '' });
   t.like(ask('web'), { passes: true, from: 'shop/web-1' });
   t.regex(ask('web').decides, /shop\/db-for-web lets it through/);
   t.like(ask('job'), { passes: false });
@@ -116,7 +116,7 @@ const addresses: [title: string, ingress: Ingress, url: string | undefined][] = 
 ];
 for (const [title, one, url] of addresses)
   test(`the URL that the Network page shows for an Ingress: ${title}`, (t) => {
-    t.is(waysOf({ ingresses: [one], gateways: [], routes: [] })[0]?.url, url);
+    t.is(listExternalRoutes({ ingresses: [one], gateways: [], routes: [] })[0]?.url, url);
   });
 
 test("the Network page shows a route's URL through its Gateway, or the reason why the route is unreachable", (t) => {
@@ -137,12 +137,12 @@ test("the Network page shows a route's URL through its Gateway, or the reason wh
     },
     status: { parents: [{ parentRef: parent, controllerName: 'kontiki/gateway', conditions: [condition] }] },
   };
-  const [way] = waysOf({ ingresses: [], gateways: [gateway], routes: [route] });
+  const [way] = listExternalRoutes({ ingresses: [], gateways: [gateway], routes: [route] });
   t.like(way, { url: 'https://shop.example:8443/cart', addresses: ['192.0.2.1'], trouble: 'not from here' });
   t.deepEqual(way?.services, [{ namespace, name: 'web', port: '80' }]);
   const accepted = { ...condition, status: 'True' as const };
   const status = { parents: [{ parentRef: parent, controllerName: 'kontiki/gateway', conditions: [accepted] }] };
-  const troubleOf = (one: AnyRoute) => waysOf({ ingresses: [], gateways: [], routes: [one] })[0]?.trouble;
+  const troubleOf = (one: AnyRoute) => listExternalRoutes({ ingresses: [], gateways: [], routes: [one] })[0]?.trouble;
   t.is(troubleOf({ ...route, status }), undefined, 'to those who may not see the Gateway, too');
   t.is(troubleOf({ ...route, status: { parents: [] } }), 'There is no Gateway door that you may see.');
 });
@@ -153,8 +153,8 @@ test('the Network page shows only objects that the user may list, and checks rea
   const objects = {
     look: () => Promise.resolve({ seen: none, hidden: ['pods'] }),
     all: () => Promise.resolve(none),
-  } as unknown as Objects;
-  const network = createNetwork({ registry: f.registry, objects });
+  } as unknown as OverviewSource;
+  const network = createNetworkInspector({ registry: f.registry, objects });
   const ann = { user: 'ann', groups: ['system:authenticated'] };
   const now = await f.run(network.now(ann, { namespace: 'default', withTalks: true }));
   t.deepEqual([now.services, now.hidden.includes('services')], [[], true]);

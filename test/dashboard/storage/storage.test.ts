@@ -2,8 +2,8 @@
 import test from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { PersistentVolume, PersistentVolumeClaim } from '#src/api/objects/storage.ts';
-import type { Objects } from '#src/dashboard/overview.ts';
-import { claimsNow, createStorage, volumeNow } from '#src/dashboard/storage/storage.ts';
+import type { OverviewSource } from '#src/dashboard/overview.ts';
+import { createStorageSummarizer, summarizeClaims, summarizeVolume } from '#src/dashboard/storage/storage.ts';
 import { apiFixture } from '#test/support/api-fixture.ts';
 
 const GIB = 1024 ** 3;
@@ -21,7 +21,7 @@ const user = (name: string, phase: string, namespace = 'shop'): Pod => ({
 test("the Storage page lists only running Pods in the claim's own namespace as users of a PersistentVolumeClaim", (t) => {
   const bound = { phase: 'Bound', capacity: { storage: '3Gi' } };
   const pods = [user('db-0', 'Running'), user('import', 'Succeeded'), user('other', 'Running', 'test')];
-  const [goods, waits] = claimsNow([claim('goods', { status: bound }), claim('waits')], pods);
+  const [goods, waits] = summarizeClaims([claim('goods', { status: bound }), claim('waits')], pods);
   t.like(goods, { state: 'Bound', askedBytes: 2 * GIB, hasBytes: 3 * GIB, pods: ['db-0'], podCount: 1 });
   t.like(waits, { state: 'Pending', hasBytes: undefined, volume: undefined, podCount: 0, storageClass: 'fast' });
 });
@@ -40,7 +40,13 @@ test("the Storage page shows a PersistentVolume's claim, its driver and the node
     status: { phase: 'Bound' },
   };
   const claimRef = { namespace: 'shop', name: 'goods' };
-  t.like(volumeNow(volume), { bytes: GIB, claim: claimRef, source: 'hostPath', nodes: ['n2'], afterwards: 'Retain' });
+  t.like(summarizeVolume(volume), {
+    bytes: GIB,
+    claim: claimRef,
+    source: 'hostPath',
+    nodes: ['n2'],
+    afterwards: 'Retain',
+  });
 });
 
 test("a user who may not list PersistentVolumes sees their namespace's claims, and which resources are hidden", async (t) => {
@@ -56,13 +62,13 @@ test("a user who may not list PersistentVolumes sees their namespace's claims, a
   const roleRef = { apiGroup: 'rbac.authorization.k8s.io', kind: 'Role', name: 'claims' };
   const subjects = [{ kind: 'User', apiGroup: 'rbac.authorization.k8s.io', name: 'ann' }];
   await create('rolebindings', { metadata: { name: 'ann' }, roleRef, subjects }, 'default');
-  const objects = { look: () => Promise.resolve({ seen: { pods: [] }, hidden: [] }) } as unknown as Objects;
-  const storage = createStorage({ registry: f.registry, objects });
+  const objects = { look: () => Promise.resolve({ seen: { pods: [] }, hidden: [] }) } as unknown as OverviewSource;
+  const storage = createStorageSummarizer({ registry: f.registry, objects });
   const ann = { user: 'ann', groups: ['system:authenticated'] };
   const here = await f.run(storage(ann, 'default'));
   t.deepEqual([here.claims.map(({ name }) => name), here.hidden], [['goods'], ['persistentvolumes', 'storageclasses']]);
-  const blind = { look: () => Promise.resolve({ seen: { pods: [] }, hidden: ['pods'] }) } as unknown as Objects;
-  const unsure = await f.run(createStorage({ registry: f.registry, objects: blind })(ann, 'default'));
+  const blind = { look: () => Promise.resolve({ seen: { pods: [] }, hidden: ['pods'] }) } as unknown as OverviewSource;
+  const unsure = await f.run(createStorageSummarizer({ registry: f.registry, objects: blind })(ann, 'default'));
   t.true(unsure.hidden.includes('pods'), 'a claim may have users that she does not see');
   const everywhere = await f.run(storage(ann, ''));
   t.true(everywhere.hidden.includes('persistentvolumeclaims'));

@@ -1,7 +1,7 @@
 /** The findings about one object in the chain of causes, and their sources. */
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import type { Client } from '#src/client/client.ts';
-import type { CopiesNow } from '#src/dashboard/storage/answer.ts';
+import type { VolumeCopiesSummary } from '#src/dashboard/storage/answer.ts';
 import type { Explanation, Look, Named, Placement, Step } from './read-objects.ts';
 
 /** The report of an object's actor: a controller's on the leader, or a kubelet's. */
@@ -28,7 +28,7 @@ export interface Sources {
   kubelet(node: string, uid: string): Promise<ActorSaid | undefined>;
   placement(pod: { namespace: string; name: string }): Promise<Placement | undefined>;
   /** Returns the state of a replicated volume's copies; undefined if the volume is not replicated. */
-  copies?(volume: PersistentVolume): CopiesNow | undefined;
+  copies?(volume: PersistentVolume): VolumeCopiesSummary | undefined;
   /** Returns why browsers reject this certificate regardless of the host name; undefined if they do not. */
   refusal?(certificatePem: string): string | undefined;
   /**
