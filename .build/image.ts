@@ -18,7 +18,7 @@ import { basename, dirname, join } from 'node:path';
 import { Readable, Transform } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGzip } from 'node:zlib';
-import { librariesOf, placeOf, shellEntries } from '../src/drivers/engines/demo-image.ts';
+import { libraryPathInImage, sharedLibrariesOf, shellTarEntries } from '../src/drivers/engines/demo-image.ts';
 import { type TarEntry, tarStream } from '../src/drivers/engines/tar.ts';
 import { findProgram } from '../src/drivers/system/commands.ts';
 import { DEBIAN_LAUNCHER_SCRIPT } from './debian.ts';
@@ -147,10 +147,10 @@ async function writeLayer(path: string, entries: TarEntry[], isQuick: boolean): 
 }
 
 function entriesOf(folder: string): TarEntry[] {
-  const shell = shellEntries();
+  const shell = shellTarEntries();
   const tools = TOOLS.flatMap((name) => findProgram(name) ?? []);
   const node = join(folder, 'bin/node');
-  const libraries = new Set([...[node, ...tools].flatMap(librariesOf), ...shell.libraries]);
+  const libraries = new Set([...[node, ...tools].flatMap(sharedLibrariesOf), ...shell.libraries]);
   const text = (path: string, content: string, mode = 0o644): TarEntry => ({
     path,
     type: 'file',
@@ -163,7 +163,7 @@ function entriesOf(folder: string): TarEntry[] {
     ...tools.map((path): TarEntry => ({ path: `usr/bin/${basename(path)}`, type: 'copy', source: realpathSync(path) })),
     ...[...libraries]
       .filter((path) => existsSync(path))
-      .map((path): TarEntry => ({ path: placeOf(path), type: 'copy', source: realpathSync(path) })),
+      .map((path): TarEntry => ({ path: libraryPathInImage(path), type: 'copy', source: realpathSync(path) })),
     ...filesBelow(folder, 'usr/lib/kontiki'),
     text('usr/bin/kontiki', DEBIAN_LAUNCHER_SCRIPT, 0o755),
     text('etc/kontiki/node.yaml', SETTINGS),

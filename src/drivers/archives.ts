@@ -10,7 +10,7 @@ const ERROR_LENGTH_MAX = 64 * 1024;
 /** GNU tar exits with 1 and these messages when files change while it reads them. The archive is still complete. */
 const CHANGED = /changed as we read it|removed before we read it|File shrank by|socket ignored/;
 
-export const ARCHIVES: Archives = {
+export const TAR_ARCHIVES: Archives = {
   async *pack(path) {
     const { child, failure } = start('tar', ['-c', '-f', '-', '--numeric-owner', '-C', path, '.']);
     try {

@@ -24,16 +24,16 @@ export function createClock(): Clock {
     busyMs: () => performance.now() - performance.nodeTiming.idleTime,
     wallMs: () => Date.now(),
     after: (delayMs, fire) => afterReal(Math.max(0, delayMs), fire),
-    shared: (pauseMs) => sharedPause(pauseMs, performance.now()),
+    shared: (pauseMs) => alignDelayMs(pauseMs, performance.now()),
     soon: (fire) => void setImmediate(fire),
     endOfTurn: turnEnds(),
   };
 }
 
 /** A clock for polling loops. Its timers do not keep the process alive. */
-export const quietClock: Pick<Clock, 'after' | 'monotonicMs' | 'shared'> = {
+export const unrefClock: Pick<Clock, 'after' | 'monotonicMs' | 'shared'> = {
   monotonicMs: () => performance.now(),
-  shared: (pauseMs) => sharedPause(pauseMs, performance.now()),
+  shared: (pauseMs) => alignDelayMs(pauseMs, performance.now()),
   after(delayMs, fire) {
     const timeout = setTimeout(fire, delayMs).unref();
     return { cancel: () => clearTimeout(timeout) };
@@ -51,7 +51,7 @@ const SHARED_MS = { min: 250, max: 60_000 };
  * is less than a quarter of the delay away is skipped. Multiples are measured on this process's clock, so nodes that
  * started at different times do not all wake at once.
  */
-export function sharedPause(pauseMs: number, nowMs: number): number {
+export function alignDelayMs(pauseMs: number, nowMs: number): number {
   if (pauseMs < SHARED_MS.min || pauseMs > SHARED_MS.max) return pauseMs;
   const leftMs = pauseMs - (nowMs % pauseMs);
   return leftMs < pauseMs / 4 ? leftMs + pauseMs : leftMs;
@@ -136,7 +136,7 @@ function noteLag(nowMs: number, lateMs: number): void {
 }
 
 /** The largest event-loop lag of this process in about the last minute. Measuring it needs no extra timer. */
-export const loopLagSeconds = (): number => Math.max(lag.mostMs, lag.beforeMs) / 1000;
+export const eventLoopLagSeconds = (): number => Math.max(lag.mostMs, lag.beforeMs) / 1000;
 
 function afterReal(delayMs: number, fire: () => void): Timer {
   if (delayMs <= timeoutMsMax) {

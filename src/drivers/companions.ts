@@ -20,20 +20,20 @@ const BUSY_FLAGS = ['--min-semi-space-size=8', '--max-semi-space-size=8'];
  * V8 flags for minimal memory use. Background threads for compilation and garbage collection are disabled, because they
  * need memory of their own.
  */
-export const SMALL_FLAGS = ['--min-semi-space-size=2', '--max-semi-space-size=2', '--single-threaded'];
+export const LOW_MEMORY_V8_FLAGS = ['--min-semi-space-size=2', '--max-semi-space-size=2', '--single-threaded'];
 /** The maximum number of characters kept from a helper process's stderr. */
 const SAID_CHARS_MAX = 500;
 /** The default time between asking a helper process to exit and killing it. */
 const END_MS_USUAL = 15_000;
 
-export function createCompanions({ directory }: { directory: string }): HelperProcesses {
+export function createHelperProcesses({ directory }: { directory: string }): HelperProcesses {
   const main = fileURLToPath(new URL('../main.ts', import.meta.url));
   return {
     logFile: (name) => join(directory, `${name}.log`),
     folder: (name) => folderOf(join(directory, name)),
     start(command, on, needs = {}) {
       const heap = needs.heapMbMax === undefined ? [] : [`--max-old-space-size=${needs.heapMbMax}`];
-      const flags = needs.isSmall === true ? SMALL_FLAGS : needs.isBusy === true ? BUSY_FLAGS : COMPANION_FLAGS;
+      const flags = needs.isSmall === true ? LOW_MEMORY_V8_FLAGS : needs.isBusy === true ? BUSY_FLAGS : COMPANION_FLAGS;
       const child = spawn(process.execPath, [...flags, ...heap, main, command], {
         stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
         cwd: needs.folder === undefined ? undefined : folderOf(join(directory, needs.folder)),

@@ -27,7 +27,7 @@ import type { ContainerLog, ContainerLogs } from '#src/base/ports/runtime.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
-import { quietClock } from './clock.ts';
+import { unrefClock } from './clock.ts';
 import { ROTATED } from '#src/base/rotate-log.js';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
@@ -81,7 +81,7 @@ export function createContainerLogs(options: {
     }
   };
 
-  const loop = createLoop({ clock: quietClock, look: follow, pauseMs: LOOK_MS });
+  const loop = createLoop({ clock: unrefClock, look: follow, pauseMs: LOOK_MS });
   loop.start();
 
   return {

@@ -88,9 +88,9 @@ export function createImagePuller<Found extends EnsuredImage>(
   async function loadArchive(archive: AsyncIterable<Uint8Array>, choose: ChooseImages | undefined): Promise<string[]> {
     if (choose === undefined) return await source.load(archive);
     // The module is loaded lazily, because most nodes never receive an archive.
-    const { loadChosen } = await import('./engines/image-archive.ts');
+    const { loadSelectedImages } = await import('./engines/image-archive.ts');
     const before = new Map<string, string | undefined>();
-    await loadChosen(archive, {
+    await loadSelectedImages(archive, {
       load: (renamed) => source.load(renamed),
       async choose(found) {
         const chosen = await choose(found);

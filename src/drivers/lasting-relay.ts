@@ -14,7 +14,7 @@ import { fileURLToPath } from 'node:url';
 import { onChildEnd } from '#src/base/child-process.ts';
 import type { LastingRelay, RelayedPort } from '#src/base/ports/relay.ts';
 import { HANDOVER_SOCKET, INGRESS_PROXY_FOLDER, socketName } from '#src/base/ports/socket-handover.ts';
-import { setNiceness, SMALL_FLAGS } from './companions.ts';
+import { LOW_MEMORY_V8_FLAGS, setNiceness } from './companions.ts';
 import { listenOn } from './http/listen.ts';
 import type { InheritedSide, StandInOrder } from './relay-stand-in.ts';
 import { createRelayServer, type RelayedSide, type RelayServer } from './relay.ts';
@@ -91,7 +91,7 @@ async function startStandIn(open: readonly OpenPort[], handoverPath: string): Pr
     })),
   };
   const main = fileURLToPath(new URL('../main.ts', import.meta.url));
-  const child = spawn(process.execPath, [...SMALL_FLAGS, main, 'ingress-relay'], {
+  const child = spawn(process.execPath, [...LOW_MEMORY_V8_FLAGS, main, 'ingress-relay'], {
     stdio: ['pipe', 'pipe', 'pipe', ...descriptors],
     detached: true,
     // A supervisor's socket is the node's alone.

@@ -34,7 +34,7 @@ export interface RelayServer {
   close(): void;
 }
 
-export function createRelay(): TcpRelay {
+export function createTcpRelay(): TcpRelay {
   return {
     async listen(place, targets) {
       const relay = createRelayServer(targets);

@@ -8,7 +8,7 @@ import { existsSync, rmSync } from 'node:fs';
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { SocketHandover } from '#src/base/ports/socket-handover.ts';
-import { shortPath } from './plugins/socket-path.ts';
+import { shortenSocketPath } from './plugins/socket-path.ts';
 import { loadFfi } from './system/ffi.ts';
 
 /** The kernel's limit SCM_MAX_FD. The successor reopens any further sockets itself. */
@@ -54,7 +54,7 @@ export const socketHandover: SocketHandover<Server> = {
       taken();
       successor.destroy();
     });
-    server.listen(await shortPath(path));
+    server.listen(await shortenSocketPath(path));
     await once(server, 'listening');
     // A failed accept loses one successor, and must not crash this process.
     server.on('error', () => undefined).unref();
@@ -80,7 +80,7 @@ export const socketHandover: SocketHandover<Server> = {
  * Makes the process that offers its sockets at `path` close them, and returns its pid. Undefined if there is no such
  * process or its pid is not visible.
  */
-export async function dismissOffer(path: string): Promise<number | undefined> {
+export async function dismissSocketOffer(path: string): Promise<number | undefined> {
   const holder = await dial(path);
   if (holder === undefined) return undefined;
   const pid = peerPidOf(holder);
@@ -111,7 +111,7 @@ function peerPidOf(socket: Socket): number | undefined {
 /** Connects to the predecessor. The connection is paused, because a plain read would drop the passed descriptors. */
 async function dial(path: string): Promise<Socket | undefined> {
   if (!existsSync(path)) return undefined;
-  const socket = connect(await shortPath(path)).pause();
+  const socket = connect(await shortenSocketPath(path)).pause();
   return await new Promise((resolve) => {
     socket.once('connect', () => resolve(socket));
     socket.on('error', () => resolve(undefined));

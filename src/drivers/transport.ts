@@ -24,7 +24,7 @@ import type {
   TransportLink,
 } from '#src/base/ports/transport.ts';
 import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
-import { gather } from './system/buffers.ts';
+import { concatIntoPooledBuffer } from './system/buffers.ts';
 
 const HANDSHAKE_TIMEOUT_MS = 5000;
 const LINKS_MAX = 2048;
@@ -123,7 +123,7 @@ function linkOf(socket: WebSocket, peer: LinkPeer, stream: TLSSocket, side: 'cli
       // Our frames are neither compressed nor fragmented, so this one cannot land inside another frame of ws.
       if (frame.length <= ONE_PIECE_BYTES_MAX) stream.write(framed(frame, side));
       else {
-        const { chunk, release } = gather([frame]);
+        const { chunk, release } = concatIntoPooledBuffer([frame]);
         socket.send(chunk, { binary: true }, release);
       }
       if (socket.bufferedAmount > DRAIN_ABOVE_BYTES) watchDrain();

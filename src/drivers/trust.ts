@@ -8,7 +8,7 @@ import { isIP, type LookupFunction } from 'node:net';
 import { checkServerIdentity, getCACertificates, setDefaultCACertificates, type ConnectionOptions } from 'node:tls';
 import { localAddressRangeOf } from '#src/base/local-addresses.ts';
 
-export interface Trusted {
+export interface TlsTrust {
   /**
    * The only trusted certificate, in PEM: a root, an issuing authority, or the server's own certificate. If absent, the
    * machine's authorities are trusted.
@@ -19,11 +19,11 @@ export interface Trusted {
 }
 
 /** The TLS trust options for `tls.connect`, `https.request` and `createSecureContext`. */
-export function trustIn({ authorityPem, serverName }: Trusted): ConnectionOptions {
+export function tlsTrustOptions({ authorityPem, serverName }: TlsTrust): ConnectionOptions {
   if (authorityPem === undefined) trustMachine();
   return {
     ...(authorityPem === undefined ? {} : { ca: authorityPem, allowPartialTrustChain: true }),
-    ...(serverName === undefined ? {} : namedAs(serverName)),
+    ...(serverName === undefined ? {} : tlsServerNameOptions(serverName)),
   };
 }
 
@@ -31,7 +31,7 @@ export function trustIn({ authorityPem, serverName }: Trusted): ConnectionOption
  * The TLS options that verify a server name. An IP address is never sent in SNI (RFC 6066 §3), and Node rejects one
  * there.
  */
-export function namedAs(serverName: string): ConnectionOptions {
+export function tlsServerNameOptions(serverName: string): ConnectionOptions {
   if (isIP(serverName) === 0) return { servername: serverName };
   return { servername: '', checkServerIdentity: (_, certificate) => checkServerIdentity(serverName, certificate) };
 }
@@ -62,7 +62,7 @@ export function isLocalAddress(ip: string): boolean {
  * since it may resolve differently on each lookup. @throws the error from `refusal` for a local IP address; for a name,
  * the connection fails with that error.
  */
-export function outsideOnly(
+export function nonLocalConnectOptions(
   host: string,
   refusal: () => Error,
   {

@@ -28,7 +28,7 @@ const ALIVE = -3;
  * Sends a request and yields the pieces of the response. Faults: those of the peer, and VOLUME_LINK if the connection
  * closes before the response is complete.
  */
-export async function* ask(
+export async function* requestVolumeContent(
   socket: Duplex,
   asked: object,
   given?: AsyncIterable<VolumeExtent>,
@@ -54,7 +54,7 @@ export async function* ask(
 }
 
 /** Serves one content request. */
-export async function answer(socket: Duplex, answerer: ContentRequestHandler): Promise<void> {
+export async function serveVolumeContentRequest(socket: Duplex, answerer: ContentRequestHandler): Promise<void> {
   stayAlive(socket);
   let pieces: ReturnType<ContentRequestHandler> | undefined;
   try {

@@ -4,8 +4,8 @@ import { createServer as createLocalServer, type Socket } from 'node:net';
 import { connect, createServer, type ConnectionOptions, type TLSSocket } from 'node:tls';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { VolumeConnection, VolumeNetwork, VolumePeerAddress } from '#src/base/ports/volume-network.ts';
-import { shortPath } from './plugins/socket-path.ts';
-import { answer, ask } from './volume-content-stream.ts';
+import { shortenSocketPath } from './plugins/socket-path.ts';
+import { requestVolumeContent, serveVolumeContentRequest } from './volume-content-stream.ts';
 
 const CONNECT_MS = 5000;
 /**
@@ -39,7 +39,7 @@ export function createVolumeNetwork(protocol: string): VolumeNetwork {
         sockets.add(socket);
         socket.on('close', () => sockets.delete(socket));
         const caller = { node, isAgent: String(subject.O) === AGENTS };
-        if (socket.alpnProtocol === PIECES) void answer(socket, listener.answererFor(caller));
+        if (socket.alpnProtocol === PIECES) void serveVolumeContentRequest(socket, listener.answererFor(caller));
         else listener.linked(caller, linkOf(socket), socket.alpnProtocol === protocol);
       };
       const options = { ...certificates, requestCert: true, rejectUnauthorized: true, minVersion: 'TLSv1.3' } as const;
@@ -70,11 +70,11 @@ export function createVolumeNetwork(protocol: string): VolumeNetwork {
     },
 
     async *askContent(to, asked) {
-      return yield* ask(await dial(to), asked);
+      return yield* requestVolumeContent(await dial(to), asked);
     },
 
     listenLocally: (path, accept) => listenAt(path, (socket) => accept(new SocketConnection(socket))),
-    answerLocally: (path, answerer) => listenAt(path, (socket) => void answer(socket, answerer())),
+    answerLocally: (path, answerer) => listenAt(path, (socket) => void serveVolumeContentRequest(socket, answerer())),
   };
 }
 
@@ -123,7 +123,7 @@ function linkOf(socket: TLSSocket): VolumeConnection {
 
 async function listenAt(path: string, accept: (socket: Socket) => void): Promise<() => void> {
   await rm(path, { force: true });
-  const address = await shortPath(path);
+  const address = await shortenSocketPath(path);
   const server = createLocalServer(accept);
   await new Promise<void>((resolve, reject) => server.once('error', reject).listen(address, resolve));
   await chmod(path, 0o600);

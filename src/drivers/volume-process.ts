@@ -20,9 +20,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { Fault } from '#src/base/fault.ts';
 import type { VolumeProcess } from '#src/base/ports/volume-process.ts';
-import { SMALL_FLAGS } from './companions.ts';
-import { ask } from './volume-content-stream.ts';
-import { shortPath } from './plugins/socket-path.ts';
+import { LOW_MEMORY_V8_FLAGS } from './companions.ts';
+import { requestVolumeContent } from './volume-content-stream.ts';
+import { shortenSocketPath } from './plugins/socket-path.ts';
 import { signalUnlessGone } from './system/process-identity.ts';
 
 const START_MS = 20_000;
@@ -41,7 +41,11 @@ const folderOf = (directory: string): string => join(directory, 'volumes');
 export function createVolumeProcess(directory: string, id: string): VolumeProcess {
   const folder = folderOf(directory);
   const socketPath = join(folder, 'control.sock');
-  const command = [process.execPath, ...SMALL_FLAGS, fileURLToPath(new URL('../main.ts', import.meta.url))] as const;
+  const command = [
+    process.execPath,
+    ...LOW_MEMORY_V8_FLAGS,
+    fileURLToPath(new URL('../main.ts', import.meta.url)),
+  ] as const;
 
   /** Spawns the volume process. `ended` returns its error message if it has exited. */
   function start(): { ended: () => string | undefined } {
@@ -73,7 +77,7 @@ export function createVolumeProcess(directory: string, id: string): VolumeProces
       const socket = await dial(join(folder, 'pieces.sock'));
       if (socket === undefined)
         throw new Fault('VOLUME_PROCESS', 'the process that carries the volumes of this node does not run', 'later');
-      return yield* ask(socket, asked, given);
+      return yield* requestVolumeContent(socket, asked, given);
     },
     program: { id, command },
     freeBytes() {
@@ -111,7 +115,7 @@ async function dial(path: string): Promise<Socket | undefined> {
   // The path is checked first, because shortening a long path opens its folder, which does not exist before the first
   // start.
   if (!existsSync(path)) return undefined;
-  const socket = connect(await shortPath(path));
+  const socket = connect(await shortenSocketPath(path));
   return await new Promise((resolve) => {
     socket.once('connect', () => resolve(socket));
     socket.once('error', () => resolve(undefined));
@@ -160,7 +164,7 @@ function linkOf(
  * During an upgrade there are two, and the second may appear while the first exits. A process that does not exit in
  * time is killed; the caller then removes its mounts.
  */
-export async function endVolumeProcess(directory: string, graceMs = START_MS): Promise<void> {
+export async function stopVolumeProcess(directory: string, graceMs = START_MS): Promise<void> {
   const asked = new Set<number>();
   const killMs = performance.now() + graceMs;
   for (let pids = pidsOf(directory); pids.length > 0; pids = pidsOf(directory)) {

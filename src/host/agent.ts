@@ -4,10 +4,10 @@
  */
 import { join, resolve } from 'node:path';
 import { createLoop } from '#src/base/loop.ts';
-import { quietClock } from '#src/drivers/clock.ts';
+import { unrefClock } from '#src/drivers/clock.ts';
 import { createLastingRelay } from '#src/drivers/lasting-relay.ts';
 import { createLog } from '#src/drivers/log/log.ts';
-import { createRelay } from '#src/drivers/relay.ts';
+import { createTcpRelay } from '#src/drivers/relay.ts';
 import { createAgent, type AgentNode } from '#src/node/agent/agent.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
@@ -32,7 +32,7 @@ export async function runAgent(options: HostOptions): Promise<never> {
     const node = createAgent({
       ports: {
         ...ports,
-        relay: createRelay(),
+        relay: createTcpRelay(),
         lastingRelay: createLastingRelay(data),
         companions: telemetry.companions,
       },
@@ -59,7 +59,7 @@ export async function runAgent(options: HostOptions): Promise<never> {
 function keepStatus(data: string, node: AgentNode, log: Log): void {
   let written = '';
   createLoop({
-    clock: quietClock,
+    clock: unrefClock,
     pauseMs: STATUS_MS,
     async look() {
       const text = JSON.stringify({ ...node.status(), pid: process.pid });

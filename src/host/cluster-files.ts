@@ -6,7 +6,7 @@ import { linkSync, statSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { TEMP_FILE_SUFFIX, writeFileAtomic } from '#src/base/ports/whole-file.ts';
-import { createDisk, makeDurably } from '#src/drivers/disk/disk.ts';
+import { createDisk, mkdirDurably } from '#src/drivers/disk/disk.ts';
 import { ignoreDirectory } from './git-ignore.ts';
 
 /** Returns true if the file exists and has content. */
@@ -57,6 +57,6 @@ export async function writeNewClusterFile(path: string, text: string): Promise<b
 
 /** Creates a data directory that git ignores. */
 export async function makeClusterDirectory(path: string): Promise<void> {
-  await makeDurably(path);
+  await mkdirDurably(path);
   ignoreDirectory(path);
 }

@@ -12,7 +12,7 @@ import type { Disk } from '#src/base/ports/disk.ts';
 import type { Transport } from '#src/base/ports/transport.ts';
 import type { ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import { withFaultyDisk } from '#src/drivers/experiment/faulty-disk.ts';
-import { Leases } from '#src/drivers/experiment/leases.ts';
+import { FaultLeases } from '#src/drivers/experiment/leases.ts';
 import { withFaultyLinks } from '#src/drivers/experiment/links.ts';
 import type { NodeOptions } from '#src/node/options.ts';
 import { rulesFrom } from './rules-module.ts';
@@ -56,7 +56,7 @@ export async function experimentFor(data: string, log: Log): Promise<ExperimentP
     throw new Fault('CONFIG_INVALID', message, 'never', error);
   }
   log.warn('this node belongs to an experiment, and accepts injected faults');
-  const leases = new Leases(data);
+  const leases = new FaultLeases(data);
   return {
     disk: (disk) => withFaultyDisk(disk, leases),
     transport: (transport) => withFaultyLinks(transport, leases),

@@ -8,7 +8,7 @@
 import { availableParallelism, loadavg } from 'node:os';
 import { resolve } from 'node:path';
 import { createAcme } from '#src/drivers/acme/acme.ts';
-import { createCompanions } from '#src/drivers/companions.ts';
+import { createHelperProcesses } from '#src/drivers/companions.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { createPolicies } from '#src/drivers/policies/policies.ts';
 import { apiAddressOf } from '#src/node/config.ts';
@@ -54,7 +54,7 @@ export async function runNode(options: HostOptions): Promise<never> {
         ...ports,
         acme: createAcme(ports.http),
         policies: createPolicies(),
-        companions: createCompanions({ directory: resolve(data) }),
+        companions: createHelperProcesses({ directory: resolve(data) }),
       },
       host: { ...host, kubeletPort: KUBELET_PORT, dashboard: createPageFiles() },
       config,

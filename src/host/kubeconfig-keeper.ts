@@ -8,7 +8,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
-import { quietClock } from '#src/drivers/clock.ts';
+import { unrefClock } from '#src/drivers/clock.ts';
 import type { Node } from '#src/node/node.ts';
 import { withNodes } from './kubeconfig-file.ts';
 import { createKubeconfigRenewal } from './kubeconfig-renewal.ts';
@@ -56,7 +56,7 @@ export function keepKubeconfig(options: {
     done = wanted;
   };
   createLoop({
-    clock: quietClock,
+    clock: unrefClock,
     look,
     pauseMs: CHECK_MS,
     failed(error) {

@@ -6,7 +6,7 @@
  */
 import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { createLoop } from '#src/base/loop.ts';
-import { quietClock } from '#src/drivers/clock.ts';
+import { unrefClock } from '#src/drivers/clock.ts';
 
 /** With this V8 flag, buffers count towards the heap's own limit, and marking keeps its usual pace. */
 const FLAG = 'external-memory-accounted-in-global-limit';
@@ -23,7 +23,7 @@ const CHECK_MS = 10_000;
  */
 export function collectLargeHeapInSteps(): () => void {
   const loop = createLoop({
-    clock: quietClock,
+    clock: unrefClock,
     pauseMs: CHECK_MS,
     look() {
       if (getHeapStatistics().used_heap_size < LARGE_HEAP_BYTES) return;

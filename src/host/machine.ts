@@ -6,7 +6,7 @@ import { lookup } from 'node:dns/promises';
 import { readdirSync, readFileSync } from 'node:fs';
 import { arch, type NetworkInterfaceInfo, networkInterfaces, release } from 'node:os';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { loopLagSeconds } from '#src/drivers/clock.ts';
+import { eventLoopLagSeconds } from '#src/drivers/clock.ts';
 import { ALL_ADDRESSES } from '#src/node/addresses.ts';
 import type { NodeConfig } from '#src/node/config.ts';
 import type { ProcessFacts } from '#src/node/metrics.ts';
@@ -55,7 +55,7 @@ export function processFacts(): ProcessFacts {
     startTimeSeconds: performance.timeOrigin / 1000,
     heapUsedBytes: heapUsed,
     heapTotalBytes: heapTotal,
-    loopLagSeconds: loopLagSeconds(),
+    loopLagSeconds: eventLoopLagSeconds(),
   };
 }
 

@@ -8,7 +8,7 @@ import { parseNodeProblems } from '#src/api/node-problems.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Problem } from '#src/base/ports/problems.ts';
-import { quietClock } from '#src/drivers/clock.ts';
+import { unrefClock } from '#src/drivers/clock.ts';
 import { writeClusterFile } from './cluster-files.ts';
 import { open } from 'node:fs/promises';
 
@@ -22,7 +22,7 @@ export function keepProblemsFile(data: string, log: Log): void {
   const path = join(data, PROBLEMS_FILE);
   let written = '';
   createLoop({
-    clock: quietClock,
+    clock: unrefClock,
     log,
     pauseMs: CHECK_MS,
     problem: {

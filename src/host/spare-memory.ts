@@ -6,7 +6,7 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { createLoop } from '#src/base/loop.ts';
-import { quietClock } from '#src/drivers/clock.ts';
+import { unrefClock } from '#src/drivers/clock.ts';
 import { giveBackMemory } from './release-memory.ts';
 
 /** Startup leaves about 20 MB of garbage, which is collected as soon as the process has been idle for this long. */
@@ -85,7 +85,7 @@ export function spareMemory(mayStandStill: () => boolean = () => true): void {
     used = process.cpuUsage();
     return allMs === -Infinity && nowMs < settledMs ? FIRST_CHECK_MS : undefined;
   };
-  createLoop({ clock: quietClock, look, pauseMs: CHECK_MS }).start(FIRST_CHECK_MS);
+  createLoop({ clock: unrefClock, look, pauseMs: CHECK_MS }).start(FIRST_CHECK_MS);
 }
 
 let known: Collect | undefined;

@@ -7,9 +7,9 @@ import { readFile } from 'node:fs/promises';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { HANDOVER_SOCKET, INGRESS_PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
-import { holderPidOf } from '#src/drivers/disk/lock.ts';
-import { dismissOffer } from '#src/drivers/socket-handover.ts';
-import { signalUnlessGone, startTimeOf } from '#src/drivers/system/process-identity.ts';
+import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
+import { dismissSocketOffer } from '#src/drivers/socket-handover.ts';
+import { processStartTime, signalUnlessGone } from '#src/drivers/system/process-identity.ts';
 import { isThere, writeClusterFile } from './cluster-files.ts';
 
 const SUCCESSOR_FILE = 'successor';
@@ -32,13 +32,13 @@ export async function announceSuccessor(data: string): Promise<void> {
  * log into the directory.
  */
 export async function dismissProxy(data: string): Promise<void> {
-  const pid = await dismissOffer(resolve(data, INGRESS_PROXY_FOLDER, HANDOVER_SOCKET));
-  const started = pid === undefined ? undefined : startTimeOf(pid);
+  const pid = await dismissSocketOffer(resolve(data, INGRESS_PROXY_FOLDER, HANDOVER_SOCKET));
+  const started = pid === undefined ? undefined : processStartTime(pid);
   if (pid === undefined || started === undefined) return;
   const exitsWithin = async (ms: number): Promise<boolean> => {
     const endMs = performance.now() + ms;
-    while (startTimeOf(pid) === started && performance.now() < endMs) await sleep(EXIT_POLL_MS);
-    return startTimeOf(pid) !== started;
+    while (processStartTime(pid) === started && performance.now() < endMs) await sleep(EXIT_POLL_MS);
+    return processStartTime(pid) !== started;
   };
   // It has taken the dismissal for a handover, and would keep idle connections open.
   signalUnlessGone(pid, 'SIGTERM');
@@ -55,7 +55,7 @@ export async function untilOtherHolder(handoverPath: string, ownNodePid: number)
   const folder = dirname(handoverPath);
   for (;;) {
     // A lock that cannot be read counts as having no holder.
-    const holder = await holderPidOf(dirname(folder)).catch(() => undefined);
+    const holder = await dataDirectoryHolderPid(dirname(folder)).catch(() => undefined);
     const successor = Number(await readFile(join(folder, SUCCESSOR_FILE), 'utf8').catch(() => ''));
     if (holder !== undefined && holder !== ownNodePid && holder !== successor) return;
     await sleep(LOOK_MS);

@@ -6,19 +6,19 @@ import { promisify } from 'node:util';
 import { zstdCompress, zstdDecompress } from 'node:zlib';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { ARCHIVES } from '#src/drivers/archives.ts';
+import { TAR_ARCHIVES } from '#src/drivers/archives.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createContainerLogs } from '#src/drivers/container-logs.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createWebKeys } from '#src/drivers/crypto/web-keys.ts';
-import { createDatagrams } from '#src/drivers/datagrams/datagrams.ts';
+import { createSocketDatagrams } from '#src/drivers/datagrams/datagrams.ts';
 import { createDataplane } from '#src/drivers/dataplane/dataplane.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
-import { hostResolvConf, readResolv } from '#src/drivers/engines/pod-files.ts';
+import { hostResolvConf, parseResolvConf } from '#src/drivers/engines/pod-files.ts';
 import { ensureSelfTestImage } from '#src/drivers/engines/self-test-image.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createLogFile } from '#src/drivers/log/log-file.ts';
-import { linkFromHost } from '#src/drivers/plugins/host-links.ts';
+import { linkKubeletDirectories } from '#src/drivers/plugins/host-links.ts';
 import { createPlugins } from '#src/drivers/plugins/plugins.ts';
 import { createProber } from '#src/drivers/probes/probes.ts';
 import { createRandom } from '#src/drivers/random.ts';
@@ -92,7 +92,7 @@ export async function worldOf(
   const transport = createTransport();
   const kubeletFolder = join(resolve(data), 'kubelet');
   const isAlone = config.hostShare.count === 1;
-  if (isAlone) linkFromHost({ directory: kubeletFolder, log: log.scope('plugins') });
+  if (isAlone) linkKubeletDirectories({ directory: kubeletFolder, log: log.scope('plugins') });
   const imageDirectory = createImageDirectory(clock, async () => await runtime.imageDirectory?.());
   return {
     ports: {
@@ -103,7 +103,7 @@ export async function worldOf(
       disk: experiment?.disk(disk) ?? disk,
       transport: experiment?.transport(transport) ?? transport,
       http: createHttp(),
-      datagrams: createDatagrams(),
+      datagrams: createSocketDatagrams(),
       runtime,
       volumes: runtime.volumes,
       prober: createProber(),
@@ -143,13 +143,13 @@ function hostFacts({ data, ip }: HostOptions, imageDirectory: () => Promise<stri
     usage: hostUsage,
     openDirectory: createDisk,
     compression: COMPRESSION,
-    archives: ARCHIVES,
+    archives: TAR_ARCHIVES,
     placeOf: placeOf(data),
     room: async () => hostRoom(data, await imageDirectory()),
     staticPods: () => staticPodFiles(data),
     logins: createCredentialProviders(data),
     routes: hostRoutes(),
-    resolvers: () => readResolv(hostResolvConf()),
+    resolvers: () => parseResolvConf(hostResolvConf()),
     system: systemFacts(),
   };
 }

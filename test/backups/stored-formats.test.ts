@@ -10,7 +10,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { ConfigMap } from '#src/api/objects/namespace.ts';
 import type { PersistentVolume } from '#src/api/objects/storage.ts';
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
-import { ARCHIVES } from '#src/drivers/archives.ts';
+import { TAR_ARCHIVES } from '#src/drivers/archives.ts';
 import { restoreClaimFiles } from '#src/backups/claim-files.ts';
 import { planRestoreUndo } from '#src/backups/restore.ts';
 import { readVolumeBackupIndex } from '#src/backups/volumes.ts';
@@ -51,7 +51,7 @@ test("a claim's files are restored from an earlier release's backup with their c
   const stream = {
     write: (chunk: Uint8Array) => Promise.resolve(void chunks.push(chunk.slice())),
     end: () => undefined,
-    read: () => ARCHIVES.unpack(folder, ReadableStream.from(chunks)),
+    read: () => TAR_ARCHIVES.unpack(folder, ReadableStream.from(chunks)),
   } as unknown as ByteStream;
   const peers = { openStream: () => Promise.resolve(stream) } as unknown as Peers;
   const index = await readVolumeBackupIndex(store, '20260101T000000Z.index');

@@ -1,6 +1,6 @@
 import test from 'ava';
 import { createLoop, pause, type LoopOptions } from '#src/base/loop.ts';
-import { sharedPause } from '#src/drivers/clock.ts';
+import { alignDelayMs } from '#src/drivers/clock.ts';
 import { byHand } from '../support/hand-clock.ts';
 import { drained } from '../support/virtual.ts';
 import { memoryLog } from '../support/memory-log.ts';
@@ -119,7 +119,7 @@ test('loop.soon() brings the next round forward, and repeated calls do not postp
 
 test('loops started at different times align their rounds on a shared pause and keep their interval', async (t) => {
   const { clock, move } = byHand();
-  const shared = { ...clock, shared: (pauseMs: number) => sharedPause(pauseMs, clock.monotonicMs()) };
+  const shared = { ...clock, shared: (pauseMs: number) => alignDelayMs(pauseMs, clock.monotonicMs()) };
   const rounds = { second: [] as number[], five: [] as number[], short: [] as number[] };
   const begin = (name: keyof typeof rounds, pauseMs: number): void =>
     createLoop({

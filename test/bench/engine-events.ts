@@ -1,9 +1,9 @@
 /** Waits for a container engine's events, because polling would add load to what is being measured. */
-import type { Engine } from '#src/drivers/docker/engine.ts';
-import { jsonLines } from '#src/drivers/docker/streams.ts';
+import type { DockerEngine } from '#src/drivers/docker/engine.ts';
+import { parseJsonLines } from '#src/drivers/docker/streams.ts';
 
 /** Resolves once it listens for events. `done` resolves when `count` containers with this label have started. */
-export function untilStarted(engine: Engine, label: string, count: number): Promise<{ done: Promise<void> }> {
+export function untilStarted(engine: DockerEngine, label: string, count: number): Promise<{ done: Promise<void> }> {
   const seen = new Set<string>();
   return listen(engine, { event: 'start', label }, (id) => seen.add(id).size >= count);
 }
@@ -12,14 +12,14 @@ export function untilStarted(engine: Engine, label: string, count: number): Prom
  * Resolves once it listens for events. `done` resolves when all containers that now have this label (at least one) are
  * removed.
  */
-export async function untilGone(engine: Engine, label: string): Promise<{ done: Promise<void> }> {
+export async function untilGone(engine: DockerEngine, label: string): Promise<{ done: Promise<void> }> {
   const listed = await engine.calls.listContainers({ all: true, filters: { label: [label] } });
   const left = new Set(listed.map(({ Id }) => Id));
   return await listen(engine, { event: 'destroy', label }, (id) => left.delete(id) && left.size === 0);
 }
 
 async function listen(
-  { streams }: Engine,
+  { streams }: DockerEngine,
   { event, label }: { event: string; label: string },
   isLast: (id: string) => boolean,
 ): Promise<{ done: Promise<void> }> {
@@ -27,7 +27,7 @@ async function listen(
   const stream = (await streams.getEvents({ filters })) as unknown as AsyncIterable<Buffer>;
   const read = async (): Promise<void> => {
     // Leaving the loop closes the stream.
-    for await (const line of jsonLines(stream)) if (isLast((line as { id?: string }).id ?? '')) return;
+    for await (const line of parseJsonLines(stream)) if (isLast((line as { id?: string }).id ?? '')) return;
     throw new Error('the engine has closed its stream of events');
   };
   const done = read();

@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { currentBundleFolder } from '#src/cli/joined.ts';
 import { COMPILE_CACHE, GLIBC_MALLOC_SETTINGS } from '#src/cli/local/processes.ts';
-import { SMALL_FLAGS } from '#src/drivers/companions.ts';
+import { LOW_MEMORY_V8_FLAGS } from '#src/drivers/companions.ts';
 import type { FromProxy, ToProxy } from '#src/network/ingress/messages.ts';
 import { changeTo, nothingHeld, type Change } from '#src/network/ingress/parts.ts';
 import type { Route, Table } from '#src/network/ingress/route.ts';
@@ -87,7 +87,7 @@ export async function startKontiki({ directory }: Pick<World, 'directory'>): Pro
   execFileSync(process.execPath, [fileURLToPath(new URL('../../.build/join.ts', import.meta.url))]);
   const joined = currentBundleFolder();
   const child = fork(main, ['ingress'], {
-    execArgv: SMALL_FLAGS,
+    execArgv: LOW_MEMORY_V8_FLAGS,
     // The same environment as when a node starts the proxy.
     env: {
       ...process.env,

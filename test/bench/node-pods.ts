@@ -1,8 +1,8 @@
 /** Creates and removes a benchmark's Pods through the API, and tracks their progress with a watch. */
 import { Agent, request } from 'node:https';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { Engine } from '#src/drivers/docker/engine.ts';
-import { LABEL } from '#src/drivers/engines/security.ts';
+import type { DockerEngine } from '#src/drivers/docker/engine.ts';
+import { ENGINE_LABEL } from '#src/drivers/engines/security.ts';
 import { credentialsOf } from './credentials.ts';
 import { untilGone } from './engine-events.ts';
 
@@ -18,7 +18,7 @@ export interface Pods {
 export function createPods(options: {
   kubeconfig: string;
   port: number;
-  engine: Engine;
+  engine: DockerEngine;
   /** The node's data directory, which identifies its containers in the engine. */
   directory: string;
   image: string;
@@ -34,7 +34,7 @@ export function createPods(options: {
       await running.done;
     },
     async remove(names) {
-      const removed = await untilGone(engine, `${LABEL.directory}=${options.directory}`);
+      const removed = await untilGone(engine, `${ENGINE_LABEL.directory}=${options.directory}`);
       const deleted = await api.until(names, (type) => type === 'DELETED');
       await Promise.all(names.map((name) => api.send('DELETE', `${PODS}/${name}?gracePeriodSeconds=0`)));
       await Promise.all([deleted.done, removed.done]);

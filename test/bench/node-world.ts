@@ -11,8 +11,8 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import type { ContainerInfo } from 'dockerode';
 import { connectEngine, pingEngine } from '#src/drivers/docker/engine.ts';
-import { referenceOf } from '#src/drivers/engines/demo-image.ts';
-import { LABEL } from '#src/drivers/engines/security.ts';
+import { engineImageReference } from '#src/drivers/engines/demo-image.ts';
+import { ENGINE_LABEL } from '#src/drivers/engines/security.ts';
 import { untilStarted } from './engine-events.ts';
 import { median, row, titles } from './load.ts';
 import type { NodeTask } from './node.ts';
@@ -103,7 +103,7 @@ async function startWorld(): Promise<World> {
   await pods.start(['warm']);
   await pods.remove(['warm']);
   if (!isOwn || part === 'idle') return { pods, pid, swarm: undefined };
-  const { Id } = await docker.getImage(referenceOf(IMAGE)).inspect();
+  const { Id } = await docker.getImage(engineImageReference(IMAGE)).inspect();
   const swarm = await startSwarm(engine, { image: Id, command: COMMAND });
   await sleep(SWARM_SETTLE_MS);
   return { pods, pid, swarm };
@@ -139,7 +139,7 @@ const raw: Side = {
     const network = ['--network', hostNetwork ? 'host' : 'none'];
     const options = ['-d', '--label', RAW_LABEL, ...network, '--entrypoint', program];
     const one = (own: string): Promise<unknown> =>
-      run('docker', ['run', ...options, '--name', own, referenceOf(IMAGE), ...args]);
+      run('docker', ['run', ...options, '--name', own, engineImageReference(IMAGE), ...args]);
     return Promise.all(namesOf(name, count).map(one));
   },
   remove: (name, count) => run('docker', ['rm', '-f', ...namesOf(name, count)]),
@@ -197,7 +197,10 @@ async function restarts({ pods, swarm }: World): Promise<void> {
   console.log(`\n## From the kill of a container until its successor runs, ${kills} kills\n`);
   titles(['', 'median, s', 'max, s']);
   await pods.start(names);
-  const ours = await killEach([`${LABEL.directory}=${join(data, 'n1')}`, `${LABEL.kind}=container`], LABEL.podUid);
+  const ours = await killEach(
+    [`${ENGINE_LABEL.directory}=${join(data, 'n1')}`, `${ENGINE_LABEL.kind}=container`],
+    ENGINE_LABEL.podUid,
+  );
   row(['Kontiki', verdict(median(ours), BARS.replacedSeconds), Math.max(...ours)]);
   await pods.remove(names);
   if (!swarm) return;

@@ -8,7 +8,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { IndexedObjectCache } from '#src/client/object-copy.ts';
 import { createClock } from '#src/drivers/clock.ts';
-import { isOfRange } from '#src/drivers/dataplane/family.ts';
+import { createCidrMatcher } from '#src/drivers/dataplane/family.ts';
 import { ServiceTable } from '#src/drivers/dataplane/service-table.ts';
 import { createPodPorts, podPorts, serviceRules } from '#src/network/service-rules.ts';
 import { byNamespace } from '#src/client/indices.ts';
@@ -77,7 +77,7 @@ async function longestSlice(work: Iterator<unknown>): Promise<number> {
 
 async function table(services: Service[], slices: EndpointSlice[]): Promise<[number, number]> {
   const rules = serviceRules(services, slices, HOST);
-  const isPod = isOfRange('10.210.0.0/16');
+  const isPod = createCidrMatcher('10.210.0.0/16');
   const wholeMs = medianOf(() => new ServiceTable(rules, isPod));
   const sliced: number[] = [];
   for (let round = 0; round < ROUNDS; round += 1) sliced.push(await longestSlice(ServiceTable.steps(rules, isPod)));

@@ -3,9 +3,9 @@ import { createServer, connect } from 'node:net';
 import type { Service, EndpointSlice } from '#src/api/objects/service.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createRandom } from '#src/drivers/random.ts';
-import { findProgram, run } from '#src/drivers/system/commands.ts';
+import { findProgram, runSystemCommand } from '#src/drivers/system/commands.ts';
 import { createDataplane } from '#src/drivers/dataplane/dataplane.ts';
-import { rulesetText } from '#src/drivers/dataplane/service-nftables.ts';
+import { renderServiceTable } from '#src/drivers/dataplane/service-nftables.ts';
 import { createProxy } from '#src/network/proxy.ts';
 import { createRules, serviceRules } from '#src/network/service-rules.ts';
 import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
@@ -39,8 +39,8 @@ const timed = async (work: () => Promise<unknown>): Promise<number> => {
 };
 
 const servers = ['10.210.0.101', '10.210.0.102'];
-await run(ip, ['link', 'set', 'lo', 'up']);
-for (const address of servers) await run(ip, ['address', 'add', `${address}/32`, 'dev', 'lo']);
+await runSystemCommand(ip, ['link', 'set', 'lo', 'up']);
+for (const address of servers) await runSystemCommand(ip, ['address', 'add', `${address}/32`, 'dev', 'lo']);
 for (const address of servers)
   createServer((socket) => socket.end(address))
     .listen(PORT, address)
@@ -85,9 +85,9 @@ async function measure(count: number): Promise<(string | number)[]> {
   await dataplane.acquire();
   const services = Array.from({ length: count }, (_, i) => service(i));
   const slices = Array.from({ length: count }, (_, i) => slice(i));
-  const text = rulesetText(NETWORK, serviceRules(services, slices, host));
-  const rawMs = await timed(() => run(nft, ['-f', '-'], text));
-  await run(nft, ['-f', '-'], `delete table ${table}\n`);
+  const text = renderServiceTable(NETWORK, serviceRules(services, slices, host));
+  const rawMs = await timed(() => runSystemCommand(nft, ['-f', '-'], text));
+  await runSystemCommand(nft, ['-f', '-'], `delete table ${table}\n`);
   const rules = createRules();
   const loadMs = await timed(() => dataplane.applyServices(rules(services, slices, host)));
   const changes: number[] = [];
@@ -98,7 +98,7 @@ async function measure(count: number): Promise<(string | number)[]> {
   const changeMs = median(changes);
   const raw = `add element ${table} noep { 10.96.255.1 . tcp . 80 }\n`;
   const rawChanges: number[] = [];
-  for (let i = 0; i < CHANGES; i += 1) rawChanges.push(await timed(() => run(nft, ['-f', '-'], raw)));
+  for (let i = 0; i < CHANGES; i += 1) rawChanges.push(await timed(() => runSystemCommand(nft, ['-f', '-'], raw)));
   const rawChangeMs = median(rawChanges);
   await dataplane.release();
   const [rawSoonMs, soonMs] = await untilMet(count, log);
@@ -150,7 +150,9 @@ async function untilMet(count: number, log: ReturnType<typeof memoryLog>): Promi
   await proxy.stop();
   const element = (server: string): string =>
     `element ${table} ep { ${address} . tcp . 80 . 0 : ${server} . ${PORT} }\n`;
-  const rawMs = await timesOf((next, last) => run(nft, ['-f', '-'], `delete ${element(last)}add ${element(next)}`));
+  const rawMs = await timesOf((next, last) =>
+    runSystemCommand(nft, ['-f', '-'], `delete ${element(last)}add ${element(next)}`),
+  );
   return [rawMs, soonMs];
 }
 

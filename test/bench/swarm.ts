@@ -1,7 +1,7 @@
 /** Runs a single-node Docker Swarm on the given engine, and starts and removes Swarm services. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ServiceSpec } from 'dockerode';
-import type { Engine } from '#src/drivers/docker/engine.ts';
+import type { DockerEngine } from '#src/drivers/docker/engine.ts';
 import { untilGone, untilStarted } from './engine-events.ts';
 
 const POLL_MS = 10;
@@ -24,7 +24,7 @@ interface Task {
 
 /** Starts Swarm. `image` must be an id, because Swarm looks up a name in a registry each time. */
 export async function startSwarm(
-  engine: Engine,
+  engine: DockerEngine,
   { image, command }: { image: string; command: string[] },
 ): Promise<Swarm> {
   const { calls } = engine;

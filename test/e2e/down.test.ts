@@ -9,8 +9,8 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { ClusterStatus } from '#src/cli/commands/status.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { devicePrefix } from '#src/drivers/dataplane/devices.ts';
-import { tableName } from '#src/drivers/dataplane/service-nftables.ts';
-import { holderPidOf } from '#src/drivers/disk/lock.ts';
+import { clusterNftTableName } from '#src/drivers/dataplane/service-nftables.ts';
+import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { background, canMakeNetns, eventually, isRoot, kubectlPath, MAIN, type Lab } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { createQuickLab } from '#test/support/quick-commands.ts';
@@ -33,7 +33,8 @@ const clusterIdOf = (directory: string): string =>
 async function tracesOf(lab: Lab, clusterId: string): Promise<{ links: number; tables: number }> {
   const links = (await lab.exec('ip', '-o', 'link')).stdout.split(`: ${devicePrefix(clusterId)}`).length - 1;
   const tables =
-    (await lab.exec(findProgram('nft') ?? '', 'list', 'tables')).stdout.split(tableName(clusterId)).length - 1;
+    (await lab.exec(findProgram('nft') ?? '', 'list', 'tables')).stdout.split(clusterNftTableName(clusterId)).length -
+    1;
   return { links, tables };
 }
 
@@ -117,7 +118,7 @@ needs('root, network namespaces and kubectl', isRoot && canMakeNetns() && kubect
       const ofB = podProcesses(b).length;
       t.true(ofB > 0);
 
-      process.kill((await holderPidOf(a)) ?? 0, 'SIGKILL');
+      process.kill((await dataDirectoryHolderPid(a)) ?? 0, 'SIGKILL');
       const killed = await lab.tool('down', '--data', a);
       t.is(killed.code, 0, killed.stderr);
       t.deepEqual(podProcesses(a), []);
@@ -127,7 +128,7 @@ needs('root, network namespaces and kubectl', isRoot && canMakeNetns() && kubect
       // `down` also works without a quorum, because it contacts no other node.
       const running = await lab.tool('down', '--data', b);
       t.is(running.code, 0, running.stderr);
-      t.is(await holderPidOf(b), undefined);
+      t.is(await dataDirectoryHolderPid(b), undefined);
       t.deepEqual(podProcesses(b), []);
       t.deepEqual(await tracesOf(lab, ours), { links: 0, tables: 0 });
 

@@ -1,12 +1,12 @@
 /** Pods whose lifecycles the tests in pods.test.ts follow. */
-import { pauseImage } from '#src/drivers/engines/pause-image.ts';
+import { buildPauseImage } from '#src/drivers/engines/pause-image.ts';
 
 const container = (run: string): string => `name: c, image: kontiki/demo, command: [sh, -c, '${run}']`;
 const FOREVER = 'exec sleep 31415';
 /** The script traps SIGTERM, because a container's first process ignores signals that it has no handler for. */
 const ENDS = 'trap exit TERM; while :; do sleep 0.2; done';
 /** The smallest image that every node has. */
-const { reference: SMALL } = await pauseImage();
+const { reference: SMALL } = await buildPauseImage();
 
 const pod = (name: string, spec: string, metadata = ''): string => `---
 apiVersion: v1

@@ -9,7 +9,7 @@ import { writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import type { ExecutionContext } from 'ava';
 import { clusterFileLayoutOf, readLocalTopology } from '#src/cli/local/layout.ts';
-import { IDLE_TIMES } from '#src/drivers/http/idle-connections.ts';
+import { HTTP_IDLE_TIMEOUTS } from '#src/drivers/http/idle-connections.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
 import { isLong } from '#test/lab/sim/seeds.ts';
 import { hasEngine } from '#test/support/engine.ts';
@@ -122,7 +122,7 @@ for (const runtime of isLong ? (['process', 'docker'] as const) : (['process'] a
         apiPorts: readLocalTopology(clusterFileLayoutOf(lab.data)).nodes.map(({ apiPort }) => apiPort),
         nodes: ['n1', AGENT],
         rounds: ROUNDS,
-        restMs: isLong ? STORE_HISTORY_MS + 30_000 : IDLE_TIMES.pingMs + 1000,
+        restMs: isLong ? STORE_HISTORY_MS + 30_000 : HTTP_IDLE_TIMEOUTS.pingMs + 1000,
         hasReplicatedVolumes: missingHere() === undefined,
         snapshots: process.env['KONTIKI_HEAP_SNAPSHOTS'],
       };

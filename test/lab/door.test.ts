@@ -8,7 +8,12 @@ import { join } from 'node:path';
 import test from 'ava';
 import { createDisk } from '#src/drivers/disk/disk.ts';
 import { withFaultyDisk } from '#src/drivers/experiment/faulty-disk.ts';
-import { FELT, type Lease, Leases, LEASES } from '#src/drivers/experiment/leases.ts';
+import {
+  FAULT_LEASES_FILE,
+  type FaultLease,
+  FaultLeases,
+  TRIGGERED_FAULTS_FILE,
+} from '#src/drivers/experiment/leases.ts';
 import { withFaultyLinks } from '#src/drivers/experiment/links.ts';
 import type { Transport, TransportLink } from '#src/base/ports/transport.ts';
 import { isFault } from '#src/base/fault.ts';
@@ -23,9 +28,9 @@ async function until(holds: () => boolean): Promise<void> {
 function room(t: { teardown: (act: () => void) => void }) {
   const data = mkdtempSync(join(tmpdir(), 'kt-door-'));
   t.teardown(() => rmSync(data, { recursive: true, force: true }));
-  const leases = new Leases(data);
-  const give = (lease: Omit<Lease, 'untilMs'>, lastsMs: number): void =>
-    writeFileSync(join(data, LEASES), JSON.stringify([{ ...lease, untilMs: Date.now() + lastsMs }]));
+  const leases = new FaultLeases(data);
+  const give = (lease: Omit<FaultLease, 'untilMs'>, lastsMs: number): void =>
+    writeFileSync(join(data, FAULT_LEASES_FILE), JSON.stringify([{ ...lease, untilMs: Date.now() + lastsMs }]));
   return { data, leases, give };
 }
 
@@ -80,5 +85,5 @@ test('a node records each fault that affected it exactly once', async (t) => {
   await until(() => leases.find('full-disk') !== undefined);
   leases.find('full-disk');
   t.is(leases.find('slow-disk'), undefined);
-  t.is(readFileSync(join(data, FELT), 'utf8'), '7\n');
+  t.is(readFileSync(join(data, TRIGGERED_FAULTS_FILE), 'utf8'), '7\n');
 });

@@ -4,7 +4,7 @@ import { planLoadBalancerAddresses } from '#actors/service/load-balancers.ts';
 import { findFreePoolAddress, isInAddressPool, parseAddressRange } from '#src/api/address-pool.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { EndpointSlice, Service, ServiceSpec } from '#src/api/objects/service.ts';
-import { gratuitousArp } from '#src/drivers/dataplane/arp.ts';
+import { buildGratuitousArp } from '#src/drivers/dataplane/arp.ts';
 import { announcedBy, chosen } from '#src/network/announcements.ts';
 import { healthChecks } from '#src/network/service-rules.ts';
 
@@ -153,6 +153,6 @@ test('with externalTrafficPolicy Local, only machines with endpoints announce th
 });
 
 test('gratuitousArp builds a broadcast ARP request with the address as both sender and target', (t) => {
-  const frame = gratuitousArp('192.0.2.10', '0a:00:00:00:00:01').toString('hex');
+  const frame = buildGratuitousArp('192.0.2.10', '0a:00:00:00:00:01').toString('hex');
   t.is(frame, `${'f'.repeat(12)}0a0000000001080600010800060400010a0000000001c000020a000000000000c000020a`);
 });

@@ -4,14 +4,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
-import { tunnelOf } from '#src/drivers/dataplane/devices.ts';
-import { largest } from '#src/drivers/dataplane/paths.ts';
+import { tunnelDeviceName } from '#src/drivers/dataplane/devices.ts';
+import { probePathMtu } from '#src/drivers/dataplane/paths.ts';
 import {
-  asRouted,
   createRouteKeeper,
-  routedIpv6Ranges,
-  routedRanges,
-  routePlan,
+  normalizeIpv6Range,
+  parseIpv4RouteTable,
+  parseIpv6RouteTable,
+  planPodRoutes,
   tunnelMac,
 } from '#src/drivers/dataplane/routes.ts';
 import type { NodeNetwork, PodRoute } from '#src/base/ports/dataplane.ts';
@@ -63,7 +63,7 @@ const network: NodeNetwork = {
   clusterPodCidr: '10.1.0.0/16',
   serviceCidr: '10.2.0.0/16',
 };
-const tunnel = tunnelOf(network.clusterId);
+const tunnel = tunnelDeviceName(network.clusterId);
 const routes = [
   { podCidr: '10.1.2.0/24', via: '192.0.2.2' },
   { podCidr: '10.1.3.0/24', via: '198.51.100.3' },
@@ -75,7 +75,7 @@ const paths = new Map([
 ]);
 
 test('routePlan routes directly to a machine in the subnet, tunnels to other machines, and skips unreachable ones', (t) => {
-  const plan = routePlan(network, routes, paths);
+  const plan = planPodRoutes(network, routes, paths);
   t.deepEqual(
     [...plan.routes],
     [
@@ -88,7 +88,7 @@ test('routePlan routes directly to a machine in the subnet, tunnels to other mac
 });
 
 test('with the tunnel setting `always`, machines in the same subnet are also reached through the tunnel', (t) => {
-  const plan = routePlan({ ...network, tunnel: 'always' }, routes.slice(0, 1), paths);
+  const plan = planPodRoutes({ ...network, tunnel: 'always' }, routes.slice(0, 1), paths);
   t.is(plan.routes.get('10.1.2.0/24'), `via 10.1.2.1 dev ${tunnel} onlink src 10.1.0.1`);
   t.is(plan.tunnelMtu, 8950);
 });
@@ -97,7 +97,7 @@ test('when the self-test tries the alternative route (direct or tunnel), only it
   const direct = 'via 192.0.2.2 dev eth0 src 10.1.0.1 mtu 9000';
   const tunnelled = `via 10.1.2.1 dev ${tunnel} onlink src 10.1.0.1`;
   const routesOf = (way: Partial<PodRoute>, settings: Partial<NodeNetwork> = {}): object =>
-    Object.fromEntries(routePlan({ ...network, ...settings }, [{ ...routes[0]!, ...way }], paths).routes);
+    Object.fromEntries(planPodRoutes({ ...network, ...settings }, [{ ...routes[0]!, ...way }], paths).routes);
   t.deepEqual(routesOf({ triesOtherWay: true }), { '10.1.2.0/24': direct, '10.1.2.255/32': tunnelled });
   t.deepEqual(routesOf({ triesOtherWay: true, isTunnelled: true }), {
     '10.1.2.0/24': tunnelled,
@@ -109,14 +109,14 @@ test('when the self-test tries the alternative route (direct or tunnel), only it
 test('IPv6 Pod traffic uses the tunnel to every machine, through a link-local next hop', (t) => {
   const ipv6 = { podCidr: 'fd00::/120', nodeIp: 'fd00::1', clusterPodCidr: 'fd00::/112', serviceCidr: 'fd01::/112' };
   const both = [...routes.slice(0, 1), { podCidr: 'fd00::200/120', via: '192.0.2.2' }];
-  const plan = routePlan({ ...network, ipv6 }, both, paths);
+  const plan = planPodRoutes({ ...network, ipv6 }, both, paths);
   t.is(plan.routes.get('10.1.2.0/24'), 'via 192.0.2.2 dev eth0 src 10.1.0.1 mtu 9000');
   t.is(plan.routes.get('fd00::200/120'), `via fe80::c000:202 dev ${tunnel} onlink src fd00::1`);
   t.deepEqual(plan.neighbours, [`fe80::c000:202 lladdr ${tunnelMac('192.0.2.2')} dev ${tunnel} nud permanent`]);
   const table = `fd000000000000000000000000000200 78 ${'0'.repeat(32)} 00 fe8000000000000000000000c0000202 00000400 1 0 3 ${tunnel}\n`;
-  t.true(plan.routes.get('fd00::200/120')?.startsWith(routedIpv6Ranges(table).get('fd00::200/120') ?? 'none'));
+  t.true(plan.routes.get('fd00::200/120')?.startsWith(parseIpv6RouteTable(table).get('fd00::200/120') ?? 'none'));
   // A range in the settings may be written in non-canonical form.
-  t.true(routedIpv6Ranges(table).has(asRouted('FD00:0::2ff/120')));
+  t.true(parseIpv6RouteTable(table).has(normalizeIpv6Range('FD00:0::2ff/120')));
 });
 
 test('a machine in the subnet gets its route even when the tunnel for other machines cannot be created', async (t) => {
@@ -165,7 +165,7 @@ test("the kernel's routes are parsed from its routing table", (t) => {
     '',
   ].join('\n');
   t.deepEqual(
-    [...routedRanges(table)],
+    [...parseIpv4RouteTable(table)],
     [
       ['0.0.0.0/0', 'via 10.9.0.254 dev v0 '],
       ['10.9.0.0/24', 'dev v0 '],
@@ -182,6 +182,6 @@ for (const [told, carried, want] of [
   [9000, 0, 9000],
 ] as const) {
   test(`MTU probing of a path that claims ${told} bytes and carries ${carried} gives ${want}`, async (t) => {
-    t.is(await largest(told, (size) => Promise.resolve(size <= carried)), want);
+    t.is(await probePathMtu(told, (size) => Promise.resolve(size <= carried)), want);
   });
 }

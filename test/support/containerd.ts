@@ -3,8 +3,8 @@ import { spawn } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { mountsBelow } from '#src/drivers/volumes/tmpfs.ts';
-import { findProgram, run } from '#src/drivers/system/commands.ts';
+import { listMountsBelow } from '#src/drivers/volumes/tmpfs.ts';
+import { findProgram, runSystemCommand } from '#src/drivers/system/commands.ts';
 
 export const hasContainerd = (): boolean =>
   process.getuid?.() === 0 && findProgram('containerd') !== undefined && findProgram('ctr') !== undefined;
@@ -53,7 +53,8 @@ state = "${at('state')}"
     async stop() {
       child.kill();
       await ended;
-      for (const path of mountsBelow(directory).toReversed()) await run(findProgram('umount') ?? '', ['-l', path]);
+      for (const path of listMountsBelow(directory).toReversed())
+        await runSystemCommand(findProgram('umount') ?? '', ['-l', path]);
       rmSync(directory, { recursive: true, force: true });
     },
   };

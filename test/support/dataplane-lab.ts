@@ -11,7 +11,7 @@ import { createServer } from 'node:http';
 import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createDataplane } from '#src/drivers/dataplane/dataplane.ts';
-import { findProgram, run } from '#src/drivers/system/commands.ts';
+import { findProgram, runSystemCommand } from '#src/drivers/system/commands.ts';
 import { createHostPorts } from '#src/drivers/host-ports/host-ports.ts';
 import { hostPortRuleset } from '#src/drivers/dataplane/host-port-rules.ts';
 import { removeNodeNetwork } from '#src/drivers/dataplane/leftovers.ts';
@@ -56,8 +56,8 @@ async function ask(url: string, pid?: number, count = 1, timeoutMs = 30_000): Pr
   const args = ['-e', ASK, url, String(count), String(timeoutMs)];
   const text =
     pid === undefined
-      ? await run(process.execPath, args)
-      : await run(findProgram('nsenter') ?? '', [`--net=/proc/${pid}/ns/net`, process.execPath, ...args]);
+      ? await runSystemCommand(process.execPath, args)
+      : await runSystemCommand(findProgram('nsenter') ?? '', [`--net=/proc/${pid}/ns/net`, process.execPath, ...args]);
   return text.trim();
 }
 
@@ -69,7 +69,7 @@ async function connect(host: string, pid: number, port = 9): Promise<string> {
   const script = `require('node:net').connect({host:'${host}',port:${port}}).on('error',(e)=>{console.log(e.code);process.exit()});
     setTimeout(()=>{console.log('TIMEOUT');process.exit()},700)`;
   const inside = [`--net=/proc/${pid}/ns/net`, process.execPath, '-e', script];
-  return (await run(findProgram('nsenter') ?? '', inside)).trim();
+  return (await runSystemCommand(findProgram('nsenter') ?? '', inside)).trim();
 }
 
 /** Returns the result of a Pod's DNS query to an address where nothing listens. */
@@ -78,7 +78,7 @@ async function askNobody(host: string, pid: number): Promise<string> {
     const socket = require('node:dgram').createSocket('udp4').on('error', (error) => say(error.code));
     socket.connect(53, '${host}', () => socket.send('?', () => setTimeout(say, 500, 'silence')));`;
   const inside = [`--net=/proc/${pid}/ns/net`, process.execPath, '-e', script];
-  return (await run(findProgram('nsenter') ?? '', inside)).trim();
+  return (await runSystemCommand(findProgram('nsenter') ?? '', inside)).trim();
 }
 
 /**
@@ -114,7 +114,7 @@ async function stray(service: DataplaneServicePort, from: number, to: number): P
   await nextLine();
   const client = start(from, `require('node:net').connect(80, '10.211.0.9').on('error', () => undefined)`);
   if ((await nextLine()) !== 'met') return 'not met';
-  await run(conntrack, ['-D', '-p', 'tcp', '--orig-dst', '10.211.0.9']);
+  await runSystemCommand(conntrack, ['-D', '-p', 'tcp', '--orig-dst', '10.211.0.9']);
   server.stdin?.write('now\n');
   const becomes = await nextLine();
   client.kill('SIGKILL');
@@ -166,13 +166,13 @@ async function policies(
   ];
   const ip = findProgram('ip') ?? '';
   const outside = await startPod('outside');
-  await run(ip, ['link', 'add', 'lan', 'type', 'veth', 'peer', 'name', 'eth0', 'netns', String(outside)]);
-  await run(ip, ['address', 'add', '198.51.100.1/24', 'dev', 'lan']);
-  await run(ip, ['link', 'set', 'lan', 'up']);
+  await runSystemCommand(ip, ['link', 'add', 'lan', 'type', 'veth', 'peer', 'name', 'eth0', 'netns', String(outside)]);
+  await runSystemCommand(ip, ['address', 'add', '198.51.100.1/24', 'dev', 'lan']);
+  await runSystemCommand(ip, ['link', 'set', 'lan', 'up']);
   const inside = [findProgram('nsenter') ?? '', `--net=/proc/${outside}/ns/net`, ip] as const;
-  await run(inside[0], [inside[1], ip, 'address', 'add', '198.51.100.7/24', 'dev', 'eth0']);
-  await run(inside[0], [inside[1], ip, 'link', 'set', 'eth0', 'up']);
-  await run(inside[0], [inside[1], ip, 'route', 'add', 'default', 'via', '198.51.100.1']);
+  await runSystemCommand(inside[0], [inside[1], ip, 'address', 'add', '198.51.100.7/24', 'dev', 'eth0']);
+  await runSystemCommand(inside[0], [inside[1], ip, 'link', 'set', 'eth0', 'up']);
+  await runSystemCommand(inside[0], [inside[1], ip, 'route', 'add', 'default', 'via', '198.51.100.1']);
   const local: DataplaneServicePort = {
     ...service,
     externalIps: ['192.0.2.99', '192.0.2.98', BALANCER],
@@ -188,9 +188,9 @@ async function policies(
   };
   await dataplane.applyServices([local]);
   // Enable arp_accept, so that a neighbour that never asked for the address still records the gratuitous ARP.
-  await run(inside[0], [inside[1], 'sh', '-c', 'echo 1 > /proc/sys/net/ipv4/conf/eth0/arp_accept']);
+  await runSystemCommand(inside[0], [inside[1], 'sh', '-c', 'echo 1 > /proc/sys/net/ipv4/conf/eth0/arp_accept']);
   await dataplane.announce([BALANCER]);
-  const neighbours = await run(inside[0], [inside[1], ip, 'neighbour', 'show', BALANCER]);
+  const neighbours = await runSystemCommand(inside[0], [inside[1], ip, 'neighbour', 'show', BALANCER]);
   const machine = createServer((_, response) => response.end('the machine itself')).listen(8081);
   const balancer = [
     neighbours.includes('lladdr') ? 'told' : 'not told',
@@ -198,7 +198,7 @@ async function policies(
     await ask(`http://${BALANCER}:8081/`, outside),
   ];
   // Delete the table, as a reload of the machine's own firewall would.
-  await run(nft, ['delete', 'table', 'ip', 'kontiki-lab00001-announced']);
+  await runSystemCommand(nft, ['delete', 'table', 'ip', 'kontiki-lab00001-announced']);
   await dataplane.announce([BALANCER]);
   balancer.push(await ask(`http://${BALANCER}:8081/`, outside));
   // The machine now has the address itself, and sends requests from it.
@@ -208,7 +208,7 @@ async function policies(
   balancer.push(await ask('http://198.51.100.1:8081/', outside));
   machine.close();
   await dataplane.announce([]);
-  const left = (await run(ip, ['address', 'show', 'to', BALANCER])).trim();
+  const left = (await runSystemCommand(ip, ['address', 'show', 'to', BALANCER])).trim();
   const found = {
     balancer: [...balancer, left],
     podToClusterIp: await many('http://10.211.0.9/', pid),
@@ -225,8 +225,8 @@ async function policies(
   };
   seen['hostPorts'] = await hostPorts(pid, other, outside);
   // Make the outside client act as another machine with Pods.
-  await run(inside[0], [inside[1], ip, 'address', 'add', '10.210.9.9/32', 'dev', 'eth0']);
-  await run(ip, ['route', 'add', '10.210.9.0/24', 'via', '198.51.100.7']);
+  await runSystemCommand(inside[0], [inside[1], ip, 'address', 'add', '10.210.9.9/32', 'dev', 'eth0']);
+  await runSystemCommand(ip, ['route', 'add', '10.210.9.0/24', 'via', '198.51.100.7']);
   const outsideToItsPod = await meets('10.210.9.9');
   const loopbackToAnotherMachine = [await ask('http://127.0.0.1:30080/', undefined, 1, 2000)];
   // `outsideToItself` is the case of a Pod that uses its node's host network.
@@ -239,7 +239,7 @@ async function askUdp(host: string, port: number, pid: number): Promise<string> 
     const socket = require('node:dgram').createSocket('udp4').on('message', (text, { address }) => say(text + ' ' + address));
     socket.send('?', ${port}, '${host}', () => setTimeout(say, 1500, 'silence'));`;
   const inside = [`--net=/proc/${pid}/ns/net`, process.execPath, '-e', script];
-  return (await run(findProgram('nsenter') ?? '', inside)).trim();
+  return (await runSystemCommand(findProgram('nsenter') ?? '', inside)).trim();
 }
 
 /** Probes host ports that map to the Pod b at 10.210.0.3. `outside` is a client in the machine's own network. */
@@ -254,7 +254,7 @@ async function hostPorts(a: number, b: number, outside: number): Promise<Record<
   ];
   // Install leftover rules of an exited node on this machine, whose Pod has also exited.
   const left = ports.map((one) => ({ ...one, ip: '10.210.0.77' }));
-  await run(nft, ['-f', '-'], hostPortRuleset({ ...network, podCidr: '10.210.1.0/24' }, left));
+  await runSystemCommand(nft, ['-f', '-'], hostPortRuleset({ ...network, podCidr: '10.210.1.0/24' }, left));
   await dataplane.applyPolicies([]);
   const failures = await known.open('b', { ip: '10.210.0.3', ports });
   const peers = { ips: ['10.210.0.2'], blocks: [] };
@@ -276,7 +276,7 @@ async function hostPorts(a: number, b: number, outside: number): Promise<Record<
   found['closedToMachine'] = await ask(`http://${machine}:8088/`);
   // Delete the rules externally. The node, which then forwards the traffic itself, must still enforce the policy and
   // must recreate the rules.
-  await run(nft, ['delete', 'table', 'ip', 'kontiki-lab00001-10.210.0.0-ports']);
+  await runSystemCommand(nft, ['delete', 'table', 'ip', 'kontiki-lab00001-10.210.0.0-ports']);
   found['closedWithoutRules'] = await ask(`http://${machine}:8088/`, outside, 1, 700);
   await dataplane.applyPolicies([{ ip: '10.210.0.3', ingress: [{ policy: 'default/friends', peers }] }]);
   found['openToFriendAgain'] = await ask(`http://${machine}:8088/`, a);
@@ -315,7 +315,11 @@ async function sharedMachine(outside: number): Promise<Record<string, string>> {
   await dataplane.prepareNode(other);
   await dataplane.prepareNode(local);
   const port = { hostPort: 8088, containerPort: 8080, protocol: 'TCP' as const };
-  await run(nft, ['-f', '-'], hostPortRuleset(other, [{ ...port, hostIp: other.nodeIp, ip: '10.210.0.2' }]));
+  await runSystemCommand(
+    nft,
+    ['-f', '-'],
+    hostPortRuleset(other, [{ ...port, hostIp: other.nodeIp, ip: '10.210.0.2' }]),
+  );
   // The other node reserves its host port, as this one does.
   const held = createServer().listen(8088, other.nodeIp);
   await once(held, 'listening');
@@ -331,7 +335,7 @@ async function sharedMachine(outside: number): Promise<Record<string, string>> {
   };
   known.close('b');
   held.close();
-  await run(nft, ['-f', '-'], hostPortRuleset(other, []));
+  await runSystemCommand(nft, ['-f', '-'], hostPortRuleset(other, []));
   await dataplane.prepareNode(network);
   return found;
 }
@@ -353,7 +357,7 @@ async function networkPolicies(service: DataplaneServicePort, a: number, b: numb
     closedToItselfByService: await ask('http://10.211.0.9/', b),
     closedToPod: await ask(direct('10.210.0.2'), b),
   };
-  await run(nft, ['delete', 'table', 'ip', 'kontiki-lab00001-10.210.0.0']);
+  await runSystemCommand(nft, ['delete', 'table', 'ip', 'kontiki-lab00001-10.210.0.0']);
   await dataplane.applyPolicies([{ ip: '10.210.0.3', ingress: [closed] }]);
   found['podToClosedAfterRepair'] = await blocked(direct('10.210.0.3'), a);
   const blocks = [{ cidr: '10.210.0.0/24', except: ['10.210.0.3/32'] }];
@@ -370,7 +374,7 @@ async function networkPolicies(service: DataplaneServicePort, a: number, b: numb
   found['muteToPod'] = await blocked(direct('10.210.0.3'), a);
   found['muteToHost'] = await blocked('http://10.210.0.1:9/', a);
   const programs = { ip: findProgram('ip') ?? '', nft };
-  await run(programs.ip, ['address', 'add', '192.0.2.53/32', 'dev', 'lo']);
+  await runSystemCommand(programs.ip, ['address', 'add', '192.0.2.53/32', 'dev', 'lo']);
   found['muteToNames'] = await connect('10.211.0.53', a, 53);
   found['muteToOtherNames'] = await connect('192.0.2.53', a, 53);
   // Remove this node's network while other nodes of the cluster remain on the machine.
@@ -446,9 +450,9 @@ async function secondFamily(
   const ip = findProgram('ip') ?? '';
   const ofPod = [`--net=/proc/${a}/ns/net`, ip, '-6', 'address', 'show', 'dev', 'eth0'];
   found['switchedOff'] = [
-    await run(nft, ['list', 'tables', 'ip6']),
-    await run(ip, ['-6', 'route', 'show', 'root', 'fd00::/8']),
-    await run(findProgram('nsenter') ?? '', ofPod),
+    await runSystemCommand(nft, ['list', 'tables', 'ip6']),
+    await runSystemCommand(ip, ['-6', 'route', 'show', 'root', 'fd00::/8']),
+    await runSystemCommand(findProgram('nsenter') ?? '', ofPod),
   ].join('');
   return found;
 }
@@ -459,7 +463,7 @@ async function secondFamily(
  */
 async function heard(from: number, by: number): Promise<string> {
   const inside = (pid: number, ...command: string[]): Promise<string> =>
-    run(findProgram('nsenter') ?? '', [`--net=/proc/${pid}/ns/net`, ...command]);
+    runSystemCommand(findProgram('nsenter') ?? '', [`--net=/proc/${pid}/ns/net`, ...command]);
   await inside(from, findProgram('ip') ?? '', 'address', 'add', '10.210.0.77/32', 'dev', 'eth0');
   const send = `const s=['10.210.0.77','10.210.0.2'].map((address)=>require('node:dgram').createSocket('udp4').bind({address,port:9}));
     setInterval(()=>s.forEach((one)=>one.send('?',99,'10.210.0.3')),20)`;
@@ -500,7 +504,7 @@ const seen: Record<string, unknown> = {};
 const nft = findProgram('nft') ?? '';
 // A firewall that drops forwarded packets, as Docker and ufw leave it.
 const FIREWALL = 'table ip filter { chain FORWARD { type filter hook forward priority 0; policy drop; }; }\n';
-await run(nft, ['-f', '-'], FIREWALL);
+await runSystemCommand(nft, ['-f', '-'], FIREWALL);
 const choice = await createDataplane({ log: quiet });
 seen['mode'] = choice.mode;
 seen['reason'] = choice.reason;
@@ -514,12 +518,17 @@ try {
   await dataplane.attachPod({ podUid: 'pod-b', ip: '10.210.0.3', netnsPath: `/proc/${b}/ns/net` });
   // Simulate a node restart after a VPN client in the Pod has taken over the default route.
   const inB = (...what: string[]): Promise<string> =>
-    run(findProgram('nsenter') ?? '', [`--net=/proc/${b}/ns/net`, findProgram('ip') ?? '', 'route', ...what]);
+    runSystemCommand(findProgram('nsenter') ?? '', [
+      `--net=/proc/${b}/ns/net`,
+      findProgram('ip') ?? '',
+      'route',
+      ...what,
+    ]);
   await inB('replace', 'default', 'dev', 'lo');
   await dataplane.attachPod({ podUid: 'pod-b', ip: '10.210.0.3', netnsPath: `/proc/${b}/ns/net` });
   seen['ownRoute'] = (await inB('show', 'default')).trim();
   await inB('replace', 'default', 'via', '169.254.1.1', 'dev', 'eth0');
-  const links = (await run(findProgram('ip') ?? '', ['-6', '-o', 'address', 'show'])).match(/ kt\w{12} /g);
+  const links = (await runSystemCommand(findProgram('ip') ?? '', ['-6', '-o', 'address', 'show'])).match(/ kt\w{12} /g);
   seen['linksWithIpv6'] = links ?? [];
   seen['hostToPod'] = await ask('http://10.210.0.2:8080/');
   seen['podToPod'] = await ask('http://10.210.0.3:8080/', a);
@@ -551,14 +560,14 @@ try {
   const second = [{ ...service, endpoints: [{ ip: '10.210.0.3', port: 8080 }] }];
   await dataplane.applyServices(second);
   seen['afterRemoval'] = await many('http://10.211.0.9/');
-  await run(nft, ['delete', 'table', 'ip', 'kontiki-lab00001']);
+  await runSystemCommand(nft, ['delete', 'table', 'ip', 'kontiki-lab00001']);
   await dataplane.applyServices(second);
   seen['afterFlush'] = await ask('http://10.211.0.9/', a, 1, 2000);
   seen['stray'] = await stray(service, a, b);
   await dataplane.claimAddress('10.211.0.53');
   seen['withoutNames'] = await askNobody('10.211.0.53', a);
   seen['affinity'] = await affinity(service, many, a);
-  const chains = (await run(nft, ['list', 'chains', 'ip'])).matchAll(/chain (n?[hr]\d\S*)/g);
+  const chains = (await runSystemCommand(nft, ['list', 'chains', 'ip'])).matchAll(/chain (n?[hr]\d\S*)/g);
   seen['chains'] = [...new Set([...chains].map(([, name = '']) => name))].toSorted((x, y) => (x < y ? -1 : 1));
   seen['udpReplaced'] = await udpReplaced(service, '10.210.0.2', '10.210.0.3');
   seen['networkPolicies'] = await networkPolicies(service, a, b);
@@ -566,11 +575,11 @@ try {
   seen['besideAnother'] = await besideAnother(service, many, b);
   seen['secondFamily'] = await secondFamily(service, many, a, b);
   await dataplane.detachPod('pod-b');
-  seen['detached'] = (await run(findProgram('ip') ?? '', ['route', 'show', '10.210.0.3/32'])).trim();
+  seen['detached'] = (await runSystemCommand(findProgram('ip') ?? '', ['route', 'show', '10.210.0.3/32'])).trim();
   await dataplane.removeAll();
   // A late update, caused by the other nodes' exit, must not recreate any rules.
   await dataplane.applyServices([service]);
-  const left = (await run(nft, ['list', 'ruleset'])).replaceAll(/\s+/g, ' ').trim();
+  const left = (await runSystemCommand(nft, ['list', 'ruleset'])).replaceAll(/\s+/g, ' ').trim();
   // iptables 1.8.7 creates all built-in chains of a table with its first rule.
   seen['left'] = left.replaceAll(/ chain (IN|OUT)PUT \{ type filter hook \w+ priority filter; policy accept; \}/g, '');
 } catch (error) {

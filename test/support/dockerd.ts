@@ -7,7 +7,7 @@ import { mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { connectEngine, pingEngine } from '#src/drivers/docker/docker.ts';
-import type { Engine } from '#src/drivers/docker/engine.ts';
+import type { DockerEngine } from '#src/drivers/docker/engine.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { hasContainerd } from './containerd.ts';
 
@@ -19,7 +19,7 @@ export const hasDockerd = (): boolean => hasContainerd() && findProgram('dockerd
 export async function startDockerd(
   beside: (program: string, args: string[]) => [string, string[]],
   containerdSocket: string,
-): Promise<{ engine: Engine; stop(): Promise<void> }> {
+): Promise<{ engine: DockerEngine; stop(): Promise<void> }> {
   const directory = mkdtempSync(join(tmpdir(), 'kt-dd-'));
   const at = (name: string): string => join(directory, name);
   const options = {

@@ -10,7 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Ownership } from '#src/drivers/dataplane/ownership.ts';
+import type { DataplaneLock } from '#src/drivers/dataplane/ownership.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import type { ClusterStatus } from '#src/cli/commands/status.ts';
 import type { NodeTimes } from '#src/node/config.ts';
@@ -135,7 +135,7 @@ export const createLab = (options: LabOptions): Promise<Lab> => inTurn((turn) =>
 export const createLabWithoutTurn = (options: LabOptions): Promise<Lab> =>
   makeLab(options, { release: () => Promise.resolve() });
 
-async function makeLab(options: LabOptions, turn: Pick<Ownership, 'release'>): Promise<Lab> {
+async function makeLab(options: LabOptions, turn: Pick<DataplaneLock, 'release'>): Promise<Lab> {
   reap();
   const id = `${PREFIX}${process.pid}-${Math.random().toString(36).slice(2, 7)}`;
   const directory = mkdtempSync(join(tmpdir(), `${id}-`));

@@ -21,7 +21,7 @@ import { get } from 'node:http';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { stringify } from 'yaml';
-import type { Ownership } from '#src/drivers/dataplane/ownership.ts';
+import type { DataplaneLock } from '#src/drivers/dataplane/ownership.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { canMakeNetns, eventually, inherited, kubectlPath, MAIN, PROJECT, type Output } from './lab.ts';
 import { shareCompiled } from './compiled.ts';
@@ -125,7 +125,7 @@ export interface MachinesOptions {
 export const createMachines = (options: MachinesOptions = {}): Promise<Machines> =>
   inTurn((turn) => makeMachines(options, turn));
 
-async function makeMachines(options: MachinesOptions, turn: Ownership): Promise<Machines> {
+async function makeMachines(options: MachinesOptions, turn: DataplaneLock): Promise<Machines> {
   reap();
   const id = `kt-e2e-${process.pid}-${Math.random().toString(36).slice(2, 7)}`;
   const directory = mkdtempSync(join(tmpdir(), `${id}-`));

@@ -3,12 +3,12 @@
  * deadlines would only measure each other's load.
  */
 import { availableParallelism } from 'node:os';
-import { createOwnership, type Ownership } from '#src/drivers/dataplane/ownership.ts';
+import { createDataplaneLock, type DataplaneLock } from '#src/drivers/dataplane/ownership.ts';
 
 const TURNS = availableParallelism() + 1;
 
 /** Takes a slot and calls `make`, whose result holds the slot until it ends. If `make` throws, the slot is released. */
-export async function inTurn<T>(make: (turn: Ownership) => Promise<T>): Promise<T> {
+export async function inTurn<T>(make: (turn: DataplaneLock) => Promise<T>): Promise<T> {
   const turn = await takeTurn();
   try {
     return await make(turn);
@@ -19,10 +19,10 @@ export async function inTurn<T>(make: (turn: Ownership) => Promise<T>): Promise<
 }
 
 /** Waits for a free slot on this machine. The slot is freed by `release`, or when this process exits. */
-export async function takeTurn(): Promise<Ownership> {
+export async function takeTurn(): Promise<DataplaneLock> {
   // Keep the event loop alive, because the process would exit if nothing else were pending.
   const waiting = setInterval(() => undefined, 60_000);
-  const turns = Array.from({ length: TURNS }, (_, i) => createOwnership(`e2e-turn-${i}`));
+  const turns = Array.from({ length: TURNS }, (_, i) => createDataplaneLock(`e2e-turn-${i}`));
   const taken = await Promise.any(
     turns.map(async (turn) => {
       await turn.acquire();

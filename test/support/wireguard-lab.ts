@@ -7,8 +7,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createDataplane } from '#src/drivers/dataplane/dataplane.ts';
-import { findProgram, run } from '#src/drivers/system/commands.ts';
-import { wireguardOf } from '#src/drivers/dataplane/devices.ts';
+import { findProgram, runSystemCommand } from '#src/drivers/system/commands.ts';
+import { wireguardDeviceName } from '#src/drivers/dataplane/devices.ts';
 import type { NodeNetwork, PodRoute } from '#src/base/ports/dataplane.ts';
 import { memoryLog } from './memory-log.ts';
 
@@ -47,11 +47,11 @@ const networkOf = (at: number): NodeNetwork => ({
 
 async function startMachine(at: number) {
   const { dataplane } = await createDataplane({ log: memoryLog() });
-  await run(ip, ['link', 'set', 'dev', 'eth0', 'up']);
-  await run(ip, ['address', 'add', `192.0.2.${at}/24`, 'dev', 'eth0']);
-  await run(nft, ['-f', '-'], ONLY_WIREGUARD);
+  await runSystemCommand(ip, ['link', 'set', 'dev', 'eth0', 'up']);
+  await runSystemCommand(ip, ['address', 'add', `192.0.2.${at}/24`, 'dev', 'eth0']);
+  await runSystemCommand(nft, ['-f', '-'], ONLY_WIREGUARD);
   // Simulate a machine on which IPv6 is disabled by default.
-  await run('/bin/sh', ['-c', 'echo 1 > /proc/sys/net/ipv6/conf/default/disable_ipv6']);
+  await runSystemCommand('/bin/sh', ['-c', 'echo 1 > /proc/sys/net/ipv6/conf/default/disable_ipv6']);
   await dataplane.prepareNode(networkOf(at));
   await dataplane.acquire();
   const { publicKey = '', wireguardPort = 0, limits } = await dataplane.capabilities();
@@ -93,7 +93,18 @@ async function first(): Promise<void> {
   });
   const told = async (): Promise<string> => String(((await once(child, 'message')) as [unknown])[0]);
   await told();
-  await run(ip, ['link', 'add', 'eth0', 'type', 'veth', 'peer', 'name', 'eth0', 'netns', String(child.pid)]);
+  await runSystemCommand(ip, [
+    'link',
+    'add',
+    'eth0',
+    'type',
+    'veth',
+    'peer',
+    'name',
+    'eth0',
+    'netns',
+    String(child.pid),
+  ]);
   const answer = told();
   child.send('joined');
   const { dataplane, publicKey, wireguardPort, limits, routesTo } = await startMachine(1);
@@ -116,7 +127,7 @@ async function first(): Promise<void> {
   seen['ipv6'] = await ask('http://[fd00:1::201]:8080/');
   // Delete the device externally while neither machine knows the other's key.
   await dataplane.applyRoutes(routesTo(2, ''));
-  await run(ip, ['link', 'del', 'dev', wireguardOf('lab00002')]);
+  await runSystemCommand(ip, ['link', 'del', 'dev', wireguardDeviceName('lab00002')]);
   let anew: string | undefined;
   // The userspace daemon behind the device may take a while to exit on a busy machine.
   const endMs = performance.now() + 60_000;
@@ -134,7 +145,7 @@ async function first(): Promise<void> {
   await dataplane.removeAll();
   child.disconnect();
   await once(child, 'exit');
-  seen['left'] = (await run(ip, ['-o', 'link'])).match(/ k[twv]\w+/g) ?? [];
+  seen['left'] = (await runSystemCommand(ip, ['-o', 'link'])).match(/ k[twv]\w+/g) ?? [];
   console.log(JSON.stringify(seen));
   process.exit();
 }

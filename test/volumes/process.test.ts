@@ -25,7 +25,7 @@ import { dirname, join } from 'node:path';
 import { connect, createServer } from 'node:tls';
 import { promisify } from 'node:util';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
-import { endVolumeProcess } from '#src/drivers/volume-process.ts';
+import { stopVolumeProcess } from '#src/drivers/volume-process.ts';
 import { cleanUp, trim } from '#src/volumes/process/device.ts';
 import { CopyFiles, reuse } from '#src/volumes/process/copy-files.ts';
 import { RequestMemory } from '#src/volumes/process/fuse.ts';
@@ -357,7 +357,7 @@ real(
     const ended = new Promise((resolve) => node.process.once('exit', (_code, signal) => resolve(signal)));
     node.process.kill('SIGSTOP');
     symlinkSync(node.directory, join(world.directory, 'link'));
-    await endVolumeProcess(join(world.directory, 'link'), 200);
+    await stopVolumeProcess(join(world.directory, 'link'), 200);
     t.is(await ended, 'SIGKILL');
   },
 );

@@ -2,7 +2,7 @@
  * The Kubernetes API client of `kontiki check`. It acts as the administrator and uses the first server that responds.
  */
 import { Fault, isFault } from '#src/base/fault.ts';
-import { fetchOnce } from '#src/drivers/http/client.ts';
+import { fetchHttpBuffered } from '#src/drivers/http/client.ts';
 import { readWebSocket } from '#src/drivers/http/web-socket-client.ts';
 import { nodesByReachability, readAdminCredentials } from '../local/admin.ts';
 import { type ClusterFileLayout, type ClusterTopology, nodeApiUrl, type TopologyNode } from '../local/layout.ts';
@@ -61,7 +61,9 @@ export async function openAdminApiClient(layout: ClusterFileLayout, shape: Clust
       timeoutMs: TIMEOUT_MS,
       bodyBytesMax: ANSWER_BYTES_MAX,
     };
-    const answer = await atServer((address) => fetchOnce({ ...request, url: address + path }, { isKept: true }));
+    const answer = await atServer((address) =>
+      fetchHttpBuffered({ ...request, url: address + path }, { isKept: true }),
+    );
     const said = new TextDecoder().decode(answer.body);
     if (answer.status < 300) return said;
     const code = answer.status === 404 ? 'CLI_NOT_FOUND' : answer.status === 409 ? 'CLI_EXISTS' : 'CLI_REFUSED';

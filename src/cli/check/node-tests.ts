@@ -5,7 +5,7 @@
 import type { Node } from '#src/api/objects/node.ts';
 import type { Service } from '#src/api/objects/service.ts';
 import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
-import { fetchOnce } from '#src/drivers/http/client.ts';
+import { fetchHttpBuffered } from '#src/drivers/http/client.ts';
 import { PORTS_ANNOTATION } from '#src/network/ingress/announce.ts';
 import {
   CHECK_OPEN_PORT,
@@ -190,7 +190,7 @@ async function ingress(subject: NodeTestContext): Promise<CheckTestResult | void
 /** Sends an HTTP request from the machine that runs this command, like a client outside the cluster. */
 async function requestFromOutside(address: string, { host, server, node }: RunningNodeTestSetup): Promise<void> {
   const url = `http://${address}/`;
-  const { status, body } = await fetchOnce({
+  const { status, body } = await fetchHttpBuffered({
     method: 'GET',
     url,
     headers: { host },

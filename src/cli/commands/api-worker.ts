@@ -7,7 +7,7 @@ import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createWebKeys } from '#src/drivers/crypto/web-keys.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
-import { createPassage } from '#src/drivers/http/unix-socket-forward.ts';
+import { createUnixSocketForwarder } from '#src/drivers/http/unix-socket-forward.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { spareMemory } from '#src/host/spare-memory.ts';
 import { createApiWorker, type ToWorker } from '#src/node/api-workers/worker.ts';
@@ -25,7 +25,7 @@ export async function apiWorkerCommand(): Promise<number> {
       http: createHttp(),
       webKeys: createWebKeys(),
     },
-    passage: createPassage(),
+    passage: createUnixSocketForwarder(),
     send(message) {
       // Ignore send errors, because the server may be exiting.
       if (process.connected) process.send?.(message, undefined, undefined, () => undefined);

@@ -4,7 +4,7 @@ import { dirname, join } from 'node:path';
 import type { DiagnosticFinding } from '#src/cluster/findings.ts';
 import type { Examination } from '#src/node/examination.ts';
 import { isFault, type Fault, errorMessageOf } from '#src/base/fault.ts';
-import { holderPidOf } from '#src/drivers/disk/lock.ts';
+import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { readAdminCredentials, requestNode, requestWithFailover } from '../local/admin.ts';
 import { readAgentStatusFile } from '../local/agent-status.ts';
@@ -86,7 +86,7 @@ async function examined(layout: ClusterFileLayout): Promise<{ nodes: Examination
 async function examineSilentNode(layout: ClusterFileLayout): Promise<DiagnosticFinding[] | undefined> {
   const { directory } = layout;
   if (isThere(layout.shapeFile) || !(hasSupervisor(directory) || hasIdentity(directory))) return undefined;
-  const isRunning = (await holderPidOf(directory)) !== undefined;
+  const isRunning = (await dataDirectoryHolderPid(directory)) !== undefined;
   if (isRunning && (readAgentStatusFile(directory) !== undefined || (await ownNodeAnswers(layout)))) return undefined;
   const supervisor = await findSupervisor(directory);
   const { changedAddressFindings } = await import('../machine/preflight.ts');

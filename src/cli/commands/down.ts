@@ -5,7 +5,7 @@
 import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { holderPidOf } from '#src/drivers/disk/lock.ts';
+import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { stateOf, type Unit } from '#src/host/supervisor.ts';
 import { writeDownNotice } from '../local/down-notice.ts';
@@ -69,7 +69,7 @@ function printKilled(name: string): void {
 }
 
 async function endServer(directory: string, keep: boolean): Promise<number> {
-  const pid = await holderPidOf(directory);
+  const pid = await dataDirectoryHolderPid(directory);
   if (pid !== undefined && exitStopsContainer(pid)) return await endContainer(directory, pid, keep);
   const { unit, isClean } = await stopNode(directory, keep);
   const by = unit === undefined ? '' : ` by its unit ${unit.name}`;
@@ -88,7 +88,7 @@ export async function stopNode(
   directory: string,
   keep: boolean,
 ): Promise<{ unit: Unit | undefined; isClean: boolean }> {
-  const pid = await holderPidOf(directory);
+  const pid = await dataDirectoryHolderPid(directory);
   const started = pid === undefined ? undefined : processStartTimeOf(pid);
   const supervisor = await findSupervisor(directory);
   const unit = supervisor?.unit;

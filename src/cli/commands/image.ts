@@ -3,7 +3,7 @@ import { createReadStream, existsSync, statSync } from 'node:fs';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { fullImageName } from '#src/base/image-reference.ts';
 import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
-import { openOnce } from '#src/drivers/http/client.ts';
+import { fetchHttpStreamed } from '#src/drivers/http/client.ts';
 import type { Delivery } from '#src/kubelet/images.ts';
 import { loadedImageEngineName } from '#src/client/loaded-images.ts';
 import type { ImageList } from '#src/node/image-routes.ts';
@@ -165,7 +165,8 @@ async function connect(flags: ParsedFlags, verb?: string): Promise<Connection> {
     const layout = clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki'));
     const [node] = await nodesByReachability(layout, readClusterTopology(layout));
     const own = { ...readAdminCredentials(layout), isInCluster: true };
-    const open = ({ path, ...request }: LongRequest) => openOnce({ ...request, ...own, url: nodeApiUrl(node!) + path });
+    const open = ({ path, ...request }: LongRequest) =>
+      fetchHttpStreamed({ ...request, ...own, url: nodeApiUrl(node!) + path });
     return { namespace: named, send: (request) => answerOf(open(request), node!.name) };
   }
   const send = (request: LongRequest) => answerOf(user.send(request), user.server);

@@ -3,7 +3,7 @@
  * responds. kubectl itself tries only one server, and waits minutes for a machine that is switched off.
  */
 import { readFileSync } from 'node:fs';
-import { fetchOnce } from '#src/drivers/http/client.ts';
+import { fetchHttpBuffered } from '#src/drivers/http/client.ts';
 import { Fault } from '#src/base/fault.ts';
 import { readAdminCredentials, requestFailureReason } from '../local/admin.ts';
 import { type Context, contextsIn, withCurrent } from '#src/host/kubeconfig-file.ts';
@@ -44,7 +44,7 @@ async function probeServer(
   credentials: ReturnType<typeof readAdminCredentials>,
 ): Promise<string | undefined> {
   try {
-    const { status, body } = await fetchOnce({
+    const { status, body } = await fetchHttpBuffered({
       method: 'GET',
       url: `https://${address}/readyz`,
       isInCluster: true,

@@ -28,7 +28,7 @@ import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
-import { holderPidOf } from '#src/drivers/disk/lock.ts';
+import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { isThere, makeClusterDirectory } from '#src/host/cluster-files.ts';
@@ -128,7 +128,7 @@ export async function restoreCluster(args: string[]): Promise<number> {
     await prepare(directory, loaded, node);
   }
   console.log('');
-  if ((await holderPidOf(directory)) === undefined) {
+  if ((await dataDirectoryHolderPid(directory)) === undefined) {
     const supervisor = await requireSupervisor(directory);
     // A hand-written unit may have no settings file.
     const host = readNodeSettingsFile(supervisor.settings).api?.host;
@@ -246,7 +246,7 @@ async function prepare(directory: string, loaded: Loaded, node: RestoredNode): P
   await (await findSupervisor(directory))?.stop();
   // Detect a wrong address or a port in use before the address is written into certificates.
   await preflightMachine(directory, undefined, buildFirstNodeSettings(node));
-  if ((await holderPidOf(directory)) !== undefined || begunIn(directory) !== undefined)
+  if ((await dataDirectoryHolderPid(directory)) !== undefined || begunIn(directory) !== undefined)
     throw new Fault('CLI_NOT_EMPTY', `another command is using ${directory}; wait for that one`, 'later');
   for (const name of contentsOf(directory)) if (name !== MARKER) rmSync(join(directory, name), { recursive: true });
   await writeOutput(join(directory, MARKER), `${backup}\n`, { isSecret: true });

@@ -6,7 +6,7 @@ import { slowDisksOf } from '#src/cluster/slow-leader.ts';
 import { NO_LEADER_MESSAGE } from '#src/cluster/survival.ts';
 import { formatMemberList, MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
-import { holderPidOf } from '#src/drivers/disk/lock.ts';
+import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { readProblemsFile } from '#src/host/problems-file.ts';
 import type { AgentView } from '#src/node/agents.ts';
 import { isStateOfMember } from '#src/node/health/health.ts';
@@ -131,7 +131,8 @@ async function withStoppedNode(
   own: string | undefined,
 ): Promise<NodeStatusRow[]> {
   const line = lines.find(({ name }) => name === own);
-  if (line?.role !== 'unreachable' || line.removed || (await holderPidOf(directory)) !== undefined) return lines;
+  if (line?.role !== 'unreachable' || line.removed || (await dataDirectoryHolderPid(directory)) !== undefined)
+    return lines;
   return lines.with(lines.indexOf(line), { ...line, unready: `it is not running; ${startAdvice(directory)}` });
 }
 

@@ -10,7 +10,7 @@ import { join, resolve } from 'node:path';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { holderPidOf } from '#src/drivers/disk/lock.ts';
+import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { readUnlocked } from '#src/host/locked-keys.ts';
 import { restartUnit } from '#src/host/supervisor.ts';
@@ -185,7 +185,8 @@ async function restarterOf({ directory }: ClusterFileLayout, program: string): P
   const keys = join(directory, 'pki.json');
   if (isThere(keys)) readUnlocked(keys, createCrypto());
   return async () => {
-    if ((await holderPidOf(directory)) !== undefined) await call(program, ['down', '--keep', '--data', directory]);
+    if ((await dataDirectoryHolderPid(directory)) !== undefined)
+      await call(program, ['down', '--keep', '--data', directory]);
     await call(program, ['up', '--data', directory]);
   };
 }

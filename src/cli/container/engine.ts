@@ -3,8 +3,8 @@
  * is run.
  */
 import { release } from 'node:os';
-import { DEFAULT_SOCKET, engineAddress } from '#src/drivers/docker/engine-address.ts';
-import { call, connectEngine, type Engine } from '#src/drivers/docker/engine.ts';
+import { DEFAULT_DOCKER_SOCKET, resolveDockerEngineAddress } from '#src/drivers/docker/engine-address.ts';
+import { callEngine, connectEngine, type DockerEngine } from '#src/drivers/docker/engine.ts';
 
 const ARCHITECTURES: Readonly<Record<string, string>> = { x86_64: 'x64', amd64: 'x64', aarch64: 'arm64' };
 
@@ -18,7 +18,7 @@ export interface EngineProperties {
   socket: string;
 }
 
-export type InspectedEngine = Engine & EngineProperties;
+export type InspectedEngine = DockerEngine & EngineProperties;
 
 export interface EngineInfo {
   KernelVersion?: string;
@@ -29,9 +29,9 @@ export interface EngineInfo {
 
 /** Connects to the container engine and detects its properties. Faults: RUNTIME_UNAVAILABLE, RUNTIME_PERMISSION. */
 export async function openEngine(): Promise<InspectedEngine> {
-  const address = engineAddress();
+  const address = resolveDockerEngineAddress();
   const engine = { ...connectEngine(address), isRequired: true };
-  const info = (await call(engine, 'info', engine.calls.info())) as EngineInfo;
+  const info = (await callEngine(engine, 'info', engine.calls.info())) as EngineInfo;
   return { ...engine, ...detectEngineProperties(info, { kernel: release(), socketPath: address.socketPath }) };
 }
 
@@ -47,6 +47,6 @@ export function detectEngineProperties(
     isLocal: socket !== undefined,
     isRootless: info.SecurityOptions?.includes('name=rootless') ?? false,
     architecture: ARCHITECTURES[architecture] ?? architecture,
-    socket: socket ?? DEFAULT_SOCKET,
+    socket: socket ?? DEFAULT_DOCKER_SOCKET,
   };
 }

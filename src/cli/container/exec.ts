@@ -2,8 +2,8 @@
 import { Readable } from 'node:stream';
 import { Fault } from '#src/base/fault.ts';
 import type { ExecSession } from '#src/base/ports/runtime.ts';
-import { call, type Engine } from '#src/drivers/docker/engine.ts';
-import { startExec } from '#src/drivers/docker/sessions.ts';
+import { callEngine, type DockerEngine } from '#src/drivers/docker/engine.ts';
+import { startDockerExec } from '#src/drivers/docker/sessions.ts';
 import { type TarEntry, tarStream } from '#src/drivers/engines/tar.ts';
 
 const PROXY_VARIABLE = /^(https?|no|all)_proxy$/i;
@@ -23,11 +23,11 @@ export const proxyEnvironment = (): string[] =>
 
 /** Starts a program in a container. The session ends when the program exits or the container stops. */
 export async function startProgramInContainer(
-  engine: Engine,
+  engine: DockerEngine,
   container: string,
   program: ContainerExecOptions,
 ): Promise<ExecSession> {
-  const session = await startExec(engine, container, { stdin: false, ...program, tty: false, containerPid: 0 });
+  const session = await startDockerExec(engine, container, { stdin: false, ...program, tty: false, containerPid: 0 });
   // Docker 20.10 leaves the stream open if a container with the host's process ids is killed.
   const ended = new AbortController();
   engine.streams
@@ -47,7 +47,7 @@ export async function startProgramInContainer(
  * output, if the program fails.
  */
 export async function execAndCaptureOutput(
-  engine: Engine,
+  engine: DockerEngine,
   container: string,
   program: ContainerExecOptions,
 ): Promise<Buffer> {
@@ -62,7 +62,11 @@ export async function execAndCaptureOutput(
 }
 
 /** Copies files into a container, which need not be running. The engine creates missing parent directories. */
-export async function copyFilesToContainer(engine: Engine, container: string, entries: TarEntry[]): Promise<void> {
+export async function copyFilesToContainer(
+  engine: DockerEngine,
+  container: string,
+  entries: TarEntry[],
+): Promise<void> {
   const archive = Readable.from(tarStream(entries), { objectMode: false });
-  await call(engine, 'copy files', engine.streams.getContainer(container).putArchive(archive, { path: '/' }));
+  await callEngine(engine, 'copy files', engine.streams.getContainer(container).putArchive(archive, { path: '/' }));
 }

@@ -6,9 +6,9 @@
 import { createHash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { call, callOr, opened } from '#src/drivers/docker/engine.ts';
-import { WORK_MS_MAX } from '#src/drivers/docker/engine-lock.ts';
-import { finishProgress, pullImage } from '#src/drivers/docker/pull.ts';
+import { awaitEngineStream, callEngine, callEngineOrDefault } from '#src/drivers/docker/engine.ts';
+import { ENGINE_LOCK_WORK_MS_MAX } from '#src/drivers/docker/engine-lock.ts';
+import { drainProgressStream, pullImage } from '#src/drivers/docker/pull.ts';
 import { type TarEntry, tarStream } from '#src/drivers/engines/tar.ts';
 import { commitOf } from '#src/host/commit.ts';
 import { currentBundleFolder, fileFingerprint, PROGRAM_ROOT } from '../joined.ts';
@@ -45,7 +45,7 @@ export function nodesImage(engine: InspectedEngine): NodesImage {
   const sources = entries.map((entry) => (entry.type === 'copy' ? fileFingerprint(entry.source) : entry));
   const name = `kontiki/nodes:${tagOf([base.image, commitOf(), currentBundleFolder(), sources])}`;
   const has = async (image: string): Promise<boolean> =>
-    (await callOr(engine, image, engine.calls.getImage(image).inspect(), undefined)) !== undefined;
+    (await callEngineOrDefault(engine, image, engine.calls.getImage(image).inspect(), undefined)) !== undefined;
   return {
     name,
     async ensure(say) {
@@ -82,7 +82,7 @@ async function importImage(engine: InspectedEngine, image: string, entries: TarE
   const content = Readable.from(tarStream(entries), { objectMode: false });
   const changes = [`LABEL ${MADE_BY}=${tagOf(PROGRAM_ROOT)}`];
   const importing = engine.streams.importImage(content, { repo: image, changes });
-  await finishProgress(await opened(engine, 'import', importing, WORK_MS_MAX), image);
+  await drainProgressStream(await awaitEngineStream(engine, 'import', importing, ENGINE_LOCK_WORK_MS_MAX), image);
 }
 
 /**
@@ -92,7 +92,7 @@ async function importImage(engine: InspectedEngine, image: string, entries: TarE
 function publicBase(engine: InspectedEngine, why: string): Base {
   const image = `kontiki/base:${tagOf([PUBLIC_BASE, INSTALL])}`;
   async function install(id: string): Promise<void> {
-    await call(engine, 'start', engine.calls.getContainer(id).start());
+    await callEngine(engine, 'start', engine.calls.getContainer(id).start());
     // Pass the proxy settings only to this command. The container's settings become part of the image, and a proxy
     // address may contain a password.
     const env = [...proxyEnvironment(), 'DEBIAN_FRONTEND=noninteractive'];
@@ -100,7 +100,12 @@ function publicBase(engine: InspectedEngine, why: string): Base {
   }
   async function make(): Promise<void> {
     try {
-      const present = await callOr(engine, PUBLIC_BASE, engine.calls.getImage(PUBLIC_BASE).inspect(), undefined);
+      const present = await callEngineOrDefault(
+        engine,
+        PUBLIC_BASE,
+        engine.calls.getImage(PUBLIC_BASE).inspect(),
+        undefined,
+      );
       if (present === undefined) await pullImage(engine, PUBLIC_BASE, undefined);
       await derive(engine, { from: PUBLIC_BASE, image }, install);
     } catch (error) {
@@ -121,13 +126,13 @@ async function derive(
   { from, image }: { from: string; image: string },
   change: (containerId: string) => Promise<void>,
 ): Promise<void> {
-  const { id } = await call(
+  const { id } = await callEngine(
     engine,
     `a container of ${from}`,
     engine.calls.createContainer({
       Image: from,
       // The container exits by itself if this command is killed.
-      Entrypoint: ['sleep', String(WORK_MS_MAX / 1000)],
+      Entrypoint: ['sleep', String(ENGINE_LOCK_WORK_MS_MAX / 1000)],
       Labels: { [MADE_BY]: tagOf(PROGRAM_ROOT) },
     }),
   );
@@ -135,16 +140,16 @@ async function derive(
   try {
     await change(id);
     const [repo, tag] = image.split(':');
-    await call(engine, `commit ${image}`, container.commit({ repo, tag }));
+    await callEngine(engine, `commit ${image}`, container.commit({ repo, tag }));
   } finally {
-    await callOr(engine, 'remove', container.remove({ force: true }), undefined);
+    await callEngineOrDefault(engine, 'remove', container.remove({ force: true }), undefined);
   }
 }
 
 /** Removes the images of this program's earlier sources. */
 async function removeOutdated(engine: InspectedEngine, current: readonly string[]): Promise<void> {
   const filters = { label: [`${MADE_BY}=${tagOf(PROGRAM_ROOT)}`] };
-  const images = await call(engine, 'images', engine.calls.listImages({ filters }));
+  const images = await callEngine(engine, 'images', engine.calls.listImages({ filters }));
   // Compare by suffix, because Podman prefixes each image name with a registry.
   const outdated = images
     .flatMap(({ RepoTags }) => RepoTags ?? [])

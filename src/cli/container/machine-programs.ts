@@ -4,7 +4,7 @@
  */
 import { existsSync, realpathSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { librariesOf, placeOf } from '#src/drivers/engines/demo-image.ts';
+import { libraryPathInImage, sharedLibrariesOf } from '#src/drivers/engines/demo-image.ts';
 import type { TarEntry } from '#src/drivers/engines/tar.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 
@@ -44,13 +44,13 @@ export function machinePrograms(): Map<string, string> {
  * same paths as on this machine.
  */
 export function rootFilesystemEntries(programs: ReadonlyMap<string, string>): TarEntry[] {
-  const linked = [...new Set([...new Set(programs.values())].flatMap(librariesOf))];
+  const linked = [...new Set([...new Set(programs.values())].flatMap(sharedLibrariesOf))];
   const resolvers = linked
     .filter((path) => basename(path) === 'libc.so.6')
     .flatMap((libc) => RESOLVER_LIBRARIES.map((name) => join(dirname(libc), name)));
   const libraries = [...linked, ...resolvers]
     .filter((path) => existsSync(path))
-    .map((path) => [placeOf(path).replace(/^lib/, 'usr/lib'), realpathSync(path)] as const);
+    .map((path) => [libraryPathInImage(path).replace(/^lib/, 'usr/lib'), realpathSync(path)] as const);
   const tables = TABLES.filter((path) => existsSync(path)).map((path) => [path.slice(1), realpathSync(path)] as const);
   const text = (path: string, content: string): TarEntry => ({
     path,

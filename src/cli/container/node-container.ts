@@ -9,10 +9,10 @@ import { posix } from 'node:path';
 import { getCACertificates } from 'node:tls';
 import type { ContainerCreateOptions, MountSettings } from 'dockerode';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { call, callOr, statusOf } from '#src/drivers/docker/engine.ts';
-import { hasSysResource, LABEL } from '#src/drivers/engines/security.ts';
+import { callEngine, callEngineOrDefault, engineErrorStatus } from '#src/drivers/docker/engine.ts';
+import { ENGINE_LABEL, hasSysResource } from '#src/drivers/engines/security.ts';
 import type { TarEntry } from '#src/drivers/engines/tar.ts';
-import { ENGINE_ROOT, NODE_CONTAINER } from '#src/drivers/system/node-container.ts';
+import { ENGINE_ROOT, NODE_CONTAINER_ENV } from '#src/drivers/system/node-container.ts';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
 import type { ClusterFileLayout, ClusterTopology, ContainerRecord } from '../local/layout.ts';
 import type { InspectedEngine } from './engine.ts';
@@ -73,7 +73,7 @@ export async function createClusterDataVolume(
   layout: ClusterFileLayout,
 ): Promise<void> {
   const volume = { Name: name, Labels: { [DATA_LABEL]: layout.directory } };
-  await call(engine, `volume ${name}`, engine.calls.createVolume(volume));
+  await callEngine(engine, `volume ${name}`, engine.calls.createVolume(volume));
 }
 
 /** Looks up the cluster's volume and returns the description of its container. Faults: CLI_NO_VOLUME. */
@@ -82,7 +82,7 @@ export async function findNodeContainer(
   layout: ClusterFileLayout,
   { name, shape, engine: firstEngine }: ContainerRecord,
 ): Promise<NodeContainer> {
-  const found = await callOr(engine, `volume ${name}`, engine.calls.getVolume(name).inspect(), undefined);
+  const found = await callEngineOrDefault(engine, `volume ${name}`, engine.calls.getVolume(name).inspect(), undefined);
   if (found !== undefined) {
     const volume = found.Mountpoint;
     return { engine, name, layout, volume, directory: posix.join(volume, 'cluster'), podPorts: podPortsOf(shape) };
@@ -106,7 +106,7 @@ export async function runningImage({
   engine,
   name,
 }: Pick<NodeContainer, 'engine' | 'name'>): Promise<string | undefined> {
-  const found = await callOr(engine, name, engine.calls.getContainer(name).inspect(), undefined);
+  const found = await callEngineOrDefault(engine, name, engine.calls.getContainer(name).inspect(), undefined);
   return found?.State.Running === true ? found.Config.Image : undefined;
 }
 
@@ -129,7 +129,8 @@ export async function startNodeContainer(container: NodeContainer, image: string
  * Whether the engine rejected the container's settings. A 409 conflict does not count: it means that another command is
  * starting the same container.
  */
-const isRefusal = (error: unknown): boolean => isFault(error, 'RUNTIME_REFUSED') && statusOf(error.cause) !== 409;
+const isRefusal = (error: unknown): boolean =>
+  isFault(error, 'RUNTIME_REFUSED') && engineErrorStatus(error.cause) !== 409;
 
 async function startWithMostRights(
   container: NodeContainer,
@@ -140,12 +141,12 @@ async function startWithMostRights(
   const attempts: Rights[] = engine.isRootless ? ['mounts', 'none'] : ['devices', 'mounts', 'none'];
   for (const rights of attempts) {
     // Do not force the removal, because another command may have just started the container.
-    await callOr(engine, `remove ${name}`, engine.calls.getContainer(name).remove(), undefined);
+    await callEngineOrDefault(engine, `remove ${name}`, engine.calls.getContainer(name).remove(), undefined);
     try {
       const options = containerOptions(container, { ...wanted, rights, refusal });
-      const made = await call(engine, `create ${name}`, engine.calls.createContainer(options));
+      const made = await callEngine(engine, `create ${name}`, engine.calls.createContainer(options));
       await copyFilesToContainer(engine, made.id, [authoritiesOfMachine()]);
-      await call(engine, `start ${name}`, made.start());
+      await callEngine(engine, `start ${name}`, made.start());
       if (rights === 'none' || (await mountsReachEngine(container))) return;
       await killNodeContainer(container);
       refusal ??= "the engine does not see the container's mounts";
@@ -197,10 +198,10 @@ function containerOptions(
       `SSL_CERT_FILE=${AUTHORITIES}`,
       'NODE_COMPILE_CACHE=/tmp/node-compile-cache',
       `DOCKER_HOST=unix://${SOCKET}`,
-      `${NODE_CONTAINER.name}=${name}`,
-      `${NODE_CONTAINER.podPorts}=${podPorts.join(',')}`,
-      ...(rights === 'none' ? [`${NODE_CONTAINER.privateMounts}=1`] : []),
-      ...(refusal === undefined ? [] : [`${NODE_CONTAINER.noReplicatedVolumes}=${refusal}`]),
+      `${NODE_CONTAINER_ENV.name}=${name}`,
+      `${NODE_CONTAINER_ENV.podPorts}=${podPorts.join(',')}`,
+      ...(rights === 'none' ? [`${NODE_CONTAINER_ENV.privateMounts}=1`] : []),
+      ...(refusal === undefined ? [] : [`${NODE_CONTAINER_ENV.noReplicatedVolumes}=${refusal}`]),
     ],
     Labels: { [DATA_LABEL]: layout.directory },
     StopTimeout: STOP_SECONDS,
@@ -231,12 +232,12 @@ function containerOptions(
 
 /** Whether the engine has containers of this cluster's Pods. */
 export async function hasPodContainers({ engine, directory }: NodeContainer): Promise<boolean> {
-  const all = await call(
+  const all = await callEngine(
     engine,
     'list',
-    engine.calls.listContainers({ all: true, filters: { label: [LABEL.directory] } }),
+    engine.calls.listContainers({ all: true, filters: { label: [ENGINE_LABEL.directory] } }),
   );
-  return all.some(({ Labels }) => Labels[LABEL.directory]?.startsWith(`${directory}/`));
+  return all.some(({ Labels }) => Labels[ENGINE_LABEL.directory]?.startsWith(`${directory}/`));
 }
 
 /** Stops the nodes and removes their Pods, without output. The container must run. */
@@ -249,15 +250,20 @@ export async function stopNodesAndRemovePods({ engine, name, directory }: NodeCo
 export async function killNodeContainer({ engine, name }: NodeContainer): Promise<void> {
   const container = engine.calls.getContainer(name);
   try {
-    await call(engine, `kill ${name}`, container.kill());
+    await callEngine(engine, `kill ${name}`, container.kill());
   } catch (error) {
     if ((await runningImage({ engine, name })) !== undefined) throw error;
   }
-  await callOr(engine, `wait for ${name}`, container.wait(), undefined);
+  await callEngineOrDefault(engine, `wait for ${name}`, container.wait(), undefined);
 }
 
 /** Removes the container, and the volume with all data of the cluster. */
 export async function removeContainerAndVolume({ engine, name }: NodeContainer): Promise<void> {
-  await callOr(engine, `remove ${name}`, engine.calls.getContainer(name).remove({ force: true }), undefined);
-  await callOr(engine, `remove volume ${name}`, engine.streams.getVolume(name).remove(), undefined);
+  await callEngineOrDefault(
+    engine,
+    `remove ${name}`,
+    engine.calls.getContainer(name).remove({ force: true }),
+    undefined,
+  );
+  await callEngineOrDefault(engine, `remove volume ${name}`, engine.streams.getVolume(name).remove(), undefined);
 }

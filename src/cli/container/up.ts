@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { readFileSync, rmSync } from 'node:fs';
 import { posix } from 'node:path';
 import { Fault, isFault } from '#src/base/fault.ts';
-import { callOr } from '#src/drivers/docker/engine.ts';
+import { callEngineOrDefault } from '#src/drivers/docker/engine.ts';
 import { isThere, isWritten, makeClusterDirectory, writeNewClusterFile } from '#src/host/cluster-files.ts';
 import {
   type ClusterFileLayout,
@@ -175,7 +175,12 @@ async function undoStart(container: NodeContainer, isNew: boolean): Promise<void
  */
 export async function subnetsOfEngine(): Promise<string[]> {
   const engine = await openEngine();
-  const network = await callOr(engine, 'network bridge', engine.calls.getNetwork('bridge').inspect(), undefined);
+  const network = await callEngineOrDefault(
+    engine,
+    'network bridge',
+    engine.calls.getNetwork('bridge').inspect(),
+    undefined,
+  );
   return (network?.IPAM?.Config ?? []).flatMap(({ Subnet }) => (Subnet?.includes('.') === true ? [Subnet] : []));
 }
 

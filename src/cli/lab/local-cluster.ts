@@ -8,7 +8,12 @@ import { existsSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:
 import { basename, dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { keepOutputTail } from '#src/base/child-process.ts';
-import { FELT, LEASE_MS_MAX, LEASES, type Lease } from '#src/drivers/experiment/leases.ts';
+import {
+  TRIGGERED_FAULTS_FILE,
+  FAULT_LEASE_MS_MAX,
+  FAULT_LEASES_FILE,
+  type FaultLease,
+} from '#src/drivers/experiment/leases.ts';
 import { EXPERIMENT, OWNER, type Tried } from '#src/host/experiment.ts';
 import type { PlannedFault } from '#src/lab/chance.ts';
 import type { Variant } from '#src/lab/experiment.ts';
@@ -59,7 +64,7 @@ export class LocalCluster {
   readonly #tried: string;
   readonly #environment: NodeJS.ProcessEnv;
   /** The leases of the injected faults, keyed by node name. */
-  readonly #leases = new Map<string, Lease[]>();
+  readonly #leases = new Map<string, FaultLease[]>();
   /** The number of faults so far, which gives each fault its id. */
   #faults = 0;
   /** The ids of faults that have killed a process. */
@@ -132,9 +137,9 @@ export class LocalCluster {
    */
   async happen({ kind, lastsMs, amount }: PlannedFault, nodes: readonly string[]): Promise<number> {
     const id = (this.#faults += 1);
-    const untilMs = Date.now() + Math.min(lastsMs, LEASE_MS_MAX);
+    const untilMs = Date.now() + Math.min(lastsMs, FAULT_LEASE_MS_MAX);
     const all = this.shape.nodes.map(({ name }) => name);
-    const give = (node: string, lease: Omit<Lease, 'id' | 'untilMs'>): void =>
+    const give = (node: string, lease: Omit<FaultLease, 'id' | 'untilMs'>): void =>
       void this.#leases.set(node, [...(this.#leases.get(node) ?? []), { ...lease, id, untilMs }]);
     for (const node of nodes) {
       const others = all.filter((name) => name !== node);
@@ -163,7 +168,7 @@ export class LocalCluster {
    */
   changed(): Set<number> {
     const felt = this.shape.nodes.flatMap(({ name }) => {
-      const file = join(this.layout.data(name), FELT);
+      const file = join(this.layout.data(name), TRIGGERED_FAULTS_FILE);
       return existsSync(file) ? readFileSync(file, 'utf8').split('\n').filter(Boolean).map(Number) : [];
     });
     return new Set([...this.#killers, ...felt]);
@@ -209,7 +214,7 @@ export class LocalCluster {
       this.shape.nodes.map(async ({ name }) => {
         const left = (this.#leases.get(name) ?? []).filter(({ untilMs }) => untilMs > nowMs);
         this.#leases.set(name, left);
-        await writeClusterFile(join(this.layout.data(name), LEASES), JSON.stringify(left));
+        await writeClusterFile(join(this.layout.data(name), FAULT_LEASES_FILE), JSON.stringify(left));
       }),
     );
   }

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { parse } from 'yaml';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
-import { fetchOnce, openOnce } from '#src/drivers/http/client.ts';
+import { fetchHttpBuffered, fetchHttpStreamed } from '#src/drivers/http/client.ts';
 import type { NodeStatus } from '#src/node/node.ts';
 import { CLUSTER_START_INVOCATION } from '../self.ts';
 import {
@@ -125,7 +125,7 @@ async function request200(
     timeoutMs,
     bodyBytesMax: ANSWER_BYTES_MAX,
   };
-  const answer = await fetchOnce(asked, { isKept: true });
+  const answer = await fetchHttpBuffered(asked, { isKept: true });
   const said = JSON.parse(new TextDecoder().decode(answer.body)) as { message?: string };
   if (answer.status === 200) return said;
   throw new Fault('CLI_REFUSED', `the request was refused: ${said.message ?? `status ${answer.status}`}`, 'never');
@@ -303,7 +303,7 @@ export async function requestWithFailover(
       };
       // Only a GET may use a kept-alive connection, since it is safe to resend if the node has closed that connection
       // in the meantime.
-      const answer = await fetchOnce(asked, { isKept: request.method === 'GET' });
+      const answer = await fetchHttpBuffered(asked, { isKept: request.method === 'GET' });
       const body = JSON.parse(new TextDecoder().decode(answer.body)) as { message?: string };
       if (answer.status === 200) return body;
       // A node answers 503 when it knows no leader; another node may know one.
@@ -333,7 +333,7 @@ export async function openStreamWithFailover(
   for await (const node of oneByOne(layout, shape)) {
     try {
       const headers = { accept: 'application/json' };
-      return await openOnce({
+      return await fetchHttpStreamed({
         method: 'GET',
         url: nodeApiUrl(node) + path,
         isInCluster: true,

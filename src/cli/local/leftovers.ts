@@ -7,17 +7,17 @@ import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
 import { createClock } from '#src/drivers/clock.ts';
-import { removeNodeNetwork, type NodeRemains } from '#src/drivers/dataplane/leftovers.ts';
-import { findTools } from '#src/drivers/dataplane/routed.ts';
+import { removeNodeNetwork, type NodeNetworkLeftovers } from '#src/drivers/dataplane/leftovers.ts';
+import { findNetworkTools } from '#src/drivers/dataplane/routed.ts';
 import { createContainerLogs } from '#src/drivers/container-logs.ts';
-import { unlinkFromHost } from '#src/drivers/plugins/host-links.ts';
+import { unlinkKubeletDirectories } from '#src/drivers/plugins/host-links.ts';
 import { unmountBelow } from '#src/drivers/plugins/unmount.ts';
 import { removeSecretMemory } from '#src/drivers/volumes/secret-memory.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { chooseRuntime } from '#src/drivers/runtime.ts';
 import { HOLDER_FILE, RELAY_FOLDER } from '#src/federation/services/relay-keeper.ts';
 import { dismissProxy } from '#src/host/waiting-proxy.ts';
-import { endVolumeProcess } from '#src/drivers/volume-process.ts';
+import { stopVolumeProcess } from '#src/drivers/volume-process.ts';
 import { cleanUp } from '#src/volumes/process/device.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { acquireDirectoryLock } from './directory-lock.ts';
@@ -36,7 +36,7 @@ export interface StoppedNode {
  */
 export async function removeNodeLeftovers(nodes: readonly StoppedNode[], { isHeld = false } = {}): Promise<boolean> {
   /** The network leftovers to remove, keyed by cluster id. */
-  const remains = new Map<string, NodeRemains>();
+  const remains = new Map<string, NodeNetworkLeftovers>();
   let isClean = true;
   const warn = (what: string, error: unknown): void => {
     isClean = false;
@@ -45,7 +45,7 @@ export async function removeNodeLeftovers(nodes: readonly StoppedNode[], { isHel
   const endVolumes = async ({ directory }: StoppedNode): Promise<void> => {
     if (!existsSync(join(directory, 'volumes'))) return;
     const failed = (error: unknown): void => warn(`replicated volumes below ${directory} are still mounted`, error);
-    await endVolumeProcess(resolve(directory)).catch(failed);
+    await stopVolumeProcess(resolve(directory)).catch(failed);
     // A killed volume process leaves its mounts and loop devices behind.
     await cleanUp(resolve(directory, 'volumes/files')).catch(failed);
   };
@@ -80,7 +80,7 @@ export async function removeNodeLeftovers(nodes: readonly StoppedNode[], { isHel
       clean(node).catch((error: unknown) => warn(`containers of the node in ${node.directory} may still run`, error)),
     ),
   );
-  const { tools } = findTools();
+  const { tools } = findNetworkTools();
   // Links and packet rules can exist only if the node ran as root with the network tools installed.
   if (process.getuid?.() !== 0 || !tools) return isClean;
   for (const [clusterId, left] of remains)
@@ -107,7 +107,7 @@ function hideFromHost(directory: string): void {
   });
   logs.show([]);
   logs.stop();
-  unlinkFromHost(join(directory, 'kubelet'));
+  unlinkKubeletDirectories(join(directory, 'kubelet'));
 }
 
 function identityIn(directory: string): StoredNodeIdentity | undefined {
@@ -157,7 +157,7 @@ async function removeOf(wanted: Used, node: string, directory: string): Promise<
     wanted,
     node,
     directory,
-    routed: process.getuid?.() === 0 && findTools().tools !== undefined,
+    routed: process.getuid?.() === 0 && findNetworkTools().tools !== undefined,
     clock: createClock(),
     log: createLog({ level: 'error' }, node),
   });

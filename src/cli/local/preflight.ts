@@ -5,7 +5,7 @@ import { get } from 'node:http';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
-import { createDocker, engineAddress } from '#src/drivers/docker/engine.ts';
+import { createDockerClient, engineAddress } from '#src/drivers/docker/engine.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { troubleAt } from '#src/host/own-addresses.ts';
 
@@ -47,7 +47,7 @@ export async function findEngine(): Promise<EngineFinding> {
 async function engineVersion(): Promise<string> {
   const { socketPath, remote } = engineAddress();
   if (socketPath === undefined)
-    return (await createDocker({ ...remote, timeout: ENGINE_TIMEOUT_MS }).version()).Version;
+    return (await createDockerClient({ ...remote, timeout: ENGINE_TIMEOUT_MS }).version()).Version;
   return await new Promise((resolve, reject) => {
     const signal = AbortSignal.timeout(ENGINE_TIMEOUT_MS);
     const request = get({ socketPath, path: '/version', agent: false, signal }, (response) => {

@@ -21,7 +21,7 @@ import { clusterStatus, removedNodeMessage, type ClusterStatus } from '../comman
 import { printHealth } from './health-lines.ts';
 import { abortOnInterrupt, unlessInterrupted } from './interruption.ts';
 import { printIngressPorts, printNextSteps, printStatusLine, takenIngressPorts } from './start-lines.ts';
-import { findTools } from '#src/drivers/dataplane/routed.ts';
+import { findNetworkTools } from '#src/drivers/dataplane/routed.ts';
 import { nodeContainerName } from '#src/drivers/system/node-container.ts';
 import type { LocalDefaults } from './up-flags.ts';
 import { clusterFilesIn, settleShape, writeShape } from './cluster-shape.ts';
@@ -187,7 +187,7 @@ async function printLimits(layout: ClusterFileLayout, shape: ClusterTopology): P
   }
   const chosen = join(layout.data(shape.nodes[0]?.name ?? ''), 'runtime/chosen');
   const usesDocker = isThere(chosen) && readFileSync(chosen, 'utf8').trim() === 'docker';
-  if (!usesDocker || (process.getuid?.() === 0 && findTools().tools !== undefined)) return;
+  if (!usesDocker || (process.getuid?.() === 0 && findNetworkTools().tools !== undefined)) return;
   const limit = 'Pods reach no Service, DNS or API, since the nodes run on this machine without root or network tools';
   printStatusLine('!', 'limited', limit);
   const move = `'kontiki up --fresh' deletes this cluster and creates a complete one in a container; to keep its objects, see 'Moving to a container' in ${programFilePath('docs/local-cluster.md')}`;

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { delimiter, dirname, join, resolve } from 'node:path';
 import { readTextFile, readYamlFile } from '#src/host/user-files.ts';
-import { fetchOnce, openOnce } from '#src/drivers/http/client.ts';
+import { fetchHttpBuffered, fetchHttpStreamed } from '#src/drivers/http/client.ts';
 import type { HttpOpenOptions, HttpStreamingResponse } from '#src/base/ports/http.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { DATA_FLAG, textFlag, type ParsedFlags } from '../usage.ts';
@@ -118,7 +118,7 @@ export function openKubeconfig(...paths: string[]): UserApi {
     more: Record<string, string | string[]> = {},
   ): Promise<unknown> => {
     const { body: _, headers, ...request } = requestOf(method, target);
-    const answer = await fetchOnce({
+    const answer = await fetchHttpBuffered({
       ...request,
       headers: { ...headers, ...(what === undefined ? {} : { 'content-type': 'application/json' }), ...more },
       ...(what === undefined ? {} : { body: new TextEncoder().encode(JSON.stringify(what)) }),
@@ -132,8 +132,8 @@ export function openKubeconfig(...paths: string[]): UserApi {
     namespace,
     server,
     hasToken: credentials.certificatePem === undefined,
-    open: (target) => openOnce(requestOf('GET', target)),
-    send: ({ path, ...request }) => openOnce({ ...requestOf(request.method, path), ...request }),
+    open: (target) => fetchHttpStreamed(requestOf('GET', target)),
+    send: ({ path, ...request }) => fetchHttpStreamed({ ...requestOf(request.method, path), ...request }),
     get: async (target, headers) => await send('GET', target, undefined, headers),
     post: async (target, body, headers) => await send('POST', target, body, headers),
   };

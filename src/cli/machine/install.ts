@@ -5,7 +5,7 @@
 import { chmodSync, copyFileSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { dirname, join, relative, resolve } from 'node:path';
 import { isLoopbackAddress } from '#src/cluster/reach.ts';
-import { holderPidOf } from '#src/drivers/disk/lock.ts';
+import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
 import { hasSystemd, orderUnit, reloadUnits, stateOf } from '#src/host/supervisor.ts';
 import { PROGRAM_ROOT } from '../joined.ts';
@@ -114,7 +114,7 @@ const isOwnUnit = (): boolean => !existsSync(UNIT_FILE) || readFileSync(UNIT_FIL
 async function whyTaken(directory: string): Promise<string | undefined> {
   for (const { name, data } of installedUnits()) {
     if (isSamePath(data, directory)) continue;
-    const isInUse = existsSync(join(data, 'identity.json')) || (await holderPidOf(data)) !== undefined;
+    const isInUse = existsSync(join(data, 'identity.json')) || (await dataDirectoryHolderPid(data)) !== undefined;
     if (isInUse) return `${name} already runs the node in ${data}`;
   }
   return isOwnUnit() ? undefined : `${UNIT_FILE} exists, and Kontiki has not written it`;

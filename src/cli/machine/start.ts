@@ -2,7 +2,7 @@
 import { join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
 import { USED_TOKEN } from '#src/cluster/join.ts';
-import { holderPidOf } from '#src/drivers/disk/lock.ts';
+import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { stateOf } from '#src/host/supervisor.ts';
 import { MAY_FOUND } from '#src/node/founding.ts';
@@ -134,7 +134,8 @@ async function untilAgentRuns(
     const status = readAgentStatusFile(supervisor.directory);
     // If the unit starts `kontiki.js`, its main process is not the node process, so the lock holder's pid is accepted
     // too.
-    const isOfNow = status !== undefined && [pid, await holderPidOf(supervisor.directory)].includes(status.pid);
+    const isOfNow =
+      status !== undefined && [pid, await dataDirectoryHolderPid(supervisor.directory)].includes(status.pid);
     return isOfNow && (status.ready || !isFirst) ? true : undefined;
   });
 }

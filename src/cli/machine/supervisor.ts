@@ -6,7 +6,7 @@
 import { readFileSync, readlinkSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
-import { holderPidOf } from '#src/drivers/disk/lock.ts';
+import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { lastLinesOf, orderUnit, stateOf, type Unit, unitOf } from '#src/host/supervisor.ts';
 import { acquireDirectoryLock } from '../local/directory-lock.ts';
 import { requireAlive } from '../local/first-start.ts';
@@ -37,7 +37,7 @@ export interface Supervisor {
  */
 export async function findSupervisor(given: string): Promise<Supervisor | undefined> {
   const directory = resolve(given);
-  const pid = await holderPidOf(directory);
+  const pid = await dataDirectoryHolderPid(directory);
   const running = pid === undefined ? undefined : await unitOf(pid);
   const units = unitsOfDirectory(directory);
   if (running !== undefined) {

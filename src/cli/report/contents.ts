@@ -11,7 +11,7 @@ import { fileURLToPath } from 'node:url';
 import { stringify } from 'yaml';
 import type { Node } from '#src/api/objects/node.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { holderPidOf } from '#src/drivers/disk/lock.ts';
+import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { isThere } from '#src/host/cluster-files.ts';
 import { PROBLEMS_FILE } from '#src/host/problems-file.ts';
@@ -148,7 +148,7 @@ async function localNodes(layout: ClusterFileLayout, given: { settings: string; 
 
 /** Returns the command line of the node in this data directory, or undefined if none is running. */
 async function commandLineOf(data: string): Promise<string[] | undefined> {
-  const pid = await holderPidOf(data);
+  const pid = await dataDirectoryHolderPid(data);
   return pid === undefined ? undefined : readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0');
 }
 

@@ -5,7 +5,7 @@ import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { INGRESS_PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
-import { DEFAULT_CNI_PLACES, installedPluginFiles } from '#src/drivers/cri/cni.ts';
+import { DEFAULT_CNI_DIRECTORIES, installedCniPluginFiles } from '#src/drivers/cri/cni.ts';
 import { connectEngine } from '#src/drivers/docker/engine.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
 import { orderUnit, reloadUnits } from '#src/host/supervisor.ts';
@@ -93,7 +93,7 @@ export async function findUninstallItems(directory: string): Promise<{ parts: Un
     ...data,
     ...[...settings].flatMap((path) => filePart('settings', path)),
     ...(await imagePart()),
-    ...installedPluginFiles(DEFAULT_CNI_PLACES).flatMap((path) => filePart('engine', path)),
+    ...installedCniPluginFiles(DEFAULT_CNI_DIRECTORIES).flatMap((path) => filePart('engine', path)),
     ...programParts(executables),
   ];
   return { parts, kept };

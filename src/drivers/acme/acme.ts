@@ -8,8 +8,15 @@ import type { Authorization, Client, Order } from 'acme-client';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import type { Acme, AcmeAccount, AcmeProgress, AcmeSettings } from '#src/base/ports/acme.ts';
 import type { Http } from '#src/base/ports/http.ts';
-import { certificateId, createRenewals } from './renewal.ts';
-import { adapter, detailOf, lastWaitMs, trustIn, trusting, type Trusting } from './requests.ts';
+import { acmeCertificateId, createRenewalInfoReader } from './renewal.ts';
+import {
+  acmeHttpAdapter,
+  acmeProblemDetail,
+  acmeTrustOptions,
+  type AcmeTrustScope,
+  createAcmeTrustScope,
+  lastAcmeRetryAfterMs,
+} from './requests.ts';
 
 const CHALLENGE = 'http-01';
 
@@ -17,7 +24,7 @@ export function createAcme(http: Http): Acme {
   return {
     async open(settings) {
       const library = await import('./library.ts');
-      library.axios.defaults.adapter = adapter;
+      library.axios.defaults.adapter = acmeHttpAdapter;
       const { directory, accountKeyPem, authorityPem, externalAccount } = settings;
       const client = new library.Client({
         directoryUrl: directory,
@@ -26,13 +33,13 @@ export function createAcme(http: Http): Acme {
           ? {}
           : { externalAccountBinding: { kid: externalAccount.id, hmacKey: externalAccount.key } }),
       });
-      const way = trusting(http, authorityPem);
+      const way = createAcmeTrustScope(http, authorityPem);
       await withFaults(way, () => enter(client, settings));
       const account = accountWith(client, way, async (names, keyPem) => {
         const [, request] = await library.crypto.createCsr({ altNames: [...names] }, keyPem);
         return request;
       });
-      return { ...account, renewal: createRenewals(http, directory, trustIn(authorityPem)) };
+      return { ...account, renewal: createRenewalInfoReader(http, directory, acmeTrustOptions(authorityPem)) };
     },
   };
 }
@@ -52,7 +59,7 @@ async function enter(client: Client, { email }: AcmeSettings): Promise<void> {
 
 function accountWith(
   client: Client,
-  way: Trusting,
+  way: AcmeTrustScope,
   requestFor: (names: readonly string[], keyPem: string) => Promise<Buffer | string>,
 ): AcmeAccount {
   const orderAt = (url: string): Promise<Order> => client.getOrder({ url } as Order);
@@ -60,7 +67,7 @@ function accountWith(
     order: (names, replacedPem) =>
       withFaults(way, async () => {
         const identifiers = names.map((value) => ({ type: 'dns', value }));
-        const replaces = replacedPem === undefined ? undefined : certificateId(replacedPem);
+        const replaces = replacedPem === undefined ? undefined : acmeCertificateId(replacedPem);
         const order = await client
           .createOrder({ identifiers, ...(replaces && { replaces }) })
           .catch((error: unknown) => {
@@ -90,12 +97,12 @@ function accountWith(
     look: (url) =>
       withFaults(way, async (): Promise<AcmeProgress> => {
         const order = await orderAt(url);
-        const againMs = lastWaitMs();
+        const againMs = lastAcmeRetryAfterMs();
         if (order.status !== 'invalid')
           return { status: order.status, problems: [], ...(againMs === undefined ? {} : { againMs }) };
         const problems = (await client.getAuthorizations(order)).flatMap(({ identifier, challenges }) =>
           challenges.flatMap(({ error }) =>
-            error === undefined ? [] : [{ host: identifier.value, message: detailOf(error) }],
+            error === undefined ? [] : [{ host: identifier.value, message: acmeProblemDetail(error) }],
           ),
         );
         return { status: order.status, problems };
@@ -118,7 +125,7 @@ function challengeOf({ challenges, identifier }: Authorization): Authorization['
  * Runs a library call and converts its errors to Faults. A response that the library cannot continue with counts as a
  * rejection by the authority.
  */
-async function withFaults<T>(way: Trusting, work: () => Promise<T>): Promise<T> {
+async function withFaults<T>(way: AcmeTrustScope, work: () => Promise<T>): Promise<T> {
   try {
     return await way(work);
   } catch (error) {

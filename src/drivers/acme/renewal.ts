@@ -18,7 +18,7 @@ const AGAIN_MS = { min: 60_000, usual: 6 * 3_600_000, max: 24 * 3_600_000 };
 const AUTHORITY_KEY = '551d23';
 
 /** The RFC 9773 identifier of a certificate. Returns undefined if the certificate has no Authority Key Identifier. */
-export function certificateId(certificatePem: string): string | undefined {
+export function acmeCertificateId(certificatePem: string): string | undefined {
   const [, body = ''] = /-----BEGIN CERTIFICATE-----([^-]+)-----END/.exec(certificatePem) ?? [];
   try {
     const [certificate] = parseDerElements(Uint8Array.fromBase64(body.replaceAll(/\s/g, '')));
@@ -39,7 +39,7 @@ export function certificateId(certificatePem: string): string | undefined {
   }
 }
 
-export function createRenewals(
+export function createRenewalInfoReader(
   http: Http,
   directory: string,
   trust: Pick<HttpFetchOptions, 'authorityPem' | 'systemAuthorities'>,
@@ -56,7 +56,7 @@ export function createRenewals(
   const known = new BoundedCache<string, { window: AcmeRenewal; dueMs: number }>({ bytesMax: 8 * MIB });
 
   return async (certificatePem) => {
-    const id = certificateId(certificatePem);
+    const id = acmeCertificateId(certificatePem);
     const before = known.get(id ?? '');
     if (before !== undefined && before.dueMs > Date.now()) return before.window;
     if (place === undefined) {

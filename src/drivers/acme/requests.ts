@@ -18,26 +18,28 @@ const DETAIL_CHARS_MAX = 200;
 type Adapter = Extract<NonNullable<typeof axios.defaults.adapter>, (...args: never[]) => unknown>;
 
 /** Runs work that calls an ACME authority, with the trusted roots that this authority needs. */
-export type Trusting = <T>(work: () => Promise<T>) => Promise<T>;
+export type AcmeTrustScope = <T>(work: () => Promise<T>) => Promise<T>;
 
-interface Way extends Pick<HttpFetchOptions, 'authorityPem' | 'systemAuthorities'> {
+interface RequestContext extends Pick<HttpFetchOptions, 'authorityPem' | 'systemAuthorities'> {
   http: Http;
   /** The retry delay from the last response. */
   againMs?: number | undefined;
 }
 
-const ways = new AsyncLocalStorage<Way>();
+const ways = new AsyncLocalStorage<RequestContext>();
 
-export function trusting(http: Http, authorityPem: string | undefined): Trusting {
-  const way = { http, ...trustIn(authorityPem) };
+export function createAcmeTrustScope(http: Http, authorityPem: string | undefined): AcmeTrustScope {
+  const way = { http, ...acmeTrustOptions(authorityPem) };
   return (work) => ways.run({ ...way }, work);
 }
 
-export const trustIn = (authorityPem: string | undefined): Pick<Way, 'authorityPem' | 'systemAuthorities'> =>
+export const acmeTrustOptions = (
+  authorityPem: string | undefined,
+): Pick<RequestContext, 'authorityPem' | 'systemAuthorities'> =>
   authorityPem === undefined ? { systemAuthorities: true } : { authorityPem };
 
 /** The retry delay that the authority requested in its last response within the current async context. */
-export const lastWaitMs = (): number | undefined => ways.getStore()?.againMs;
+export const lastAcmeRetryAfterMs = (): number | undefined => ways.getStore()?.againMs;
 
 /** Reads `Retry-After` (RFC 9110 §10.2.3), a number of seconds or a time. */
 export function retryAfterMs(headers: Readonly<Record<string, unknown>>): number | undefined {
@@ -48,7 +50,7 @@ export function retryAfterMs(headers: Readonly<Record<string, unknown>>): number
   return Number.isNaN(ms) ? undefined : Math.min(Math.max(ms, 0), WAIT_MS_MAX);
 }
 
-export const adapter: Adapter = async (config) => {
+export const acmeHttpAdapter: Adapter = async (config) => {
   const { url = '', method = 'get', data } = config as { url?: string; method?: string; data?: string };
   const way = ways.getStore();
   assert(way !== undefined, `${url} is asked outside of trusting()`);
@@ -70,14 +72,14 @@ export const adapter: Adapter = async (config) => {
   way.againMs = retryAfterMs(headers);
   // The library's own errors do not distinguish a busy authority from one that rejects the request.
   if (status === TOO_MANY || status >= 500)
-    throw new Fault('ACME_UNREACHABLE', `the authority answers ${status}: ${detailOf(text)}`, 'later', {
+    throw new Fault('ACME_UNREACHABLE', `the authority answers ${status}: ${acmeProblemDetail(text)}`, 'later', {
       againMs: way.againMs,
     });
   return { data: text, status, statusText: '', headers, config };
 };
 
 /** Returns the `detail` of a problem document (RFC 7807), or the beginning of any other response body. */
-export function detailOf(answer: string | object): string {
+export function acmeProblemDetail(answer: string | object): string {
   const text = typeof answer === 'string' ? answer : JSON.stringify(answer);
   try {
     const { detail } = JSON.parse(text) as { detail?: unknown };

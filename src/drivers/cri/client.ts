@@ -1,8 +1,8 @@
 /** The gRPC client for a CRI engine (containerd): its socket, deadlines, and the conversion of its errors to Faults. */
 import { credentials, makeClientConstructor, type ServiceError, status as codes } from '@grpc/grpc-js';
 import { Fault } from '#src/base/fault.ts';
-import { servicesOf } from '../system/messages.ts';
-import { IMAGE_CALLS, MESSAGES, RUNTIME_CALLS } from './schema.ts';
+import { buildGrpcServices } from '../system/messages.ts';
+import { CRI_IMAGE_CALLS, CRI_MESSAGES, CRI_RUNTIME_CALLS } from './schema.ts';
 
 const CALL_MS = 60_000;
 const MESSAGE_BYTES_MAX = 16 * 1024 * 1024;
@@ -28,7 +28,10 @@ export function criSocket(): string {
 }
 
 export function connectCri(socketPath: string = criSocket()): CriEngine {
-  const definitions = servicesOf('runtime.v1', MESSAGES, { RuntimeService: RUNTIME_CALLS, ImageService: IMAGE_CALLS });
+  const definitions = buildGrpcServices('runtime.v1', CRI_MESSAGES, {
+    RuntimeService: CRI_RUNTIME_CALLS,
+    ImageService: CRI_IMAGE_CALLS,
+  });
   // containerd requires a valid gRPC authority, and a socket path is not one.
   const options = { 'grpc.default_authority': 'localhost', 'grpc.max_receive_message_length': MESSAGE_BYTES_MAX };
   const services = Object.entries(definitions).map(([name, definition]) => {

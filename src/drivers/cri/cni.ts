@@ -17,16 +17,16 @@ ADD | CHECK) echo '{"cniVersion":"0.4.0","interfaces":[{"name":"'"$CNI_IFNAME"'"
 esac
 `;
 
-export interface CniPlaces {
+export interface CniDirectories {
   configs: string;
   programs: string;
 }
 
 /** containerd's default directories for CNI configuration and binaries. */
-export const DEFAULT_CNI_PLACES: CniPlaces = { configs: '/etc/cni/net.d', programs: '/opt/cni/bin' };
+export const DEFAULT_CNI_DIRECTORIES: CniDirectories = { configs: '/etc/cni/net.d', programs: '/opt/cni/bin' };
 
-/** The files that `installPlugin` has written to these directories. */
-export function installedPluginFiles({ configs, programs }: CniPlaces): string[] {
+/** The files that `installCniPlugin` has written to these directories. */
+export function installedCniPluginFiles({ configs, programs }: CniDirectories): string[] {
   const isOurs = (path: string): boolean => existsSync(path) && readFileSync(path, 'utf8') === PLUGIN;
   return [
     [join(configs, CONFIG)].filter(existsSync),
@@ -35,7 +35,7 @@ export function installedPluginFiles({ configs, programs }: CniPlaces): string[]
 }
 
 /** Returns true if another plug-in connects the Pods of this machine. */
-export function hasOtherNetwork({ configs }: CniPlaces): boolean {
+export function hasOtherCniPlugin({ configs }: CniDirectories): boolean {
   const [first] = existsSync(configs)
     ? readdirSync(configs)
         .filter((name) => /\.(conf|conflist|json)$/.test(name))
@@ -44,7 +44,7 @@ export function hasOtherNetwork({ configs }: CniPlaces): boolean {
   return first !== undefined && first !== CONFIG;
 }
 
-export function installPlugin({ configs, programs }: CniPlaces): void {
+export function installCniPlugin({ configs, programs }: CniDirectories): void {
   for (const directory of [configs, programs]) mkdirSync(directory, { recursive: true });
   // containerd also calls a plug-in named loopback for each sandbox.
   for (const name of [NAME, 'loopback']) {

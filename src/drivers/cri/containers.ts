@@ -4,24 +4,24 @@ import { randomBytes } from 'node:crypto';
 import { join } from 'node:path';
 import type { ContainerMount, ContainerSpec, Runtime, SandboxSpec } from '#src/base/ports/runtime.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { isUnified, limitProcesses, refuseBelow } from '../engines/cgroup.ts';
-import { isOfContainer } from '../engines/container-processes.ts';
-import { isDemo } from '../engines/demo-name.ts';
-import { makeMessageFile } from '../engines/message-files.ts';
-import { mountedFiles, refuseRecursion } from '../engines/mounts.ts';
+import { isCgroupV2, limitProcesses, rejectMemoryLimitBelowUsage } from '../engines/cgroup.ts';
+import { isContainerProcess } from '../engines/container-processes.ts';
+import { isDemoImage } from '../engines/demo-name.ts';
+import { createTerminationMessageFile } from '../engines/message-files.ts';
+import { mountedFiles, rejectRecursiveReadOnly } from '../engines/mounts.ts';
 import { hasSysResource } from '../engines/security.ts';
 import { makeMountPoints } from '../volumes/mount-points.ts';
 import type { SubPaths } from '../volumes/sub-path-mounts.ts';
 import { volumeFoldersOf } from '../volumes/volumes.ts';
 import type { CriEngine } from './client.ts';
-import type { CriFound, CriImages } from './images.ts';
-import { countedOf, type CriReadings } from './readings.ts';
-import { orFreeName, unlessGone } from './states.ts';
-import type { CriFacts } from './prepare.ts';
-import { containerConfig, resourcesOf, sandboxConfig, type Owner } from './specs.ts';
+import type { CriImages, LocalCriImage } from './images.ts';
+import { type CriContainerReader, readContainerCgroupUsage } from './readings.ts';
+import { freeNameOnConflict, ignoreCriNotFound } from './states.ts';
+import type { CriEngineInfo } from './prepare.ts';
+import { buildCriContainerConfig, toCriResources, buildCriSandboxConfig, type CriOwnerNode } from './specs.ts';
 
 /** The sandbox that a container is created in. */
-export interface Home {
+export interface CriParentSandbox {
   id: string;
   podUid: string;
   /** The directory of the sandbox. */
@@ -30,7 +30,7 @@ export interface Home {
 }
 
 export interface CriContainers {
-  create(home: Home, spec: ContainerSpec): Promise<{ id: string }>;
+  create(home: CriParentSandbox, spec: ContainerSpec): Promise<{ id: string }>;
   start: Runtime['startContainer'];
   resize: Runtime['resizeContainer'];
   signal: Runtime['signalContainer'];
@@ -39,14 +39,14 @@ export interface CriContainers {
 
 export interface CriContainerOptions {
   engine: CriEngine;
-  owner: Owner;
-  facts: CriFacts;
+  owner: CriOwnerNode;
+  facts: CriEngineInfo;
   images: CriImages;
   subPaths: SubPaths;
-  readings: CriReadings;
+  readings: CriContainerReader;
 }
 
-export function createContainers(options: CriContainerOptions): CriContainers {
+export function createCriContainers(options: CriContainerOptions): CriContainers {
   const { engine, owner, subPaths, readings } = options;
   /** The process limits of containers that have not started yet, keyed by container id. */
   const processesMax = new Map<string, number>();
@@ -54,25 +54,25 @@ export function createContainers(options: CriContainerOptions): CriContainers {
   async function remove(id: string): Promise<void> {
     processesMax.delete(id);
     await subPaths.closeOf(id);
-    await engine.call('RemoveContainer', { containerId: id }).catch(unlessGone);
+    await engine.call('RemoveContainer', { containerId: id }).catch(ignoreCriNotFound);
     readings.forget(id);
   }
 
   return {
     remove,
     async create(home, spec) {
-      refuseRecursion(spec.mounts, canRecurse(home, options.facts));
+      rejectRecursiveReadOnly(spec.mounts, canRecurse(home, options.facts));
       const key = randomBytes(4).toString('hex');
       const opened = await subPaths.open(spec.mounts, { podUid: home.podUid, key });
       try {
         const creating = engine.call<{ containerId: string }>('CreateContainer', {
           podSandboxId: home.id,
           config: await configOf(home, spec, opened, options),
-          sandboxConfig: sandboxConfig(home.spec, owner, join(home.place, 'logs'), spec.privileged),
+          sandboxConfig: buildCriSandboxConfig(home.spec, owner, join(home.place, 'logs'), spec.privileged),
         });
-        const { containerId } = await orFreeName(creating, remove);
+        const { containerId } = await freeNameOnConflict(creating, remove);
         subPaths.keepFor(containerId, key);
-        if (spec.processesMax !== undefined && !isUnified()) processesMax.set(containerId, spec.processesMax);
+        if (spec.processesMax !== undefined && !isCgroupV2()) processesMax.set(containerId, spec.processesMax);
         return { id: containerId };
       } catch (error) {
         await subPaths.close(key);
@@ -95,39 +95,42 @@ export function createContainers(options: CriContainerOptions): CriContainers {
       }
     },
     async resize(id, resources) {
-      refuseBelow(countedOf(await readings.inspect(id)), resources);
-      await engine.call('UpdateContainerResources', { containerId: id, linux: resourcesOf(resources) });
+      rejectMemoryLimitBelowUsage(readContainerCgroupUsage(await readings.inspect(id)), resources);
+      await engine.call('UpdateContainerResources', { containerId: id, linux: toCriResources(resources) });
     },
     async signal(id, signal) {
       const { state, pid = 0 } = await readings.inspect(id);
       if (state !== 'running') return;
       // The CRI can only stop a container. Other signals are sent directly, but only after checking that the PID
       // belongs to the container.
-      if (signal === 'SIGKILL' || !isOfContainer(pid, id))
+      if (signal === 'SIGKILL' || !isContainerProcess(pid, id))
         await engine.call('StopContainer', { containerId: id, timeout: 0 });
       else process.kill(pid, signal);
     },
   };
 }
 
-const canRecurse = ({ spec }: Home, { recursiveHandlers }: CriFacts): boolean =>
+const canRecurse = ({ spec }: CriParentSandbox, { recursiveHandlers }: CriEngineInfo): boolean =>
   recursiveHandlers?.includes(spec.runtimeHandler ?? '') === true;
 
 /** Writes the files that the container needs in its sandbox's directory. Returns their paths. */
-function writeFiles({ place }: Home, spec: ContainerSpec): { hosts: string; resolv?: string; message?: string } {
+function writeFiles(
+  { place }: CriParentSandbox,
+  spec: ContainerSpec,
+): { hosts: string; resolv?: string; message?: string } {
   const hosts = join(place, 'hosts');
   const resolv = join(place, 'resolv.conf');
   // The file is overwritten in place and not replaced, because the other containers of the Pod have this same file
   // mounted.
   writeFileSync(hosts, readFileSync(join(place, 'hosts.made')));
   const message = spec.terminationMessage && join(place, `message-${spec.name}-${spec.attempt}`);
-  if (message !== undefined) makeMessageFile(message);
+  if (message !== undefined) createTerminationMessageFile(message);
   return { hosts, ...(existsSync(resolv) ? { resolv } : {}), ...(message === undefined ? {} : { message }) };
 }
 
 /** Builds the CRI configuration of a container. `opened` holds the mounts with their subPaths already resolved. */
 async function configOf(
-  home: Home,
+  home: CriParentSandbox,
   spec: ContainerSpec,
   opened: ContainerMount[],
   { owner, facts, images }: CriContainerOptions,
@@ -140,7 +143,7 @@ async function configOf(
   const isOwn = ({ hostPath = '' }: Partial<ContainerMount> = {}): boolean =>
     hostPath.startsWith(join(owner.directory, '/'));
   const stopSignal = spec.stopSignal ?? image.stopSignal;
-  return containerConfig(
+  return buildCriContainerConfig(
     {
       ...spec,
       user: spec.user ?? userOf(image),
@@ -156,24 +159,28 @@ async function configOf(
       message: own.message,
       logPath: `${spec.name}-${spec.attempt}.log`,
       canSpare: hasSysResource(),
-      isUnified: isUnified(),
+      isUnified: isCgroupV2(),
       canRecurse: canRecurse(home, facts),
     },
   );
 }
 
 /** Without a user in the request, containerd 1.6 runs the image's user with the supplementary groups of root. */
-function userOf({ user, group }: CriFound): NonNullable<ContainerSpec['user']> {
+function userOf({ user, group }: LocalCriImage): NonNullable<ContainerSpec['user']> {
   const name = user || '0';
   if (group === undefined) return { name };
   return /^\d+$/.test(group) ? { name, gid: Number(group) } : { name: `${name}:${group}` };
 }
 
 /** Environment variables with which the demo image shows where it runs. */
-function demoVariables(home: Home, { image, env }: ContainerSpec, { node }: Owner): { name: string; value: string }[] {
+function demoVariables(
+  home: CriParentSandbox,
+  { image, env }: ContainerSpec,
+  { node }: CriOwnerNode,
+): { name: string; value: string }[] {
   const all = [
     { name: 'POD_NAME', value: home.spec.podName },
     { name: 'NODE_NAME', value: node },
   ];
-  return isDemo(image) ? all.filter(({ name }) => !env.some((variable) => variable.name === name)) : [];
+  return isDemoImage(image) ? all.filter(({ name }) => !env.some((variable) => variable.name === name)) : [];
 }

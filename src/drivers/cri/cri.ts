@@ -7,33 +7,39 @@
  */
 import { join } from 'node:path';
 import { createLoop } from '#src/base/loop.ts';
-import { quietClock } from '#src/drivers/clock.ts';
+import { unrefClock } from '#src/drivers/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ImageVerification, Runtime, RuntimeEvent, SandboxState } from '#src/base/ports/runtime.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { HostPortRules } from '../dataplane/host-port-rules.ts';
-import { dialSandbox, overTls } from '../engines/dial.ts';
+import { dialSandbox, wrapConnectionInTls } from '../engines/dial.ts';
 import { hasSysResource } from '../engines/security.ts';
 import { commonVolumeCalls } from '../volumes/common-calls.ts';
 import { createSecretMemory } from '../volumes/secret-memory.ts';
 import { createSubPaths, type SubPaths } from '../volumes/sub-path-mounts.ts';
 import { createHostPorts } from '../host-ports/host-ports.ts';
-import { openLog } from '../engines/log-files.ts';
+import { openCriLogFile } from '../engines/log-files.ts';
 import type { ContainerEngine } from '../engines/pod-files.ts';
 import type { CriEngine } from './client.ts';
-import { createContainers } from './containers.ts';
-import { execWithin } from './exec-sync.ts';
+import { createCriContainers } from './containers.ts';
+import { execSyncWithTimeout } from './exec-sync.ts';
 import { mountImage, unmountImages } from './image-volumes.ts';
 import { createCriImages, type CriImages } from './images.ts';
-import type { CriFacts } from './prepare.ts';
-import { createReadings, type CriReadings } from './readings.ts';
-import { createSandboxes, type CriSandboxes } from './sandboxes.ts';
-import { type CriListed, type CriSandbox, type CriStatus, listedState, sandboxState } from './states.ts';
-import { killCommand, openSession } from './sessions.ts';
-import { ownerLabels } from './specs.ts';
+import type { CriEngineInfo } from './prepare.ts';
+import { createCriContainerReader, type CriContainerReader } from './readings.ts';
+import { createCriSandboxes, type CriSandboxes } from './sandboxes.ts';
+import {
+  containerStateFromCriList,
+  type CriContainerListItem,
+  type CriSandbox,
+  type CriStatus,
+  sandboxStateFromCri,
+} from './states.ts';
+import { killExecCommand, openCriStreamSession } from './sessions.ts';
+import { criOwnerLabels } from './specs.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 import { createMemoryVolumes } from '../volumes/tmpfs.ts';
-import { createVolumeFiles, giveToGroup } from '../volumes/volumes.ts';
+import { applyFsGroupSync, createVolumeFiles } from '../volumes/volumes.ts';
 
 export interface CriRuntimeOptions {
   engine: CriEngine;
@@ -41,7 +47,7 @@ export interface CriRuntimeOptions {
   /** The node's data directory. */
   directory: string;
   log: Log;
-  facts: CriFacts;
+  facts: CriEngineInfo;
   /**
    * The policy that decides which Pods must present registry credentials before they may use an image that is already
    * present.
@@ -60,9 +66,9 @@ export function createCriRuntime(options: CriRuntimeOptions): ContainerEngine {
   const hostPorts = createHostPorts(log, facts.network === 'netns' ? options.hostPorts : undefined);
   const images = createCriImages(engine, log, runtimeDirectory, options.imageVerification);
   const { version, network } = facts;
-  const readings = createReadings(engine, log);
-  const containers = createContainers({ engine, owner, facts, images, subPaths, readings });
-  const sandboxes = createSandboxes({
+  const readings = createCriContainerReader(engine, log);
+  const containers = createCriContainers({ engine, owner, facts, images, subPaths, readings });
+  const sandboxes = createCriSandboxes({
     engine,
     owner,
     network,
@@ -74,13 +80,13 @@ export function createCriRuntime(options: CriRuntimeOptions): ContainerEngine {
   });
 
   /** This poll runs constantly, so it makes only two calls, however many containers there are. */
-  const events = createLooks(async () => {
-    const filter = { labelSelector: ownerLabels(owner) };
+  const events = createEventPoller(async () => {
+    const filter = { labelSelector: criOwnerLabels(owner) };
     const { items } = await engine.call<{ items: CriSandbox[] }>('ListPodSandbox', { filter });
-    const listed = await engine.call<{ containers: CriListed[] }>('ListContainers', { filter });
+    const listed = await engine.call<{ containers: CriContainerListItem[] }>('ListContainers', { filter });
     return [
-      items.map((raw) => sandboxState(raw, { pid: undefined, ip: undefined })),
-      listed.containers.map(listedState),
+      items.map((raw) => sandboxStateFromCri(raw, { pid: undefined, ip: undefined })),
+      listed.containers.map(containerStateFromCriList),
     ] as const;
   }, log);
 
@@ -116,7 +122,7 @@ export function createCriRuntime(options: CriRuntimeOptions): ContainerEngine {
     resizeContainer: containers.resize,
     signalContainer: containers.signal,
     removeContainer: containers.remove,
-    listContainers: () => readings.list(ownerLabels(owner)),
+    listContainers: () => readings.list(criOwnerLabels(owner)),
     inspectContainer: readings.inspect,
     usage: async (ids) => (await Promise.all(ids.map((id) => readings.usage(id)))).flatMap((usage) => usage ?? []),
     async diskBytes(id) {
@@ -140,7 +146,11 @@ export function createCriRuntime(options: CriRuntimeOptions): ContainerEngine {
 
 function sessionCalls(
   engine: CriEngine,
-  { readings, sandboxes, events }: { readings: CriReadings; sandboxes: CriSandboxes; events: Runtime['onEvent'] },
+  {
+    readings,
+    sandboxes,
+    events,
+  }: { readings: CriContainerReader; sandboxes: CriSandboxes; events: Runtime['onEvent'] },
 ): Pick<Runtime, 'logs' | 'exec' | 'attach' | 'dial'> {
   return {
     async logs(id, logOptions) {
@@ -154,7 +164,7 @@ function sessionCalls(
           off();
         });
       }
-      const output = openLog(status.logPath, logOptions, () => isOver);
+      const output = openCriLogFile(status.logPath, logOptions, () => isOver);
       return {
         pump: (handle) => output.pump(handle).finally(off),
         cancel() {
@@ -164,12 +174,12 @@ function sessionCalls(
       };
     },
     async exec(id, { command, tty, stdin, timeoutMs }) {
-      if (timeoutMs !== undefined) return execWithin(engine, { containerId: id, command, timeoutMs });
+      if (timeoutMs !== undefined) return execSyncWithTimeout(engine, { containerId: id, command, timeoutMs });
       const { state, pid = 0 } = await readings.inspect(id);
       if (state !== 'running') throw new Fault('RUNTIME_NOT_FOUND', `container ${id} is not running`, 'never');
       const wanted = { containerId: id, cmd: command, tty, stdin, stdout: true, stderr: !tty };
       const { url } = await engine.call<{ url: string }>('Exec', wanted);
-      return await openSession(url, { tty, stdin, onCancel: () => killCommand(id, pid, command) });
+      return await openCriStreamSession(url, { tty, stdin, onCancel: () => killExecCommand(id, pid, command) });
     },
     async attach(id, { tty, stdin }) {
       const { url } = await engine.call<{ url: string }>('Attach', {
@@ -179,12 +189,12 @@ function sessionCalls(
         stdout: true,
         stderr: !tty,
       });
-      return await openSession(url, { tty, stdin, onCancel: () => undefined });
+      return await openCriStreamSession(url, { tty, stdin, onCancel: () => undefined });
     },
     async dial(sandboxId, port, { tls } = { tls: false }) {
       const { ip, netnsPath } = (await sandboxes.at(sandboxId)).state;
       const connection = await dialSandbox({ ip, netnsPath }, port);
-      return tls ? await overTls(connection) : connection;
+      return tls ? await wrapConnectionInTls(connection) : connection;
     },
   };
 }
@@ -193,8 +203,8 @@ function sessionCalls(
 const LOOK_MS = 500;
 
 /** containerd 1.6 has no CRI events, so they are derived by comparing two polls of its lists. */
-function createLooks(
-  look: () => Promise<readonly [SandboxState[], ReturnType<typeof listedState>[]]>,
+function createEventPoller(
+  look: () => Promise<readonly [SandboxState[], ReturnType<typeof containerStateFromCriList>[]]>,
   log: Log,
 ): Runtime['onEvent'] {
   const listeners = new Set<(event: RuntimeEvent) => void>();
@@ -222,7 +232,7 @@ function createLooks(
   }
 
   const loop = createLoop({
-    clock: quietClock,
+    clock: unrefClock,
     look: round,
     pauseMs: LOOK_MS,
     failed: (error) => log.debug('the engine cannot be queried', { error: errorMessageOf(error) }),
@@ -265,13 +275,13 @@ function createCriVolumes(options: {
     ...commonVolumeCalls(files),
     async write(volume) {
       const written = files.write({ ...volume, memory: volume.isSecret ? await secrets.folder() : undefined });
-      if (volume.fsGroup !== undefined) giveToGroup(written.hostPath, volume.fsGroup, 'read');
+      if (volume.fsGroup !== undefined) applyFsGroupSync(written.hostPath, volume.fsGroup, 'read');
       return written;
     },
     async makeEmptyDir(volume) {
       const { hostPath, isNew } = files.emptyDir(volume);
       if (volume.medium === 'Memory') await memory.mount(hostPath, volume.sizeBytes);
-      if (isNew && volume.fsGroup !== undefined) giveToGroup(files.at(volume), volume.fsGroup, 'write');
+      if (isNew && volume.fsGroup !== undefined) applyFsGroupSync(files.at(volume), volume.fsGroup, 'write');
       return { hostPath };
     },
     async mountImage({ podUid, name, image }) {

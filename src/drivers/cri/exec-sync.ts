@@ -19,7 +19,7 @@ interface Result {
   isLate?: boolean;
 }
 
-export function execWithin(
+export function execSyncWithTimeout(
   engine: CriEngine,
   { containerId, command, timeoutMs }: { containerId: string; command: string[]; timeoutMs: number },
 ): ExecSession {

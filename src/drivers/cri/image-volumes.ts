@@ -2,7 +2,7 @@
 import { mkdirSync, readFileSync } from 'node:fs';
 import { Fault } from '#src/base/fault.ts';
 import { runCtr } from '../engines/ctr.ts';
-import { mountsBelow } from '../volumes/tmpfs.ts';
+import { listMountsBelow } from '../volumes/tmpfs.ts';
 
 /** The file system type of the mount at a path. */
 function typeAt(path: string): string | undefined {
@@ -24,7 +24,7 @@ const keep = async (socketPath: string, target: string): Promise<unknown> =>
  * RUNTIME_VOLUME.
  */
 export async function mountImage(socketPath: string, image: string, target: string): Promise<void> {
-  if (mountsBelow(target).length > 0) {
+  if (listMountsBelow(target).length > 0) {
     await keep(socketPath, target).catch(() => undefined); // The snapshot view may no longer exist, but the mounted files are still there.
     return;
   }
@@ -48,13 +48,13 @@ export async function mountImage(socketPath: string, image: string, target: stri
  * The top layers of the images that any node on this machine has mounted. `listing` is the output of `ctr snapshots
  * ls`. Pure.
  */
-export function layersOfViews(listing: string): Set<string> {
+export function parseMountedImageLayers(listing: string): Set<string> {
   // The view of an image volume is named by its path, whereas a container's snapshot is named by a number.
   return new Set([...listing.matchAll(/^\/.*\s(\S+)\s+View\s*$/gm)].map(([, parent = '']) => parent));
 }
 
 /** Unmounts the images below a directory before it is removed, because the mounted files belong to the engine. */
 export async function unmountImages(socketPath: string, directory: string): Promise<void> {
-  for (const path of mountsBelow(directory).toReversed())
+  for (const path of listMountsBelow(directory).toReversed())
     if (typeAt(path) !== 'tmpfs') await runCtr(socketPath, ['images', 'unmount', '--rm', path]);
 }

@@ -14,16 +14,16 @@ import type {
   Runtime,
 } from '#src/base/ports/runtime.ts';
 import { exportImage, importImages, runCtr } from '../engines/ctr.ts';
-import { referenceOf } from '../engines/demo-image.ts';
-import { isDemo } from '../engines/demo-name.ts';
-import { createImageReceipts, isInstalled } from '../engines/image-receipts.ts';
-import { createPulledImages, type PulledImages, UNUSED_MS } from '../engines/pulled-images.ts';
+import { engineImageReference } from '../engines/demo-image.ts';
+import { isDemoImage } from '../engines/demo-name.ts';
+import { createImageReceipts, hasImageReceipt } from '../engines/image-receipts.ts';
+import { createPulledImages, IMAGE_UNUSED_MS_MIN, type PulledImages } from '../engines/pulled-images.ts';
 import { createImageAccess } from '../image-access.ts';
 import { createImagePuller, type EnsureImage } from '../image-puller.ts';
 import { findProgram } from '../system/commands.ts';
 import type { CriEngine } from './client.ts';
-import { layersOfViews } from './image-volumes.ts';
-import { loadPause, makeDemo } from './own-images.ts';
+import { parseMountedImageLayers } from './image-volumes.ts';
+import { buildCriDemoImage, loadCriPauseImage } from './own-images.ts';
 
 const PULL_MS = 30 * 60_000;
 
@@ -37,7 +37,7 @@ interface CriImage {
 }
 
 /** A locally present image, with the settings that the CRI does not pass on to its containers. */
-export interface CriFound extends EnsuredImage {
+export interface LocalCriImage extends EnsuredImage {
   /** The image's name in the engine, such as `docker.io/library/app:1`. */
   name: string;
   nameCount: number;
@@ -52,8 +52,8 @@ export interface CriImages {
   /**
    * Returns an image that is present. The caller has already checked that the Pod may use it. Faults: RUNTIME_IMAGE_NEVER_PULL.
    */
-  present(image: string): Promise<CriFound>;
-  ensure: EnsureImage<CriFound>;
+  present(image: string): Promise<LocalCriImage>;
+  ensure: EnsureImage<LocalCriImage>;
   removeUnused: Runtime['removeUnusedImage'];
   remove: (name: string) => Promise<void>;
   receipts: ImageReceipts;
@@ -78,7 +78,7 @@ export function createCriImages(
   const receipts = createImageReceipts(directory);
   let making: Promise<void> | undefined;
 
-  const look = (image: string): Promise<CriFound | undefined> => lookUp(engine, image);
+  const findImage = (image: string): Promise<LocalCriImage | undefined> => lookUp(engine, image);
 
   async function pull(image: string, login: RegistryCredentials | undefined): Promise<void> {
     // The credentials name no server: the engine would drop them if the server's format were unexpected, and they apply
@@ -103,26 +103,26 @@ export function createCriImages(
   }
 
   const access = createImageAccess(directory, verification);
-  const source = { look, pull, list, load: importImages.bind(undefined, socketPath) };
-  const { ensure, load } = createImagePuller<CriFound>(source, { access, pulled, receipts, log });
+  const source = { look: findImage, pull, list, load: importImages.bind(undefined, socketPath) };
+  const { ensure, load } = createImagePuller<LocalCriImage>(source, { access, pulled, receipts, log });
 
-  const ensureAny: EnsureImage<CriFound> = async (image, policy, credentials) => {
-    if (!isDemo(image)) return await ensure(image, policy, credentials);
-    const there = await look(image);
+  const ensureAny: EnsureImage<LocalCriImage> = async (image, policy, credentials) => {
+    if (!isDemoImage(image)) return await ensure(image, policy, credentials);
+    const there = await findImage(image);
     if (there) return there;
-    making ??= makeDemo(socketPath, log).finally(() => (making = undefined));
+    making ??= buildCriDemoImage(socketPath, log).finally(() => (making = undefined));
     await making;
-    const made = await look(image);
+    const made = await findImage(image);
     if (!made) throw new Fault('RUNTIME_IMAGE_PULL', `image '${image}' was made and is not there`, 'later');
     return made;
   };
 
   return {
-    present: async (image) => (await look(image)) ?? (await ensureAny(image, 'Never')),
+    present: async (image) => (await findImage(image)) ?? (await ensureAny(image, 'Never')),
     ensure: ensureAny,
     removeUnused: () => removeUnused(engine, pulled, receipts),
     async remove(name) {
-      const found = await look(name);
+      const found = await findImage(name);
       if (found === undefined) return;
       // The CRI removes an image with all its names, even while it is in use.
       if (found.nameCount > 1) await runCtr(socketPath, ['images', 'rm', found.name]);
@@ -141,7 +141,7 @@ export function createCriImages(
     },
     list,
     async save(image) {
-      const found = await look(image);
+      const found = await findImage(image);
       if (!found) throw new Fault('RUNTIME_NOT_FOUND', `no image ${image}`, 'never');
       const archive = exportImage(socketPath, found.name);
       return {
@@ -154,19 +154,19 @@ export function createCriImages(
     },
     load,
     async ensurePause(name) {
-      if (!(await look(name))) await loadPause(socketPath, name);
+      if (!(await findImage(name))) await loadCriPauseImage(socketPath, name);
     },
   };
 }
 
-async function lookUp(engine: CriEngine, image: string): Promise<CriFound | undefined> {
-  const asked = { image: { image: referenceOf(image) }, verbose: true };
+async function lookUp(engine: CriEngine, image: string): Promise<LocalCriImage | undefined> {
+  const asked = { image: { image: engineImageReference(image) }, verbose: true };
   const { image: found, info } = await engine.call<{ image: CriImage | null; info: Record<string, string> }>(
     'ImageStatus',
     asked,
   );
   if (!found) return undefined;
-  const named = fullImageName(referenceOf(image));
+  const named = fullImageName(engineImageReference(image));
   const user = found.uid ? String(found.uid.value) : found.username;
   const { imageSpec, chainID } = JSON.parse(info['info'] ?? '{}') as {
     imageSpec?: { config?: { StopSignal?: string; User?: string } };
@@ -193,11 +193,13 @@ async function lookUp(engine: CriEngine, image: string): Promise<CriFound | unde
 }
 
 /** Returns the function that tells whether a container or a volume uses an image now. */
-async function usesOf(engine: CriEngine): Promise<(image: CriFound) => boolean> {
+async function usesOf(engine: CriEngine): Promise<(image: LocalCriImage) => boolean> {
   const { containers } = await engine.call<{ containers: { imageRef: string }[] }>('ListContainers', {});
   const inUse = new Set(containers.map(({ imageRef }) => imageRef));
   // Without `ctr` there cannot be any image volumes.
-  const mounted = layersOfViews(findProgram('ctr') ? await runCtr(engine.socketPath, ['snapshots', 'ls']) : '');
+  const mounted = parseMountedImageLayers(
+    findProgram('ctr') ? await runCtr(engine.socketPath, ['snapshots', 'ls']) : '',
+  );
   return ({ imageId, layers = '' }) => inUse.has(imageId) || mounted.has(layers);
 }
 
@@ -207,13 +209,13 @@ async function removeUnused(
   pulled: PulledImages,
   receipts: ImageReceipts,
 ): Promise<string | undefined> {
-  const unused = pulled.unusedFor(UNUSED_MS).filter((image) => !receipts.all.has(fullImageName(image)));
+  const unused = pulled.unusedFor(IMAGE_UNUSED_MS_MIN).filter((image) => !receipts.all.has(fullImageName(image)));
   if (unused.length === 0) return undefined;
   // The engine would remove an image's name even while the image is in use.
   const isUsed = await usesOf(engine);
   for (const image of unused) {
     const found = await lookUp(engine, image);
-    if (found && (isUsed(found) || isInstalled(receipts, found.imageId))) continue;
+    if (found && (isUsed(found) || hasImageReceipt(receipts, found.imageId))) continue;
     pulled.forget(image);
     // An image that is recorded by id but has a name is removed through the record of that name.
     if (!found || (image === found.imageId && found.nameCount > 0)) continue;

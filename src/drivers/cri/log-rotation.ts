@@ -4,13 +4,13 @@ import { rotateLog } from '#src/base/rotate-log.js';
 import type { CriEngine } from './client.ts';
 
 /** The size at which a log is rotated, as with Docker. One earlier file of the same size is kept. */
-export const LOG_BYTES_MAX = 10 * 1024 * 1024;
+export const CRI_LOG_BYTES_MAX = 10 * 1024 * 1024;
 const LOOK_MS = 10_000;
 
 /** Checks a running container's log periodically. */
 export function createLogRotation(
   engine: CriEngine,
-  bytesMax = LOG_BYTES_MAX,
+  bytesMax = CRI_LOG_BYTES_MAX,
   lookMs = LOOK_MS,
 ): (id: string, path: string) => Promise<void> {
   const lookedAtMs = new Map<string, number>();

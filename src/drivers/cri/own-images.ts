@@ -6,13 +6,13 @@ import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import type { Log } from '#src/base/ports/log.ts';
 import { importImages } from '../engines/ctr.ts';
-import { demoEntries, demoVersion, referenceOf } from '../engines/demo-image.ts';
+import { demoImageTarEntries, demoImageVersion, engineImageReference } from '../engines/demo-image.ts';
 import { ownArchitecture } from '../engines/elf.ts';
-import { pauseImage } from '../engines/pause-image.ts';
+import { buildPauseImage } from '../engines/pause-image.ts';
 import { tarStream } from '../engines/tar.ts';
 
 /** Builds the image kontiki/demo from this program's own files. */
-export async function makeDemo(socketPath: string, log: Log): Promise<void> {
+export async function buildCriDemoImage(socketPath: string, log: Log): Promise<void> {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-demo-'));
   const layer = join(directory, 'layer.tar');
   try {
@@ -23,7 +23,7 @@ export async function makeDemo(socketPath: string, log: Log): Promise<void> {
         yield chunk;
       }
     };
-    await pipeline(hashed(tarStream(demoEntries())), createWriteStream(layer));
+    await pipeline(hashed(tarStream(demoImageTarEntries())), createWriteStream(layer));
     await importImages(socketPath, demoArchive(layer, hash.digest('hex')));
     log.info('made the image kontiki/demo', { bytes: statSync(layer).size });
   } finally {
@@ -32,8 +32,8 @@ export async function makeDemo(socketPath: string, log: Log): Promise<void> {
 }
 
 /** Loads the sandbox (pause) image under the name that the engine expects. */
-export async function loadPause(socketPath: string, name: string): Promise<void> {
-  const { archive } = await pauseImage(name);
+export async function loadCriPauseImage(socketPath: string, name: string): Promise<void> {
+  const { archive } = await buildPauseImage(name);
   await importImages(
     socketPath,
     (async function* () {
@@ -51,13 +51,13 @@ async function* demoArchive(layer: string, diffId: string): AsyncGenerator<Buffe
         Env: ['PATH=/usr/local/bin:/usr/bin:/bin'],
         WorkingDir: '/',
         Entrypoint: ['node', '/kontiki/demo-server.js'],
-        Labels: { 'kontiki.demo': demoVersion() },
+        Labels: { 'kontiki.demo': demoImageVersion() },
       },
       rootfs: { type: 'layers', diff_ids: [`sha256:${diffId}`] },
     }),
   );
   const manifest = [
-    { Config: 'config.json', RepoTags: [`docker.io/${referenceOf('kontiki/demo')}`], Layers: ['layer.tar'] },
+    { Config: 'config.json', RepoTags: [`docker.io/${engineImageReference('kontiki/demo')}`], Layers: ['layer.tar'] },
   ];
   yield* tarStream([
     { path: 'config.json', type: 'file', content: config, mode: 0o644 },

@@ -1,14 +1,14 @@
 /** Inspects containerd's configuration and loads the required images before the first Pod starts. */
 import type { Log } from '#src/base/ports/log.ts';
 import type { CriEngine } from './client.ts';
-import { type CniPlaces, DEFAULT_CNI_PLACES, hasOtherNetwork, installPlugin } from './cni.ts';
+import { type CniDirectories, DEFAULT_CNI_DIRECTORIES, hasOtherCniPlugin, installCniPlugin } from './cni.ts';
 import { createCriImages } from './images.ts';
-import { SLICE } from './specs.ts';
+import { SYSTEMD_PARENT_SLICE } from './specs.ts';
 
 const ANSWER_MS = 3000;
 
 /** Information about the engine, determined once. */
-export interface CriFacts {
+export interface CriEngineInfo {
   /** The runtime's name and version, such as `containerd://1.6.20`. */
   version: string;
   /**
@@ -17,7 +17,7 @@ export interface CriFacts {
    */
   network: 'netns' | 'bridge';
   /** Where Kontiki's own CNI plug-in is installed, if the data plane connects Pods. */
-  cni?: CniPlaces;
+  cni?: CniDirectories;
   /** The parent cgroup of Pods, if containerd lets systemd manage cgroups. */
   cgroupParent?: string;
   /** The RuntimeClass handlers that support recursive read-only mounts; '' is the default handler. */
@@ -33,7 +33,7 @@ interface CriStatus {
 /**
  * Inspects the engine and installs what it needs to start sandboxes. Faults: RUNTIME_UNAVAILABLE, RUNTIME_UNSUPPORTED.
  */
-export async function prepareCri(engine: CriEngine, log: Log): Promise<CriFacts> {
+export async function prepareCri(engine: CriEngine, log: Log): Promise<CriEngineInfo> {
   const version = await engine.call<{ runtimeName: string; runtimeVersion: string }>('Version', {}, ANSWER_MS);
   const { info, runtimeHandlers = [] } = await engine.call<CriStatus>('Status', { verbose: true }, ANSWER_MS);
   const recursiveHandlers = runtimeHandlers.flatMap(({ name, features }) =>
@@ -44,20 +44,20 @@ export async function prepareCri(engine: CriEngine, log: Log): Promise<CriFacts>
     cni?: { binDir?: string; binDirs?: string[]; confDir?: string };
     containerd?: { defaultRuntimeName?: string; runtimes?: Record<string, { options?: { SystemdCgroup?: boolean } }> };
   };
-  const places: CniPlaces = {
-    configs: config.cni?.confDir ?? DEFAULT_CNI_PLACES.configs,
+  const places: CniDirectories = {
+    configs: config.cni?.confDir ?? DEFAULT_CNI_DIRECTORIES.configs,
     // From containerd 2 on there may be several directories, and the old field is present but empty.
-    programs: config.cni?.binDirs?.at(-1) ?? (config.cni?.binDir || DEFAULT_CNI_PLACES.programs),
+    programs: config.cni?.binDirs?.at(-1) ?? (config.cni?.binDir || DEFAULT_CNI_DIRECTORIES.programs),
   };
   if (config.sandboxImage) await createCriImages(engine, log).ensurePause(config.sandboxImage);
-  const network = hasOtherNetwork(places) ? 'bridge' : 'netns';
-  if (network === 'netns') installPlugin(places);
+  const network = hasOtherCniPlugin(places) ? 'bridge' : 'netns';
+  if (network === 'netns') installCniPlugin(places);
   const { defaultRuntimeName = 'runc', runtimes } = config.containerd ?? {};
   return {
     version: `${version.runtimeName}://${version.runtimeVersion}`,
     network,
     ...(network === 'netns' ? { cni: places } : {}),
     ...(recursiveHandlers.length > 0 ? { recursiveHandlers } : {}),
-    ...(runtimes?.[defaultRuntimeName]?.options?.SystemdCgroup ? { cgroupParent: SLICE } : {}),
+    ...(runtimes?.[defaultRuntimeName]?.options?.SystemdCgroup ? { cgroupParent: SYSTEMD_PARENT_SLICE } : {}),
   };
 }

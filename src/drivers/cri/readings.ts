@@ -4,14 +4,14 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { ContainerUsage, RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import { cgroupUsage } from '../engines/cgroup.ts';
 import { isInCgroupOf } from '../engines/container-processes.ts';
-import { openLog } from '../engines/log-files.ts';
-import { readMessageFile } from '../engines/message-files.ts';
+import { openCriLogFile } from '../engines/log-files.ts';
+import { readTerminationMessageFile } from '../engines/message-files.ts';
 import { withOomKill } from '../engines/oom-kills.ts';
-import { LABEL } from '../engines/security.ts';
+import { ENGINE_LABEL } from '../engines/security.ts';
 import { fileBytes } from '../volumes/volumes.ts';
 import type { CriEngine } from './client.ts';
 import { createLogRotation } from './log-rotation.ts';
-import { containerState, type CriStatus, unlessGone } from './states.ts';
+import { containerStateFromCri, type CriStatus, ignoreCriNotFound } from './states.ts';
 
 const LOG_LINES_MAX = 80;
 const LOG_BYTES_MAX = 2048;
@@ -25,23 +25,23 @@ interface Bytes {
 }
 
 /** Reads a container's resource usage from its cgroup, because the CRI does not report disk I/O or processes. */
-export const countedOf = ({ id, pid = 0 }: RuntimeContainerState): ContainerUsage | undefined =>
+export const readContainerCgroupUsage = ({ id, pid = 0 }: RuntimeContainerState): ContainerUsage | undefined =>
   isInCgroupOf(pid, id) ? cgroupUsage(pid, id) : undefined;
 
 async function terminationMessageOf(status: CriStatus, state: RuntimeContainerState): Promise<{ message?: string }> {
   if (state.message !== undefined) return {};
-  const file = status.annotations[LABEL.message];
-  const said = file === undefined ? '' : readMessageFile(file);
+  const file = status.annotations[ENGINE_LABEL.message];
+  const said = file === undefined ? '' : readTerminationMessageFile(file);
   if (said !== '') return { message: said };
-  if (status.annotations[LABEL.messageOrLogs] !== 'true' || state.exitCode === 0) return {};
+  if (status.annotations[ENGINE_LABEL.messageOrLogs] !== 'true' || state.exitCode === 0) return {};
   let text = '';
-  await openLog(status.logPath, { follow: false, timestamps: false, tailLines: LOG_LINES_MAX }, () => true).pump(
+  await openCriLogFile(status.logPath, { follow: false, timestamps: false, tailLines: LOG_LINES_MAX }, () => true).pump(
     (chunk) => void (text = (text + Buffer.from(chunk).toString()).slice(-LOG_BYTES_MAX)),
   );
   return text === '' ? {} : { message: text };
 }
 
-export interface CriReadings {
+export interface CriContainerReader {
   inspect: (id: string) => Promise<RuntimeContainerState>;
   /** The states of all containers with these labels. */
   list: (labels: Record<string, string>) => Promise<RuntimeContainerState[]>;
@@ -52,7 +52,7 @@ export interface CriReadings {
   forget: (id: string) => void;
 }
 
-export function createReadings(engine: CriEngine, log: Log): CriReadings {
+export function createCriContainerReader(engine: CriEngine, log: Log): CriContainerReader {
   const rotateLog = createLogRotation(engine);
   /** The cached states of exited containers, which no longer change. */
   const over = new Map<string, RuntimeContainerState>();
@@ -65,7 +65,7 @@ export function createReadings(engine: CriEngine, log: Log): CriReadings {
       verbose: true,
     });
     const parsed = JSON.parse(info['info'] ?? '{}') as { sandboxID?: string; pid?: number };
-    const state = containerState(status, { sandboxId: parsed.sandboxID ?? '', pid: parsed.pid });
+    const state = containerStateFromCri(status, { sandboxId: parsed.sandboxID ?? '', pid: parsed.pid });
     if (state.state === 'running')
       await rotateLog(id, status.logPath).catch((error: unknown) =>
         log.debug('a log grows on', { container: id, error: errorMessageOf(error) }),
@@ -84,13 +84,13 @@ export function createReadings(engine: CriEngine, log: Log): CriReadings {
       });
       const there = new Set(containers.map(({ id }) => id));
       for (const id of over.keys()) if (!there.has(id)) over.delete(id);
-      const found = await Promise.all(containers.map(({ id }) => inspect(id).catch(unlessGone)));
+      const found = await Promise.all(containers.map(({ id }) => inspect(id).catch(ignoreCriNotFound)));
       return found.flatMap((state) => state ?? []);
     },
     async usage(id) {
       const state = await inspect(id).catch(() => undefined); // The container has been removed.
       if (state?.state !== 'running') return undefined;
-      const counted = countedOf(state);
+      const counted = readContainerCgroupUsage(state);
       if (counted !== undefined) return counted;
       const answer = await engine
         .call<{ stats: { cpu: Nanos | null; memory: Bytes | null } | null }>('ContainerStats', { containerId: id })

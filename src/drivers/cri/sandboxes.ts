@@ -3,14 +3,14 @@ import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync
 import { join } from 'node:path';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { HostPort, SandboxSpec, SandboxState } from '#src/base/ports/runtime.ts';
-import { hostsFile, podsResolvConf, resolvFile } from '../engines/pod-files.ts';
-import { LABEL } from '../engines/security.ts';
+import { buildHostsFile, buildResolvConf, hostResolvConfForPod } from '../engines/pod-files.ts';
+import { ENGINE_LABEL } from '../engines/security.ts';
 import type { HostPorts } from '../host-ports/host-ports.ts';
 import type { CriEngine } from './client.ts';
-import { type CniPlaces, hasOtherNetwork, installPlugin } from './cni.ts';
+import { type CniDirectories, hasOtherCniPlugin, installCniPlugin } from './cni.ts';
 import type { CriImages } from './images.ts';
-import { type Owner, ownerLabels, sandboxConfig } from './specs.ts';
-import { type CriSandbox, orFreeName, sandboxState, unlessGone } from './states.ts';
+import { buildCriSandboxConfig, criOwnerLabels, type CriOwnerNode } from './specs.ts';
+import { type CriSandbox, freeNameOnConflict, ignoreCriNotFound, sandboxStateFromCri } from './states.ts';
 
 interface Kept {
   spec: SandboxSpec;
@@ -34,11 +34,11 @@ export interface CriSandboxes {
   sweep: (podUid: string) => void;
 }
 
-export function createSandboxes(options: {
+export function createCriSandboxes(options: {
   engine: CriEngine;
-  owner: Owner;
+  owner: CriOwnerNode;
   network: 'netns' | 'bridge';
-  cni: CniPlaces | undefined;
+  cni: CniDirectories | undefined;
   directory: string;
   hostPorts: HostPorts;
   images: CriImages;
@@ -53,41 +53,41 @@ export function createSandboxes(options: {
       info: Record<string, string>;
     }>('PodSandboxStatus', { podSandboxId: id, verbose: true });
     const { pid } = JSON.parse(info['info'] ?? '{}') as { pid?: number };
-    const ip = network === 'netns' ? status.annotations[LABEL.ip] : status.network?.ip;
+    const ip = network === 'netns' ? status.annotations[ENGINE_LABEL.ip] : status.network?.ip;
     return {
       raw: status,
-      state: sandboxState(status, { pid: network === 'netns' ? pid : undefined, ip: ip || undefined }),
+      state: sandboxStateFromCri(status, { pid: network === 'netns' ? pid : undefined, ip: ip || undefined }),
     };
   }
 
   async function openPorts({ annotations }: CriSandbox, state: SandboxState): Promise<string[]> {
-    const ports = JSON.parse(annotations[LABEL.hostPorts] ?? '[]') as HostPort[];
+    const ports = JSON.parse(annotations[ENGINE_LABEL.hostPorts] ?? '[]') as HostPort[];
     if (ports.length === 0 || state.state !== 'ready' || state.ip === undefined) return [];
     return await hostPorts.open(state.id, { ip: state.ip, ports });
   }
 
   async function removeSandbox(id: string): Promise<void> {
     hostPorts.close(id);
-    const found = await sandboxAt(id).catch(unlessGone);
+    const found = await sandboxAt(id).catch(ignoreCriNotFound);
     if (!found) return;
-    await engine.call('StopPodSandbox', { podSandboxId: id }).catch(unlessGone);
+    await engine.call('StopPodSandbox', { podSandboxId: id }).catch(ignoreCriNotFound);
     const members = await engine.call<{ containers: { id: string }[] }>('ListContainers', {
       filter: { podSandboxId: id },
     });
     for (const { id: member } of members.containers) await removeContainer(member);
-    await engine.call('RemovePodSandbox', { podSandboxId: id }).catch(unlessGone);
+    await engine.call('RemovePodSandbox', { podSandboxId: id }).catch(ignoreCriNotFound);
     rmSync(placeOf(found.state.podUid, found.state.attempt), { recursive: true, force: true });
   }
 
   return {
     at: sandboxAt,
     async list() {
-      const filter = { labelSelector: ownerLabels(owner) };
+      const filter = { labelSelector: criOwnerLabels(owner) };
       const { items } = await engine.call<{ items: CriSandbox[] }>('ListPodSandbox', { filter });
       hostPorts.keepOnly(new Set(items.map(({ id }) => id)));
       const states: SandboxState[] = [];
       for (const { id } of items) {
-        const found = await sandboxAt(id).catch(unlessGone);
+        const found = await sandboxAt(id).catch(ignoreCriNotFound);
         if (!found) continue;
         states.push(found.state);
         await openPorts(found.raw, found.state);
@@ -102,8 +102,8 @@ export function createSandboxes(options: {
       writeFileSync(join(place, 'sandbox.json'), JSON.stringify({ spec } satisfies Kept));
       // The CNI plug-in is installed again, because `kubeadm reset` or a new set of plug-ins may have removed its
       // files.
-      if (options.cni !== undefined && !hasOtherNetwork(options.cni)) installPlugin(options.cni);
-      const config = sandboxConfig(spec, owner, join(place, 'logs'));
+      if (options.cni !== undefined && !hasOtherCniPlugin(options.cni)) installCniPlugin(options.cni);
+      const config = buildCriSandboxConfig(spec, owner, join(place, 'logs'));
       const run = (): Promise<{ podSandboxId: string }> =>
         engine.call('RunPodSandbox', { config, runtimeHandler: spec.runtimeHandler ?? '' });
       const running = run().catch(async (error: unknown) => {
@@ -113,16 +113,16 @@ export function createSandboxes(options: {
         await images.ensurePause(missing);
         return await run();
       });
-      const { podSandboxId } = await orFreeName(running, removeSandbox);
+      const { podSandboxId } = await freeNameOnConflict(running, removeSandbox);
       const { raw, state } = await sandboxAt(podSandboxId);
-      writeFileSync(join(place, 'hosts.made'), hostsFile(spec, { ip: state.ip, host: textOf('/etc/hosts') }));
-      if (spec.dns) writeFileSync(join(place, 'resolv.conf'), resolvFile(spec.dns, podsResolvConf(spec)));
+      writeFileSync(join(place, 'hosts.made'), buildHostsFile(spec, { ip: state.ip, host: textOf('/etc/hosts') }));
+      if (spec.dns) writeFileSync(join(place, 'resolv.conf'), buildResolvConf(spec.dns, hostResolvConfForPod(spec)));
       const notes = await openPorts(raw, state);
       return notes.length > 0 ? { ...state, notes } : state;
     },
     async stop(id) {
       hostPorts.close(id);
-      await engine.call('StopPodSandbox', { podSandboxId: id }).catch(unlessGone);
+      await engine.call('StopPodSandbox', { podSandboxId: id }).catch(ignoreCriNotFound);
     },
     remove: removeSandbox,
     kept({ podUid, attempt }) {

@@ -2,9 +2,9 @@
  * The part of the Container Runtime Interface (CRI, runtime.v1) that the driver uses: messages with their field
  * numbers. Enums are plain numbers here.
  */
-import type { Calls, Messages } from '../system/messages.ts';
+import type { GrpcMethodSchemas, ProtoMessageSchemas } from '../system/messages.ts';
 
-export const MESSAGES: Messages = {
+export const CRI_MESSAGES: ProtoMessageSchemas = {
   Empty: '',
   VersionRequest: 'version=1',
   VersionResponse: 'version=1 runtimeName=2 runtimeVersion=3 runtimeApiVersion=4',
@@ -86,7 +86,7 @@ export const MESSAGES: Messages = {
   ImageFsInfoResponse: 'imageFilesystems*:FilesystemUsage=1',
 };
 
-export const RUNTIME_CALLS: Calls = {
+export const CRI_RUNTIME_CALLS: GrpcMethodSchemas = {
   Version: ['VersionRequest', 'VersionResponse'],
   Status: ['StatusRequest', 'StatusResponse'],
   RunPodSandbox: ['RunPodSandboxRequest', 'SandboxId'],
@@ -108,7 +108,7 @@ export const RUNTIME_CALLS: Calls = {
   ContainerStats: ['ContainerId', 'ContainerStatsResponse'],
 };
 
-export const IMAGE_CALLS: Calls = {
+export const CRI_IMAGE_CALLS: GrpcMethodSchemas = {
   ListImages: ['ListImagesRequest', 'ListImagesResponse'],
   ImageStatus: ['ImageStatusRequest', 'ImageStatusResponse'],
   PullImage: ['PullImageRequest', 'PullImageResponse'],

@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 import type { ExecSession, OutputStream } from '#src/base/ports/runtime.ts';
 import { createSpdyConnection, type SpdyConnection, type SpdyStream } from '#src/base/spdy/spdy.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { isOfContainer, killOfContainer } from '../engines/container-processes.ts';
+import { isContainerProcess, killContainerProcess } from '../engines/container-processes.ts';
 
 const OPEN_MS = 30_000;
 const KILLED = 137;
@@ -50,7 +50,7 @@ async function dial(url: string): Promise<{ connection: SpdyConnection; socket: 
   return { connection, socket };
 }
 
-export async function openSession(
+export async function openCriStreamSession(
   url: string,
   options: { tty: boolean; stdin: boolean; onCancel: () => void },
 ): Promise<ExecSession> {
@@ -138,8 +138,8 @@ function exitCodeOf(text: string): number {
  * Kills an exec'd command, which containerd leaves running when its stream is aborted. The process is found among the
  * container's processes by its command line.
  */
-export function killCommand(containerId: string, mainPid: number, command: string[]): void {
-  if (!isOfContainer(mainPid, containerId)) return;
+export function killExecCommand(containerId: string, mainPid: number, command: string[]): void {
+  if (!isContainerProcess(mainPid, containerId)) return;
   let groups: string;
   try {
     groups = readFileSync(`/proc/${mainPid}/cgroup`, 'utf8');
@@ -157,7 +157,7 @@ export function killCommand(containerId: string, mainPid: number, command: strin
   for (const pid of new Set(found)) {
     try {
       const words = readFileSync(`/proc/${pid}/cmdline`, 'utf8').split('\0').slice(0, -1);
-      if (pid !== mainPid && pid > 1 && words.join('\0') === command.join('\0')) killOfContainer(pid, containerId);
+      if (pid !== mainPid && pid > 1 && words.join('\0') === command.join('\0')) killContainerProcess(pid, containerId);
     } catch {
       // The process has already exited.
     }

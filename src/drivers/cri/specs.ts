@@ -1,7 +1,7 @@
 /** Builds the CRI requests for sandboxes and containers. Pure. */
 import type { ContainerResources, ContainerSpec, SandboxSpec, SecurityProfile } from '#src/base/ports/runtime.ts';
 import type { BindMount } from '../engines/mounts.ts';
-import { LABEL, seccompPath } from '../engines/security.ts';
+import { ENGINE_LABEL, seccompPath } from '../engines/security.ts';
 
 /** The CRI's NamespaceMode values, which say who owns a Linux namespace. */
 const NAMESPACE = { pod: 0, container: 1, node: 2, target: 3 } as const;
@@ -14,18 +14,18 @@ const CPU_SHARES_MIN = 2;
 /**
  * The parent cgroup when systemd manages cgroups. It must be a slice, and this is the one that Docker's containers use.
  */
-export const SLICE = 'system.slice';
+export const SYSTEMD_PARENT_SLICE = 'system.slice';
 
-export interface Owner {
+export interface CriOwnerNode {
   node: string;
   directory: string;
   /** The parent cgroup; if undefined, containerd chooses it. */
   cgroupParent?: string | undefined;
 }
 
-export const ownerLabels = ({ node, directory }: Owner): Record<string, string> => ({
-  [LABEL.node]: node,
-  [LABEL.directory]: directory,
+export const criOwnerLabels = ({ node, directory }: CriOwnerNode): Record<string, string> => ({
+  [ENGINE_LABEL.node]: node,
+  [ENGINE_LABEL.directory]: directory,
 });
 
 const namespacesOf = (spec: SandboxSpec): Record<'network' | 'pid' | 'ipc', number> => ({
@@ -37,16 +37,21 @@ const namespacesOf = (spec: SandboxSpec): Record<'network' | 'pid' | 'ipc', numb
 /**
  * Builds the sandbox configuration, which is sent when the sandbox is created and again with each of its containers.
  */
-export function sandboxConfig(spec: SandboxSpec, owner: Owner, logDirectory: string, privileged = false): object {
+export function buildCriSandboxConfig(
+  spec: SandboxSpec,
+  owner: CriOwnerNode,
+  logDirectory: string,
+  privileged = false,
+): object {
   return {
     metadata: { name: spec.podName, uid: spec.podUid, namespace: spec.podNamespace, attempt: spec.attempt },
     hostname: spec.hostNetwork ? '' : spec.hostname.slice(0, 64),
     logDirectory,
-    labels: { ...spec.labels, ...ownerLabels(owner) },
+    labels: { ...spec.labels, ...criOwnerLabels(owner) },
     annotations: {
-      ...(spec.podIp === undefined || spec.hostNetwork ? {} : { [LABEL.ip]: spec.podIp }),
-      ...(spec.hostPorts ? { [LABEL.hostPorts]: JSON.stringify(spec.hostPorts) } : {}),
-      [LABEL.hostNetwork]: String(spec.hostNetwork),
+      ...(spec.podIp === undefined || spec.hostNetwork ? {} : { [ENGINE_LABEL.ip]: spec.podIp }),
+      ...(spec.hostPorts ? { [ENGINE_LABEL.hostPorts]: JSON.stringify(spec.hostPorts) } : {}),
+      [ENGINE_LABEL.hostNetwork]: String(spec.hostNetwork),
     },
     linux: {
       cgroupParent: owner.cgroupParent ?? '',
@@ -62,7 +67,7 @@ export function sandboxConfig(spec: SandboxSpec, owner: Owner, logDirectory: str
   };
 }
 
-export function resourcesOf({ cpuMillis, cpuRequestMillis, memoryBytes }: ContainerResources): object {
+export function toCriResources({ cpuMillis, cpuRequestMillis, memoryBytes }: ContainerResources): object {
   return {
     cpuShares: Math.max(CPU_SHARES_MIN, Math.floor(((cpuRequestMillis ?? 0) * 1024) / 1000)),
     ...(cpuMillis === undefined
@@ -89,10 +94,10 @@ const seccompOf = ({ seccomp }: Pick<ContainerSpec, 'seccomp'>): SecurityProfile
 const MASKED = ['acpi', 'kcore', 'keys', 'latency_stats', 'timer_list', 'timer_stats', 'sched_debug', 'scsi'];
 const READ_ONLY = ['bus', 'fs', 'irq', 'sys', 'sysrq-trigger'];
 
-export function containerConfig(
+export function buildCriContainerConfig(
   spec: Omit<ContainerSpec, 'mounts'> & { mounts: BindMount[] },
   from: {
-    owner: Owner;
+    owner: CriOwnerNode;
     sandbox: { id: string; spec: SandboxSpec };
     image: string;
     files: { hostPath: string; containerPath: string }[];
@@ -127,15 +132,15 @@ export function containerConfig(
       recursiveReadOnly: readOnly && recursiveReadOnly !== undefined && from.canRecurse === true,
       propagation: propagation === undefined ? 0 : PROPAGATION[propagation],
     })),
-    labels: { ...spec.labels, ...ownerLabels(from.owner) },
+    labels: { ...spec.labels, ...criOwnerLabels(from.owner) },
     ...(spec.devices === undefined ? {} : { devices: spec.devices }),
     annotations: {
       ...spec.annotations,
-      [LABEL.podUid]: sandbox.spec.podUid,
-      [LABEL.image]: spec.image,
-      ...(from.message === undefined ? {} : { [LABEL.message]: from.message }),
-      ...(spec.terminationMessage?.orLogs ? { [LABEL.messageOrLogs]: 'true' } : {}),
-      ...(spec.stopSignal === undefined ? {} : { [STOP_SIGNAL]: spec.stopSignal }),
+      [ENGINE_LABEL.podUid]: sandbox.spec.podUid,
+      [ENGINE_LABEL.image]: spec.image,
+      ...(from.message === undefined ? {} : { [ENGINE_LABEL.message]: from.message }),
+      ...(spec.terminationMessage?.orLogs ? { [ENGINE_LABEL.messageOrLogs]: 'true' } : {}),
+      ...(spec.stopSignal === undefined ? {} : { [CRI_STOP_SIGNAL_KEY]: spec.stopSignal }),
     },
     logPath: from.logPath,
     stdin: spec.stdin,
@@ -144,7 +149,7 @@ export function containerConfig(
     tty: spec.tty,
     linux: {
       resources: {
-        ...resourcesOf(spec.resources),
+        ...toCriResources(spec.resources),
         // With cgroup v1 the process limit is set after the start (`limitProcesses`).
         ...(from.isUnified && spec.processesMax !== undefined
           ? { unified: { 'pids.max': String(spec.processesMax) } }
@@ -182,4 +187,4 @@ export function containerConfig(
  * The key under which a container's stop signal is stored. The CRI has no field for it, so the driver sends the signal
  * itself.
  */
-export const STOP_SIGNAL = 'kontiki.stop-signal';
+export const CRI_STOP_SIGNAL_KEY = 'kontiki.stop-signal';

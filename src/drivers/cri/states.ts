@@ -1,8 +1,8 @@
 /** Converts containerd's status objects to the types of the Runtime port. Pure. */
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { RuntimeContainerState, SandboxState } from '#src/base/ports/runtime.ts';
-import { LABEL } from '../engines/security.ts';
-import { STOP_SIGNAL } from './specs.ts';
+import { ENGINE_LABEL } from '../engines/security.ts';
+import { CRI_STOP_SIGNAL_KEY } from './specs.ts';
 
 type Texts = Record<string, string>;
 
@@ -31,7 +31,7 @@ export interface CriStatus {
   logPath: string;
 }
 
-export interface CriListed {
+export interface CriContainerListItem {
   id: string;
   podSandboxId: string;
   state: number;
@@ -43,14 +43,14 @@ const EXITED = 2;
 const STATES = ['created', 'running', 'exited', 'unknown'] as const;
 
 const callersLabels = (labels: Texts): Texts =>
-  Object.fromEntries(Object.entries(labels).filter(([key]) => key !== LABEL.directory));
+  Object.fromEntries(Object.entries(labels).filter(([key]) => key !== ENGINE_LABEL.directory));
 
-export function sandboxState(
+export function sandboxStateFromCri(
   sandbox: CriSandbox,
   { pid, ip }: { pid: number | undefined; ip: string | undefined },
 ): SandboxState {
   const { annotations } = sandbox;
-  const hostNetwork = annotations[LABEL.hostNetwork] === 'true';
+  const hostNetwork = annotations[ENGINE_LABEL.hostNetwork] === 'true';
   const isReady = sandbox.state === 0;
   return {
     id: sandbox.id,
@@ -66,22 +66,22 @@ export function sandboxState(
 
 const msOf = (nanos: number): number | undefined => (nanos > 0 ? Math.round(nanos / 1e6) : undefined);
 
-export function containerState(
+export function containerStateFromCri(
   status: CriStatus,
   { sandboxId, pid }: { sandboxId: string; pid: number | undefined },
 ): RuntimeContainerState {
   const { annotations } = status;
   const startedAtMs = msOf(status.startedAt);
   const createdAtMs = msOf(status.createdAt) ?? 0;
-  const stopSignal = annotations[STOP_SIGNAL];
+  const stopSignal = annotations[CRI_STOP_SIGNAL_KEY];
   const base: RuntimeContainerState = {
     id: status.id,
     sandboxId,
-    podUid: annotations[LABEL.podUid] ?? '',
+    podUid: annotations[ENGINE_LABEL.podUid] ?? '',
     name: status.metadata?.name ?? '',
     attempt: status.metadata?.attempt ?? 0,
     state: STATES[status.state] ?? 'unknown',
-    image: annotations[LABEL.image] ?? '',
+    image: annotations[ENGINE_LABEL.image] ?? '',
     imageId: status.imageRef,
     createdAtMs,
     labels: callersLabels(status.labels),
@@ -101,20 +101,20 @@ export function containerState(
 }
 
 /** The partial state of a container that a list response contains. */
-export const listedState = ({
+export const containerStateFromCriList = ({
   id,
   podSandboxId,
   state,
   annotations,
-}: CriListed): Pick<RuntimeContainerState, 'id' | 'podUid' | 'sandboxId' | 'state'> => ({
+}: CriContainerListItem): Pick<RuntimeContainerState, 'id' | 'podUid' | 'sandboxId' | 'state'> => ({
   id,
-  podUid: annotations[LABEL.podUid] ?? '',
+  podUid: annotations[ENGINE_LABEL.podUid] ?? '',
   sandboxId: podSandboxId,
   state: STATES[state] ?? 'unknown',
 });
 
 /** Ignores a not-found error, which means that the object is already removed, and rethrows all others. */
-export function unlessGone(error: unknown): undefined {
+export function ignoreCriNotFound(error: unknown): undefined {
   if (!isFault(error, 'RUNTIME_NOT_FOUND')) throw error;
 }
 
@@ -123,7 +123,7 @@ export function unlessGone(error: unknown): undefined {
  * same attempt number. So whatever a late response or a later failure left behind is removed, and the next try finds
  * the name free.
  */
-export async function orFreeName<T>(making: Promise<T>, remove: (id: string) => Promise<void>): Promise<T> {
+export async function freeNameOnConflict<T>(making: Promise<T>, remove: (id: string) => Promise<void>): Promise<T> {
   try {
     return await making;
   } catch (error) {

@@ -51,7 +51,7 @@ export async function createAuthority(spec: {
 }
 
 /** Cross-signs another authority: issues a certificate with its name and key, signed by this authority. */
-export async function crossSign(authority: CertificateAuthority, certificatePem: string): Promise<string> {
+export async function crossSignAuthority(authority: CertificateAuthority, certificatePem: string): Promise<string> {
   const issuer = parse(authority.certificatePem);
   const other = parse(certificatePem);
   return await signAuthority(authority, other, {
@@ -126,7 +126,10 @@ export async function issueCertificate(authority: CertificateAuthority, spec: Ce
   return `${certificate.toString('pem')}\n`;
 }
 
-export async function signRequest(authority: CertificateAuthority, spec: CertificateRequestSpec): Promise<string> {
+export async function signCertificateRequest(
+  authority: CertificateAuthority,
+  spec: CertificateRequestSpec,
+): Promise<string> {
   const issuer = parse(authority.certificatePem);
   const request = await readRequest(spec.requestPem);
   const { notBefore, notAfter } = validity(spec.validityMs / dayMs, { issuer });

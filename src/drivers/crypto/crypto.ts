@@ -33,11 +33,11 @@ export function createCrypto(): Crypto {
   return {
     createAuthority: async (spec) => (await import('./certificates.ts')).createAuthority(spec),
     extendAuthority: async (authority, days) => (await import('./certificates.ts')).extendAuthority(authority, days),
-    crossSign: async (authority, pem) => (await import('./certificates.ts')).crossSign(authority, pem),
+    crossSign: async (authority, pem) => (await import('./certificates.ts')).crossSignAuthority(authority, pem),
     generateKeyPair: makeKeyPair,
     generateToolKeyPair: makeToolKeyPair,
     issueCertificate: async (authority, spec) => (await import('./certificates.ts')).issueCertificate(authority, spec),
-    signRequest: async (authority, spec) => (await import('./certificates.ts')).signRequest(authority, spec),
+    signRequest: async (authority, spec) => (await import('./certificates.ts')).signCertificateRequest(authority, spec),
     describeCertificate,
     holdsKey,
     verifyCertificate: async (pem, authorityPem, atMs) => verify(pem, authorityPem, atMs),

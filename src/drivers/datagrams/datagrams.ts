@@ -3,7 +3,7 @@ import { createSocket, type Socket as UdpSocket } from 'node:dgram';
 import { connect, createServer, isIPv6, type Server, type Socket } from 'node:net';
 import type { Datagrams, DatagramServer } from '#src/base/ports/datagrams.ts';
 import { Fault } from '#src/base/fault.ts';
-import { serveBursts, type PacketServer, type PacketServerOptions } from './udp-bursts.ts';
+import { serveUdpBursts, type PacketServer, type PacketServerOptions } from './udp-bursts.ts';
 
 const TCP_CONNECTIONS_MAX = 256;
 const TCP_IDLE_MS = 10_000;
@@ -20,8 +20,8 @@ const RECEIVE_BYTES = 1024 * 1024;
 type Serve = Parameters<Datagrams['serve']>[0];
 type Ask = Parameters<Datagrams['ask']>[0];
 
-export function createDatagrams(): Datagrams {
-  return { serve, ask };
+export function createSocketDatagrams(): Datagrams {
+  return { serve, ask: sendQuery };
 }
 
 function listenFault(error: NodeJS.ErrnoException, host: string, port: number): Fault {
@@ -86,7 +86,7 @@ async function servePackets({
 async function serve(options: Serve): Promise<DatagramServer> {
   const { host, shared = false } = options;
   const wanted = { ...options, isShared: shared, receiveBytes: RECEIVE_BYTES };
-  const udp = serveBursts(wanted) ?? (await servePackets(wanted));
+  const udp = serveUdpBursts(wanted) ?? (await servePackets(wanted));
   const { port } = udp;
   const tcp = createServer({ noDelay: true }, (socket) => serveStream(socket, options));
   tcp.maxConnections = TCP_CONNECTIONS_MAX;
@@ -163,7 +163,7 @@ function messagesOf(handle: (message: Buffer) => void): (chunk: Buffer) => void 
   };
 }
 
-function ask(options: Ask): Promise<Uint8Array> {
+function sendQuery(options: Ask): Promise<Uint8Array> {
   const { host, port } = options.target;
   return new Promise((resolve, reject) => {
     const finished = (error: Fault | undefined, reply?: Uint8Array): void => {
@@ -179,7 +179,8 @@ function ask(options: Ask): Promise<Uint8Array> {
     const take = (reply: Uint8Array): void => {
       if (options.accept(reply)) finished(undefined, reply);
     };
-    const end = options.way === 'udp' ? askUdp(options, take, unreachable) : askTcp(options, take, unreachable);
+    const end =
+      options.way === 'udp' ? queryOverUdp(options, take, unreachable) : queryOverTcp(options, take, unreachable);
     const timer = setTimeout(
       () =>
         finished(new Fault('DATAGRAM_TIMEOUT', `${host}:${port} gave no answer in ${options.timeoutMs} ms`, 'later')),
@@ -194,7 +195,7 @@ type Started = (options: Ask, take: (reply: Uint8Array) => void, failed: (error:
  * Sends a query over a connected UDP socket, so that the kernel drops packets from other senders and reports when no
  * server is listening.
  */
-const askUdp: Started = ({ target, message }, take, failed) => {
+const queryOverUdp: Started = ({ target, message }, take, failed) => {
   const socket = udpSocket(target.host, false);
   let isOpen = true;
   // Errors are deferred, because some occur before this function has returned the callback that closes the socket.
@@ -213,7 +214,7 @@ const askUdp: Started = ({ target, message }, take, failed) => {
   };
 };
 
-const askTcp: Started = ({ target, message }, take, failed) => {
+const queryOverTcp: Started = ({ target, message }, take, failed) => {
   const socket = connect({ ...target, noDelay: true });
   socket.on('error', failed);
   socket.on('close', () => failed(new Error('the connection was closed')));

@@ -162,7 +162,7 @@ export interface PacketServerOptions {
  * Serves UDP packets in bursts. Returns undefined if that is not possible; the caller then uses Node's own socket,
  * which also reports any error.
  */
-export function serveBursts(options: PacketServerOptions): PacketServer | undefined {
+export function serveUdpBursts(options: PacketServerOptions): PacketServer | undefined {
   const { handle } = options;
   if (!isIPv4(options.host)) return undefined;
   if (kernel === 'unknown') kernel = loadKernel();

@@ -5,17 +5,17 @@
  */
 import type { Log } from '#src/base/ports/log.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
-import { run } from '../system/commands.ts';
+import { runSystemCommand } from '../system/commands.ts';
 import { announceToNeighbours } from './arp.ts';
-import { tableName } from './service-nftables.ts';
+import { clusterNftTableName } from './service-nftables.ts';
 
 /**
  * The lifetime of an announced address. After a node process dies, its machine keeps the address for this long,
  * alongside the machine that took over. Clients of both are served.
  */
-export const ADDRESS_SECONDS = 10;
+export const ANNOUNCED_ADDRESS_SECONDS = 10;
 
-export interface Announcer {
+export interface AddressAnnouncer {
   apply: (network: NodeNetwork, ips: readonly string[]) => Promise<void>;
 }
 
@@ -28,7 +28,7 @@ interface Listed {
 const isLent = (one: NonNullable<Listed['addr_info']>[number]): boolean =>
   one.prefixlen === 32 && one.preferred_life_time === 0;
 
-export function createAnnouncer(programs: { ip: string; nft: string }, log: Log): Announcer {
+export function createAddressAnnouncer(programs: { ip: string; nft: string }, log: Log): AddressAnnouncer {
   const { ip, nft } = programs;
   const devices = new Map<string, string>();
 
@@ -37,13 +37,13 @@ export function createAnnouncer(programs: { ip: string; nft: string }, log: Log)
    * to the machine anyway, so that its other servers must stay reachable there.
    */
   async function placeOf(address: string): Promise<'own' | { device: string } | undefined> {
-    const listed = JSON.parse(await run(ip, ['-j', 'address', 'show', 'to', `${address}/32`])) as Listed[];
+    const listed = JSON.parse(await runSystemCommand(ip, ['-j', 'address', 'show', 'to', `${address}/32`])) as Listed[];
     if (listed.some(({ addr_info: found = [] }) => !found.every(isLent))) return 'own';
     // An earlier process of this node may have added the address.
     const there = listed.find(({ ifname }) => ifname !== undefined)?.ifname;
     if (there !== undefined) return { device: there };
     // An address without a route must not delay the others; it is retried in the next round.
-    const found = await run(ip, ['-j', 'route', 'get', address]).catch(() => '[]');
+    const found = await runSystemCommand(ip, ['-j', 'route', 'get', address]).catch(() => '[]');
     const [route] = JSON.parse(found) as { dev?: string }[];
     return route?.dev === undefined ? undefined : { device: route.dev };
   }
@@ -53,13 +53,13 @@ export function createAnnouncer(programs: { ip: string; nft: string }, log: Log)
    * addresses is not meant to be exposed on these.
    */
   async function guard(network: NodeNetwork, ips: readonly string[]): Promise<void> {
-    const table = `ip ${tableName(network.clusterId)}-announced`;
+    const table = `ip ${clusterNftTableName(network.clusterId)}-announced`;
     // Only the original direction is rejected, because replies belong to connections that the machine itself opened
     // from these addresses.
     const to = `ct direction original meta l4proto != icmp ip daddr { ${ips.join(', ')} }`;
     const rules = `type filter hook input priority 0; ${to} reject`;
     const chain = ips.length === 0 ? '' : `table ${table} { chain input { ${rules}; }; }\n`;
-    await run(nft, ['-f', '-'], `table ${table}\ndelete table ${table}\n${chain}`);
+    await runSystemCommand(nft, ['-f', '-'], `table ${table}\ndelete table ${table}\n${chain}`);
   }
 
   return {
@@ -74,11 +74,13 @@ export function createAnnouncer(programs: { ip: string; nft: string }, log: Log)
       // The rules are written each time, because reloading the machine's own firewall removes them.
       if (wanted.size + gone.length > 0) await guard(network, [...wanted.keys(), ...gone]);
       for (const [address, device] of wanted) {
-        const life = `valid_lft ${ADDRESS_SECONDS} preferred_lft 0`;
-        await run(ip, `address replace ${address}/32 dev ${device} ${life}`.split(' ')).catch((error: unknown) => {
-          devices.delete(address); // The address may belong on a different link by now.
-          throw error;
-        });
+        const life = `valid_lft ${ANNOUNCED_ADDRESS_SECONDS} preferred_lft 0`;
+        await runSystemCommand(ip, `address replace ${address}/32 dev ${device} ${life}`.split(' ')).catch(
+          (error: unknown) => {
+            devices.delete(address); // The address may belong on a different link by now.
+            throw error;
+          },
+        );
         if (!devices.has(address)) log.info('answers for the address of a load balancer', { address, device });
         devices.set(address, device);
         // The announcement is repeated each time, because after a link outage neighbours may still have another holder
@@ -86,7 +88,9 @@ export function createAnnouncer(programs: { ip: string; nft: string }, log: Log)
         await announceToNeighbours(address, device);
       }
       for (const address of gone) {
-        await run(ip, ['address', 'del', `${address}/32`, 'dev', devices.get(address) ?? '']).catch(() => ''); // The address has already expired.
+        await runSystemCommand(ip, ['address', 'del', `${address}/32`, 'dev', devices.get(address) ?? '']).catch(
+          () => '',
+        ); // The address has already expired.
         devices.delete(address);
       }
       if (gone.length > 0) await guard(network, [...wanted.keys()]);

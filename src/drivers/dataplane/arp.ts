@@ -4,7 +4,7 @@
  * is unavailable.
  */
 import { networkInterfaces } from 'node:os';
-import { findProgram, run } from '../system/commands.ts';
+import { findProgram, runSystemCommand } from '../system/commands.ts';
 import { loadFfi } from '../system/ffi.ts';
 
 const AF_PACKET = 17;
@@ -14,7 +14,7 @@ const ETH_P_ARP = 0x0806;
 const ADDRESS_BYTES = 20;
 
 /** Builds a gratuitous ARP frame: a broadcast request from an address for itself. Pure. */
-export function gratuitousArp(ip: string, mac: string): Buffer {
+export function buildGratuitousArp(ip: string, mac: string): Buffer {
   const link = Buffer.from(mac.replaceAll(':', ''), 'hex');
   const address = Buffer.from(ip.split('.').map(Number));
   const all = Buffer.alloc(6, 0xff);
@@ -52,13 +52,13 @@ export async function announceToNeighbours(ip: string, device: string): Promise<
   const mac = networkInterfaces()[device]?.find((one) => one.mac !== '00:00:00:00:00:00')?.mac;
   if (mac === undefined) return false;
   try {
-    sendRaw(gratuitousArp(ip, mac), device);
+    sendRaw(buildGratuitousArp(ip, mac), device);
     return true;
   } catch {
     // This Node build has no FFI, or the machine has a different libc.
     const arping = findProgram('arping');
     if (arping === undefined) return false;
-    await run(arping, ['-U', '-c', '1', '-I', device, ip]).catch(() => ''); // arping exits with 1 when there is no answer.
+    await runSystemCommand(arping, ['-U', '-c', '1', '-I', device, ip]).catch(() => ''); // arping exits with 1 when there is no answer.
     return true;
   }
 }

@@ -8,7 +8,7 @@
  * its event loop.
  */
 import type { NodeNetwork, PodAttachment } from '#src/base/ports/dataplane.ts';
-import { run } from '../system/commands.ts';
+import { runSystemCommand } from '../system/commands.ts';
 
 const GATEWAY = '169.254.1.1';
 const GATEWAY_V6 = 'fe80::1';
@@ -52,7 +52,7 @@ function secondFamily(
   };
 }
 
-type HostSide = Pick<Link, 'device' | 'network'>;
+type HostSide = Pick<PodLinkSpec, 'device' | 'network'>;
 
 const hostSideIpv4 = ({ ip }: PodAttachment, { device, network }: HostSide): string[] => [
   `link set dev ${device} up`,
@@ -61,7 +61,7 @@ const hostSideIpv4 = ({ ip }: PodAttachment, { device, network }: HostSide): str
 ];
 
 /** The `ip` commands that configure the host end of an existing link. Pure. */
-export const hostSideOf = (pod: PodAttachment, link: HostSide): string[] => [
+export const hostLinkCommands = (pod: PodAttachment, link: HostSide): string[] => [
   ...hostSideIpv4(pod, link),
   ...secondFamily(pod, link).outside,
 ];
@@ -69,7 +69,7 @@ export const hostSideOf = (pod: PodAttachment, link: HostSide): string[] => [
 const batch = (program: string, lines: readonly string[]): string =>
   lines.length === 0 ? '' : `${program} -batch - <<'END'\n${lines.join('\n')}\nEND\n`;
 
-export interface Link {
+export interface PodLinkSpec {
   device: string;
   mtu: number;
   network: NodeNetwork;
@@ -85,7 +85,7 @@ export interface Link {
 }
 
 /** Builds the shell script that connects a Pod, or repairs its existing link. Pure. */
-export function attachScript(programs: Programs, pod: PodAttachment, link: Link): string {
+export function buildAttachScript(programs: Programs, pod: PodAttachment, link: PodLinkSpec): string {
   const { ip, nsenter } = programs;
   const { device, mtu } = link;
   const pid = /^\/proc\/(\d+)\/ns\/net$/.exec(pod.netnsPath)?.[1] ?? '';
@@ -141,6 +141,6 @@ export function attachScript(programs: Programs, pod: PodAttachment, link: Link)
 }
 
 /** Connects a Pod. Returns true if node ports also answer on 127.0.0.1. */
-export async function attach(programs: Programs, pod: PodAttachment, link: Link): Promise<boolean> {
-  return !(await run('/bin/sh', ['-s'], attachScript(programs, pod, link))).includes(NO_LOCALNET);
+export async function attachPodLink(programs: Programs, pod: PodAttachment, link: PodLinkSpec): Promise<boolean> {
+  return !(await runSystemCommand('/bin/sh', ['-s'], buildAttachScript(programs, pod, link))).includes(NO_LOCALNET);
 }

@@ -6,7 +6,7 @@
 import { networkInterfaces } from 'node:os';
 import { isFault } from '#src/base/fault.ts';
 import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
-import { run } from '../system/commands.ts';
+import { runSystemCommand } from '../system/commands.ts';
 
 /** The maximum number of delete commands per round; each may remove many flows. */
 const DELETIONS_MAX = 500;
@@ -14,7 +14,7 @@ const DELETIONS_MAX = 500;
 const FLOW = /\bsrc=(\S+) dst=(\S+) sport=(\d+) dport=(\d+) .*?\bsrc=(\S+) dst=\S+ sport=(\d+) dport=\d+/;
 
 /** The arguments of `conntrack -D` for stale flows in the output of `conntrack -L`. Pure. */
-export function staleFlows(
+export function findStaleUdpFlows(
   listing: string,
   services: readonly DataplaneServicePort[],
   ownIps: readonly string[],
@@ -58,7 +58,7 @@ async function flowsTo(
   const back = `(src=[^ ]+) dst=[^ ]+ (sport=[0-9]+) .*`;
   const anybodys = String.raw`src=x \1 sport=0 \2 \4 dst=x \5 dport=0`;
   const script = `{ "$@" || kill $$; } | LC_ALL=C sed -nE 's/.* ${there}${back}/${anybodys}/p' | sort -u`;
-  return await run('/bin/sh', ['-c', script, 'sh', program, '-L', ...which]);
+  return await runSystemCommand('/bin/sh', ['-c', script, 'sh', program, '-L', ...which]);
 }
 
 /**
@@ -76,11 +76,11 @@ export function createFlowCleaner(program: string): (services: readonly Dataplan
     // Each IP family has its own conntrack table.
     for (const family of udp.some((one) => one.family === 6) ? ['ipv4', 'ipv6'] : ['ipv4']) {
       const which = ['-f', family, '-p', 'udp'];
-      const flows = staleFlows(await flowsTo(udp, program, which), udp, ownIps);
+      const flows = findStaleUdpFlows(await flowsTo(udp, program, which), udp, ownIps);
       stale.push(...flows.map((flow) => [...which, ...flow]));
     }
     for (const which of stale.slice(0, DELETIONS_MAX)) {
-      await run(program, ['-D', ...which]).catch((error: unknown) => {
+      await runSystemCommand(program, ['-D', ...which]).catch((error: unknown) => {
         // The flow expired in the meantime.
         if (!(isFault(error) && error.message.includes('0 flow entries'))) throw error;
       });

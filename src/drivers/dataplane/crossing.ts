@@ -9,9 +9,15 @@
 import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { NodeNetwork, PodRoute, RouteEchoResult, RouteTestResult } from '#src/base/ports/dataplane.ts';
-import type { Paths } from './paths.ts';
-import { routeMtu, routePlan } from './routes.ts';
-import { ECHO_PORT, firstAddressOf, lastAddressOf, type TestNamespace, type TestSockets } from './test-namespace.ts';
+import type { PathFinder } from './paths.ts';
+import { planPodRoutes, routeMtu } from './routes.ts';
+import {
+  firstAddressOf,
+  lastAddressOf,
+  SELF_TEST_ECHO_PORT,
+  type TestNamespace,
+  type TestSockets,
+} from './test-namespace.ts';
 
 /** A test packet consists of one of these prefixes, an id, and padding. */
 const REQUEST = 'kontiki?';
@@ -41,10 +47,10 @@ interface Target {
 
 type Cross = (network: NodeNetwork, routes: readonly PodRoute[]) => Promise<RouteTestResult[]>;
 
-export function createCrossings(parts: {
+export function createCrossNodeTest(parts: {
   main: TestNamespace;
   otherWay: TestNamespace;
-  paths: Pick<Paths, 'toAll' | 'uplinkMtu'>;
+  paths: Pick<PathFinder, 'toAll' | 'uplinkMtu'>;
 }): Cross {
   const { paths } = parts;
   const askMain = createEchoes(parts.main);
@@ -52,7 +58,7 @@ export function createCrossings(parts: {
   return async (network, routes) => {
     const tried = routes.filter(({ triesOtherWay }) => triesOtherWay);
     if (tried.length === 0) parts.otherWay.close();
-    const plan = routePlan(network, routes, await paths.toAll([...new Set(routes.map(({ via }) => via))]));
+    const plan = planPodRoutes(network, routes, await paths.toAll([...new Set(routes.map(({ via }) => via))]));
     const linkMtu = await paths.uplinkMtu();
     const targetOf = (ip: string, range: string): Target => ({
       ip,
@@ -87,7 +93,7 @@ function createEchoes(namespace: TestNamespace): (targets: readonly Target[]) =>
         unanswered.delete(idOf(packet));
       if (kind !== REQUEST) return;
       packet.write(ANSWER, 'latin1');
-      sender.send(packet, ECHO_PORT, address);
+      sender.send(packet, SELF_TEST_ECHO_PORT, address);
     });
   }
 
@@ -121,7 +127,7 @@ const idOf = (packet: Buffer): string => packet.toString('hex', REQUEST.length, 
 
 function send({ sender }: TestSockets, packet: Buffer, ip: string): void {
   try {
-    sender.send(packet, ECHO_PORT, ip);
+    sender.send(packet, SELF_TEST_ECHO_PORT, ip);
   } catch {
     // The namespace was closed in the meantime. The packet counts as lost, and the next test gets a new namespace.
   }

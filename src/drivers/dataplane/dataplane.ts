@@ -7,9 +7,9 @@ import { hash, randomBytes } from 'node:crypto';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Dataplane } from '#src/base/ports/dataplane.ts';
-import { run } from '../system/commands.ts';
+import { runSystemCommand } from '../system/commands.ts';
 import type { HostPortRules } from './host-port-rules.ts';
-import { createRoutedDataplane, findTools } from './routed.ts';
+import { createRoutedDataplane, findNetworkTools } from './routed.ts';
 import { createUserspaceDataplane } from './userspace.ts';
 
 export interface DataplaneChoice {
@@ -28,18 +28,18 @@ export interface DataplaneChoice {
 export async function whyNotRouted(): Promise<string> {
   if (process.getuid?.() !== 0)
     return 'not root: Pods have no network namespace of their own, Services go through a userspace proxy';
-  const { tools, missing } = findTools();
+  const { tools, missing } = findNetworkTools();
   if (!tools)
     return `the programs ${missing.join(', ')} are missing (Debian: iproute2, nftables, util-linux): Services go through a userspace proxy`;
   const probe = `kq${hash('sha256', randomBytes(8), 'hex').slice(0, 8)}`;
   const tryDevice = async (): Promise<void> => {
-    await run(tools.ip, ['link', 'add', probe, 'type', 'veth', 'peer', 'name', `${probe}p`]);
-    await run(tools.ip, ['link', 'del', 'dev', probe]);
+    await runSystemCommand(tools.ip, ['link', 'add', probe, 'type', 'veth', 'peer', 'name', `${probe}p`]);
+    await runSystemCommand(tools.ip, ['link', 'del', 'dev', probe]);
   };
   const rules = 'table ip kontiki-probe { chain c { type nat hook output priority -100; }; }\n';
   try {
     // The checks run in parallel, because the rest of the node's startup waits for them.
-    await Promise.all([tryDevice(), run(tools.nft, ['-c', '-f', '-'], rules)]);
+    await Promise.all([tryDevice(), runSystemCommand(tools.nft, ['-c', '-f', '-'], rules)]);
     return '';
   } catch (error) {
     return `root here may not create network devices or nftables rules (${errorMessageOf(error)}): Services go through a userspace proxy`;
@@ -48,7 +48,7 @@ export async function whyNotRouted(): Promise<string> {
 
 export async function createDataplane(options: { log: Log }): Promise<DataplaneChoice> {
   const reason = await whyNotRouted();
-  const { tools } = findTools();
+  const { tools } = findNetworkTools();
   if (reason === '' && tools) {
     const dataplane = createRoutedDataplane({ tools, log: options.log });
     return { dataplane, mode: 'routed', reason, hostPorts: dataplane.hostPorts };

@@ -13,19 +13,21 @@ function hash(text: string, length: number): string {
 export const devicePrefix = (clusterId: string): string => `kt${hash(clusterId, 4)}`;
 
 /** The name of the host end of a Pod's veth pair. */
-export const deviceOf = (clusterId: string, podUid: string): string => `${devicePrefix(clusterId)}${hash(podUid, 8)}`;
+export const podDeviceName = (clusterId: string, podUid: string): string =>
+  `${devicePrefix(clusterId)}${hash(podUid, 8)}`;
 
 /**
  * The name of the tunnel device that carries Pod traffic to machines in other subnets. It does not start with
  * `devicePrefix`, because it is not a Pod link.
  */
-export const tunnelOf = (clusterId: string): string => `kv${hash(clusterId, 4)}`;
+export const tunnelDeviceName = (clusterId: string): string => `kv${hash(clusterId, 4)}`;
 
 /** The name of the WireGuard device, the encrypted variant of the tunnel. */
-export const wireguardOf = (clusterId: string): string => `kw${hash(clusterId, 4)}`;
+export const wireguardDeviceName = (clusterId: string): string => `kw${hash(clusterId, 4)}`;
 
 /** The 24-bit id that distinguishes the tunnels of several clusters on one machine. */
 export const tunnelNumber = (clusterId: string): number => Number.parseInt(hash(clusterId, 6), 16);
 
 /** Enables IPv6 on a device. Some machines disable it for new links, which then reject IPv6 addresses. */
-export const allowIpv6 = (device: string): void => writeFileSync(`/proc/sys/net/ipv6/conf/${device}/disable_ipv6`, '0');
+export const enableDeviceIpv6 = (device: string): void =>
+  writeFileSync(`/proc/sys/net/ipv6/conf/${device}/disable_ipv6`, '0');

@@ -5,7 +5,7 @@
 import { ipv6ToBigInt } from '#src/base/ip-numbers.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 
-export interface Family {
+export interface NftFamily {
   /** The name of the family in tables and in matches: `ip6 saddr`. */
   ip: 'ip' | 'ip6';
   address: 'ipv4_addr' | 'ipv6_addr';
@@ -19,7 +19,7 @@ export interface Family {
   bits: 32 | 128;
 }
 
-export const IPV4: Family = {
+export const NFT_IPV4: NftFamily = {
   ip: 'ip',
   address: 'ipv4_addr',
   loopback: '127.0.0.0/8',
@@ -28,7 +28,7 @@ export const IPV4: Family = {
   closedPort: 'icmp type destination-unreachable @th,240,16',
   bits: 32,
 };
-export const IPV6: Family = {
+export const NFT_IPV6: NftFamily = {
   ip: 'ip6',
   address: 'ipv6_addr',
   loopback: '::1',
@@ -38,13 +38,14 @@ export const IPV6: Family = {
   bits: 128,
 };
 
-export const ipv4Number = (ip: string): number => ip.split('.').reduce((sum, part) => 256 * sum + Number(part), 0);
+export const dottedQuadToNumber = (ip: string): number =>
+  ip.split('.').reduce((sum, part) => 256 * sum + Number(part), 0);
 
 /**
  * Returns a predicate that checks whether an address of the same family is in this range. It runs for every endpoint,
  * so it avoids BigInt where it can.
  */
-export function isOfRange(range: string): (ip: string) => boolean {
+export function createCidrMatcher(range: string): (ip: string) => boolean {
   const [first = '', bits = ''] = range.split('/');
   if (first.includes(':')) {
     const hostBits = BigInt(128 - Number(bits));
@@ -52,18 +53,19 @@ export function isOfRange(range: string): (ip: string) => boolean {
     return (ip) => ipv6ToBigInt(ip) >> hostBits === start;
   }
   const size = 2 ** (32 - Number(bits));
-  const start = Math.floor(ipv4Number(first) / size);
-  return (ip) => Math.floor(ipv4Number(ip) / size) === start;
+  const start = Math.floor(dottedQuadToNumber(first) / size);
+  return (ip) => Math.floor(dottedQuadToNumber(ip) / size) === start;
 }
 
-export const familyOf = (ip: string): Family => (ip.includes(':') ? IPV6 : IPV4);
+export const nftFamilyOfIp = (ip: string): NftFamily => (ip.includes(':') ? NFT_IPV6 : NFT_IPV4);
 
 /**
  * The node's network with the given family's ranges in place of the IPv4 ones; undefined if the node has no ranges in
  * that family.
  */
-export function inFamily(network: NodeNetwork, family: Family): NodeNetwork | undefined {
-  return family === IPV4 ? network : network.ipv6 && { ...network, ...network.ipv6 };
+export function networkForFamily(network: NodeNetwork, family: NftFamily): NodeNetwork | undefined {
+  return family === NFT_IPV4 ? network : network.ipv6 && { ...network, ...network.ipv6 };
 }
 
-export const familiesOf = (network: NodeNetwork): Family[] => (network.ipv6 ? [IPV4, IPV6] : [IPV4]);
+export const nftFamiliesOfNetwork = (network: NodeNetwork): NftFamily[] =>
+  network.ipv6 ? [NFT_IPV4, NFT_IPV6] : [NFT_IPV4];

@@ -4,8 +4,8 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { reportOrClearProblem, runReportingProblem } from '#src/base/problems.ts';
-import { run } from '../system/commands.ts';
-import { firewalldOf, firewallLimits, parseChains } from './firewall.ts';
+import { runSystemCommand } from '../system/commands.ts';
+import { describeFirewallBlocks, findFirewalldChain, parseNftChains } from './firewall.ts';
 import { openForwarding } from './forwarding-rules.ts';
 
 const FIREWALL_UNREAD: ProblemKind = {
@@ -59,10 +59,10 @@ export function createFirewallWatch(nft: string, log: Log): FirewallWatch {
       if (network && performance.now() - listedMs > LIMITS_MS) {
         listedMs = performance.now();
         try {
-          const chains = await run(nft, ['list', 'chains']);
-          hasFirewalld = firewalldOf(parseChains(chains)) !== undefined;
-          limits = await firewallLimits(network, async (...what) =>
-            what[0] === 'chains' ? chains : await run(nft, ['list', ...what]),
+          const chains = await runSystemCommand(nft, ['list', 'chains']);
+          hasFirewalld = findFirewalldChain(parseNftChains(chains)) !== undefined;
+          limits = await describeFirewallBlocks(network, async (...what) =>
+            what[0] === 'chains' ? chains : await runSystemCommand(nft, ['list', ...what]),
           );
           reportOrClearProblem(log.problems, FIREWALL_DROPS, limits.join('; ') || undefined);
         } catch (error) {

@@ -5,14 +5,14 @@
  */
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 import { devicePrefix } from './devices.ts';
-import { asRouted } from './routes.ts';
-import { tableName } from './service-nftables.ts';
+import { normalizeIpv6Range } from './routes.ts';
+import { clusterNftTableName } from './service-nftables.ts';
 
 /** The tables of iptables, whose chains Docker and ufw use. */
 const IPTABLES = 'ip filter';
 const FAMILIES = ['ip', 'ip6'] as const;
 
-export interface Chain {
+export interface NftChain {
   /** The family and name of the chain's table, such as `inet firewalld`. */
   table: string;
   name: string;
@@ -21,8 +21,8 @@ export interface Chain {
 }
 
 /** Parses the output of `nft list chains`. Pure. */
-export function parseChains(listing: string): Chain[] {
-  const chains: Chain[] = [];
+export function parseNftChains(listing: string): NftChain[] {
+  const chains: NftChain[] = [];
   let table = '';
   for (const line of listing.split('\n')) {
     table = /^table (\S+ \S+) \{/.exec(line)?.[1] ?? table;
@@ -35,24 +35,24 @@ export function parseChains(listing: string): Chain[] {
   return chains;
 }
 
-export const firewalldOf = (chains: readonly Chain[]): Chain | undefined =>
+export const findFirewalldChain = (chains: readonly NftChain[]): NftChain | undefined =>
   chains.find(({ table }) => table.endsWith(' firewalld'));
 
 /**
  * Describes the blocking rules that only the machine's administrator should open, one sentence each. `list` returns the
  * output of `nft list …`.
  */
-export async function firewallLimits(
+export async function describeFirewallBlocks(
   network: Pick<NodeNetwork, 'clusterId' | 'clusterPodCidr' | 'ipv6'>,
   list: (...what: string[]) => Promise<string>,
 ): Promise<string[]> {
   const { clusterId, clusterPodCidr: pods } = network;
-  const chains = parseChains(await list('chains'));
+  const chains = parseNftChains(await list('chains'));
   const limits: string[] = [];
-  const firewalld = firewalldOf(chains);
+  const firewalld = findFirewalldChain(chains);
   if (firewalld) {
     const rules = await list('table', ...firewalld.table.split(' '));
-    const ranges = [pods, ...(network.ipv6 ? [asRouted(network.ipv6.clusterPodCidr)] : [])];
+    const ranges = [pods, ...(network.ipv6 ? [normalizeIpv6Range(network.ipv6.clusterPodCidr)] : [])];
     const sources = ranges.flatMap((range) => (rules.includes(range) ? [] : `--add-source=${range}`)).join(' ');
     if (sources !== '')
       limits.push(
@@ -67,7 +67,11 @@ export async function firewallLimits(
     limits.push(`${owner} keeps Pods from the API of this node: ${command}`);
   }
   // The iptables tables are skipped, because `openForwarding` handles them.
-  const own = [...FAMILIES.map((family) => `${family} filter`), `ip ${tableName(clusterId)}`, firewalld?.table];
+  const own = [
+    ...FAMILIES.map((family) => `${family} filter`),
+    `ip ${clusterNftTableName(clusterId)}`,
+    firewalld?.table,
+  ];
   for (const { table, name } of chains.filter((chain) => chain.hook === 'forward' && chain.drops)) {
     if (network.ipv6 === undefined && table.startsWith('ip6 ')) continue;
     const links = `"${devicePrefix(clusterId)}*"`;

@@ -9,34 +9,34 @@
 import { readFileSync } from 'node:fs';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
-import { findProgram, run } from '../system/commands.ts';
+import { findProgram, runSystemCommand } from '../system/commands.ts';
 import { devicePrefix } from './devices.ts';
-import { familiesOf, type Family } from './family.ts';
-import { type Chain, parseChains } from './firewall.ts';
-import { PASSING_MARK } from './service-nftables.ts';
+import { nftFamiliesOfNetwork, type NftFamily } from './family.ts';
+import { type NftChain, parseNftChains } from './firewall.ts';
+import { FORWARDED_TRAFFIC_MARK } from './service-nftables.ts';
 
 /** The chains that get accept rules. DOCKER-USER is the chain that Docker provides for user rules. */
 const FORWARD_CHAINS = ['DOCKER-USER', 'FORWARD'];
 const LEGACY_TABLES = '/proc/net/ip_tables_names';
 
 interface ForwardChain {
-  family: Family['ip'];
+  family: NftFamily['ip'];
   name: string;
 }
 
-const forwardChains = (chains: readonly Chain[], family: Family['ip']): ForwardChain[] =>
+const forwardChains = (chains: readonly NftChain[], family: NftFamily['ip']): ForwardChain[] =>
   FORWARD_CHAINS.flatMap((name) =>
     chains.some((chain) => chain.table === `${family} filter` && chain.name === name) ? { family, name } : [],
   );
 
 /** Lists a chain, including the handles of its rules. */
 const listChain = (nft: string, { family, name }: ForwardChain): Promise<string> =>
-  run(nft, ['-a', 'list', 'chain', family, 'filter', name]);
+  runSystemCommand(nft, ['-a', 'list', 'chain', family, 'filter', name]);
 
 async function deleteRules(nft: string, { family, name }: ForwardChain, lines: readonly string[]): Promise<void> {
   for (const line of lines) {
     const handle = /# handle (\d+)/.exec(line)?.[1];
-    if (handle !== undefined) await run(nft, ['delete', 'rule', family, 'filter', name, 'handle', handle]);
+    if (handle !== undefined) await runSystemCommand(nft, ['delete', 'rule', family, 'filter', name, 'handle', handle]);
   }
 }
 
@@ -55,14 +55,14 @@ const legacyProgram = (): string | undefined => {
  * The rule that accepts packets marked by Kontiki's own rules: traffic between a client and an endpoint that are both
  * on other machines. It is written as iptables lists it.
  */
-const markRule = (prefix: string): string => `! -i ${prefix}+ -m mark --mark ${PASSING_MARK} -j ACCEPT`;
+const markRule = (prefix: string): string => `! -i ${prefix}+ -m mark --mark ${FORWARDED_TRAFFIC_MARK} -j ACCEPT`;
 
 /** Lets packets of our Pods pass the firewall. Returns true if rules were changed. */
 export async function openForwarding(nft: string, network: NodeNetwork): Promise<boolean> {
   const prefix = devicePrefix(network.clusterId);
-  const chains = parseChains(await run(nft, ['list', 'chains']));
+  const chains = parseNftChains(await runSystemCommand(nft, ['list', 'chains']));
   const changes: boolean[] = [];
-  for (const { ip: family } of familiesOf(network)) {
+  for (const { ip: family } of nftFamiliesOfNetwork(network)) {
     const [chain] = forwardChains(chains, family);
     if (chain !== undefined) changes.push(await openChain(nft, chain, prefix));
   }
@@ -81,7 +81,11 @@ async function openChain(nft: string, chain: ForwardChain, prefix: string): Prom
   await deleteRules(nft, chain, unmarked);
   if (chain.name === 'FORWARD' && ofOthers.length === 0 && !/\b(drop|reject|jump|goto)\b/.test(listed)) return false;
   const insert = (rules: readonly string[]): Promise<string> =>
-    run(nft, ['-f', '-'], rules.map((rule) => `insert rule ${chain.family} filter ${chain.name} ${rule}\n`).join(''));
+    runSystemCommand(
+      nft,
+      ['-f', '-'],
+      rules.map((rule) => `insert rule ${chain.family} filter ${chain.name} ${rule}\n`).join(''),
+    );
   const missing = [`iifname ${links} `, `oifname ${links} `].filter(
     (match) => !lines.some((line) => line.startsWith(match)),
   );
@@ -94,7 +98,7 @@ async function openChain(nft: string, chain: ForwardChain, prefix: string): Prom
     await deleteRules(nft, chain, native);
     return isChanged || marked.length === 0 || native.length > 0;
   }
-  if (native.length === 0) await insert([`iifname != ${links} meta mark ${PASSING_MARK} accept`]);
+  if (native.length === 0) await insert([`iifname != ${links} meta mark ${FORWARDED_TRAFFIC_MARK} accept`]);
   return isChanged || native.length === 0;
 }
 
@@ -106,7 +110,7 @@ async function insertWithIptables({ family, name }: ForwardChain, rule: string):
   const iptables = findProgram(`${family}tables-nft`);
   if (iptables === undefined) return false;
   try {
-    await run(iptables, ['-w', '-I', name, ...rule.split(' ')]);
+    await runSystemCommand(iptables, ['-w', '-I', name, ...rule.split(' ')]);
     return true;
   } catch (error) {
     if (errorMessageOf(error).includes('incompatible')) return false;
@@ -117,18 +121,18 @@ async function insertWithIptables({ family, name }: ForwardChain, rule: string):
 async function openLegacy(prefix: string): Promise<boolean> {
   const legacy = legacyProgram();
   if (legacy === undefined) return false;
-  const rules = await run(legacy, ['-S', 'FORWARD']);
+  const rules = await runSystemCommand(legacy, ['-S', 'FORWARD']);
   const wanted = [`-i ${prefix}+ -j ACCEPT`, `-o ${prefix}+ -j ACCEPT`, markRule(prefix)];
   const missing = wanted.filter((rule) => !rules.includes(`FORWARD ${rule}`));
   if (missing.length === 0 || rules.trim() === '-P FORWARD ACCEPT') return false;
-  for (const rule of missing) await run(legacy, ['-w', '-I', 'FORWARD', ...rule.split(' ')]);
+  for (const rule of missing) await runSystemCommand(legacy, ['-w', '-I', 'FORWARD', ...rule.split(' ')]);
   return true;
 }
 
 /** Removes what `openForwarding` added. */
 export async function closeForwarding(nft: string, clusterId: string): Promise<void> {
   const prefix = devicePrefix(clusterId);
-  const chains = parseChains(await run(nft, ['list', 'chains']));
+  const chains = parseNftChains(await runSystemCommand(nft, ['list', 'chains']));
   for (const chain of [...forwardChains(chains, 'ip'), ...forwardChains(chains, 'ip6')]) {
     const listed = await listChain(nft, chain).catch(() => ''); // The chain no longer exists.
     await deleteRules(
@@ -139,7 +143,7 @@ export async function closeForwarding(nft: string, clusterId: string): Promise<v
   }
   const legacy = legacyProgram();
   if (legacy === undefined) return;
-  const rules = await run(legacy, ['-S', 'FORWARD']);
+  const rules = await runSystemCommand(legacy, ['-S', 'FORWARD']);
   for (const [, rule = ''] of rules.matchAll(/^-A (FORWARD .*)$/gm))
-    if (rule.includes(` ${prefix}+ `)) await run(legacy, ['-w', '-D', ...rule.trim().split(' ')]);
+    if (rule.includes(` ${prefix}+ `)) await runSystemCommand(legacy, ['-w', '-D', ...rule.trim().split(' ')]);
 }

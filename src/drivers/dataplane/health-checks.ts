@@ -15,12 +15,12 @@ const NO_HEALTH_CHECK: ExpiringProblemKind = {
   expiresMs: 45_000,
 };
 
-export interface HealthChecks {
+export interface HealthCheckServers {
   apply: (checks: readonly LoadBalancerHealthCheck[]) => void;
   close: () => void;
 }
 
-export function createHealthChecks(log: Log): HealthChecks {
+export function createHealthCheckServers(log: Log): HealthCheckServers {
   const servers = new Map<number, { server: Server; check: LoadBalancerHealthCheck }>();
 
   function open(check: LoadBalancerHealthCheck): void {

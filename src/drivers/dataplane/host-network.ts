@@ -3,10 +3,10 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
-import { run } from '../system/commands.ts';
+import { runSystemCommand } from '../system/commands.ts';
 import { devicePrefix } from './devices.ts';
 import { reportRestored } from './restored.ts';
-import { asRouted, routedIpv6Ranges, routedRanges } from './routes.ts';
+import { normalizeIpv6Range, parseIpv4RouteTable, parseIpv6RouteTable } from './routes.ts';
 
 /** The kernel's IPv6 settings. A kernel without IPv6 lacks this directory. */
 const IPV6_SETTINGS = '/proc/sys/net/ipv6/conf';
@@ -21,13 +21,13 @@ export const hasKernelIpv6 = (): boolean => existsSync(IPV6_SETTINGS);
  * Returns true if the device exists in the network namespace of this process, or of the process `pid`. It reads /proc
  * because /sys may have been mounted in another network namespace.
  */
-export const hasDevice = (name: string, pid = 'self'): boolean =>
+export const hasNetworkDevice = (name: string, pid = 'self'): boolean =>
   readFileSync(`/proc/${pid}/net/dev`, 'utf8')
     .split('\n')
     .some((line) => line.trimStart().startsWith(`${name}:`));
 
 /** Reads a /proc file about IPv6 in the network namespace of a process. */
-export function ipv6TableOf(pid: string, name: 'ipv6_route' | 'if_inet6'): string {
+export function readIpv6ProcTable(pid: string, name: 'ipv6_route' | 'if_inet6'): string {
   try {
     return readFileSync(`/proc/${pid}/net/${name}`, 'utf8');
   } catch {
@@ -35,20 +35,20 @@ export function ipv6TableOf(pid: string, name: 'ipv6_route' | 'if_inet6'): strin
   }
 }
 
-export async function ipBatch(ip: string, lines: string[]): Promise<void> {
-  await run(ip, ['-batch', '-'], `${lines.join('\n')}\n`);
+export async function runIpBatch(ip: string, lines: string[]): Promise<void> {
+  await runSystemCommand(ip, ['-batch', '-'], `${lines.join('\n')}\n`);
 }
 
 /** Creates the cluster's bridge with its addresses and routes, and enables packet forwarding. */
-export async function prepareHost(ip: string, network: NodeNetwork): Promise<void> {
+export async function prepareHostNetwork(ip: string, network: NodeNetwork): Promise<void> {
   const device = devicePrefix(network.clusterId);
-  if (!hasDevice(device)) {
+  if (!hasNetworkDevice(device)) {
     // Nodes on one host race to create the bridge; the loser finds that it already exists.
-    await run(ip, ['link', 'add', device, 'type', 'bridge']).catch(async (error: unknown) => {
-      if (!hasDevice(device)) throw error;
+    await runSystemCommand(ip, ['link', 'add', device, 'type', 'bridge']).catch(async (error: unknown) => {
+      if (!hasNetworkDevice(device)) throw error;
     });
   }
-  await ipBatch(ip, [
+  await runIpBatch(ip, [
     `address replace ${network.nodeIp}/32 dev ${device}`,
     `link set dev ${device} up`,
     `link set dev lo up`,
@@ -58,14 +58,14 @@ export async function prepareHost(ip: string, network: NodeNetwork): Promise<voi
   if (!network.ipv6) return;
   forwardIpv6();
   set(`${IPV6_SETTINGS}/${device}/disable_ipv6`, '0');
-  await ipBatch(ip, [
+  await runIpBatch(ip, [
     `address replace ${network.ipv6.nodeIp}/128 dev ${device} nodad`,
     ...ownRoutes(device, network.ipv6).map(([, route]) => route),
   ]);
 }
 
 /** Switches forwarding on again where another program has switched it off. Faults: DATAPLANE_SYSCTL. */
-export function keepForwarding({ ipv6 }: NodeNetwork, log: Log): void {
+export function ensureIpForwarding({ ipv6 }: NodeNetwork, log: Log): void {
   if (set(IP_FORWARD, '1')) reportRestored(log, 'net.ipv4.ip_forward was set to 0');
   if (ipv6 === undefined || readFileSync(`${IPV6_SETTINGS}/all/forwarding`, 'utf8').trim() === '1') return;
   forwardIpv6();
@@ -73,7 +73,7 @@ export function keepForwarding({ ipv6 }: NodeNetwork, log: Log): void {
 }
 
 /** Enables IPv4 forwarding on one link. Returns true if it was off. */
-export function keepLinkForwarding(device: string): boolean {
+export function ensureLinkForwarding(device: string): boolean {
   const file = `/proc/sys/net/ipv4/conf/${device}/forwarding`;
   try {
     return set(file, '1');
@@ -87,17 +87,17 @@ export function keepLinkForwarding(device: string): boolean {
  * Restores missing routes. Another cluster on this host may use the same ranges; when it is removed, the kernel drops
  * the routes together with its bridge.
  */
-export async function keepOwnRoutes(ip: string, network: NodeNetwork, log: Log): Promise<void> {
+export async function ensureBridgeRoutes(ip: string, network: NodeNetwork, log: Log): Promise<void> {
   const { ipv6 } = network;
   const device = devicePrefix(network.clusterId);
-  const there = routedRanges(readFileSync('/proc/self/net/route', 'utf8'));
-  const there6 = ipv6 && routedIpv6Ranges(ipv6TableOf('self', 'ipv6_route'));
+  const there = parseIpv4RouteTable(readFileSync('/proc/self/net/route', 'utf8'));
+  const there6 = ipv6 && parseIpv6RouteTable(readIpv6ProcTable('self', 'ipv6_route'));
   const lost = [
     ...ownRoutes(device, network).filter(([range]) => !there.has(range)),
-    ...(ipv6 ? ownRoutes(device, ipv6).filter(([range]) => there6?.has(asRouted(range)) === false) : []),
+    ...(ipv6 ? ownRoutes(device, ipv6).filter(([range]) => there6?.has(normalizeIpv6Range(range)) === false) : []),
   ];
-  if (lost.length === 0 || !hasDevice(device)) return;
-  await ipBatch(
+  if (lost.length === 0 || !hasNetworkDevice(device)) return;
+  await runIpBatch(
     ip,
     lost.map(([, route]) => route),
   );

@@ -7,11 +7,18 @@ import type { NodeNetwork, PodAttachment, PodNetworkPolicy } from '#src/base/por
 import type { Log } from '#src/base/ports/log.ts';
 import type { HostPort } from '#src/base/ports/runtime.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { placesOf, type HostPortPlaces } from '../host-ports/listen-addresses.ts';
-import { run } from '../system/commands.ts';
-import { familiesOf, inFamily, IPV4, IPV6, isOfRange, type Family } from './family.ts';
+import { hostPortAddressesOf, type HostPortAddresses } from '../host-ports/listen-addresses.ts';
+import { runSystemCommand } from '../system/commands.ts';
+import {
+  nftFamiliesOfNetwork,
+  networkForFamily,
+  NFT_IPV4,
+  NFT_IPV6,
+  createCidrMatcher,
+  type NftFamily,
+} from './family.ts';
 import { policyTableName } from './network-policy-nftables.ts';
-import { DNS_PORT, loopbackChains, tableName } from './service-nftables.ts';
+import { CLUSTER_DNS_PORT, clusterNftTableName, loopbackChains } from './service-nftables.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 
 const NOT_APPLIED: ProblemKind = {
@@ -21,13 +28,13 @@ const NOT_APPLIED: ProblemKind = {
 };
 
 /** A host port that is forwarded to the Pod at `ip`. */
-export interface LedPort extends HostPort {
+export interface ForwardedHostPort extends HostPort {
   ip: string;
 }
 
 export interface HostPortRules {
   /** Forwards exactly these host ports from now on. `repair` retries rules that failed. */
-  lead: (ports: readonly LedPort[]) => Promise<void>;
+  lead: (ports: readonly ForwardedHostPort[]) => Promise<void>;
   /**
    * Returns true if a node serves DNS at this address and port of the machine. The port is then not free there, and its
    * clients are not redirected.
@@ -36,7 +43,7 @@ export interface HostPortRules {
   /** Returns true if NetworkPolicies limit access to the Pod at this address, or if that is not known yet. */
   isLimited: (ip: string) => boolean;
   /** The addresses on which host ports without a `hostIP` are opened; undefined means all addresses of the machine. */
-  places: () => HostPortPlaces | undefined;
+  places: () => HostPortAddresses | undefined;
 }
 
 /** The host port rules, with the methods through which the data plane keeps them up to date. */
@@ -56,7 +63,7 @@ export const hostPortTableName = (network: Pick<NodeNetwork, 'clusterId' | 'podC
   `${policyTableName(network)}-ports`;
 
 /** The wildcard addresses with which a server listens on all addresses of a family. */
-const EVERY: Record<Family['ip'], readonly string[]> = { ip: ['', '0.0.0.0', '::'], ip6: ['', '::'] };
+const EVERY: Record<NftFamily['ip'], readonly string[]> = { ip: ['', '0.0.0.0', '::'], ip6: ['', '::'] };
 
 const block = (head: string, lines: readonly string[]): string =>
   `  ${head} {\n${lines.map((line) => `    ${line}\n`).join('')}  }\n`;
@@ -67,13 +74,13 @@ const block = (head: string, lines: readonly string[]): string =>
  */
 function placeOf(
   { hostIp, hostPort, protocol }: HostPort,
-  { ip, loopback, localhost }: Family,
+  { ip, loopback, localhost }: NftFamily,
 ): { map: 'every' | 'single'; key: string } | undefined {
   const key = `${protocol.toLowerCase()} . ${hostPort}`;
   if (EVERY[ip].includes(hostIp)) return { map: 'every', key };
   if (hostIp.includes(':') !== (ip === 'ip6')) return undefined;
   // A port that is open on the loopback address alone needs no rule for packets from outside.
-  const isLoopback = ip === 'ip' ? isOfRange(loopback)(hostIp) : hostIp === localhost;
+  const isLoopback = ip === 'ip' ? createCidrMatcher(loopback)(hostIp) : hostIp === localhost;
   return isLoopback ? undefined : { map: 'single', key: `${hostIp} . ${key}` };
 }
 
@@ -81,9 +88,13 @@ function placeOf(
  * Builds the nftables table of host ports, which replaces the previous one in one transaction. `ports` have addresses
  * of this family; without any ports there is no table.
  */
-export function hostPortRuleset(network: NodeNetwork, ports: readonly LedPort[], family: Family = IPV4): string {
+export function hostPortRuleset(
+  network: NodeNetwork,
+  ports: readonly ForwardedHostPort[],
+  family: NftFamily = NFT_IPV4,
+): string {
   const { ip, address, loopback, localhost } = family;
-  const own = inFamily(network, family) ?? network;
+  const own = networkForFamily(network, family) ?? network;
   const name = `${ip} ${hostPortTableName(network)}`;
   const fresh = `table ${name}\ndelete table ${name}\n`;
   const maps = { every: new Map<string, string>(), single: new Map<string, string>() };
@@ -101,9 +112,9 @@ export function hostPortRuleset(network: NodeNetwork, ports: readonly LedPort[],
     elements([...map].map(([key, to]) => `${key} : ${to}`));
   const pods = new Set(ports.map((port) => `${port.ip} . ${port.ip}`));
   const ranges = `{ ${own.clusterPodCidr}, ${own.serviceCidr} }`;
-  const forNames = `${ip} daddr ${ranges} meta l4proto { tcp, udp } th dport ${DNS_PORT} return`;
+  const forNames = `${ip} daddr ${ranges} meta l4proto { tcp, udp } th dport ${CLUSTER_DNS_PORT} return`;
   // Another node on the machine may use the same port on its own address.
-  const shared = placesOf(network) ? `${ip} daddr != ${ranges} ` : '';
+  const shared = hostPortAddressesOf(network) ? `${ip} daddr != ${ranges} ` : '';
   const toSingle = [forNames, `dnat ${ip} to ${ip} daddr . meta l4proto . th dport map @single`];
   const toEvery = [forNames, `${shared}fib daddr type local dnat ${ip} to meta l4proto . th dport map @every`];
   const onlyLocalhost = `${ip} daddr ${loopback} ${ip} daddr != ${localhost} return`;
@@ -151,7 +162,7 @@ export function createHostPortProgram(options: {
    * The host ports to forward. Undefined until the runtime has reported them; until then the rules of an earlier
    * process stay in force.
    */
-  let wanted: readonly LedPort[] | undefined;
+  let wanted: readonly ForwardedHostPort[] | undefined;
   let written: string | undefined;
   /** The ports whose rules are in force. */
   let led: ReadonlySet<string> = new Set();
@@ -166,7 +177,7 @@ export function createHostPortProgram(options: {
     const text = textOf(known, wanted, [...secondOf.values()]);
     if (text === written) return;
     const all = new Map(wanted.map((port) => [JSON.stringify(port), port]));
-    await run(nft, ['-f', '-'], text);
+    await runSystemCommand(nft, ['-f', '-'], text);
     written = text;
     const fresh = [...all].flatMap(([key, port]) => (led.has(key) ? [] : [port]));
     led = new Set(all.keys());
@@ -196,11 +207,11 @@ export function createHostPortProgram(options: {
       await write();
     },
     isForNames(ip, port) {
-      if (port !== DNS_PORT || !network) return false;
-      return [network.clusterPodCidr, network.serviceCidr].some((range) => isOfRange(range)(ip));
+      if (port !== CLUSTER_DNS_PORT || !network) return false;
+      return [network.clusterPodCidr, network.serviceCidr].some((range) => createCidrMatcher(range)(ip));
     },
     isLimited: (ip) => limited?.has(ip) ?? true,
-    places: () => network && placesOf(network),
+    places: () => network && hostPortAddressesOf(network),
     async connected({ podUid, ip, ip6 }) {
       if (secondOf.get(podUid)?.ip6 === ip6) return;
       if (ip6 === undefined) secondOf.delete(podUid);
@@ -214,7 +225,7 @@ export function createHostPortProgram(options: {
     async repair() {
       if (network && wanted && wanted.length > 0 && written !== undefined) {
         const table = hostPortTableName(network);
-        const listed = await run(nft, ['list', 'chain', 'ip', table, 'prerouting']).catch(() => ''); // The table has been removed.
+        const listed = await runSystemCommand(nft, ['list', 'chain', 'ip', table, 'prerouting']).catch(() => ''); // The table has been removed.
         if (!listed.includes('@every')) written = undefined;
       }
       await write();
@@ -227,29 +238,29 @@ export function createHostPortProgram(options: {
 }
 
 /** Builds the rules for all IP families. `pods` holds the addresses of dual-stack Pods. */
-function textOf(known: NodeNetwork, ports: readonly LedPort[], pods: { ip: string; ip6: string }[]): string {
+function textOf(known: NodeNetwork, ports: readonly ForwardedHostPort[], pods: { ip: string; ip6: string }[]): string {
   const seconds = new Map(pods.map(({ ip, ip6 }) => [ip, ip6]));
   const inIpv6 = ports.flatMap((port) => {
     const ip6 = seconds.get(port.ip);
     return ip6 === undefined ? [] : [{ ...port, ip: ip6 }];
   });
-  return familiesOf(known)
-    .map((family) => hostPortRuleset(known, family === IPV6 ? inIpv6 : ports, family))
+  return nftFamiliesOfNetwork(known)
+    .map((family) => hostPortRuleset(known, family === NFT_IPV6 ? inIpv6 : ports, family))
     .join('');
 }
 
 /** Removes rules that a stopped node on this machine has left for ports that now belong to this node. */
-async function takeOver(nft: string, ports: readonly LedPort[], known: NodeNetwork): Promise<void> {
-  const tables = await run(nft, ['list', 'tables']);
+async function takeOver(nft: string, ports: readonly ForwardedHostPort[], known: NodeNetwork): Promise<void> {
+  const tables = await runSystemCommand(nft, ['list', 'tables']);
   const others = [...tables.matchAll(/^table (?:ip6?) (\S+-ports)$/gm)].flatMap(([, name = '']) =>
-    name.startsWith(`${tableName(known.clusterId)}-`) && name !== hostPortTableName(known) ? [name] : [],
+    name.startsWith(`${clusterNftTableName(known.clusterId)}-`) && name !== hostPortTableName(known) ? [name] : [],
   );
   for (const name of new Set(others))
-    for (const family of familiesOf(known))
+    for (const family of nftFamiliesOfNetwork(known))
       for (const port of ports) {
         const place = placeOf(port, family);
         const element = place && `delete element ${family.ip} ${name} ${place.map} { ${place.key} }\n`;
-        if (element) await run(nft, ['-f', '-'], element).catch(() => undefined); // The other table has no rule for this port.
+        if (element) await runSystemCommand(nft, ['-f', '-'], element).catch(() => undefined); // The other table has no rule for this port.
       }
 }
 
@@ -257,10 +268,10 @@ async function takeOver(nft: string, ports: readonly LedPort[], known: NodeNetwo
  * Deletes the UDP conntrack entries of these ports. Otherwise a client that keeps sending would still reach the
  * previous Pod, or bypass the rules.
  */
-async function forgetFlows(conntrack: string, ports: readonly LedPort[], known: NodeNetwork): Promise<void> {
+async function forgetFlows(conntrack: string, ports: readonly ForwardedHostPort[], known: NodeNetwork): Promise<void> {
   for (const port of new Set(ports.flatMap(({ protocol, hostPort }) => (protocol === 'UDP' ? [hostPort] : []))))
-    for (const family of familiesOf(known)) {
-      const which = ['-f', family === IPV4 ? 'ipv4' : 'ipv6', '-p', 'udp', '--orig-port-dst', String(port)];
-      await run(conntrack, ['-D', ...which]).catch(() => undefined); // There are no such flows.
+    for (const family of nftFamiliesOfNetwork(known)) {
+      const which = ['-f', family === NFT_IPV4 ? 'ipv4' : 'ipv6', '-p', 'udp', '--orig-port-dst', String(port)];
+      await runSystemCommand(conntrack, ['-D', ...which]).catch(() => undefined); // There are no such flows.
     }
 }

@@ -11,14 +11,14 @@
  */
 import { createHash } from 'node:crypto';
 import type { DataplanePolicyRule, NodeNetwork, PodNetworkPolicy, PolicyPort } from '#src/base/ports/dataplane.ts';
-import { inFamily, IPV4, type Family } from './family.ts';
-import { DNS_PORT, ownAddressOnly, tableName } from './service-nftables.ts';
+import { networkForFamily, NFT_IPV4, type NftFamily } from './family.ts';
+import { antiSpoofingRules, CLUSTER_DNS_PORT, clusterNftTableName } from './service-nftables.ts';
 
 const COMMENT_CHARACTERS_MAX = 120;
 
 /** The name of a node's NetworkPolicy table, which is derived from its Pod CIDR. */
 export function policyTableName({ clusterId, podCidr }: Pick<NodeNetwork, 'clusterId' | 'podCidr'>): string {
-  return `${tableName(clusterId)}-${podCidr.split('/')[0] ?? ''}`;
+  return `${clusterNftTableName(clusterId)}-${podCidr.split('/')[0] ?? ''}`;
 }
 
 const shortHash = (text: string): string => createHash('sha256').update(text).digest('hex').slice(0, 12);
@@ -50,7 +50,7 @@ class Table {
   readonly #known = new Map<readonly DataplanePolicyRule[], string>();
   readonly #setOf = new Map<readonly string[], string>();
 
-  constructor({ ip }: Family) {
+  constructor({ ip }: NftFamily) {
     this.#ip = ip;
   }
 
@@ -92,9 +92,9 @@ const block = (head: string, lines: readonly string[]): string =>
 const elements = (all: readonly string[]): string[] => (all.length === 0 ? [] : [`elements = { ${all.join(', ')} }`]);
 
 /** The table of NetworkPolicies, which replaces the earlier one in one transaction. Without any policy there is no table. */
-export function policyRuleset(network: NodeNetwork, policies: readonly PodNetworkPolicy[], family = IPV4): string {
+export function policyRuleset(network: NodeNetwork, policies: readonly PodNetworkPolicy[], family = NFT_IPV4): string {
   const { ip, address } = family;
-  const { serviceCidr, nodeIp } = inFamily(network, family) ?? network;
+  const { serviceCidr, nodeIp } = networkForFamily(network, family) ?? network;
   const name = `${ip} ${policyTableName(network)}`;
   const fresh = `table ${name}\ndelete table ${name}\n`;
   if (policies.length === 0) return fresh;
@@ -117,7 +117,7 @@ export function policyRuleset(network: NodeNetwork, policies: readonly PodNetwor
     block('map receivers', [`type ${address} : verdict`, ...elements(to)]),
     block('chain guard', [
       'type filter hook prerouting priority -300; policy accept;',
-      ...ownAddressOnly(network.clusterId, family),
+      ...antiSpoofingRules(network.clusterId, family),
     ]),
     block('chain forward', [
       'type filter hook forward priority -10; policy accept;',
@@ -132,7 +132,7 @@ export function policyRuleset(network: NodeNetwork, policies: readonly PodNetwor
     block('chain input', [
       'type filter hook input priority -10; policy accept;',
       known,
-      `${ip} daddr { ${serviceCidr}, ${nodeIp} } meta l4proto { tcp, udp } th dport ${DNS_PORT} accept`,
+      `${ip} daddr { ${serviceCidr}, ${nodeIp} } meta l4proto { tcp, udp } th dport ${CLUSTER_DNS_PORT} accept`,
       `${ip} saddr vmap @senders`,
     ]),
     '}\n',

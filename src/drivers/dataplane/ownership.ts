@@ -15,7 +15,7 @@ const OTHERS_ASK_MS = 300;
  */
 const WORK_END_MS = 5000;
 
-export interface Ownership {
+export interface DataplaneLock {
   acquire(): Promise<void>;
   /** Returns true while this process has the lock. It is false as soon as the release begins. */
   owns(): boolean;
@@ -29,7 +29,7 @@ export interface Ownership {
   release(last?: () => Promise<void>): Promise<void>;
 }
 
-export function createOwnership(name: string): Ownership {
+export function createDataplaneLock(name: string): DataplaneLock {
   const path = `\0kontiki-dataplane-${name}`;
   let held: Server | undefined;
   const waiting = new Set<Socket>();

@@ -5,7 +5,7 @@
  */
 import { isIP } from 'node:net';
 import { isFault } from '#src/base/fault.ts';
-import { findProgram, run } from '../system/commands.ts';
+import { findProgram, runSystemCommand } from '../system/commands.ts';
 
 /** A path is measured again after this time, since uplinks, gateways and their MTUs change. */
 const FRESH_MS = 300_000;
@@ -17,18 +17,18 @@ const DEFAULT_MTU = 1500;
 /** The combined size of the IPv4 and ICMP headers. */
 const PING_HEADERS = 28;
 
-export interface Path {
+export interface NetworkPath {
   device: string;
   /** True if packets for Pods can be sent directly to the other machine, without a gateway. */
   isDirect: boolean;
   mtu: number;
 }
 
-export interface Paths {
+export interface PathFinder {
   /** The path to an address; undefined if the address belongs to this machine or has no route. */
-  to: (ip: string) => Promise<Path | undefined>;
+  to: (ip: string) => Promise<NetworkPath | undefined>;
   /** The paths to all given addresses that have one, found with a single `ip` process. */
-  toAll: (ips: readonly string[]) => Promise<Map<string, Path>>;
+  toAll: (ips: readonly string[]) => Promise<Map<string, NetworkPath>>;
   /** Clears the cached paths, which may be out of date. */
   forget: () => void;
   /** The MTU of the machine's uplink, which Pod links should use too. */
@@ -43,19 +43,19 @@ interface RouteAnswer {
   metrics?: { mtu?: number }[];
 }
 
-export function createPaths(ip: string, nowMs: () => number = () => performance.now()): Paths {
-  const known = new Map<string, { path: Path; atMs: number }>();
+export function createPathFinder(ip: string, nowMs: () => number = () => performance.now()): PathFinder {
+  const known = new Map<string, { path: NetworkPath; atMs: number }>();
   const deviceMtus = new Map<string, { mtu: number; atMs: number }>();
   let uplink: { mtu: Promise<number>; atMs: number } | undefined;
   const ping = findProgram('ping');
 
   async function mtuOf(device: string): Promise<number> {
-    const [link] = JSON.parse(await run(ip, ['-j', 'link', 'show', 'dev', device])) as { mtu?: number }[];
+    const [link] = JSON.parse(await runSystemCommand(ip, ['-j', 'link', 'show', 'dev', device])) as { mtu?: number }[];
     return link?.mtu ?? DEFAULT_MTU;
   }
 
   async function askUplink(): Promise<number> {
-    const [route] = JSON.parse(await run(ip, ['-j', 'route', 'show', 'default'])) as { dev?: string }[];
+    const [route] = JSON.parse(await runSystemCommand(ip, ['-j', 'route', 'show', 'default'])) as { dev?: string }[];
     return route?.dev === undefined ? DEFAULT_MTU : await mtuOf(route.dev);
   }
 
@@ -69,7 +69,11 @@ export function createPaths(ip: string, nowMs: () => number = () => performance.
 
   async function routesTo(addresses: readonly string[]): Promise<RouteAnswer[]> {
     try {
-      const answers = await run(ip, ['-j', '-batch', '-'], addresses.map((to) => `route get ${to}\n`).join(''));
+      const answers = await runSystemCommand(
+        ip,
+        ['-j', '-batch', '-'],
+        addresses.map((to) => `route get ${to}\n`).join(''),
+      );
       return answers.split('\n').flatMap((line) => JSON.parse(line || '[]') as RouteAnswer[]);
     } catch (error) {
       if (!isFault(error, 'DATAPLANE_COMMAND')) throw error;
@@ -80,7 +84,7 @@ export function createPaths(ip: string, nowMs: () => number = () => performance.
     return [...(await routesTo(addresses.slice(0, half))), ...(await routesTo(addresses.slice(half)))];
   }
 
-  async function toAll(addresses: readonly string[]): Promise<Map<string, Path>> {
+  async function toAll(addresses: readonly string[]): Promise<Map<string, NetworkPath>> {
     const atMs = nowMs();
     for (const [address, last] of known) if (atMs - last.atMs >= FRESH_MS) known.delete(address);
     // A missing route is not cached, since one may appear at any moment. The addresses are validated because they come
@@ -89,10 +93,10 @@ export function createPaths(ip: string, nowMs: () => number = () => performance.
     for (const { dst, dev, type, gateway, metrics } of open.length === 0 ? [] : await routesTo(open)) {
       if (!dst || !dev || type === 'local') continue;
       const upperBound = Math.min(await keptMtuOf(dev), metrics?.[0]?.mtu ?? Infinity);
-      const mtu = ping === undefined ? upperBound : await largest(upperBound, (size) => passes(ping, dst, size));
+      const mtu = ping === undefined ? upperBound : await probePathMtu(upperBound, (size) => passes(ping, dst, size));
       known.set(dst, { path: { device: dev, isDirect: gateway === undefined, mtu }, atMs: nowMs() });
     }
-    const found = new Map<string, Path>();
+    const found = new Map<string, NetworkPath>();
     for (const address of addresses) if (known.has(address)) found.set(address, known.get(address)!.path);
     return found;
   }
@@ -122,7 +126,7 @@ async function passes(ping: string, to: string, size: number): Promise<boolean> 
   const interval = process.getuid?.() === 0 ? '0.01' : '0.2'; // The shortest interval that every version of ping allows.
   const several = ['-c', '3', '-i', interval, '-W', '1'];
   const args = ['-n', '-q', ...several, '-M', 'do', '-s', String(size - PING_HEADERS), to];
-  return await run(ping, args).then(
+  return await runSystemCommand(ping, args).then(
     () => true,
     () => false, // The packet was too large, lost, or not answered; a probe with the smallest size distinguishes these.
   );
@@ -132,7 +136,7 @@ async function passes(ping: string, to: string, size: number): Promise<boolean> 
  * Finds the largest packet size up to `upperBound` that gets through. Returns `upperBound` if even the smallest probe
  * gets no reply, since that is inconclusive.
  */
-export async function largest(upperBound: number, passesAt: (size: number) => Promise<boolean>): Promise<number> {
+export async function probePathMtu(upperBound: number, passesAt: (size: number) => Promise<boolean>): Promise<number> {
   if (upperBound <= MTU_MIN || (await passesAt(upperBound)) || !(await passesAt(MTU_MIN))) return upperBound;
   let good = MTU_MIN;
   let bad = upperBound;

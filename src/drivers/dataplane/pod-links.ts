@@ -7,13 +7,13 @@ import { createKeyedSerializer } from '#src/base/in-sequence.ts';
 import type { NodeNetwork, PodAttachment } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { assert, Fault } from '#src/base/fault.ts';
-import { run } from '../system/commands.ts';
-import { attach, hostSideOf } from './attach.ts';
-import { deviceOf } from './devices.ts';
-import { hasDevice, ipBatch, ipv6TableOf, keepLinkForwarding } from './host-network.ts';
-import { hasIpv6 } from './leftovers.ts';
+import { runSystemCommand } from '../system/commands.ts';
+import { attachPodLink, hostLinkCommands } from './attach.ts';
+import { podDeviceName } from './devices.ts';
+import { ensureLinkForwarding, hasNetworkDevice, readIpv6ProcTable, runIpBatch } from './host-network.ts';
+import { hasIpv6Entries } from './leftovers.ts';
 import { reportRestored } from './restored.ts';
-import { routedRanges } from './routes.ts';
+import { parseIpv4RouteTable } from './routes.ts';
 
 export interface PodLinks {
   /** Connects a Pod. Idempotent. */
@@ -39,7 +39,8 @@ export function createPodLinks(options: {
   async function connect(pod: PodAttachment, network: NodeNetwork): Promise<void> {
     const namespace = readlinkSync(pod.netnsPath);
     const link = { ...linkOf(pod, namespace, network), mtu: await options.uplinkMtu(), network };
-    if (!(await attach(tools, pod, link))) log.info('node ports do not answer on 127.0.0.1', { device: link.device });
+    if (!(await attachPodLink(tools, pod, link)))
+      log.info('node ports do not answer on 127.0.0.1', { device: link.device });
     attached.set(pod.podUid, { pod, namespace });
   }
 
@@ -47,9 +48,9 @@ export function createPodLinks(options: {
     const { pod, namespace } = attached.get(podUid) ?? {};
     if (pod === undefined || namespaceOf(pod) !== namespace) return void attached.delete(podUid);
     if (routed().has(`${pod.ip}/32`)) return;
-    const device = deviceOf(network.clusterId, podUid);
+    const device = podDeviceName(network.clusterId, podUid);
     // If the link still exists, only the host end is repaired; the Pod's end is left to the Pod.
-    if (hasDevice(device)) await ipBatch(tools.ip, hostSideOf(pod, { device, network }));
+    if (hasNetworkDevice(device)) await runIpBatch(tools.ip, hostLinkCommands(pod, { device, network }));
     else await connect(pod, network);
     reportRestored(log, `the link or route of the Pod at ${pod.ip} was removed`);
   }
@@ -59,8 +60,8 @@ export function createPodLinks(options: {
     detach: (podUid, { clusterId }) =>
       inSequence(podUid, async () => {
         attached.delete(podUid);
-        const device = deviceOf(clusterId, podUid);
-        if (hasDevice(device)) await run(tools.ip, ['link', 'del', 'dev', device]);
+        const device = podDeviceName(clusterId, podUid);
+        if (hasNetworkDevice(device)) await runSystemCommand(tools.ip, ['link', 'del', 'dev', device]);
       }),
     async repair(network) {
       const there = routed();
@@ -68,7 +69,7 @@ export function createPodLinks(options: {
       for (const [podUid, { pod }] of attached) {
         if (!there.has(`${pod.ip}/32`))
           await inSequence(podUid, () => repairOne(podUid, network)).catch((error: unknown) => failures.push(error));
-        else if (keepLinkForwarding(deviceOf(network.clusterId, podUid)))
+        else if (ensureLinkForwarding(podDeviceName(network.clusterId, podUid)))
           reportRestored(log, `forwarding on the link of the Pod at ${pod.ip} was switched off`);
       }
       if (failures.length > 0) throw failures[0];
@@ -76,7 +77,7 @@ export function createPodLinks(options: {
   };
 }
 
-const routed = (): ReadonlyMap<string, string> => routedRanges(readFileSync('/proc/self/net/route', 'utf8'));
+const routed = (): ReadonlyMap<string, string> => parseIpv4RouteTable(readFileSync('/proc/self/net/route', 'utf8'));
 
 function namespaceOf({ netnsPath }: PodAttachment): string | undefined {
   try {
@@ -101,10 +102,10 @@ function linkOf(
       `process ${pid} of pod ${pod.podUid} has no network namespace of its own`,
       'later',
     );
-  const device = deviceOf(clusterId, pod.podUid);
-  const hasLink = hasDevice(device);
-  const isStale = hasLink && !hasDevice('eth0', pid);
+  const device = podDeviceName(clusterId, pod.podUid);
+  const hasLink = hasNetworkDevice(device);
+  const isStale = hasLink && !hasNetworkDevice('eth0', pid);
   const isThere = hasLink && !isStale;
-  const losesIpv6 = isThere && pod.ip6 === undefined && hasIpv6(ipv6TableOf(pid, 'if_inet6'), 'eth0');
+  const losesIpv6 = isThere && pod.ip6 === undefined && hasIpv6Entries(readIpv6ProcTable(pid, 'if_inet6'), 'eth0');
   return { device, isThere, isStale, losesIpv6 };
 }

@@ -3,21 +3,24 @@
  * transaction, so otherwise a rule for a rare feature, or one bad object, would take all Services down.
  */
 import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
-import type { TableForm } from './service-nftables.ts';
+import type { ServiceTableVariant } from './service-nftables.ts';
 
 /** The limit on checks, each of which starts nft. Finding one rejected Service among 10,000 takes about 30. */
 const CHECKS_MAX = 100;
 
-export interface Reduction {
-  form: TableForm;
+export interface TableReduction {
+  form: ServiceTableVariant;
   /** The replacement in the table for each rejected Service; undefined means that the Service is omitted. */
   substitutes: ReadonlyMap<DataplaneServicePort, DataplaneServicePort | undefined>;
 }
 
-export type Accepts = (services: readonly DataplaneServicePort[], form: TableForm) => Promise<boolean>;
+export type TableAcceptanceCheck = (
+  services: readonly DataplaneServicePort[],
+  form: ServiceTableVariant,
+) => Promise<boolean>;
 
 /** The Service without its rare features. Addresses with source ranges are closed, never opened to all. */
-export function basicOf(service: DataplaneServicePort): DataplaneServicePort {
+export function withoutRareFeatures(service: DataplaneServicePort): DataplaneServicePort {
   const { sessionAffinity, internal, restricted, externalIps = [], ...rest } = service;
   if (!sessionAffinity && restricted === undefined && (internal?.pods.length ?? 0) === 0) return service;
   return {
@@ -28,38 +31,41 @@ export function basicOf(service: DataplaneServicePort): DataplaneServicePort {
   };
 }
 
-export const reduced = (
+export const applyTableReduction = (
   services: readonly DataplaneServicePort[],
-  { form, substitutes }: Reduction,
+  { form, substitutes }: TableReduction,
 ): DataplaneServicePort[] =>
   services.flatMap((one) =>
-    substitutes.has(one) ? (substitutes.get(one) ?? []) : form === 'basic' ? basicOf(one) : one,
+    substitutes.has(one) ? (substitutes.get(one) ?? []) : form === 'basic' ? withoutRareFeatures(one) : one,
   );
 
 /**
  * Searches for a reduced table that the kernel accepts. Returns undefined if no useful table is accepted, or too many
  * Services are rejected.
  */
-export async function reduce(
+export async function findTableReduction(
   services: readonly DataplaneServicePort[],
-  accepts: Accepts,
-): Promise<Reduction | undefined> {
+  accepts: TableAcceptanceCheck,
+): Promise<TableReduction | undefined> {
   for (const form of ['full', 'basic'] as const) {
     if (!(await accepts([], form))) continue;
     const substitutes = new Map<DataplaneServicePort, DataplaneServicePort | undefined>();
     let checks = 0;
     const bisect = async (some: readonly DataplaneServicePort[]): Promise<void> => {
       checks += 1;
-      if (checks > CHECKS_MAX || (await accepts(reduced(some, { form, substitutes }), form))) return;
+      if (checks > CHECKS_MAX || (await accepts(applyTableReduction(some, { form, substitutes }), form))) return;
       if (some.length > 1) {
         await bisect(some.slice(0, some.length >> 1));
         await bisect(some.slice(some.length >> 1));
         return;
       }
-      for (const one of some) substitutes.set(one, (await accepts([basicOf(one)], form)) ? basicOf(one) : undefined);
+      for (const one of some)
+        substitutes.set(one, (await accepts([withoutRareFeatures(one)], form)) ? withoutRareFeatures(one) : undefined);
     };
     await bisect(services);
-    const servesAny = reduced(services, { form, substitutes }).some(({ endpoints }) => endpoints.length > 0);
+    const servesAny = applyTableReduction(services, { form, substitutes }).some(
+      ({ endpoints }) => endpoints.length > 0,
+    );
     if (checks <= CHECKS_MAX && servesAny) return { form, substitutes };
   }
   return undefined;

@@ -8,28 +8,35 @@ import { networkInterfaces, type NetworkInterfaceInfo } from 'node:os';
 import type { Dataplane, NetworkCheckResult, NodeNetwork } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
-import { createAnnouncer } from './announcer.ts';
+import { createAddressAnnouncer } from './announcer.ts';
 import { createFlowCleaner } from './conntrack.ts';
-import { createHealthChecks } from './health-checks.ts';
-import { createOwnership, type Ownership } from './ownership.ts';
-import { createPaths } from './paths.ts';
+import { createHealthCheckServers } from './health-checks.ts';
+import { createDataplaneLock, type DataplaneLock } from './ownership.ts';
+import { createPathFinder } from './paths.ts';
 import { createPodLinks, type PodLinks } from './pod-links.ts';
 import { reportRestored } from './restored.ts';
-import { findProgram, run } from '../system/commands.ts';
+import { findProgram, runSystemCommand } from '../system/commands.ts';
 import { devicePrefix } from './devices.ts';
-import { familyOf } from './family.ts';
+import { nftFamilyOfIp } from './family.ts';
 import { createHostPortProgram, type HostPortRules } from './host-port-rules.ts';
-import { hasDevice, hasKernelIpv6, ipBatch, keepForwarding, keepOwnRoutes, prepareHost } from './host-network.ts';
+import {
+  ensureBridgeRoutes,
+  ensureIpForwarding,
+  hasKernelIpv6,
+  hasNetworkDevice,
+  prepareHostNetwork,
+  runIpBatch,
+} from './host-network.ts';
 import { removeClusterNetwork } from './leftovers.ts';
 import { createRouteKeeper } from './routes.ts';
 import { createWireguard, type Wireguard } from './wireguard.ts';
 import { createServiceFamilies } from './service-families.ts';
-import { createPolicyProgram } from './policy-program.ts';
+import { createPolicyTableWriter } from './policy-program.ts';
 import { createFirewallWatch } from './firewall-watch.ts';
-import { tableName } from './service-nftables.ts';
-import { selfTestService, testFromPod } from './self-test.ts';
+import { clusterNftTableName } from './service-nftables.ts';
+import { selfTestService, testNetworkFromPod } from './self-test.ts';
 import { createTestNamespace, firstAddressOf, lastAddressOf, type TestNamespace } from './test-namespace.ts';
-import { createCrossings } from './crossing.ts';
+import { createCrossNodeTest } from './crossing.ts';
 import { reportOrClearProblem, runReportingProblem } from '#src/base/problems.ts';
 import type { ExpiringProblemKind, ProblemKind } from '#src/base/ports/problems.ts';
 
@@ -73,7 +80,7 @@ const NO_CONNTRACK =
   'the program conntrack is missing (Debian: conntrack): a UDP client that keeps its socket gets no answer from a Service or a hostPort after its Pod was replaced';
 
 /** Locates the required programs, or returns the names of the missing ones. */
-export function findTools(): { tools?: Tools; missing: string[] } {
+export function findNetworkTools(): { tools?: Tools; missing: string[] } {
   const ip = findProgram('ip');
   const nft = findProgram('nft');
   const nsenter = findProgram('nsenter');
@@ -112,25 +119,25 @@ async function factsOf(wireguard: Wireguard): Promise<{ publicKey?: string; wire
   };
 }
 
-/** Creates the routed data plane. `findTools` must have found all programs. */
+/** Creates the routed data plane. `findNetworkTools` must have found all programs. */
 export function createRoutedDataplane(options: { tools: Tools; log: Log }): Dataplane & { hostPorts: HostPortRules } {
   const { tools, log } = options;
   let network: NodeNetwork | undefined;
-  let ownership: Ownership | undefined;
+  let ownership: DataplaneLock | undefined;
   /** True once the data plane has been removed; this process then creates nothing again. */
   let ended = false;
   const conntrack = findProgram('conntrack');
   const forgetFlows = conntrack === undefined ? undefined : createFlowCleaner(conntrack);
-  const paths = createPaths(tools.ip);
+  const paths = createPathFinder(tools.ip);
   const wireguard = createWireguard(tools.ip);
   const routes = createRouteKeeper({ ip: tools.ip, bridge: findProgram('bridge') }, paths, wireguard);
   const firewalls = createFirewallWatch(tools.nft, log);
   const owns = (): boolean => ownership?.owns() ?? false;
   const services = createServiceFamilies(tools, log, owns);
-  const announcer = createAnnouncer(tools, log);
-  const health = createHealthChecks(log);
+  const announcer = createAddressAnnouncer(tools, log);
+  const health = createHealthCheckServers(log);
   const hostPorts = createHostPortProgram({ nft: tools.nft, conntrack, log });
-  const policies = createPolicyProgram(tools.nft, hostPorts, log);
+  const policies = createPolicyTableWriter(tools.nft, hostPorts, log);
   const linksOf = (): PodLinks => createPodLinks({ tools, log, uplinkMtu: () => paths.uplinkMtu() });
   // The self-tests' links are tracked separately, because the self-tests replace them on their own.
   const links = linksOf();
@@ -143,7 +150,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
     });
   const testNamespace = namespaceAt(firstAddressOf);
   const otherWayNamespace = namespaceAt(lastAddressOf);
-  const crossings = createCrossings({ main: testNamespace, otherWay: otherWayNamespace, paths });
+  const crossings = createCrossNodeTest({ main: testNamespace, otherWay: otherWayNamespace, paths });
   const closeTests = (): void => {
     testNamespace.close();
     otherWayNamespace.close();
@@ -159,9 +166,9 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
   /** Restores the parts of this node's network that other programs have removed. */
   async function repair(): Promise<void> {
     const bridge = devicePrefix(known().clusterId);
-    const isGone = !hasDevice(bridge);
+    const isGone = !hasNetworkDevice(bridge);
     // After a failed self-test the bridge may also be down, or lack its address.
-    if (isGone || hasFailed) await prepareHost(tools.ip, known());
+    if (isGone || hasFailed) await prepareHostNetwork(tools.ip, known());
     if (isGone) reportRestored(log, `the link ${bridge} was removed`);
     await links.repair(known());
   }
@@ -192,8 +199,8 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
       network = next;
       hostPorts.prepare(next);
       services.prepare();
-      ownership ??= createOwnership(next.clusterId);
-      await prepareHost(tools.ip, next);
+      ownership ??= createDataplaneLock(next.clusterId);
+      await prepareHostNetwork(tools.ip, next);
       if (next.tunnel === 'wireguard') await wireguard.prepare(next);
     },
     async acquire() {
@@ -205,7 +212,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
     },
     owns,
     claimAddress: (ip) =>
-      ipBatch(tools.ip, [`address replace ${ip}/${familyOf(ip).bits} dev ${devicePrefix(known().clusterId)}`]),
+      runIpBatch(tools.ip, [`address replace ${ip}/${nftFamilyOfIp(ip).bits} dev ${devicePrefix(known().clusterId)}`]),
     useCarrier: () => false,
     async attachPod(pod) {
       try {
@@ -227,7 +234,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
       asOwner('applies rules', async () => {
         await services.apply(known(), wanted, { nodeIps, podCidrs: [], hasPolicies: false, ...around });
         // The Service rules are in force even if the following steps fail.
-        await runReportingProblem(log, NO_OWN_ROUTES, () => keepOwnRoutes(tools.ip, known(), log));
+        await runReportingProblem(log, NO_OWN_ROUTES, () => ensureBridgeRoutes(tools.ip, known(), log));
         await runReportingProblem(log, STALE_FLOWS, async () => await forgetFlows?.(wanted));
         await firewalls.pass(known());
       }),
@@ -235,7 +242,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
       if (ended) return PENDING;
       if (!hasPassed && !owns() && (await lacksSelfTest(tools.nft, known()))) return PENDING;
       await runReportingProblem(log, NOT_REPAIRED, repair);
-      const results = await testFromPod(testNamespace, known(), request);
+      const results = await testNetworkFromPod(testNamespace, known(), request);
       hasFailed = results.services.result === 'failed';
       hasPassed = results.services.result === 'passed';
       if (ended) closeTests();
@@ -253,7 +260,7 @@ export function createRoutedDataplane(options: { tools: Tools; log: Log }): Data
     },
     applyRoutes: (wanted) =>
       asOwner('applies routes', async () => {
-        keepForwarding(known(), log);
+        ensureIpForwarding(known(), log);
         await routes.apply(known(), wanted);
         reportOrClearProblem(log.problems, UNREACHED, routes.limits().join('; ') || undefined);
       }),
@@ -294,9 +301,9 @@ const PENDING = { services: WAITING, dns: WAITING };
  */
 async function lacksSelfTest(nft: string, network: NodeNetwork): Promise<boolean> {
   const { clusterIps, port } = selfTestService(network, network.podCidr);
-  const table = ['ip', tableName(network.clusterId)];
+  const table = ['ip', clusterNftTableName(network.clusterId)];
   const exists = (args: string[]): Promise<boolean> =>
-    run(nft, args).then(
+    runSystemCommand(nft, args).then(
       () => true,
       () => false,
     );

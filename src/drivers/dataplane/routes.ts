@@ -9,16 +9,16 @@
  * A network may also drop Pod packets within a subnet. The self-test detects that (network/pod-paths.ts), and the route
  * then uses the tunnel. IPv6 packets always use the tunnel, because there may be no IPv6 between the machines.
  *
- * `routePlan` is pure; `RouteKeeper` applies the differences and removes obsolete routes.
+ * `planPodRoutes` is pure; `RouteKeeper` applies the differences and removes obsolete routes.
  */
 import { readFileSync } from 'node:fs';
 import { formatIpv6, ipv4ToBigInt, ipv6ToBigInt } from '#src/base/ip-numbers.ts';
 import type { NodeNetwork, PodRoute } from '#src/base/ports/dataplane.ts';
-import { run } from '../system/commands.ts';
-import { allowIpv6, devicePrefix, tunnelNumber, tunnelOf, wireguardOf } from './devices.ts';
-import type { Path, Paths } from './paths.ts';
+import { runSystemCommand } from '../system/commands.ts';
+import { devicePrefix, enableDeviceIpv6, tunnelDeviceName, tunnelNumber, wireguardDeviceName } from './devices.ts';
+import type { NetworkPath, PathFinder } from './paths.ts';
 import { lastAddressOf } from './test-namespace.ts';
-import { createWireguard, type EncryptedPeer, WIREGUARD_BYTES, WIREGUARD_PORT } from './wireguard.ts';
+import { createWireguard, type EncryptedPeer, WIREGUARD_OVERHEAD_BYTES, WIREGUARD_PORT } from './wireguard.ts';
 
 /** The protocol number that marks Kontiki's routes in the machine's routing table (`ip route show proto 75`). */
 export const ROUTE_PROTOCOL = '75';
@@ -36,7 +36,7 @@ export function tunnelMac(hostIp: string): string {
   return `0e:58:${octets.join(':')}`;
 }
 
-export interface RoutePlan {
+export interface PodRoutePlan {
   /** The arguments for `ip route replace`, keyed by destination range. */
   routes: Map<string, string>;
   /** The arguments for `ip neighbour replace` and `bridge fdb replace`; empty when no tunnel is needed. */
@@ -53,12 +53,12 @@ export interface RoutePlan {
  * Plans the routes to other machines. A machine without a path gets no route, so packets for it are rejected and not
  * sent elsewhere. Pure.
  */
-export function routePlan(
+export function planPodRoutes(
   network: NodeNetwork,
   routes: readonly PodRoute[],
-  paths: ReadonlyMap<string, Path>,
-): RoutePlan {
-  const plan: RoutePlan = {
+  paths: ReadonlyMap<string, NetworkPath>,
+): PodRoutePlan {
+  const plan: PodRoutePlan = {
     routes: new Map(),
     neighbours: [],
     forwarding: [],
@@ -78,7 +78,7 @@ export function routePlan(
       const direct = (): string => `via ${via} dev ${path.device} src ${src} mtu ${path.mtu}`;
       const tunnelled = (): string => {
         const end = isIpv6 ? linkLocal(via) : firstAddress(podCidr);
-        const tunnel = tunnelOf(network.clusterId);
+        const tunnel = tunnelDeviceName(network.clusterId);
         const mac = tunnelMac(via);
         plan.neighbours.push(`${end} lladdr ${mac} dev ${tunnel} nud permanent`);
         if (!ends.has(via)) plan.forwarding.push(`${mac} dev ${tunnel} dst ${via} self permanent`);
@@ -96,7 +96,7 @@ export function routePlan(
 }
 
 /** The size of the largest packet that the plan lets through to a range; undefined if it has no route there. */
-export function routeMtu(plan: RoutePlan, range: string): number | undefined {
+export function routeMtu(plan: PodRoutePlan, range: string): number | undefined {
   const how = plan.routes.get(range);
   if (how === undefined) return undefined;
   const own = / mtu (\d+)$/.exec(how)?.[1];
@@ -104,17 +104,17 @@ export function routeMtu(plan: RoutePlan, range: string): number | undefined {
 }
 
 function encrypt(
-  plan: RoutePlan,
+  plan: PodRoutePlan,
   { clusterId }: NodeNetwork,
-  { route, path, src }: { route: PodRoute; path: Path; src: string },
+  { route, path, src }: { route: PodRoute; path: NetworkPath; src: string },
 ): void {
   const { podCidr, via, publicKey, wireguardPort: port = WIREGUARD_PORT } = route;
   if (publicKey === undefined) {
     if (!plan.keyless.includes(via)) plan.keyless.push(via);
     return;
   }
-  plan.routes.set(podCidr, `dev ${wireguardOf(clusterId)} src ${src}`);
-  plan.tunnelMtu = Math.min(plan.tunnelMtu ?? Infinity, path.mtu - WIREGUARD_BYTES);
+  plan.routes.set(podCidr, `dev ${wireguardDeviceName(clusterId)} src ${src}`);
+  plan.tunnelMtu = Math.min(plan.tunnelMtu ?? Infinity, path.mtu - WIREGUARD_OVERHEAD_BYTES);
   // The nodes of one machine share a key; if two report different keys, the key is just being changed.
   const known = plan.encrypted.find((peer) => peer.publicKey === publicKey);
   if (known) known.ranges.push(podCidr);
@@ -133,7 +133,7 @@ function firstAddress(cidr: string): string {
 }
 
 /** Parses the routed IPv6 ranges from /proc/net/ipv6_route. */
-export function routedIpv6Ranges(table: string): Map<string, string> {
+export function parseIpv6RouteTable(table: string): Map<string, string> {
   const ranges = new Map<string, string>();
   const address = (hex: string): string => formatIpv6(BigInt(`0x${hex}`));
   for (const line of table.split('\n')) {
@@ -148,14 +148,14 @@ export function routedIpv6Ranges(table: string): Map<string, string> {
 /**
  * Normalizes an IPv6 range to the form in the routing table. Settings may spell it differently, or with host bits set.
  */
-export function asRouted(range: string): string {
+export function normalizeIpv6Range(range: string): string {
   const [address = '', bits = ''] = range.split('/');
   const hostBits = BigInt(128 - Number(bits));
   return `${formatIpv6((ipv6ToBigInt(address) >> hostBits) << hostBits)}/${bits}`;
 }
 
 /** Parses the routed IPv4 ranges from the kernel's table (/proc/net/route), which avoids starting a program. */
-export function routedRanges(table: string): Map<string, string> {
+export function parseIpv4RouteTable(table: string): Map<string, string> {
   const address = (hex: string): string =>
     (hex.match(/../g) ?? [])
       .map((byte) => parseInt(byte, 16))
@@ -180,52 +180,52 @@ export interface RouteKeeper {
 
 export function createRouteKeeper(
   programs: { ip: string; bridge: string | undefined },
-  paths: Pick<Paths, 'toAll' | 'forget'>,
+  paths: Pick<PathFinder, 'toAll' | 'forget'>,
   wireguard = createWireguard(programs.ip),
 ): RouteKeeper {
   const { ip, bridge } = programs;
   /**
    * The routes of the last `apply`, and the kernel's tables at the time when they were last verified to contain them.
    */
-  let applied: { text: string; routes: RoutePlan['routes']; tables?: string } | undefined;
+  let applied: { text: string; routes: PodRoutePlan['routes']; tables?: string } | undefined;
   let keyless: readonly string[] = [];
 
   /** Creates the tunnel or WireGuard device that encapsulates packets between machines. */
-  async function prepareCarrier(network: NodeNetwork, plan: RoutePlan): Promise<void> {
+  async function prepareCarrier(network: NodeNetwork, plan: PodRoutePlan): Promise<void> {
     if (network.tunnel !== 'wireguard') return await prepareTunnel(network, plan);
     if (plan.tunnelMtu !== undefined) await wireguard.apply(network, plan.encrypted, plan.tunnelMtu);
     // A lost device is recreated even without peers, because other machines never route to this one without its key.
     else if (wireguard.isLost?.()) await wireguard.prepare(network);
   }
 
-  async function prepareTunnel(network: NodeNetwork, plan: RoutePlan): Promise<void> {
+  async function prepareTunnel(network: NodeNetwork, plan: PodRoutePlan): Promise<void> {
     const { clusterId, nodeIp, hostIp = '' } = network;
-    const device = tunnelOf(clusterId);
+    const device = tunnelDeviceName(clusterId);
     const isThere = readFileSync('/proc/self/net/dev', 'utf8').includes(`${device}:`);
     if (plan.tunnelMtu === undefined) {
-      if (isThere) await run(ip, ['link', 'del', 'dev', device]);
+      if (isThere) await runSystemCommand(ip, ['link', 'del', 'dev', device]);
       return;
     }
     if (!isThere) {
       const type = `type vxlan id ${tunnelNumber(clusterId)} local ${hostIp} dstport ${VXLAN_PORT} nolearning`;
-      await run(ip, ['link', 'add', device, 'address', tunnelMac(hostIp), ...type.split(' ')]);
+      await runSystemCommand(ip, ['link', 'add', device, 'address', tunnelMac(hostIp), ...type.split(' ')]);
     }
-    if (network.ipv6) allowIpv6(device);
+    if (network.ipv6) enableDeviceIpv6(device);
     const lines = [
       `link set dev ${device} mtu ${plan.tunnelMtu} up`,
       `address replace ${nodeIp}/32 dev ${device}`,
       ...(network.ipv6 ? [`address replace ${network.ipv6.nodeIp}/128 dev ${device} nodad`] : []),
       ...plan.neighbours.map((one) => `neighbour replace ${one}`),
     ];
-    await run(ip, ['-batch', '-'], `${lines.join('\n')}\n`);
+    await runSystemCommand(ip, ['-batch', '-'], `${lines.join('\n')}\n`);
     const entries = plan.forwarding.map((one) => `fdb replace ${one}\n`);
-    await run(bridge ?? 'bridge', ['-batch', '-'], entries.join(''));
+    await runSystemCommand(bridge ?? 'bridge', ['-batch', '-'], entries.join(''));
   }
 
   return {
     async apply(network, wanted) {
       const found = await paths.toAll([...new Set(wanted.map((route) => route.via))]);
-      const plan = routePlan(network, wanted, found);
+      const plan = planPodRoutes(network, wanted, found);
       keyless = plan.keyless;
       const table = readFileSync('/proc/self/net/route', 'utf8');
       const table6 = network.ipv6 ? readFileSync('/proc/self/net/ipv6_route', 'utf8') : '';
@@ -233,8 +233,8 @@ export function createRouteKeeper(
       const before = applied;
       const isSame = text === before?.text && !(network.tunnel === 'wireguard' && wireguard.isLost?.());
       if (isSame && before.tables === table + table6) return;
-      const there = routedRanges(table);
-      const there6 = routedIpv6Ranges(table6);
+      const there = parseIpv4RouteTable(table);
+      const there6 = parseIpv6RouteTable(table6);
       const isThere = ([range, how]: [string, string]): boolean =>
         how.startsWith((there.get(range) ?? there6.get(range)) || 'none');
       if (isSame && [...plan.routes].every(isThere)) {
@@ -261,7 +261,7 @@ export function createRouteKeeper(
         if (!kept?.has(range)) lines.push(`route replace ${range} ${how} proto ${ROUTE_PROTOCOL}\n`);
       try {
         // With `-force`, a rejected line does not prevent the other lines from being applied.
-        if (lines.length > 0) await run(ip, ['-force', '-batch', '-'], lines.join(''));
+        if (lines.length > 0) await runSystemCommand(ip, ['-force', '-batch', '-'], lines.join(''));
       } catch (error) {
         await tunnel;
         paths.forget();
@@ -281,7 +281,7 @@ export function createRouteKeeper(
 
 async function ownRanges(ip: string, within: string): Promise<string[]> {
   const family = within.includes(':') ? '-6' : '-4';
-  const listed = await run(ip, [family, '-j', 'route', 'show', 'root', within, 'proto', ROUTE_PROTOCOL]);
+  const listed = await runSystemCommand(ip, [family, '-j', 'route', 'show', 'root', within, 'proto', ROUTE_PROTOCOL]);
   return (JSON.parse(listed || '[]') as { dst: string }[]).map(({ dst }) =>
     // `ip` omits the prefix length of a single address.
     dst.includes('/') || dst.includes(':') ? dst : `${dst}/32`,
@@ -292,10 +292,13 @@ async function ownRanges(ip: string, within: string): Promise<string[]> {
  * Removes all routes of a cluster. The cluster's ranges are read from the routes to its bridge, which `prepareNode`
  * created.
  */
-export async function removeRoutes(ip: string, clusterId: string): Promise<void> {
+export async function removeClusterRoutes(ip: string, clusterId: string): Promise<void> {
   for (const family of ['-4', '-6']) {
-    const onBridge = await run(ip, [family, '-j', 'route', 'show', 'dev', devicePrefix(clusterId)]).catch(() => ''); // The bridge no longer exists.
+    const onBridge = await runSystemCommand(ip, [family, '-j', 'route', 'show', 'dev', devicePrefix(clusterId)]).catch(
+      () => '',
+    ); // The bridge no longer exists.
     for (const { dst } of JSON.parse(onBridge || '[]') as { dst: string }[])
-      if (dst.includes('/')) await run(ip, [family, 'route', 'flush', 'root', dst, 'proto', ROUTE_PROTOCOL]);
+      if (dst.includes('/'))
+        await runSystemCommand(ip, [family, 'route', 'flush', 'root', dst, 'proto', ROUTE_PROTOCOL]);
   }
 }

@@ -14,9 +14,9 @@ import type {
   NodeNetwork,
 } from '#src/base/ports/dataplane.ts';
 import { isFault } from '#src/base/fault.ts';
-import { findProgram, run } from '../system/commands.ts';
-import { waitFairly } from '../system/fair-wait.ts';
-import { ipv4Number } from './family.ts';
+import { findProgram, runSystemCommand } from '../system/commands.ts';
+import { setPauseTolerantTimeout } from '../system/fair-wait.ts';
+import { dottedQuadToNumber } from './family.ts';
 import { HIGH_PORT_OFFSET } from './service-listeners.ts';
 import { firstAddressOf, type TestNamespace } from './test-namespace.ts';
 
@@ -31,7 +31,7 @@ const PORTS = 10_000;
  */
 export function selfTestService({ serviceCidr }: NodeNetwork, podCidr: string): DataplaneServicePort {
   const ip = firstAddressOf(podCidr);
-  const port = FIRST_PORT + (Math.floor(ipv4Number(ip) / 2 ** (32 - Number(podCidr.split('/')[1]))) % PORTS);
+  const port = FIRST_PORT + (Math.floor(dottedQuadToNumber(ip) / 2 ** (32 - Number(podCidr.split('/')[1]))) % PORTS);
   return {
     id: `self-test:${ip}`,
     protocol: 'TCP',
@@ -69,7 +69,7 @@ Promise.all([service, server ? resolve().catch((error) => error.code) : null]).t
 `;
 
 /** Tests Services and DNS from the test namespace. Faults: DATAPLANE_COMMAND if the test itself cannot run. */
-export async function testFromPod(
+export async function testNetworkFromPod(
   namespace: TestNamespace,
   network: NodeNetwork,
   request: NetworkTest,
@@ -90,7 +90,7 @@ export async function testFromPod(
   const dns = request.dns === undefined ? [] : [request.dns.server, request.dns.name];
   const [nsenter, ...inside] = command;
   const args = [...inside, process.execPath, '-', clusterIps[0]!, String(port), ...dns];
-  const [serviceError, dnsError] = JSON.parse(await run(nsenter, args, PROGRAM)) as (string | null)[];
+  const [serviceError, dnsError] = JSON.parse(await runSystemCommand(nsenter, args, PROGRAM)) as (string | null)[];
   // Another program may have removed the namespace's link or route, so the next test uses a new namespace.
   if (serviceError !== null) namespace.close();
   return {
@@ -103,7 +103,7 @@ export async function testFromPod(
  * Tests the network from this process, against the API server's Service. Without privileges, Pods share the machine's
  * network.
  */
-export async function testFromHost(request: NetworkTest): Promise<NetworkTestResults> {
+export async function testNetworkFromHost(request: NetworkTest): Promise<NetworkTestResults> {
   const { service, dns } = request;
   const [serviceError, dnsError] = await Promise.all([
     service &&
@@ -125,7 +125,7 @@ function connectError(host: string, port: number): Promise<string | null> {
   const { promise, resolve } = Promise.withResolvers<string | null>();
   const socket = connect({ host, port }, () => resolve(null));
   socket.on('error', (error: NodeJS.ErrnoException) => resolve(error.code ?? error.message));
-  const cancel = waitFairly(ANSWER_MS, () => resolve(`no answer within ${ANSWER_MS / 1000} s`));
+  const cancel = setPauseTolerantTimeout(ANSWER_MS, () => resolve(`no answer within ${ANSWER_MS / 1000} s`));
   return promise.finally(() => {
     cancel();
     socket.destroy();

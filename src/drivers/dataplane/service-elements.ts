@@ -4,8 +4,8 @@
  * and chains, whose names begin with `n`.
  */
 import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
-import type { Family } from './family.ts';
-import { type Target, type Targets, targetsOf } from './targets.ts';
+import type { NftFamily } from './family.ts';
+import { computeEndpointPools, type EndpointPool, type ServiceEndpointPools } from './targets.ts';
 
 /**
  * Protocol numbers. Elements are written as compactly as nft allows, because with 10,000 Services nft spends most of
@@ -24,7 +24,7 @@ const mapsOf = (type: string, prefix: string, address: string): Container[] => [
 ];
 
 /** All maps and sets that hold elements. */
-export function containersOf({ address }: Family): readonly Container[] {
+export function serviceTableContainers({ address }: NftFamily): readonly Container[] {
   const key = `${address} . inet_proto . inet_service`;
   return [
     ...mapsOf(key, '', address),
@@ -39,7 +39,7 @@ export function containersOf({ address }: Family): readonly Container[] {
   ];
 }
 
-export interface Claim {
+export interface AddressClaim {
   /** The priority of the claim. The lowest rank wins, so an external IP can never take over a ClusterIP. */
   rank: 0 | 1;
   /** Passes each element to `emit`: `cnt`, `10.0.0.1. 6. 80: goto r3`. */
@@ -53,24 +53,24 @@ type EmitElement = (container: string, element: string) => void;
  * The claims of a Service port, keyed by what only one Service port can own. They are recomputed and not cached,
  * because their strings would make up most of the table's memory.
  */
-export type Claims = ReadonlyMap<string, Claim>;
+export type AddressClaims = ReadonlyMap<string, AddressClaim>;
 
 interface Way {
-  target: Target;
-  pods: Targets['pods'];
-  outside: Target | undefined;
+  target: EndpointPool;
+  pods: ServiceEndpointPools['pods'];
+  outside: EndpointPool | undefined;
 }
 
-export type IsPod = (ip: string) => boolean;
+export type PodIpPredicate = (ip: string) => boolean;
 
-export function claimsOf(service: DataplaneServicePort, isPod: IsPod): Claims {
-  const targets = targetsOf(service);
+export function computeAddressClaims(service: DataplaneServicePort, isPod: PodIpPredicate): AddressClaims {
+  const targets = computeEndpointPools(service);
   const { port, nodePort, clusterIps, externalIps = [], restricted } = service;
   const protocol = PROTOCOL[service.protocol];
   const keyOf = (ip: string): string => `${ip}. ${protocol}. ${port}`;
   const inner: Way = { target: targets.host ?? targets.all, pods: targets.pods, outside: undefined };
   const outer: Way = { target: targets.all, pods: [], outside: targets.outside };
-  const claims = new Map<string, Claim>();
+  const claims = new Map<string, AddressClaim>();
   if (nodePort !== undefined) {
     const key = `${protocol}. ${nodePort}`;
     claims.set(`n${key}`, addressClaim(key, outer, 'n', 1));
@@ -96,12 +96,12 @@ export function claimsOf(service: DataplaneServicePort, isPod: IsPod): Claims {
   return claims;
 }
 
-function addressClaim(key: string, way: Way, prefix: '' | 'n', rank: 0 | 1): Claim {
+function addressClaim(key: string, way: Way, prefix: '' | 'n', rank: 0 | 1): AddressClaim {
   const chains = targetsIn(way).flatMap(({ chain }) => (chain ? [`${prefix}${chain}`] : []));
   return { rank, elements: (emit) => emitElements(key, way, prefix, emit), chains };
 }
 
-const targetsIn = ({ target, pods, outside }: Way): Target[] => [
+const targetsIn = ({ target, pods, outside }: Way): EndpointPool[] => [
   target,
   ...pods.map((one) => one.target),
   ...(outside ? [outside] : []),
@@ -109,7 +109,7 @@ const targetsIn = ({ target, pods, outside }: Way): Target[] => [
 
 function emitElements(key: string, way: Way, prefix: '' | 'n', emit: EmitElement): void {
   const { target, pods, outside } = way;
-  const verdict = ({ chain }: Target): string => (chain === undefined ? 'return' : `goto ${prefix}${chain}`);
+  const verdict = ({ chain }: EndpointPool): string => (chain === undefined ? 'return' : `goto ${prefix}${chain}`);
   const all = targetsIn(way);
   if (target.chain !== undefined) emit(`${prefix}cnt`, `${key}: ${verdict(target)}`);
   if (target.chain !== undefined && prefix === 'n') emit('nport', key);

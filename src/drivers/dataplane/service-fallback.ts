@@ -6,10 +6,10 @@ import type { DataplaneServicePort, NodeNetwork } from '#src/base/ports/dataplan
 import type { Log } from '#src/base/ports/log.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { run } from '../system/commands.ts';
+import { runSystemCommand } from '../system/commands.ts';
 import { devicePrefix } from './devices.ts';
-import { basicOf } from './reduced-rules.ts';
-import { disarmText, isMissing } from './service-nftables.ts';
+import { withoutRareFeatures } from './reduced-rules.ts';
+import { isNftObjectMissing, renderServiceTableDisable } from './service-nftables.ts';
 import { createServiceListeners } from './service-listeners.ts';
 
 const PROXIED: ProblemKind = {
@@ -50,18 +50,22 @@ export function createServiceFallback(
    */
   let state: 'unknown' | 'off' | 'on' = 'unknown';
   const route = (verb: 'replace' | 'del', { serviceCidr, clusterId }: NodeNetwork): Promise<string> =>
-    run(tools.ip, ['route', verb, 'local', serviceCidr, 'dev', devicePrefix(clusterId)]);
+    runSystemCommand(tools.ip, ['route', verb, 'local', serviceCidr, 'dev', devicePrefix(clusterId)]);
 
   return {
     async serve(network, { services, nodeIps }, cause) {
       if (state !== 'on') log.warn('the rules of Services were refused; using the userspace proxy', { error: cause });
       state = 'on';
       await route('replace', network);
-      await listeners.apply(services.map(basicOf), ['127.0.0.1', network.hostIp ?? network.nodeIp, ...nodeIps], owns);
+      await listeners.apply(
+        services.map(withoutRareFeatures),
+        ['127.0.0.1', network.hostIp ?? network.nodeIp, ...nodeIps],
+        owns,
+      );
       // Rules from before the failure are disabled, because they would take precedence, with outdated endpoints.
-      const isStale = await run(tools.nft, ['-f', '-'], disarmText(network)).then(
+      const isStale = await runSystemCommand(tools.nft, ['-f', '-'], renderServiceTableDisable(network)).then(
         () => false,
-        (error: unknown) => !isMissing(error),
+        (error: unknown) => !isNftObjectMissing(error),
       );
       log.problems.ended(isStale ? PROXIED : STALE);
       log.problems.failed(isStale ? STALE : PROXIED, cause);

@@ -8,12 +8,12 @@ import type { ProblemKind } from '#src/base/ports/problems.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { runReportingProblem } from '#src/base/problems.ts';
 import { devicePrefix } from './devices.ts';
-import { inFamily, IPV4, IPV6 } from './family.ts';
-import { ipv6TableOf } from './host-network.ts';
-import { hasIpv6, removeIpv6 } from './leftovers.ts';
+import { networkForFamily, NFT_IPV4, NFT_IPV6 } from './family.ts';
+import { readIpv6ProcTable } from './host-network.ts';
+import { hasIpv6Entries, removeClusterIpv6 } from './leftovers.ts';
 import { selfTestService } from './self-test.ts';
 import { createServiceFallback } from './service-fallback.ts';
-import { createServiceProgram } from './service-program.ts';
+import { createServiceTableWriter } from './service-program.ts';
 
 const NO_IPV6_RULES: ProblemKind = {
   part: 'service-rules',
@@ -38,8 +38,8 @@ export function createServiceFamilies(
   log: Log,
   owns: () => boolean,
 ): ServiceFamilies {
-  const ipv4 = createServiceProgram({ nft: tools.nft, log, family: IPV4 });
-  const ipv6 = createServiceProgram({ nft: tools.nft, log, family: IPV6 });
+  const ipv4 = createServiceTableWriter({ nft: tools.nft, log, family: NFT_IPV4 });
+  const ipv6 = createServiceTableWriter({ nft: tools.nft, log, family: NFT_IPV6 });
   const fallback = createServiceFallback(tools, log, owns);
   /** True if the last attempt to apply the IPv4 rules failed. */
   let hasFailed = false;
@@ -54,8 +54,8 @@ export function createServiceFamilies(
   /** Removes the IPv6 rules after IPv6 was removed from the settings. */
   async function endIpv6({ clusterId }: NodeNetwork): Promise<void> {
     if (isIpv6Over) return;
-    if (hasIpv6(ipv6TableOf('self', 'ipv6_route'), devicePrefix(clusterId))) {
-      await removeIpv6(tools, clusterId);
+    if (hasIpv6Entries(readIpv6ProcTable('self', 'ipv6_route'), devicePrefix(clusterId))) {
+      await removeClusterIpv6(tools, clusterId);
       log.info('IPv6 is off: removed what Pods and Services had of it');
     }
     isIpv6Over = true;
@@ -71,7 +71,7 @@ export function createServiceFamilies(
         ...services.filter(({ family }) => family !== 6),
         ...podCidrs.map((range) => selfTests.get(range)!),
       ];
-      const second = inFamily(network, IPV6);
+      const second = networkForFamily(network, NFT_IPV6);
       const applied = runReportingProblem(log, NO_IPV6_RULES, () =>
         second === undefined
           ? endIpv6(network)

@@ -6,7 +6,7 @@ import { runInTimeSlices, TimeSlicer } from '#src/base/slices.ts';
 import { createClock } from '../clock.ts';
 import { ServiceAddress } from './service-address.ts';
 import { listenTcp, type TcpListener, type TcpOptions } from './userspace-tcp.ts';
-import { listenForPackets, type UdpListener } from './userspace-udp.ts';
+import { listenServiceUdp, type UdpListener } from './userspace-udp.ts';
 
 const CONNECT_TIMEOUT_MS = 2000;
 const NOT_LISTENING: ProblemKind = {
@@ -43,7 +43,7 @@ export function createServiceListeners(
   const failed = new Set<string>();
 
   const listenAt = (address: ServiceAddress, port: number, protocol: string): Promise<Listener['server']> =>
-    protocol === 'TCP' ? listenTcp(address, port, options) : listenForPackets(address, port);
+    protocol === 'TCP' ? listenTcp(address, port, options) : listenServiceUdp(address, port);
 
   function forgetFailure(key: string): void {
     failed.delete(key);

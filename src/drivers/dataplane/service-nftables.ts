@@ -11,46 +11,46 @@
 import type { DataplaneServicePort, NodeNetwork, ServiceRuleContext } from '#src/base/ports/dataplane.ts';
 import { isInUserNamespace } from '../system/user-namespace.ts';
 import { devicePrefix } from './devices.ts';
-import { IPV4, isOfRange, type Family } from './family.ts';
-import { containersOf } from './service-elements.ts';
-import { affinityMap, drawingRules, needsAffinityMap } from './targets.ts';
-import { ServiceTable, type TableChange } from './service-table.ts';
+import { NFT_IPV4, createCidrMatcher, type NftFamily } from './family.ts';
+import { serviceTableContainers } from './service-elements.ts';
+import { affinityMap, endpointSelectionRules, needsAffinityMap } from './targets.ts';
+import { ServiceTable, type ServiceTableChange } from './service-table.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 
-const keyOf = ({ ip }: Family): string => `${ip} daddr . meta l4proto . th dport`;
+const keyOf = ({ ip }: NftFamily): string => `${ip} daddr . meta l4proto . th dport`;
 /**
  * The key of interval sets: the client, then the Service. In such a key nft 1.0.6 compiles `meta l4proto` to a two-byte
  * swap of a one-byte value, which Linux 7.3 rejects. `ct protocol` needs no swap and, unlike `ip6 nexthdr`, skips
  * extension headers. A packet without a conntrack entry does not match, and is not translated either.
  */
-const rangeKeyOf = ({ ip }: Family): string => `${ip} saddr . ${ip} daddr . ct protocol . th dport`;
+const rangeKeyOf = ({ ip }: NftFamily): string => `${ip} saddr . ${ip} daddr . ct protocol . th dport`;
 const NODE_KEY = 'meta l4proto . th dport';
 /**
  * Accepts reply packets without a lookup. Only the side that opens a connection is ever rejected, and most packets of
  * this machine's own servers are replies.
  */
 const PASS_ANSWERS = 'ct direction reply accept';
-export const DNS_PORT = 53;
+export const CLUSTER_DNS_PORT = 53;
 /**
  * The mark on packets that this machine forwards between a client and an endpoint. The rules in the machine's firewall
  * match on it.
  */
-export const PASSING_MARK = '0x6b740000';
+export const FORWARDED_TRAFFIC_MARK = '0x6b740000';
 
-export type TableNetwork = NodeNetwork & Pick<ServiceRuleContext, 'needPodSource'>;
+export type ServiceTableNetwork = NodeNetwork & Pick<ServiceRuleContext, 'needPodSource'>;
 
 /**
  * The variant of the table. `basic` omits what only rare features need: interval sets, and the rewriting of loopback
  * addresses.
  */
-export type TableForm = 'full' | 'basic';
+export type ServiceTableVariant = 'full' | 'basic';
 
 /** Whether nft failed because the table, or a part of it, does not exist. */
-export const isMissing = (error: unknown): boolean =>
+export const isNftObjectMissing = (error: unknown): boolean =>
   /Error: (Could not process rule: )?No such file/.test(errorMessageOf(error));
 
 /** The name of a cluster's own table; nothing outside it is touched. */
-export function tableName(clusterId: string): string {
+export function clusterNftTableName(clusterId: string): string {
   return `kontiki-${clusterId.replaceAll('-', '').slice(0, 8)}`;
 }
 
@@ -59,7 +59,7 @@ function block(head: string, lines: string[]): string[] {
 }
 
 /** A Pod may send only from its own address: the route back to the source must be the link it arrived on. */
-export function ownAddressOnly(clusterId: string, { ip }: Family): string[] {
+export function antiSpoofingRules(clusterId: string, { ip }: NftFamily): string[] {
   const fromPod = `iifname "${devicePrefix(clusterId)}*"`;
   const others = `${fromPod} fib saddr . iif oif missing drop`;
   // Link-local sources are dropped, because no policy covers that address. It is not needed, since all neighbour
@@ -74,7 +74,7 @@ export function ownAddressOnly(clusterId: string, { ip }: Family): string[] {
  */
 export function loopbackChains(
   { nodeIp }: NodeNetwork,
-  { ip, loopback, localhost }: Family,
+  { ip, loopback, localhost }: NftFamily,
   ports: string,
 ): [head: string, lines: string[]][] {
   // In a user namespace, recent kernels reject rules that rewrite packets, and with them the whole table.
@@ -97,7 +97,7 @@ export function loopbackChains(
   ];
 }
 
-function fixedChains(network: TableNetwork, family: Family, form: TableForm): string[] {
+function fixedChains(network: ServiceTableNetwork, family: NftFamily, form: ServiceTableVariant): string[] {
   const ifFull = (...lines: string[]): string[] => (form === 'full' ? lines : []);
   const { ip, loopback } = family;
   const KEY = keyOf(family);
@@ -127,7 +127,7 @@ function fixedChains(network: TableNetwork, family: Family, form: TableForm): st
       // Node ports on 127.0.0.1 need route_localnet, which would let other hosts reach servers that listen only on
       // loopback.
       `iifname != "lo" ${ip} daddr ${loopback} drop`,
-      ...ownAddressOnly(network.clusterId, family),
+      ...antiSpoofingRules(network.clusterId, family),
     ]),
     ...ifFull(...loopbackChains(network, family, `${NODE_KEY} @nport`).flatMap(([head, lines]) => block(head, lines))),
     ...block('chain restrict', [
@@ -150,8 +150,8 @@ function fixedChains(network: TableNetwork, family: Family, form: TableForm): st
       `iifname ${links} accept`,
       `oifname ${links} accept`,
       ...[pods, '@hosts'].flatMap((endpoints) => [
-        `ct status dnat ct direction original ${ip} daddr ${endpoints} meta mark set ${PASSING_MARK}`,
-        `ct status dnat ct direction reply ${ip} saddr ${endpoints} meta mark set ${PASSING_MARK}`,
+        `ct status dnat ct direction original ${ip} daddr ${endpoints} meta mark set ${FORWARDED_TRAFFIC_MARK}`,
+        `ct status dnat ct direction reply ${ip} saddr ${endpoints} meta mark set ${FORWARDED_TRAFFIC_MARK}`,
       ]),
     ]),
     ...block('chain output', ['type nat hook output priority -100; policy accept;', ...dispatch]),
@@ -187,7 +187,7 @@ function fixedChains(network: TableNetwork, family: Family, form: TableForm): st
       'type filter hook output priority 0; policy accept;',
       // ICMP "port unreachable" for DNS is dropped. The node process serves DNS and may just be restarting: a client
       // without a response retries, while a rejected client gives up.
-      `${family.closedPort} ${DNS_PORT} ${ip} saddr ${network.serviceCidr} drop`,
+      `${family.closedPort} ${CLUSTER_DNS_PORT} ${ip} saddr ${network.serviceCidr} drop`,
       PASS_ANSWERS,
       ...refuse,
     ]),
@@ -198,8 +198,12 @@ const elementLines = (verb: 'add' | 'delete', table: string, all: ReadonlyMap<st
   [...all].map(([name, elements]) => `${verb} element ${table} ${name} { ${elements.join()} }`);
 
 /** The nft commands that turn the previous table into the next one, in one transaction; '' if nothing changes. */
-export function changeText({ clusterId }: NodeNetwork, change: TableChange, family = IPV4): string {
-  const table = `${family.ip} ${tableName(clusterId)}`;
+export function renderServiceTableChange(
+  { clusterId }: NodeNetwork,
+  change: ServiceTableChange,
+  family = NFT_IPV4,
+): string {
+  const table = `${family.ip} ${clusterNftTableName(clusterId)}`;
   const affinity = change.newChains.some(needsAffinityMap)
     ? [`add map ${table} aff { ${affinityMap(family.ip).join('; ')}; }`]
     : [];
@@ -217,17 +221,17 @@ export function changeText({ clusterId }: NodeNetwork, change: TableChange, fami
  * The nft commands that disable the table, so that it neither forwards nor rejects new connections. Masquerading stays
  * active.
  */
-export const disarmText = ({ clusterId }: NodeNetwork): string =>
+export const renderServiceTableDisable = ({ clusterId }: NodeNetwork): string =>
   ['prerouting', 'output', 'forward', 'local']
-    .map((chain) => `flush chain ip ${tableName(clusterId)} ${chain}\n`)
+    .map((chain) => `flush chain ip ${clusterNftTableName(clusterId)} ${chain}\n`)
     .join('');
 
 /**
  * The nft commands that store a stamp by which the writer recognizes its table. The stamp is in a set, because to list
  * a chain nft would read all elements of the table.
  */
-export function stampText({ clusterId }: NodeNetwork, stamp: number, family = IPV4): string {
-  const set = `${family.ip} ${tableName(clusterId)} stamp`;
+export function renderServiceTableStamp({ clusterId }: NodeNetwork, stamp: number, family = NFT_IPV4): string {
+  const set = `${family.ip} ${clusterNftTableName(clusterId)} stamp`;
   return `add set ${set} { type mark; }\nflush set ${set}\nadd element ${set} { ${stamp} }\n`;
 }
 
@@ -235,9 +239,9 @@ export function stampText({ clusterId }: NodeNetwork, stamp: number, family = IP
  * The rules of one chain. There is one chain for each number of endpoints in use: this gives an exact balance, whatever the
  * number of Services.
  */
-function rulesOf(chain: string, family: Family): string[] {
+function rulesOf(chain: string, family: NftFamily): string[] {
   const isNodePort = chain.startsWith('n');
-  return drawingRules(isNodePort ? chain.slice(1) : chain, {
+  return endpointSelectionRules(isNodePort ? chain.slice(1) : chain, {
     key: isNodePort ? NODE_KEY : keyOf(family),
     prefix: isNodePort ? 'n' : '',
     ip: family.ip,
@@ -248,19 +252,21 @@ function rulesOf(chain: string, family: Family): string[] {
  * The text of the whole table for `nft -f`, as one transaction. `replace` discards any earlier table. `renew` keeps the
  * clients' affinity entries, and fails if the earlier table has different types.
  */
-export function rulesetText(
-  network: TableNetwork,
+export function renderServiceTable(
+  network: ServiceTableNetwork,
   services: DataplaneServicePort[] | ServiceTable,
   {
     how = 'replace',
-    family = IPV4,
+    family = NFT_IPV4,
     form = 'full',
-  }: { how?: 'replace' | 'renew'; family?: Family; form?: TableForm } = {},
+  }: { how?: 'replace' | 'renew'; family?: NftFamily; form?: ServiceTableVariant } = {},
 ): string {
-  const table = `${family.ip} ${tableName(network.clusterId)}`;
-  const containers = containersOf(family).filter(([, , type]) => form === 'full' || !type.includes('interval'));
+  const table = `${family.ip} ${clusterNftTableName(network.clusterId)}`;
+  const containers = serviceTableContainers(family).filter(
+    ([, , type]) => form === 'full' || !type.includes('interval'),
+  );
   const state =
-    services instanceof ServiceTable ? services : new ServiceTable(services, isOfRange(network.clusterPodCidr));
+    services instanceof ServiceTable ? services : new ServiceTable(services, createCidrMatcher(network.clusterPodCidr));
   const chains = state.chains();
   const flush = [`flush table ${table}`, ...containers.map(([kind, name]) => `flush ${kind} ${table} ${name}`)];
   return [

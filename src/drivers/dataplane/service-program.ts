@@ -9,18 +9,18 @@ import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { runInTimeSlices, TimeSlicer } from '#src/base/slices.ts';
 import { createClock } from '../clock.ts';
-import { run } from '../system/commands.ts';
-import { IPV4, isOfRange, type Family } from './family.ts';
-import { reduce, reduced, type Reduction } from './reduced-rules.ts';
+import { runSystemCommand } from '../system/commands.ts';
+import { NFT_IPV4, createCidrMatcher, type NftFamily } from './family.ts';
+import { applyTableReduction, findTableReduction, type TableReduction } from './reduced-rules.ts';
 import { reportRestored } from './restored.ts';
 import {
-  changeText,
-  isMissing,
-  rulesetText,
-  stampText,
-  tableName,
-  type TableForm,
-  type TableNetwork,
+  renderServiceTableChange,
+  isNftObjectMissing,
+  renderServiceTable,
+  renderServiceTableStamp,
+  clusterNftTableName,
+  type ServiceTableVariant,
+  type ServiceTableNetwork,
 } from './service-nftables.ts';
 import { ServiceTable } from './service-table.ts';
 import type { ProblemKind } from '#src/base/ports/problems.ts';
@@ -40,13 +40,13 @@ const SOON_RENEW_MS = 25_000;
 const SMALL_TABLE_MAX = 500;
 const STAMP_MAX = 2 ** 31;
 
-export interface ServiceProgram {
-  apply: (network: TableNetwork, services: readonly DataplaneServicePort[]) => Promise<void>;
+export interface ServiceTableWriter {
+  apply: (network: ServiceTableNetwork, services: readonly DataplaneServicePort[]) => Promise<void>;
 }
 
-export function createServiceProgram(options: { nft: string; log: Log; family?: Family }): ServiceProgram {
-  const { nft, log, family = IPV4 } = options;
-  const write = (text: string): Promise<string> => run(nft, ['-f', '-'], text);
+export function createServiceTableWriter(options: { nft: string; log: Log; family?: NftFamily }): ServiceTableWriter {
+  const { nft, log, family = NFT_IPV4 } = options;
+  const write = (text: string): Promise<string> => runSystemCommand(nft, ['-f', '-'], text);
   const stamp = randomInt(1, STAMP_MAX);
   const clock = createClock();
   const sliced = <T>(work: Iterator<unknown, T>): Promise<T> => runInTimeSlices(work, new TimeSlicer(clock, Infinity));
@@ -56,29 +56,31 @@ export function createServiceProgram(options: { nft: string; log: Log; family?: 
   /** The last written `needPodSource` ranges. They are part of the fixed chains, which only a full write changes. */
   let needPodSource = '';
   /** The parts omitted from the table; undefined if the kernel has the full desired table. */
-  let reduction: Reduction | undefined;
+  let reduction: TableReduction | undefined;
   const partial = partialKinds();
 
   /** Whether the table still has this process's stamp; undefined if nft fails for another reason. */
-  async function isIntact({ clusterId }: TableNetwork): Promise<boolean | undefined> {
-    return await run(nft, ['list', 'set', family.ip, tableName(clusterId), 'stamp']).then(
+  async function isIntact({ clusterId }: ServiceTableNetwork): Promise<boolean | undefined> {
+    return await runSystemCommand(nft, ['list', 'set', family.ip, clusterNftTableName(clusterId), 'stamp']).then(
       (listed) => listed.includes(`0x${stamp.toString(16).padStart(8, '0')}`),
-      (error: unknown) => (isMissing(error) ? false : undefined),
+      (error: unknown) => (isNftObjectMissing(error) ? false : undefined),
     );
   }
 
-  const load = (network: TableNetwork, services: readonly DataplaneServicePort[]): Promise<ServiceTable> =>
-    sliced(ServiceTable.steps(services, isOfRange(network.clusterPodCidr)));
+  const load = (network: ServiceTableNetwork, services: readonly DataplaneServicePort[]): Promise<ServiceTable> =>
+    sliced(ServiceTable.steps(services, createCidrMatcher(network.clusterPodCidr)));
 
   /** Writes the whole table, keeping the clients' affinity entries where possible. */
   async function writeTable(
-    network: TableNetwork,
+    network: ServiceTableNetwork,
     services: readonly DataplaneServicePort[],
-    form: TableForm,
+    form: ServiceTableVariant,
   ): Promise<void> {
     const writeAs = async (how: 'renew' | 'replace'): Promise<void> => {
       const next = await load(network, services);
-      await write(rulesetText(network, next, { how, family, form }) + stampText(network, stamp, family));
+      await write(
+        renderServiceTable(network, next, { how, family, form }) + renderServiceTableStamp(network, stamp, family),
+      );
       table = next;
       wroteAllMs = performance.now();
     };
@@ -91,16 +93,18 @@ export function createServiceProgram(options: { nft: string; log: Log; family?: 
     });
   }
 
-  async function writeAll(network: TableNetwork, services: readonly DataplaneServicePort[]): Promise<void> {
+  async function writeAll(network: ServiceTableNetwork, services: readonly DataplaneServicePort[]): Promise<void> {
     table = undefined;
     try {
       await writeTable(network, services, 'full');
       reduction = undefined;
       partial.report(log, undefined, '');
     } catch (refusal) {
-      const accepts = (some: readonly DataplaneServicePort[], form: TableForm): Promise<boolean> =>
+      const accepts = (some: readonly DataplaneServicePort[], form: ServiceTableVariant): Promise<boolean> =>
         load(network, some)
-          .then((state) => run(nft, ['-f', '-', '-c'], rulesetText(network, state, { family, form })))
+          .then((state) =>
+            runSystemCommand(nft, ['-f', '-', '-c'], renderServiceTable(network, state, { family, form })),
+          )
           .then(
             () => true,
             () => false,
@@ -109,10 +113,12 @@ export function createServiceProgram(options: { nft: string; log: Log; family?: 
       // The search is not repeated while its last result still holds.
       const isSame = before !== undefined && [...before.substitutes.keys()].every((one) => services.includes(one));
       reduction =
-        isSame && (await accepts(reduced(services, before), before.form)) ? before : await reduce(services, accepts);
+        isSame && (await accepts(applyTableReduction(services, before), before.form))
+          ? before
+          : await findTableReduction(services, accepts);
       partial.report(log, reduction, errorMessageOf(refusal));
       if (reduction === undefined) throw refusal;
-      await writeTable(network, reduced(services, reduction), reduction.form);
+      await writeTable(network, applyTableReduction(services, reduction), reduction.form);
     }
   }
 
@@ -126,8 +132,8 @@ export function createServiceProgram(options: { nft: string; log: Log; family?: 
       // The content of the kernel's table is unknown until the write has ended.
       table = undefined;
       try {
-        const wanted = reduction === undefined ? services : reduced(services, reduction);
-        const text = changeText(network, await sliced(known.updateSteps(wanted)), family);
+        const wanted = reduction === undefined ? services : applyTableReduction(services, reduction);
+        const text = renderServiceTableChange(network, await sliced(known.updateSteps(wanted)), family);
         if (text !== '') await write(text);
         const isRenewed = services.length <= SMALL_TABLE_MAX && performance.now() - wroteAllMs > SOON_RENEW_MS;
         if (!isRenewed && (text !== '' || (await isIntact(network)) === true)) {
@@ -145,7 +151,7 @@ export function createServiceProgram(options: { nft: string; log: Log; family?: 
 }
 
 /** Reports the problems of a table with omitted parts. Each IP family has its own problem kinds. */
-function partialKinds(): { report(log: Log, reduction: Reduction | undefined, cause: string): void } {
+function partialKinds(): { report(log: Log, reduction: TableReduction | undefined, cause: string): void } {
   const kindOf = (effect: string): ProblemKind => ({
     part: 'service-rules',
     effect: `${effect} All other Services work.`,

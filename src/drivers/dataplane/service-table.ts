@@ -5,9 +5,14 @@
  */
 import type { DataplaneServicePort, ServiceEndpoint } from '#src/base/ports/dataplane.ts';
 import { runToCompletion } from '#src/base/slices.ts';
-import { type Claim, type Claims, claimsOf, type IsPod } from './service-elements.ts';
+import {
+  type AddressClaim,
+  type AddressClaims,
+  computeAddressClaims,
+  type PodIpPredicate,
+} from './service-elements.ts';
 
-export interface TableChange {
+export interface ServiceTableChange {
   /** The removed and added elements, keyed by map or set. */
   removed: Map<string, string[]>;
   added: Map<string, string[]>;
@@ -18,7 +23,7 @@ export interface TableChange {
 /** A Service that claims an address, with the rank of its claim. */
 interface Claimant {
   service: DataplaneServicePort;
-  rank: Claim['rank'];
+  rank: AddressClaim['rank'];
 }
 
 /**
@@ -41,19 +46,19 @@ export class ServiceTable {
   readonly #chains = new Map<string, number>();
   /** The elements of the initial Services, kept until they are first read. */
   #first: Map<string, string[]> | undefined;
-  readonly #claimsOf: (service: DataplaneServicePort) => Claims;
+  readonly #claimsOf: (service: DataplaneServicePort) => AddressClaims;
 
   /**
    * Starts with these Services, without computing a difference. `isPod` checks whether an address is in the Pod range.
    */
-  constructor(services: readonly DataplaneServicePort[] = [], isPod: IsPod = () => true) {
-    this.#claimsOf = (service) => claimsOf(service, isPod);
+  constructor(services: readonly DataplaneServicePort[] = [], isPod: PodIpPredicate = () => true) {
+    this.#claimsOf = (service) => computeAddressClaims(service, isPod);
     this.#before = services;
     runToCompletion(this.#load(services));
   }
 
   /** Builds a table one Service per step, so that the caller can do other work in between. */
-  static *steps(services: readonly DataplaneServicePort[], isPod: IsPod): Generator<undefined, ServiceTable> {
+  static *steps(services: readonly DataplaneServicePort[], isPod: PodIpPredicate): Generator<undefined, ServiceTable> {
     const table = new ServiceTable([], isPod);
     table.#before = services;
     yield* table.#load(services);
@@ -68,7 +73,7 @@ export class ServiceTable {
       const list = few.get(container)!;
       if (list.length === JOINED) put(first, container, list.splice(0).join());
     };
-    const take = (claim: Claim): void => {
+    const take = (claim: AddressClaim): void => {
       claim.elements(emit);
       for (const chain of claim.chains) this.#chains.set(chain, (this.#chains.get(chain) ?? 0) + 1);
     };
@@ -94,21 +99,21 @@ export class ServiceTable {
   }
 
   /** Computes the change to `services`. Unchanged Services must be the same objects as before. */
-  update(services: readonly DataplaneServicePort[]): TableChange {
+  update(services: readonly DataplaneServicePort[]): ServiceTableChange {
     return runToCompletion(this.updateSteps(services));
   }
 
   /**
    * Like `update`, but one Service per step. Until all steps are done, the table is neither the old nor the new one.
    */
-  *updateSteps(services: readonly DataplaneServicePort[]): Generator<undefined, TableChange> {
+  *updateSteps(services: readonly DataplaneServicePort[]): Generator<undefined, ServiceTableChange> {
     const before = new Map<string, Claimant | undefined>();
-    const touch = (claims: Claims): void => {
+    const touch = (claims: AddressClaims): void => {
       for (const key of claims.keys()) if (!before.has(key)) before.set(key, this.#holder(key));
     };
     /** Claims are memoized, because with thousands of endpoints they take milliseconds to compute. */
-    const known = new Map<DataplaneServicePort, Claims>();
-    const claimsOf = (service: DataplaneServicePort): Claims => {
+    const known = new Map<DataplaneServicePort, AddressClaims>();
+    const claimsOf = (service: DataplaneServicePort): AddressClaims => {
       const claims = known.get(service) ?? this.#claimsOf(service);
       known.set(service, claims);
       return claims;
@@ -172,7 +177,7 @@ export class ServiceTable {
     return [...this.#chains.keys()].toSorted();
   }
 
-  *#eachHeld(visit: (claim: Claim) => void): Generator<undefined, void> {
+  *#eachHeld(visit: (claim: AddressClaim) => void): Generator<undefined, void> {
     for (const [id, given] of this.#services) {
       const service = this.#arranged.get(id) ?? given;
       for (const [key, claim] of this.#claimsOf(service)) if (this.#holder(key)?.service === service) visit(claim);
@@ -180,7 +185,7 @@ export class ServiceTable {
     }
   }
 
-  #add(service: DataplaneServicePort, claims: Claims): void {
+  #add(service: DataplaneServicePort, claims: AddressClaims): void {
     for (const [key, { rank }] of claims) {
       const others = this.#claims.get(key);
       if (others) others.push({ service, rank });
@@ -188,7 +193,7 @@ export class ServiceTable {
     }
   }
 
-  #remove(service: DataplaneServicePort, claims: Claims): void {
+  #remove(service: DataplaneServicePort, claims: AddressClaims): void {
     for (const key of claims.keys()) {
       const others = (this.#claims.get(key) ?? []).filter((one) => one.service !== service);
       if (others.length === 0) this.#claims.delete(key);
@@ -208,14 +213,15 @@ export class ServiceTable {
 
   *#changeSince(
     before: ReadonlyMap<string, Claimant | undefined>,
-    claimsOf: (service: DataplaneServicePort) => Claims,
-  ): Generator<undefined, TableChange> {
-    const change: TableChange = { removed: new Map(), added: new Map(), newChains: [], unusedChains: [] };
+    claimsOf: (service: DataplaneServicePort) => AddressClaims,
+  ): Generator<undefined, ServiceTableChange> {
+    const change: ServiceTableChange = { removed: new Map(), added: new Map(), newChains: [], unusedChains: [] };
     const uses = new Map<string, number>();
-    const use = (claim: Claim | undefined, by: number): void => {
+    const use = (claim: AddressClaim | undefined, by: number): void => {
       for (const chain of claim?.chains ?? []) uses.set(chain, (uses.get(chain) ?? 0) + by);
     };
-    const claimOf = (key: string, by: Claimant | undefined): Claim | undefined => by && claimsOf(by.service).get(key);
+    const claimOf = (key: string, by: Claimant | undefined): AddressClaim | undefined =>
+      by && claimsOf(by.service).get(key);
     for (const [key, then] of before) {
       const holder = this.#holder(key);
       if (holder === then) continue;
@@ -266,7 +272,7 @@ function inPlace(old: readonly ServiceEndpoint[], now: ServiceEndpoint[]): Servi
   return kept.flatMap((one) => one ?? others.next().value ?? []);
 }
 
-function elementsOf(claim: Claim | undefined): Map<string, string[]> {
+function elementsOf(claim: AddressClaim | undefined): Map<string, string[]> {
   const all = new Map<string, string[]>();
   claim?.elements((container, element) => put(all, container, element));
   return all;

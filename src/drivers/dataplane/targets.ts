@@ -9,7 +9,7 @@ import type { DataplaneServicePort, ServiceEndpoint } from '#src/base/ports/data
 /** Kubernetes' default timeout for ClientIP session affinity. */
 const AFFINITY_SECONDS = 10_800;
 
-export interface Target {
+export interface EndpointPool {
   endpoints: ServiceEndpoint[];
   offset: number;
   /**
@@ -21,18 +21,18 @@ export interface Target {
   chain: string | undefined;
 }
 
-export interface Targets {
-  all: Target;
+export interface ServiceEndpointPools {
+  all: EndpointPool;
   /** The endpoints on this host, for the policy Local; see ServicePort. */
-  host: Target | undefined;
-  pods: { podCidr: string; target: Target }[];
-  outside: Target | undefined;
+  host: EndpointPool | undefined;
+  pods: { podCidr: string; target: EndpointPool }[];
+  outside: EndpointPool | undefined;
 }
 
-export function targetsOf(service: DataplaneServicePort): Targets {
+export function computeEndpointPools(service: DataplaneServicePort): ServiceEndpointPools {
   let offset = 0;
   const used = new Set<number>();
-  const next = (name: string, endpoints: ServiceEndpoint[]): Target => {
+  const next = (name: string, endpoints: ServiceEndpoint[]): EndpointPool => {
     const ids = service.sessionAffinity ? endpoints.map(({ ip, port }) => idOf(`${name} ${ip}:${port}`, used)) : [];
     const target = { endpoints, offset, ids, chain: chainOf(service, endpoints.length, offset) };
     offset += endpoints.length;
@@ -85,7 +85,7 @@ export const needsAffinityMap = (chain: string): boolean => /^n?h/.test(chain);
  * The rules of a chain named by `chainOf`. `key` is the expression that matches the address; `prefix` is the name
  * prefix of the maps.
  */
-export function drawingRules(
+export function endpointSelectionRules(
   chain: string,
   { key, prefix, ip }: { key: string; prefix: string; ip: 'ip' | 'ip6' },
 ): string[] {

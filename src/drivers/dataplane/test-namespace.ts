@@ -9,14 +9,14 @@ import { findProgram } from '../system/commands.ts';
 
 const START_MS_MAX = 10_000;
 /** The UDP echo port, which is used only inside the test namespaces. */
-export const ECHO_PORT = 19_999;
+export const SELF_TEST_ECHO_PORT = 19_999;
 
 /**
  * Node cannot create a socket in another namespace, but a socket stays in the namespace of its creation. So this program runs there
  * once and hands its sockets over, and the node needs no process for later tests.
  */
 const SOCKETS_PROGRAM = `
-for (const [name, port] of [['listener', ${ECHO_PORT}], ['sender', 0]]) {
+for (const [name, port] of [['listener', ${SELF_TEST_ECHO_PORT}], ['sender', 0]]) {
   const socket = require('node:dgram').createSocket('udp4');
   socket.bind(port, () => process.send(name, socket));
 }
@@ -24,7 +24,7 @@ process.on('disconnect', () => process.exit());
 `;
 
 export interface TestSockets {
-  /** The socket that is bound to `ECHO_PORT`. */
+  /** The socket that is bound to `SELF_TEST_ECHO_PORT`. */
   listener: UdpSocket;
   sender: UdpSocket;
 }

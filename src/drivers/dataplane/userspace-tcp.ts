@@ -5,8 +5,8 @@
 import { connect, createServer, type Server, type Socket } from 'node:net';
 import type { Log } from '#src/base/ports/log.ts';
 import type { RemotePodDialer, RemotePodStream, ServiceEndpoint } from '#src/base/ports/dataplane.ts';
-import { KEEP_ALIVE } from '../host-ports/host-ports.ts';
-import { writeTo } from '../system/pipes.ts';
+import { PROXY_TCP_KEEP_ALIVE } from '../host-ports/host-ports.ts';
+import { writeWithBackpressure } from '../system/pipes.ts';
 import type { ServiceAddress } from './service-address.ts';
 
 const CONNECTIONS_PER_PORT_MAX = 1024;
@@ -34,7 +34,7 @@ interface Attempt {
 export async function listenTcp(address: ServiceAddress, port: number, options: TcpOptions): Promise<TcpListener> {
   const { log, connectTimeoutMs, carrier } = options;
   const sockets = new Set<Socket>();
-  const server = createServer({ ...KEEP_ALIVE, pauseOnConnect: true, allowHalfOpen: true });
+  const server = createServer({ ...PROXY_TCP_KEEP_ALIVE, pauseOnConnect: true, allowHalfOpen: true });
   server.maxConnections = CONNECTIONS_PER_PORT_MAX;
 
   function track(socket: Socket): void {
@@ -153,7 +153,7 @@ function joinCarried(client: Socket, stream: RemotePodStream): void {
   void (async () => {
     try {
       for (let chunk = await stream.read(); chunk !== undefined; chunk = await stream.read())
-        await writeTo(client, chunk);
+        await writeWithBackpressure(client, chunk);
       client.end();
       // The stream's close is handled only from here on, because earlier a part of the response may still be unread.
       stream.onClose(() => client.destroySoon());

@@ -7,7 +7,7 @@ import type { ServiceEndpoint } from '#src/base/ports/dataplane.ts';
 import type { ServiceAddress } from './service-address.ts';
 
 /** Listens for a Service's UDP packets. They are not forwarded to other machines. */
-export function listenForPackets(address: ServiceAddress, port: number): Promise<UdpListener> {
+export function listenServiceUdp(address: ServiceAddress, port: number): Promise<UdpListener> {
   const near = (all: readonly ServiceEndpoint[]): ServiceEndpoint[] => all.filter(({ away }) => !away);
   const endpoints = (): ServiceEndpoint[] => near(address.endpoints());
   return listenUdp(address.host, port, endpoints, {

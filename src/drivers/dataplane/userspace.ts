@@ -9,11 +9,11 @@ import { isIPv4 } from 'node:net';
 import { assert } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Dataplane, NodeNetwork, RemotePodDialer } from '#src/base/ports/dataplane.ts';
-import { isLoopback } from '../host-ports/listen-addresses.ts';
-import { createHealthChecks } from './health-checks.ts';
+import { isIpv4Loopback } from '../host-ports/listen-addresses.ts';
+import { createHealthCheckServers } from './health-checks.ts';
 import type { HostPortRules } from './host-port-rules.ts';
-import { createOwnership, type Ownership } from './ownership.ts';
-import { testFromHost } from './self-test.ts';
+import { createDataplaneLock, type DataplaneLock } from './ownership.ts';
+import { testNetworkFromHost } from './self-test.ts';
 import { createServiceListeners } from './service-listeners.ts';
 
 /** The machine's IP address from the node's settings, if it is a specific IPv4 address. */
@@ -33,7 +33,7 @@ const hostPortsOf = (network: () => NodeNetwork | undefined): HostPortRules => (
     const known = network();
     if (!known) return undefined;
     const ip = machineIpOf(known);
-    return { own: ip === undefined || isLoopback(ip) ? known.nodeIp : ip, shared: () => ['127.0.0.1'] };
+    return { own: ip === undefined || isIpv4Loopback(ip) ? known.nodeIp : ip, shared: () => ['127.0.0.1'] };
   },
 });
 
@@ -48,11 +48,11 @@ export function createUserspaceDataplane(options: {
 } {
   const { log, reason, connectTimeoutMs } = options;
   let network: NodeNetwork | undefined;
-  let ownership: Ownership | undefined;
+  let ownership: DataplaneLock | undefined;
   let carrier: RemotePodDialer | undefined;
   let hasPolicies = false;
   let hasBalancers = false;
-  const health = createHealthChecks(log);
+  const health = createHealthCheckServers(log);
   const listeners = createServiceListeners({ log, connectTimeoutMs, carrier: () => carrier });
   const owns = (): boolean => ownership?.owns() ?? false;
 
@@ -74,7 +74,7 @@ export function createUserspaceDataplane(options: {
     },
     prepareNode(next) {
       network = next;
-      ownership ??= createOwnership(next.clusterId);
+      ownership ??= createDataplaneLock(next.clusterId);
       return Promise.resolve();
     },
     async acquire() {
@@ -95,7 +95,7 @@ export function createUserspaceDataplane(options: {
       const nodeIps = ['127.0.0.1', machineIpOf(network) ?? '127.0.0.1', ...ofNodes];
       await ownership.during(() => listeners.apply(services, nodeIps, owns));
     },
-    selfTest: testFromHost,
+    selfTest: testNetworkFromHost,
     applyRoutes: () => Promise.resolve(),
     applyPolicies(policies) {
       hasPolicies = policies.length > 0;

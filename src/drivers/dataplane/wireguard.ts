@@ -6,13 +6,13 @@
 import { readFileSync } from 'node:fs';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { findProgram, run } from '../system/commands.ts';
-import { allowIpv6, wireguardOf } from './devices.ts';
+import { findProgram, runSystemCommand } from '../system/commands.ts';
+import { enableDeviceIpv6, wireguardDeviceName } from './devices.ts';
 
 /** The default WireGuard port; the setting network.wireguardPort overrides it. */
 export const WIREGUARD_PORT = 51_820;
 /** The WireGuard overhead: the IPv6, UDP and WireGuard headers, plus the padding of the last block. */
-export const WIREGUARD_BYTES = 80;
+export const WIREGUARD_OVERHEAD_BYTES = 80;
 
 /** Another machine, at the far end of an encrypted link. */
 export interface EncryptedPeer {
@@ -45,7 +45,7 @@ export function createWireguard(ip: string): Wireguard {
   async function makeDevice(): Promise<void> {
     if (hasDevice(device)) return;
     try {
-      await run(ip, ['link', 'add', 'dev', device, 'type', 'wireguard']);
+      await runSystemCommand(ip, ['link', 'add', 'dev', device, 'type', 'wireguard']);
     } catch (error) {
       if (hasDevice(device)) return; // Another node on this host has created the device first.
       if (inUserSpace === undefined)
@@ -55,7 +55,7 @@ export function createWireguard(ip: string): Wireguard {
             cause: error,
           },
         );
-      await run(inUserSpace, [device]).catch((reason: unknown) => {
+      await runSystemCommand(inUserSpace, [device]).catch((reason: unknown) => {
         if (!hasDevice(device))
           throw new Error(`wireguard-go cannot start: ${errorMessageOf(reason)}`, { cause: reason });
       });
@@ -63,21 +63,22 @@ export function createWireguard(ip: string): Wireguard {
   }
 
   const portOf = async (program: string): Promise<number> =>
-    Number(await run(program, ['show', device, 'listen-port']));
+    Number(await runSystemCommand(program, ['show', device, 'listen-port']));
 
   async function makeKey(program: string, port: number): Promise<void> {
-    const key = (await run(program, ['show', device, 'private-key'])).trim();
+    const key = (await runSystemCommand(program, ['show', device, 'private-key'])).trim();
     if (key !== '(none)') {
-      if ((await portOf(program)) !== port) await run(program, ['set', device, 'listen-port', String(port)]);
+      if ((await portOf(program)) !== port)
+        await runSystemCommand(program, ['set', device, 'listen-port', String(port)]);
       return;
     }
     // The key is piped by a shell and bypasses this process, because wg opens the named file, which cannot be a socket.
     const set = `"$1" genkey | "$1" set "$2" listen-port ${port} private-key /dev/stdin`;
-    await run('/bin/sh', ['-c', set, 'sh', program, device]);
+    await runSystemCommand('/bin/sh', ['-c', set, 'sh', program, device]);
   }
 
   async function prepare({ clusterId, wireguardPort = WIREGUARD_PORT }: NodeNetwork): Promise<void> {
-    device = wireguardOf(clusterId);
+    device = wireguardDeviceName(clusterId);
     try {
       if (wg === undefined) throw new Error('the program wg is missing (Debian: wireguard-tools)');
       await makeDevice();
@@ -94,14 +95,14 @@ export function createWireguard(ip: string): Wireguard {
       if (failure !== undefined || !hasDevice(device)) await prepare(network);
       if (failure !== undefined || wg === undefined) throw new Error(failure);
       const { nodeIp, ipv6 } = network;
-      if (ipv6) allowIpv6(device);
+      if (ipv6) enableDeviceIpv6(device);
       const lines = [
         `link set dev ${device} mtu ${mtu} up`,
         `address replace ${nodeIp}/32 dev ${device}`,
         ...(ipv6 ? [`address replace ${ipv6.nodeIp}/128 dev ${device} nodad`] : []),
       ];
-      await run(ip, ['-batch', '-'], `${lines.join('\n')}\n`);
-      const known = (await run(wg, ['show', device, 'peers'])).split('\n').filter((key) => key !== '');
+      await runSystemCommand(ip, ['-batch', '-'], `${lines.join('\n')}\n`);
+      const known = (await runSystemCommand(wg, ['show', device, 'peers'])).split('\n').filter((key) => key !== '');
       const gone = known.filter((key) => !peers.some(({ publicKey }) => publicKey === key));
       const args = [
         ...gone.flatMap((key) => ['peer', key, 'remove']),
@@ -109,12 +110,12 @@ export function createWireguard(ip: string): Wireguard {
           return ['peer', publicKey, 'endpoint', `${via}:${port}`, 'allowed-ips', ranges.join()];
         }),
       ];
-      if (args.length > 0) await run(wg, ['set', device, ...args]);
+      if (args.length > 0) await runSystemCommand(wg, ['set', device, ...args]);
     },
     isLost: () => failure === undefined && device !== '' && !hasDevice(device),
     async publicKey() {
       if (failure !== undefined || wg === undefined || device === '') return undefined;
-      const key = (await run(wg, ['show', device, 'public-key']).catch(() => '')).trim(); // A missing device is recreated when the routes are next applied.
+      const key = (await runSystemCommand(wg, ['show', device, 'public-key']).catch(() => '')).trim(); // A missing device is recreated when the routes are next applied.
       return key === '' || key === '(none)' ? undefined : key;
     },
     async port() {

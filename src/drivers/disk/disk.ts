@@ -10,7 +10,7 @@ import { access, type FileHandle, mkdir, open, readdir, rename, rm } from 'node:
 import { dirname, join, resolve } from 'node:path';
 import { assert, errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Disk, DiskFile } from '#src/base/ports/disk.ts';
-import { holdDirectory } from './lock.ts';
+import { lockDataDirectory } from './lock.ts';
 import { SyncPace } from './sync-pace.ts';
 
 /** The log and the snapshots hold secrets: only the owner may read them. */
@@ -58,8 +58,8 @@ export function createDisk(root: string): DataDirectory {
       }
     },
     lock: async (lost) => {
-      await makeDurably(base);
-      release = await holdDirectory(base, lost).catch(rethrow('lock', base));
+      await mkdirDurably(base);
+      release = await lockDataDirectory(base, lost).catch(rethrow('lock', base));
     },
     unlock: async () => {
       await release?.();
@@ -72,7 +72,7 @@ export function createDisk(root: string): DataDirectory {
  * Creates a directory with its parents, and syncs their directory entries. Otherwise a crash could lose a synced file
  * together with its directory.
  */
-export async function makeDurably(path: string): Promise<void> {
+export async function mkdirDurably(path: string): Promise<void> {
   const first = await mkdir(path, { recursive: true, mode: directoryMode }).catch(rethrow('make', path));
   if (first === undefined) return;
   for (let made = path; made.length >= first.length; made = dirname(made)) await syncDirectory(dirname(made));

@@ -19,8 +19,8 @@ import { link, mkdir, open, readdir, readFile, rm, writeFile } from 'node:fs/pro
 import { join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
-import { quietClock } from '../clock.ts';
-import { keepStartRoom, makeSpaceToStart } from './start-reserve.ts';
+import { unrefClock } from '../clock.ts';
+import { maintainStartReserve, releaseStartReserve } from './start-reserve.ts';
 
 interface Holder {
   pid: number;
@@ -42,9 +42,9 @@ const lookMs = 2000;
  * Locks `root` until this process exits or the returned function is called. `lost` is called if the lock disappears in
  * the meantime: open files outlive their directory, so nothing else would notice. Faults: DISK_LOCKED.
  */
-export async function holdDirectory(root: string, lost?: (fault: Fault) => void): Promise<() => Promise<void>> {
+export async function lockDataDirectory(root: string, lost?: (fault: Fault) => void): Promise<() => Promise<void>> {
   const directory = join(root, 'lock');
-  makeSpaceToStart(root);
+  releaseStartReserve(root);
   // `recursive` is not used, because it reports a read-only file system as a missing directory.
   await mkdir(directory, { mode: 0o700 }).catch((error: unknown) => {
     if (codeOf(error) !== 'EEXIST') throw error;
@@ -52,8 +52,8 @@ export async function holdDirectory(root: string, lost?: (fault: Fault) => void)
   const letGo = await lockByKernel(directory, root);
   try {
     const lock = await takeGeneration(directory, root);
-    const endKeeping = await keepStartRoom(root);
-    const endLooking = lost === undefined ? undefined : lookAfter(lock, () => lost(removedFault(root)));
+    const endKeeping = await maintainStartReserve(root);
+    const endLooking = lost === undefined ? undefined : watchLock(lock, () => lost(removedFault(root)));
     return async () => {
       endLooking?.();
       await endKeeping();
@@ -72,7 +72,7 @@ export async function holdDirectory(root: string, lost?: (fault: Fault) => void)
  * Watches the lock file by comparing its content. A user who removes the directory often starts a new node at the same
  * path, and then a lock file exists again.
  */
-function lookAfter({ path, holder }: Lock, lost: () => void): () => void {
+function watchLock({ path, holder }: Lock, lost: () => void): () => void {
   let hasEnded = false;
   /** Reading these few bytes synchronously is faster than four round trips to the thread pool. */
   const isOurs = (): boolean => {
@@ -83,12 +83,12 @@ function lookAfter({ path, holder }: Lock, lost: () => void): () => void {
       return !isMissing(error);
     }
   };
-  const look = (): void => {
+  const checkLock = (): void => {
     if (isOurs() || hasEnded) return;
     end();
     lost();
   };
-  const loop = createLoop({ clock: quietClock, look, pauseMs: lookMs });
+  const loop = createLoop({ clock: unrefClock, look: checkLock, pauseMs: lookMs });
   const end = (): void => {
     hasEnded = true;
     loop.stop();
@@ -98,7 +98,7 @@ function lookAfter({ path, holder }: Lock, lost: () => void): () => void {
 }
 
 /** The pid of the node that holds this data directory, if that process is visible from here. */
-export async function holderPidOf(root: string): Promise<number | undefined> {
+export async function dataDirectoryHolderPid(root: string): Promise<number | undefined> {
   const directory = join(root, 'lock');
   const generations = await generationsIn(directory).catch(() => []); // The directory was never locked.
   const holder = await holderOf(directory, generations.at(-1) ?? 0);

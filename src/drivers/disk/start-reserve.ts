@@ -8,10 +8,10 @@ import { constants, rmSync, statfsSync, statSync } from 'node:fs';
 import { open, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createLoop } from '#src/base/loop.ts';
-import { quietClock } from '../clock.ts';
+import { unrefClock } from '../clock.ts';
 
 /** The size of the reserve: enough for several starts, should the disk be filled again after each. */
-export const START_ROOM_BYTES = 1024 * 1024;
+export const START_RESERVE_BYTES = 1024 * 1024;
 /** The space that a start needs before the log is open, with a margin; the reserve file never takes it. */
 const LEFT_BYTES_MIN = 128 * 1024;
 /** The reserve file grows only if it can grow by at least this much. */
@@ -25,10 +25,10 @@ const roomOf = (root: string): string => join(root, 'lock', 'room');
  * Deletes the reserve if the disk is nearly full. Call it before writing anything to the data directory or elsewhere on
  * the same disk.
  */
-export function makeSpaceToStart(root: string): void {
+export function releaseStartReserve(root: string): void {
   try {
     const { bavail, bsize } = statfsSync(root);
-    if (bavail * bsize < START_ROOM_BYTES) rmSync(roomOf(root), { force: true });
+    if (bavail * bsize < START_RESERVE_BYTES) rmSync(roomOf(root), { force: true });
   } catch {
     // The directory does not exist yet, or is not writable. The next write reports that with a better message.
   }
@@ -38,10 +38,10 @@ export function makeSpaceToStart(root: string): void {
  * Fills the reserve, and refills it while a node holds `root`. The returned function stops the refills and waits for a running one,
  * so that no file is created in a directory that its owner has released and may be removing.
  */
-export async function keepStartRoom(root: string): Promise<() => Promise<void>> {
-  let filling = growRoom(root);
+export async function maintainStartReserve(root: string): Promise<() => Promise<void>> {
+  let filling = growStartReserve(root);
   await filling;
-  const loop = createLoop({ clock: quietClock, look: () => (filling = growRoom(root)), pauseMs: LOOK_MS });
+  const loop = createLoop({ clock: unrefClock, look: () => (filling = growStartReserve(root)), pauseMs: LOOK_MS });
   loop.start();
   return () => {
     loop.stop();
@@ -53,14 +53,14 @@ export async function keepStartRoom(root: string): Promise<() => Promise<void>> 
  * Grows the reserve file with random bytes, since some file systems compress. The node also runs without the reserve,
  * so errors are ignored.
  */
-export async function growRoom(root: string): Promise<void> {
+export async function growStartReserve(root: string): Promise<void> {
   const path = roomOf(root);
   try {
     // A power loss may have left the file empty.
     const size = statSync(path, { throwIfNoEntry: false })?.size ?? 0;
-    if (size >= START_ROOM_BYTES) return;
+    if (size >= START_RESERVE_BYTES) return;
     const { bavail, bsize } = await statfs(root);
-    const growth = Math.min(START_ROOM_BYTES - size, bavail * bsize - LEFT_BYTES_MIN);
+    const growth = Math.min(START_RESERVE_BYTES - size, bavail * bsize - LEFT_BYTES_MIN);
     if (growth < GROWTH_BYTES_MIN) return;
     const file = await open(path, constants.O_WRONLY | constants.O_CREAT, 0o600);
     try {

@@ -4,20 +4,30 @@ import { existsSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ContainerResources, ContainerSpec } from '#src/base/ports/runtime.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { refuseBelow } from '../engines/cgroup.ts';
-import { makeMessageFile } from '../engines/message-files.ts';
-import { hasSeLinux, hasSysResource, LABEL, securityOptions } from '../engines/security.ts';
+import { rejectMemoryLimitBelowUsage } from '../engines/cgroup.ts';
+import { createTerminationMessageFile } from '../engines/message-files.ts';
+import { ENGINE_LABEL, hasSeLinux, hasSysResource, securityOptions } from '../engines/security.ts';
 import { makeMountPoints } from '../volumes/mount-points.ts';
-import { call, engineFault, saidBy, statusOf } from './engine.ts';
+import { callEngine, engineErrorMessage, engineErrorStatus, engineFault } from './engine.ts';
 import { volumeFoldersOf } from '../volumes/volumes.ts';
-import { filesOf, inspect, inspectKnown, type Host } from './host.ts';
-import { createLone, end, letIn } from './single-containers.ts';
-import { factsOf } from './single-container-pods.ts';
-import { checkRecursion } from './read-only-mounts.ts';
-import { containerBody, limitsOf, MEMORY_BYTES_MIN, sandboxFacts } from './specs.ts';
+import {
+  sandboxFilesDirectory,
+  inspectDockerContainer,
+  inspectContainerCached,
+  type DockerDriverState,
+} from './host.ts';
+import { connectAndReleaseContainer, createSoloContainer, killSoloContainer } from './single-containers.ts';
+import { soloPodSandboxInfo } from './single-container-pods.ts';
+import { checkRecursiveReadOnly } from './read-only-mounts.ts';
+import {
+  buildDockerContainerRequest,
+  DOCKER_MEMORY_BYTES_MIN,
+  sandboxInfoFromLabels,
+  toDockerResourceLimits,
+} from './specs.ts';
 import { mountedFiles } from '../engines/mounts.ts';
-import { hiddenVolume, mountedVolumes, mountinfoOf } from './hidden-mounts.ts';
-import { usageOf } from './usage.ts';
+import { findHiddenVolume, mountedVolumes, readMountinfo } from './hidden-mounts.ts';
+import { readDockerContainerUsage } from './usage.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const MOUNTS_HIDDEN: ExpiringProblemKind = {
@@ -28,23 +38,23 @@ const MOUNTS_HIDDEN: ExpiringProblemKind = {
   expiresMs: 600_000,
 };
 
-export const unique = (): string => randomBytes(4).toString('hex');
+export const randomNameSuffix = (): string => randomBytes(4).toString('hex');
 
 export async function createContainer(
-  host: Host,
+  host: DockerDriverState,
   sandboxId: string,
   spec: ContainerSpec,
 ): Promise<{ id: string; notes?: string[] }> {
   const { engine } = host;
   const lone = await host.lonePods.find(sandboxId);
-  const info = lone ? undefined : await inspectKnown(host, sandboxId);
-  const sandbox = lone ? factsOf(lone) : sandboxFacts(info?.Id ?? '', info?.Config.Labels ?? {});
-  const directory = filesOf(host, sandbox.podUid, sandbox.attempt);
-  await checkRecursion(engine, spec.mounts);
+  const info = lone ? undefined : await inspectContainerCached(host, sandboxId);
+  const sandbox = lone ? soloPodSandboxInfo(lone) : sandboxInfoFromLabels(info?.Id ?? '', info?.Config.Labels ?? {});
+  const directory = sandboxFilesDirectory(host, sandbox.podUid, sandbox.attempt);
+  await checkRecursiveReadOnly(engine, spec.mounts);
   const enforced = await host.enforced();
   const securityOpt = securityOptions(spec, enforced);
   const { supplementalGroups, notes } = await groupsOf(host, spec);
-  const key = unique();
+  const key = randomNameSuffix();
   const opened = await host.subPaths.open(spec.mounts, { podUid: sandbox.podUid, key });
   // Host files keep their existing SELinux labels; only files in the node's own directory are relabelled.
   const own = join(host.directory, '/');
@@ -57,7 +67,7 @@ export async function createContainer(
       files: mountedFiles(files, spec),
       folders: volumeFoldersOf(host.directory, sandbox.podUid),
     });
-    const body = containerBody(
+    const body = buildDockerContainerRequest(
       { ...spec, mounts, supplementalGroups, ...(cannotBeSpared(spec, enforced) ? { oomScoreAdj: 0 } : {}) },
       {
         owner: { node: host.node, directory: host.directory },
@@ -72,22 +82,22 @@ export async function createContainer(
       },
     );
     const id = lone
-      ? await createLone(host, lone, { spec, body })
-      : (await call(engine, 'create container', engine.calls.createContainer(body))).id;
+      ? await createSoloContainer(host, lone, { spec, body })
+      : (await callEngine(engine, 'create container', engine.calls.createContainer(body))).id;
     host.subPaths.keepFor(id, key);
     const volumes = mountedVolumes(
       opened.map(({ hostPath }) => hostPath),
       host.directory,
-      mountinfoOf('self'),
+      readMountinfo('self'),
     );
     if (volumes.length > 0) host.mounted.set(id, volumes);
     // The sandbox was removed while this container was being created, so its removal missed the container.
     if (lone?.isStopped) {
-      await remove(host, id);
+      await removeDockerContainer(host, id);
       throw new Fault('RUNTIME_NOT_FOUND', `the sandbox of pod ${lone.spec.podName} is gone`, 'later');
     }
     const { memoryBytes = Infinity } = spec.resources;
-    if (memoryBytes < MEMORY_BYTES_MIN)
+    if (memoryBytes < DOCKER_MEMORY_BYTES_MIN)
       notes.push(`the memory limit of ${memoryBytes} bytes is below what the engine takes; it is 6 MiB`);
     return notes.length === 0 ? { id } : { id, notes };
   } catch (error) {
@@ -97,7 +107,10 @@ export async function createContainer(
 }
 
 /** The groups of the Pod, and those of the image that the engine would drop. An image whose groups cannot be read still runs. */
-async function groupsOf(host: Host, spec: ContainerSpec): Promise<{ supplementalGroups: number[]; notes: string[] }> {
+async function groupsOf(
+  host: DockerDriverState,
+  spec: ContainerSpec,
+): Promise<{ supplementalGroups: number[]; notes: string[] }> {
   const { user, supplementalGroups = [] } = spec;
   if (user?.gid === undefined) return { supplementalGroups, notes: [] };
   try {
@@ -135,7 +148,7 @@ function filesFor(directory: string, spec: ContainerSpec): { hosts?: string; res
   // mounted.
   if (existsSync(made)) writeFileSync(hosts, readFileSync(made));
   const hasMessage = spec.terminationMessage !== undefined && existsSync(directory);
-  if (hasMessage) makeMessageFile(message);
+  if (hasMessage) createTerminationMessageFile(message);
   return {
     ...(existsSync(hosts) ? { hosts } : {}),
     ...(existsSync(resolv) ? { resolv } : {}),
@@ -143,8 +156,8 @@ function filesFor(directory: string, spec: ContainerSpec): { hosts?: string; res
   };
 }
 
-export async function startContainer(
-  host: Host,
+export async function startDockerContainer(
+  host: DockerDriverState,
   id: string,
   connect?: (netnsPath: string) => Promise<void>,
 ): Promise<void> {
@@ -153,7 +166,7 @@ export async function startContainer(
   try {
     await startOnEngine(host, id);
     await requireVolumes(host, id);
-    if (coming) await letIn(host, id, coming, connect);
+    if (coming) await connectAndReleaseContainer(host, id, coming, connect);
   } finally {
     coming?.settled();
   }
@@ -163,28 +176,28 @@ export async function startContainer(
  * Verifies that a started container really got its volumes, which is visible only once it runs. A Pod's first container
  * is still waiting at its start gate; others may have run for a moment.
  */
-async function requireVolumes(host: Host, id: string): Promise<void> {
+async function requireVolumes(host: DockerDriverState, id: string): Promise<void> {
   const volumes = host.mounted.get(id);
   host.mounted.delete(id);
   if (volumes === undefined) return;
-  const { Pid: pid } = (await inspect(host, id)).State;
-  const hidden = hiddenVolume(volumes, mountinfoOf(pid));
+  const { Pid: pid } = (await inspectDockerContainer(host, id)).State;
+  const hidden = findHiddenVolume(volumes, readMountinfo(pid));
   if (hidden === undefined) return;
-  await end(host, id, pid);
+  await killSoloContainer(host, id, pid);
   const why = `the container engine does not see the volume that this node has mounted at ${join(host.directory, hidden)}`;
   host.log.problems.failed(MOUNTS_HIDDEN, why);
   throw new Fault('RUNTIME_START_FAILED', why, 'never');
 }
 
-async function startOnEngine(host: Host, id: string): Promise<void> {
+async function startOnEngine(host: DockerDriverState, id: string): Promise<void> {
   const { engine, known } = host;
   known.delete(id);
   try {
     await engine.calls.getContainer(id).start();
   } catch (error) {
-    const status = statusOf(error);
+    const status = engineErrorStatus(error);
     if (status === 304) return; // The container is already running.
-    const said = saidBy(error);
+    const said = engineErrorMessage(error);
     if (status === undefined || /no such container/i.test(said)) throw engineFault(engine, error, 'start container');
     // 409 means that the sandbox has died. Any other error is caused by the command, its working directory or a mount.
     throw new Fault('RUNTIME_START_FAILED', said, status === 409 ? 'later' : 'never', error);
@@ -194,27 +207,31 @@ async function startOnEngine(host: Host, id: string): Promise<void> {
   }
 }
 
-export async function resizeContainer(host: Host, id: string, resources: ContainerResources): Promise<void> {
+export async function resizeContainer(
+  host: DockerDriverState,
+  id: string,
+  resources: ContainerResources,
+): Promise<void> {
   const { engine } = host;
-  refuseBelow(await usageOf(host, id), resources);
-  await call(engine, 'resize', engine.calls.getContainer(id).update(limitsOf(resources)));
+  rejectMemoryLimitBelowUsage(await readDockerContainerUsage(host, id), resources);
+  await callEngine(engine, 'resize', engine.calls.getContainer(id).update(toDockerResourceLimits(resources)));
 }
 
-export async function signalContainer({ engine, known }: Host, id: string, signal: string): Promise<void> {
+export async function signalContainer({ engine, known }: DockerDriverState, id: string, signal: string): Promise<void> {
   try {
     await engine.calls.getContainer(id).kill({ signal });
   } catch (error) {
     // The container has already exited; Podman reports that with status 500.
-    if (statusOf(error) === 409 || /can only kill running containers/.test(saidBy(error))) return;
+    if (engineErrorStatus(error) === 409 || /can only kill running containers/.test(engineErrorMessage(error))) return;
     throw engineFault(engine, error, `signal ${signal}`);
   } finally {
     known.delete(id);
   }
 }
 
-export async function remove(host: Host, id: string): Promise<void> {
+export async function removeDockerContainer(host: DockerDriverState, id: string): Promise<void> {
   const { engine, known, subPaths, coming, lonePods } = host;
-  const message = known.get(id)?.Config.Labels[LABEL.message];
+  const message = known.get(id)?.Config.Labels[ENGINE_LABEL.message];
   known.delete(id);
   coming.get(id)?.settled();
   coming.delete(id);
@@ -224,7 +241,8 @@ export async function remove(host: Host, id: string): Promise<void> {
     await engine.calls.getContainer(id).remove({ force: true, v: true });
   } catch (error) {
     // 409 means that another client is removing the container right now.
-    if (statusOf(error) !== 404 && statusOf(error) !== 409) throw engineFault(engine, error, 'remove container');
+    if (engineErrorStatus(error) !== 404 && engineErrorStatus(error) !== 409)
+      throw engineFault(engine, error, 'remove container');
   }
   if (message !== undefined) rmSync(message, { force: true });
   await lonePods.forget(id);

@@ -19,30 +19,49 @@ import type {
   SandboxState,
 } from '#src/base/ports/runtime.ts';
 import type { HostPortRules } from '../dataplane/host-port-rules.ts';
-import { isOfContainer } from '../engines/container-processes.ts';
-import { dialSandbox, overTls } from '../engines/dial.ts';
+import { isContainerProcess } from '../engines/container-processes.ts';
+import { dialSandbox, wrapConnectionInTls } from '../engines/dial.ts';
 import { withOomKill } from '../engines/oom-kills.ts';
 import type { ContainerEngine } from '../engines/pod-files.ts';
 import { hasSysResource } from '../engines/security.ts';
-import { trafficOf } from '../engines/traffic.ts';
+import { readNetworkTraffic } from '../engines/traffic.ts';
 import { createHostPorts } from '../host-ports/host-ports.ts';
 import { createSubPaths } from '../volumes/sub-path-mounts.ts';
 import { fileBytes } from '../volumes/volumes.ts';
-import { createContainer, remove, resizeContainer, signalContainer, startContainer } from './containers.ts';
-import { call, connectEngine, type Engine, pingEngine, withDeadline } from './engine.ts';
-import { createEvents } from './events.ts';
-import { ANSWER_TIMEOUT_MS, type Host, inAll, inspect, inspectKnown, inspectListed, listKind } from './host.ts';
+import {
+  createContainer,
+  removeDockerContainer,
+  resizeContainer,
+  signalContainer,
+  startDockerContainer,
+} from './containers.ts';
+import { callEngine, connectEngine, type DockerEngine, pingEngine, withDeadline } from './engine.ts';
+import { createDockerEventSource } from './events.ts';
+import {
+  DOCKER_INSPECT_TIMEOUT_MS,
+  type DockerDriverState,
+  inspectContainerCached,
+  inspectDockerContainer,
+  inspectListedContainer,
+  listOwnContainers,
+  mapInspectsConcurrently,
+} from './host.ts';
 import { readImageDirectory } from './image-directory.ts';
 import { createImageGroups } from './image-groups.ts';
-import { createImages } from './images.ts';
-import { endRestarted, findMembers, gateOf, withStartFailure } from './single-containers.ts';
-import { createLonePods, networkOf } from './single-container-pods.ts';
-import { createNetworks, networkName } from './networks.ts';
+import { createDockerImages } from './images.ts';
+import {
+  installHostStartGate,
+  killRestartedContainer,
+  listSoloPodContainers,
+  withStartFailure,
+} from './single-containers.ts';
+import { createSoloPods, soloPodNetnsPath } from './single-container-pods.ts';
+import { createDockerNetworks, dockerNetworkName } from './networks.ts';
 import { listSandboxes, removeSandbox, runSandbox, stopSandbox } from './sandboxes.ts';
-import { attachTo, openLogs, startExec, whatWasSaid } from './sessions.ts';
-import { containerState, sandboxState, uncertainState } from './states.ts';
+import { attachToDockerContainer, openLogs, replayExitedContainer, startDockerExec } from './sessions.ts';
+import { containerStateFromDocker, sandboxStateFromDocker, uninspectedContainerState } from './states.ts';
 import { createTerminationMessages } from './termination-messages.ts';
-import { usageOf } from './usage.ts';
+import { readDockerContainerUsage } from './usage.ts';
 import { readRemappedRoot } from './user-namespace.ts';
 import { createDockerVolumes } from './volumes.ts';
 
@@ -56,7 +75,7 @@ const NOT_INSPECTED: ExpiringProblemKind = {
 export { connectEngine, pingEngine } from './engine.ts';
 
 export interface DockerRuntimeOptions {
-  docker?: Engine;
+  docker?: DockerEngine;
   node: string;
   /** Nodes with the same label share a Docker network. Used only with `network: 'bridge'`. */
   clusterLabel?: string;
@@ -81,21 +100,21 @@ export interface DockerRuntimeOptions {
 
 export function createDockerRuntime(options: DockerRuntimeOptions): ContainerEngine {
   const engine = options.docker ?? connectEngine();
-  const { answerTimeoutMs = ANSWER_TIMEOUT_MS } = options;
+  const { answerTimeoutMs = DOCKER_INSPECT_TIMEOUT_MS } = options;
   const { clusterLabel = 'default' } = options;
-  const networkMode = options.network === 'netns' ? 'none' : networkName(clusterLabel);
+  const networkMode = options.network === 'netns' ? 'none' : dockerNetworkName(clusterLabel);
   const host = createHost(options, { engine, networkMode, answerTimeoutMs });
   const image = async (): Promise<string> => (await host.images.pause()).image;
-  const networks = createNetworks({ engine, clusterLabel, image, log: options.log });
+  const networks = createDockerNetworks({ engine, clusterLabel, image, log: options.log });
   let version = 'docker://unknown';
   const attachments = createAttachments(host);
-  const events = createEvents({
+  const events = createDockerEventSource({
     engine,
     directory: options.directory,
     log: options.log,
     onChange(id, action) {
       host.known.delete(id);
-      if (action === 'start') void endRestarted(host, id);
+      if (action === 'start') void killRestartedContainer(host, id);
     },
   });
 
@@ -119,43 +138,46 @@ export function createDockerRuntime(options: DockerRuntimeOptions): ContainerEng
     },
 
     createContainer: (sandboxId, spec) => createContainer(host, sandboxId, spec),
-    startContainer: (id, connect) => startContainer(host, id, connect),
+    startContainer: (id, connect) => startDockerContainer(host, id, connect),
     resizeContainer: (id, resources) => resizeContainer(host, id, resources),
     signalContainer: (id, signal) => signalContainer(host, id, signal),
     removeContainer(id) {
       attachments.forget(id);
-      return remove(host, id);
+      return removeDockerContainer(host, id);
     },
     listSandboxes: () => listSandboxes(host),
     async listContainers() {
-      const all = await listKind(host, 'container');
-      return (await inAll(all, (listed) => listedContainer(host, listed))).flatMap((state) => state ?? []);
+      const all = await listOwnContainers(host, 'container');
+      return (await mapInspectsConcurrently(all, (listed) => listedContainer(host, listed))).flatMap(
+        (state) => state ?? [],
+      );
     },
     async inspectContainer(id) {
-      return await stateOf(host, await inspect(host, id));
+      return await stateOf(host, await inspectDockerContainer(host, id));
     },
     async diskBytes(id) {
       const { writtenBytes, logBytes } = await diskPartsOf(engine, id);
       return writtenBytes + logBytes;
     },
     diskParts: (id) => diskPartsOf(engine, id),
-    usage: async (ids) => (await inAll(ids, (id) => usageOf(host, id))).flatMap((usage) => usage ?? []),
-    traffic: (pid) => Promise.resolve(trafficOf(pid)),
+    usage: async (ids) =>
+      (await mapInspectsConcurrently(ids, (id) => readDockerContainerUsage(host, id))).flatMap((usage) => usage ?? []),
+    traffic: (pid) => Promise.resolve(readNetworkTraffic(pid)),
     onEvent: (handle) => events.subscribe(handle),
 
     async logs(id, logOptions) {
-      const info = await inspectKnown(host, id);
+      const info = await inspectContainerCached(host, id);
       return openLogs(engine, id, { ...logOptions, tty: info.Config.Tty });
     },
     async exec(id, execOptions) {
-      const { State } = await inspectKnown(host, id);
-      return await startExec(engine, id, { ...execOptions, containerPid: State.Pid });
+      const { State } = await inspectContainerCached(host, id);
+      return await startDockerExec(engine, id, { ...execOptions, containerPid: State.Pid });
     },
     attach: attachments.attach,
     async dial(sandboxId, port, { tls } = { tls: false }) {
       const { ip, netnsPath } = await placeOf(host, sandboxId, port);
       const connection = await dialSandbox({ ip, netnsPath }, port);
-      return tls ? await overTls(connection) : connection;
+      return tls ? await wrapConnectionInTls(connection) : connection;
     },
 
     ensureImage: (image, policy, credentials) => host.images.ensure(image, policy, credentials),
@@ -171,30 +193,30 @@ export function createDockerRuntime(options: DockerRuntimeOptions): ContainerEng
 
 function createHost(
   options: DockerRuntimeOptions,
-  { engine, ...settings }: Pick<Host, 'engine' | 'networkMode' | 'answerTimeoutMs'>,
-): Host {
+  { engine, ...settings }: Pick<DockerDriverState, 'engine' | 'networkMode' | 'answerTimeoutMs'>,
+): DockerDriverState {
   const { node, directory, log } = options;
   const runtimeDirectory = join(directory, 'runtime');
   const files = join(runtimeDirectory, 'docker');
-  const host: Host = {
+  const host: DockerDriverState = {
     node,
     directory,
     log,
     engine,
     ...settings,
-    images: createImages(engine, log, runtimeDirectory, options.imageVerification),
+    images: createDockerImages(engine, log, runtimeDirectory, options.imageVerification),
     imageGroups: createImageGroups(engine, options.directory),
     hostPorts: createHostPorts(log, options.hostPorts),
     terminationMessages: createTerminationMessages(engine),
     subPaths: createSubPaths(join(runtimeDirectory, 'sub-paths'), log),
     enforced: keptOnce(() => readEnforced(engine)),
     remapped: keptOnce(() => readRemappedRoot(engine)),
-    isPodman: keptOnce(async () => isPodman(await call(engine, 'version', engine.calls.version()))),
+    isPodman: keptOnce(async () => isPodman(await callEngine(engine, 'version', engine.calls.version()))),
     files,
-    lonePods: createLonePods(files, () => findMembers(host), log),
+    lonePods: createSoloPods(files, () => listSoloPodContainers(host), log),
     coming: new Map(),
     mounted: new Map(),
-    gate: keptOnce(() => gateOf(host)),
+    gate: keptOnce(() => installHostStartGate(host)),
     // The cache is bounded because entries are dropped on removal events, which a broken event stream may lose.
     known: new BoundedCache({ bytesMax: 128 * MIB, entriesMax: 8192 }),
     inspecting: new Map(),
@@ -203,12 +225,16 @@ function createHost(
 }
 
 /** The IP address and network namespace through which a Pod's servers are reached. */
-async function placeOf(host: Host, sandboxId: string, port: number): Promise<Pick<SandboxState, 'ip' | 'netnsPath'>> {
+async function placeOf(
+  host: DockerDriverState,
+  sandboxId: string,
+  port: number,
+): Promise<Pick<SandboxState, 'ip' | 'netnsPath'>> {
   const over = (): Error =>
     new Fault('RUNTIME_NOT_FOUND', `sandbox ${sandboxId.slice(0, 12)} does not run any more`, 'later');
   const lone = await host.lonePods.find(sandboxId);
   if (lone) {
-    const netnsPath = networkOf(lone);
+    const netnsPath = soloPodNetnsPath(lone);
     if (lone.spec.hostNetwork) return {};
     if (netnsPath === undefined && !lone.isStopped)
       // The container is between two restarts.
@@ -216,17 +242,17 @@ async function placeOf(host: Host, sandboxId: string, port: number): Promise<Pic
     if (netnsPath === undefined) throw over();
     return { netnsPath, ...(lone.spec.podIp === undefined ? {} : { ip: lone.spec.podIp }) };
   }
-  const info = await inspectKnown(host, sandboxId);
-  const state = sandboxState(info);
+  const info = await inspectContainerCached(host, sandboxId);
+  const state = sandboxStateFromDocker(info);
   // The container may have exited unnoticed, and its PID may belong to another process by now.
-  if (state.netnsPath !== undefined && !isOfContainer(info.State.Pid, info.Id)) throw over();
+  if (state.netnsPath !== undefined && !isContainerProcess(info.State.Pid, info.Id)) throw over();
   return state;
 }
 
 /** The disk usage of a container's writable layer and log. The engine computes the size on request. */
-async function diskPartsOf(engine: Engine, id: string): Promise<{ writtenBytes: number; logBytes: number }> {
+async function diskPartsOf(engine: DockerEngine, id: string): Promise<{ writtenBytes: number; logBytes: number }> {
   const container = engine.calls.getContainer(id) as unknown as Sized;
-  const { SizeRw = 0, LogPath } = await call(engine, 'size', container.inspect({ size: true }));
+  const { SizeRw = 0, LogPath } = await callEngine(engine, 'size', container.inspect({ size: true }));
   return { writtenBytes: SizeRw, logBytes: fileBytes(LogPath) };
 }
 
@@ -235,8 +261,8 @@ interface Sized {
   inspect(options: { size: boolean }): Promise<{ SizeRw?: number; LogPath?: string }>;
 }
 
-async function readEnforced(engine: Engine): Promise<readonly string[]> {
-  const { SecurityOptions } = (await call(engine, 'info', engine.calls.info())) as { SecurityOptions?: string[] };
+async function readEnforced(engine: DockerEngine): Promise<readonly string[]> {
+  const { SecurityOptions } = (await callEngine(engine, 'info', engine.calls.info())) as { SecurityOptions?: string[] };
   return SecurityOptions ?? [];
 }
 
@@ -254,8 +280,8 @@ const isPodman = ({ Components }: { Components?: { Name?: string }[] }): boolean
   Components?.some(({ Name }) => Name === 'Podman Engine') ?? false;
 
 /** Reads the engine's name and version, such as `docker://20.10.24`. */
-async function readVersion(engine: Engine, timeoutMs: number): Promise<string> {
-  const asked = call(engine, 'version', engine.calls.version());
+async function readVersion(engine: DockerEngine, timeoutMs: number): Promise<string> {
+  const asked = callEngine(engine, 'version', engine.calls.version());
   asked.catch(() => undefined); // The call may still fail after the deadline.
   const answer = await withDeadline(asked, timeoutMs, () => new Error('no answer'));
   return `${isPodman(answer) ? 'podman' : 'docker'}://${answer.Version}`;
@@ -276,13 +302,16 @@ function infoOf(version: string, network: DockerRuntimeOptions['network']): Runt
   return { version, idScheme: 'docker', containers: 'isolated', network, limits };
 }
 
-async function stateOf(host: Host, info: ContainerInspectInfo): Promise<RuntimeContainerState> {
-  return await host.terminationMessages.add(info, withStartFailure(host, withOomKill(containerState(info))));
+async function stateOf(host: DockerDriverState, info: ContainerInspectInfo): Promise<RuntimeContainerState> {
+  return await host.terminationMessages.add(info, withStartFailure(host, withOomKill(containerStateFromDocker(info))));
 }
 
-async function listedContainer(host: Host, listed: ContainerInfo): Promise<RuntimeContainerState | undefined> {
+async function listedContainer(
+  host: DockerDriverState,
+  listed: ContainerInfo,
+): Promise<RuntimeContainerState | undefined> {
   try {
-    const info = await inspectListed(host, listed);
+    const info = await inspectListedContainer(host, listed);
     return info && (await stateOf(host, info));
   } catch (error) {
     host.log.warn(
@@ -290,7 +319,7 @@ async function listedContainer(host: Host, listed: ContainerInfo): Promise<Runti
       { container: listed.Id, error: errorMessageOf(error) },
       NOT_INSPECTED,
     );
-    return uncertainState(listed);
+    return uninspectedContainerState(listed);
   }
 }
 
@@ -304,22 +333,22 @@ interface Attachments {
  * Handles clients that attach to containers. If a container was created for attaching, its first client also gets the
  * earlier output.
  */
-function createAttachments(host: Host): Attachments {
+function createAttachments(host: DockerDriverState): Attachments {
   const { engine } = host;
   /** Containers whose output so far was already sent to a client. */
   const attached = new BoundedCache<string, true>({ bytesMax: MIB });
   return {
     forget: (id) => attached.delete(id),
     async attach(id, attachOptions) {
-      const info = await inspectKnown(host, id);
+      const info = await inspectContainerCached(host, id);
       // The container was created for a client that attaches (`kubectl run -i`), and may exit before the client
       // connects.
       const logs = info.Config.StdinOnce && !attached.get(info.Id);
       if (logs) attached.set(info.Id, true);
-      const { State } = logs ? await inspect(host, id) : info;
+      const { State } = logs ? await inspectDockerContainer(host, id) : info;
       if (logs && !State.Running)
-        return await whatWasSaid(engine, id, { tty: info.Config.Tty, exitCode: State.ExitCode });
-      return await attachTo(engine, id, { ...attachOptions, tty: info.Config.Tty, logs });
+        return await replayExitedContainer(engine, id, { tty: info.Config.Tty, exitCode: State.ExitCode });
+      return await attachToDockerContainer(engine, id, { ...attachOptions, tty: info.Config.Tty, logs });
     },
   };
 }

@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import type { DockerOptions } from 'dockerode';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 
-export const DEFAULT_SOCKET = '/var/run/docker.sock';
+export const DEFAULT_DOCKER_SOCKET = '/var/run/docker.sock';
 const TLS_FILES = { ca: 'ca.pem', cert: 'cert.pem', key: 'key.pem' } as const;
 
 export interface EngineAddress {
@@ -21,16 +21,18 @@ export interface EngineAddress {
  * Resolves the engine's address. Faults: RUNTIME_UNAVAILABLE if the current context cannot be read; like `docker`, it
  * does not fall back to another engine.
  */
-export function engineAddress(environment: NodeJS.ProcessEnv = process.env): EngineAddress {
+export function resolveDockerEngineAddress(environment: NodeJS.ProcessEnv = process.env): EngineAddress {
   const { DOCKER_HOST: host, DOCKER_CONTEXT: named, DOCKER_CONFIG: given, HOME: home } = environment;
   if (host) return addressOf(host);
   const folder = given || join(home || homeOfUser(), '.docker');
   const context = named || currentContext(folder);
-  return context === 'default' ? addressOf(`unix://${DEFAULT_SOCKET}`) : addressOfContext(folder, context);
+  return context === 'default' ? addressOf(`unix://${DEFAULT_DOCKER_SOCKET}`) : addressOfContext(folder, context);
 }
 
 const addressOf = (where: string): EngineAddress =>
-  where.startsWith('unix://') ? { where, socketPath: where.slice('unix://'.length) || DEFAULT_SOCKET } : { where };
+  where.startsWith('unix://')
+    ? { where, socketPath: where.slice('unix://'.length) || DEFAULT_DOCKER_SOCKET }
+    : { where };
 
 function homeOfUser(): string {
   try {

@@ -5,18 +5,24 @@
 import { readlinkSync } from 'node:fs';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { bootId, startTimeOf } from '../system/process-identity.ts';
-import { callOr, type Engine, engineFault, saidBy, statusOf } from './engine.ts';
+import { bootId, processStartTime } from '../system/process-identity.ts';
+import {
+  callEngineOrDefault,
+  type DockerEngine,
+  engineErrorMessage,
+  engineErrorStatus,
+  engineFault,
+} from './engine.ts';
 
 const LOOK_MS = 100;
 /** A lock holder whose process cannot be checked is considered dead after holding the lock for this long. */
 const HELD_MS_MAX = 60_000;
 /** The longest time that work under the lock may take. */
-export const WORK_MS_MAX = 600_000;
+export const ENGINE_LOCK_WORK_MS_MAX = 600_000;
 /** The label that identifies the process that holds the lock. */
 const HOLDER = 'kontiki.holder';
 
-export interface Once<T> {
+export interface EngineLockedWork<T> {
   /** The name of the lock container. */
   name: string;
   /** Returns an image for the lock container; it must be present locally. */
@@ -26,7 +32,7 @@ export interface Once<T> {
   work: () => Promise<void>;
 }
 
-export async function onceOnEngine<T>(engine: Engine, log: Log, once: Once<T>): Promise<T> {
+export async function runOnceWithEngineLock<T>(engine: DockerEngine, log: Log, once: EngineLockedWork<T>): Promise<T> {
   const { name, done } = once;
   const begun = await done();
   if (begun !== undefined) return begun;
@@ -49,7 +55,7 @@ export async function onceOnEngine<T>(engine: Engine, log: Log, once: Once<T>): 
     }
     const holder = await holderOf(engine, name);
     if (holder && holder.id !== seen.id) seen = { id: holder.id, sinceMs: Date.now() };
-    const limitMs = { lives: WORK_MS_MAX, unknown: HELD_MS_MAX, gone: 0 };
+    const limitMs = { lives: ENGINE_LOCK_WORK_MS_MAX, unknown: HELD_MS_MAX, gone: 0 };
     // The container is removed by its id, since its name may belong to the next holder by now.
     if (holder && Date.now() - seen.sinceMs >= limitMs[holder.state]) await drop(engine, holder.id, { name, log });
     else await new Promise((resolve) => void setTimeout(resolve, LOOK_MS));
@@ -61,7 +67,7 @@ export async function onceOnEngine<T>(engine: Engine, log: Log, once: Once<T>): 
 /** Names a process uniquely, by the machine's boot, the pid namespace and the process. Undefined if that cannot be determined. */
 function nameOf(pid: number): { place: string; process: string | undefined } | undefined {
   if (process.platform !== 'linux') return undefined;
-  return { place: `${bootId()} ${readlinkSync('/proc/self/ns/pid')}`, process: startTimeOf(pid) };
+  return { place: `${bootId()} ${readlinkSync('/proc/self/ns/pid')}`, process: processStartTime(pid) };
 }
 
 const self = (): string => {
@@ -71,10 +77,10 @@ const self = (): string => {
 
 /** Inspects the holder of the lock; undefined if the lock is free again. */
 async function holderOf(
-  engine: Engine,
+  engine: DockerEngine,
   name: string,
 ): Promise<{ id: string; state: 'lives' | 'gone' | 'unknown' } | undefined> {
-  const found = await callOr(engine, name, engine.calls.getContainer(name).inspect(), undefined);
+  const found = await callEngineOrDefault(engine, name, engine.calls.getContainer(name).inspect(), undefined);
   if (!found) return undefined;
   const id = found.Id;
   const [, place = '', pid = '', started = ''] = /^(.*) (\d+) (\S+)$/.exec(found.Config.Labels[HOLDER] ?? '') ?? [];
@@ -84,22 +90,23 @@ async function holderOf(
 }
 
 /** Tries to take the lock. Returns the lock container's id, or undefined if another process holds the lock. */
-async function take(engine: Engine, name: string, image: string): Promise<string | undefined> {
+async function take(engine: DockerEngine, name: string, image: string): Promise<string | undefined> {
   try {
     return (await engine.calls.createContainer({ name, Image: image, Labels: { [HOLDER]: self() } })).id;
   } catch (error) {
     // Podman reports a name conflict with status 500.
-    if (statusOf(error) === 409 || /name .* is already in use/.test(saidBy(error))) return undefined;
+    if (engineErrorStatus(error) === 409 || /name .* is already in use/.test(engineErrorMessage(error)))
+      return undefined;
     throw engineFault(engine, error, name);
   }
 }
 
-async function drop({ calls }: Engine, id: string, { name, log }: { name: string; log: Log }): Promise<void> {
+async function drop({ calls }: DockerEngine, id: string, { name, log }: { name: string; log: Log }): Promise<void> {
   await calls
     .getContainer(id)
     .remove({ force: true })
     .catch((error: unknown) => {
-      if (statusOf(error) !== 404)
+      if (engineErrorStatus(error) !== 404)
         log.warn('a container that stands for a right stays', { name, error: errorMessageOf(error) });
     });
 }

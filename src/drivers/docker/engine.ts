@@ -9,16 +9,16 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { createRequire } from 'node:module';
 import type Docker from 'dockerode';
 import type { DockerOptions } from 'dockerode';
-import { type EngineAddress, engineAddress } from './engine-address.ts';
+import { type EngineAddress, resolveDockerEngineAddress } from './engine-address.ts';
 
-export { engineAddress };
+export { resolveDockerEngineAddress as engineAddress };
 
 /** A call fails if the engine sends nothing for this long. Removing a container under load takes seconds. */
 const CALL_IDLE_MS = 60_000;
 const SOCKETS_MAX = 64;
 const HEALTH_IDLE_MS = 5000;
 
-export interface Engine {
+export interface DockerEngine {
   /** The client for short calls. */
   calls: Docker;
   /** The client for streams, which have no idle timeout. */
@@ -52,27 +52,29 @@ class BriefAgent extends Agent {
   }
 }
 
-/** Creates the clients for a Docker engine. Faults: the same as `engineAddress`. */
-export function connectEngine({ where, socketPath, remote }: EngineAddress = engineAddress()): Engine {
+/** Creates the clients for a Docker engine. Faults: the same as `resolveDockerEngineAddress`. */
+export function connectEngine(
+  { where, socketPath, remote }: EngineAddress = resolveDockerEngineAddress(),
+): DockerEngine {
   // TLS and ssh engines need dockerode's own agents. Connections are not reused, because the engine closes idle ones.
   const options = (maxSockets = Infinity): DockerOptions =>
     socketPath === undefined ? { ...remote } : ({ socketPath, agent: new BriefAgent({ maxSockets }) } as DockerOptions);
   return {
-    calls: createDocker({ ...options(SOCKETS_MAX), timeout: CALL_IDLE_MS }),
-    streams: createDocker(options()),
-    health: createDocker({ ...options(), timeout: HEALTH_IDLE_MS }),
+    calls: createDockerClient({ ...options(SOCKETS_MAX), timeout: CALL_IDLE_MS }),
+    streams: createDockerClient(options()),
+    health: createDockerClient({ ...options(), timeout: HEALTH_IDLE_MS }),
     where,
   };
 }
 
 /** The HTTP status of an engine error; undefined if the engine did not respond. */
-export function statusOf(error: unknown): number | undefined {
+export function engineErrorStatus(error: unknown): number | undefined {
   const status = (error as { statusCode?: unknown } | undefined)?.statusCode;
   return typeof status === 'number' ? status : undefined;
 }
 
 /** The engine's own error message, without dockerode's wrapping. */
-export function saidBy(error: unknown): string {
+export function engineErrorMessage(error: unknown): string {
   const said = (error as { json?: { message?: unknown } } | undefined)?.json?.message;
   return typeof said === 'string'
     ? said
@@ -81,12 +83,17 @@ export function saidBy(error: unknown): string {
         .trim();
 }
 
-export function engineFault(engine: Engine, error: unknown, what: string): Fault {
+export function engineFault(engine: DockerEngine, error: unknown, what: string): Fault {
   if (error instanceof Fault) return error;
-  const status = statusOf(error);
-  if (status === 404) return new Fault('RUNTIME_NOT_FOUND', `${what}: ${saidBy(error)}`, 'never', error);
+  const status = engineErrorStatus(error);
+  if (status === 404) return new Fault('RUNTIME_NOT_FOUND', `${what}: ${engineErrorMessage(error)}`, 'never', error);
   if (status !== undefined)
-    return new Fault('RUNTIME_REFUSED', `${what}: ${saidBy(error)}`, status < 500 ? 'never' : 'later', error);
+    return new Fault(
+      'RUNTIME_REFUSED',
+      `${what}: ${engineErrorMessage(error)}`,
+      status < 500 ? 'never' : 'later',
+      error,
+    );
   const { code } = error as NodeJS.ErrnoException;
   const remedies = (first: string, second: string): string =>
     engine.isRequired === true ? `${first}, or ${second}` : `${first}, ${second}, or use runtime: process`;
@@ -107,7 +114,7 @@ export function engineFault(engine: Engine, error: unknown, what: string): Fault
 }
 
 /** Awaits an engine call and converts its errors to Faults. */
-export async function call<T>(engine: Engine, what: string, work: Promise<T>): Promise<T> {
+export async function callEngine<T>(engine: DockerEngine, what: string, work: Promise<T>): Promise<T> {
   try {
     return await work;
   } catch (error) {
@@ -119,8 +126,8 @@ export async function call<T>(engine: Engine, what: string, work: Promise<T>): P
 const OPEN_MS = 30_000;
 
 /** Awaits the opening of a stream. A stream that opens after the timeout is closed. */
-export async function opened<T extends object>(
-  engine: Engine,
+export async function awaitEngineStream<T extends object>(
+  engine: DockerEngine,
   what: string,
   work: Promise<T>,
   timeoutMs: number = OPEN_MS,
@@ -136,15 +143,20 @@ export async function opened<T extends object>(
     },
     () => undefined, // The error is reported below, if the caller is still waiting.
   );
-  return withDeadline(call(engine, what, work), timeoutMs, late);
+  return withDeadline(callEngine(engine, what, work), timeoutMs, late);
 }
 
 /** Awaits an engine call, and returns `missing` if the object does not exist. */
-export async function callOr<T, M>(engine: Engine, what: string, work: Promise<T>, missing: M): Promise<T | M> {
+export async function callEngineOrDefault<T, M>(
+  engine: DockerEngine,
+  what: string,
+  work: Promise<T>,
+  missing: M,
+): Promise<T | M> {
   try {
     return await work;
   } catch (error) {
-    if (statusOf(error) === 404) return missing;
+    if (engineErrorStatus(error) === 404) return missing;
     throw engineFault(engine, error, what);
   }
 }
@@ -159,14 +171,14 @@ export async function withDeadline<T>(work: Promise<T>, timeoutMs: number, fail:
   }
 }
 
-export async function pingEngine(engine: Engine, timeoutMs: number): Promise<void> {
+export async function pingEngine(engine: DockerEngine, timeoutMs: number): Promise<void> {
   const late = (): Error =>
     new Fault(
       'RUNTIME_UNAVAILABLE',
       `the Docker engine at ${engine.where} does not answer within ${timeoutMs} ms; see its log, or use runtime: process`,
       'later',
     );
-  const answer = call(engine, 'ping', (engine.health ?? engine.calls).ping());
+  const answer = callEngine(engine, 'ping', (engine.health ?? engine.calls).ping());
   answer.catch(() => undefined); // The ping may fail after the deadline, when nobody awaits it any more.
   await withDeadline(answer, timeoutMs, late);
 }
@@ -222,4 +234,4 @@ let client: typeof Docker | undefined;
  * time and memory than the rest of dockerode. They are loaded on first use. dockerode itself is loaded with the first
  * client, because many commands only need the engine's address.
  */
-export const createDocker = (options?: DockerOptions): Docker => new (client ??= loadClient())(options);
+export const createDockerClient = (options?: DockerOptions): Docker => new (client ??= loadClient())(options);

@@ -2,9 +2,9 @@
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { RuntimeEvent } from '#src/base/ports/runtime.ts';
-import { LABEL } from '../engines/security.ts';
-import { type Engine, opened } from './engine.ts';
-import { jsonLines } from './streams.ts';
+import { ENGINE_LABEL } from '../engines/security.ts';
+import { awaitEngineStream, type DockerEngine } from './engine.ts';
+import { parseJsonLines } from './streams.ts';
 
 const RECONNECT_MS = 1000;
 /**
@@ -19,17 +19,17 @@ interface EngineEvent {
   Actor?: { ID?: string; Attributes?: Record<string, string> };
 }
 
-export interface EventSource {
+export interface DockerEventSource {
   subscribe(handle: (event: RuntimeEvent) => void): () => void;
 }
 
 /** `onChange` gets the container's id before the listeners do. */
-export function createEvents(options: {
-  engine: Engine;
+export function createDockerEventSource(options: {
+  engine: DockerEngine;
   directory: string;
   log: Log;
   onChange: (id: string, action: string) => void;
-}): EventSource {
+}): DockerEventSource {
   const { engine, log } = options;
   const listeners = new Set<(event: RuntimeEvent) => void>();
   /** The time from which events are replayed after a reconnect, in fractional seconds on the engine's clock. */
@@ -43,24 +43,24 @@ export function createEvents(options: {
     const attributes = raw.Actor?.Attributes ?? {};
     if (id === undefined || !ACTIONS.includes(raw.Action ?? '')) return;
     options.onChange(id, raw.Action ?? '');
-    const podUid = attributes[LABEL.podUid] ?? '';
+    const podUid = attributes[ENGINE_LABEL.podUid] ?? '';
     const event = eventOf({ id, podUid, action: raw.Action ?? '', attributes });
     if (event) for (const listener of listeners) listener(event);
   }
 
   async function read(own: NonNullable<typeof session>): Promise<void> {
     const { directory } = options;
-    const filters = { label: [`${LABEL.directory}=${directory}`], type: ['container'], event: ACTIONS };
+    const filters = { label: [`${ENGINE_LABEL.directory}=${directory}`], type: ['container'], event: ACTIONS };
     const begun = engine.streams.getEvents({
       filters: JSON.stringify(filters),
       ...(since === undefined ? {} : { since: Number(since) }),
     });
-    const stream = await opened(engine, 'events', begun);
+    const stream = await awaitEngineStream(engine, 'events', begun);
     own.stream = stream;
     // The event stream alone must not keep the node process alive.
     (stream as { socket?: { unref(): void } }).socket?.unref();
     if (session !== own) return close(own);
-    for await (const line of jsonLines(stream as unknown as AsyncIterable<Buffer>)) dispatch(line as EngineEvent);
+    for await (const line of parseJsonLines(stream as unknown as AsyncIterable<Buffer>)) dispatch(line as EngineEvent);
   }
 
   function start(): void {
@@ -105,12 +105,12 @@ function eventOf(found: {
   attributes: Record<string, string>;
 }): RuntimeEvent | undefined {
   const { id, podUid, action, attributes } = found;
-  if (attributes[LABEL.kind] === 'sandbox')
+  if (attributes[ENGINE_LABEL.kind] === 'sandbox')
     return action !== 'start' ? { type: 'sandboxExited', podUid, sandboxId: id } : undefined;
   return {
     type: action === 'start' ? 'containerStarted' : 'containerExited',
     podUid,
-    sandboxId: attributes[LABEL.sandbox] ?? '',
+    sandboxId: attributes[ENGINE_LABEL.sandbox] ?? '',
     containerId: id,
   };
 }

@@ -22,7 +22,7 @@ const mountsIn = (mountinfo: string): Mount[] =>
     return { root, point, type: line.split(' - ')[1]?.split(' ')[0] ?? '' };
   });
 
-export function mountinfoOf(pid: number | 'self'): string {
+export function readMountinfo(pid: number | 'self'): string {
   try {
     return readFileSync(`/proc/${pid}/mountinfo`, 'utf8');
   } catch {
@@ -42,7 +42,7 @@ export function mountedVolumes(paths: readonly string[], directory: string, ownM
 }
 
 /** The first of these volumes for which the container got the bare mount point. Pure. */
-export function hiddenVolume(volumes: readonly string[], containerMountinfo: string): string | undefined {
+export function findHiddenVolume(volumes: readonly string[], containerMountinfo: string): string | undefined {
   const roots = mountsIn(containerMountinfo).map(({ root }) => root);
   return volumes.find((volume) => roots.some((root) => root.endsWith(`/${volume}`)));
 }

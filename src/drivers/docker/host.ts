@@ -7,13 +7,13 @@ import type { ContainerInfo, ContainerInspectInfo } from 'dockerode';
 import type { BoundedCache } from '#src/base/bounded-cache.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { LABEL } from '../engines/security.ts';
+import { ENGINE_LABEL } from '../engines/security.ts';
 import type { HostPorts } from '../host-ports/host-ports.ts';
 import type { SubPaths } from '../volumes/sub-path-mounts.ts';
-import { call, type Engine, withDeadline } from './engine.ts';
+import { callEngine, type DockerEngine, withDeadline } from './engine.ts';
 import type { ImageGroups } from './image-groups.ts';
-import type { Images } from './images.ts';
-import type { LonePod, LonePods } from './single-container-pods.ts';
+import type { DockerImages } from './images.ts';
+import type { SoloPod, SoloPods } from './single-container-pods.ts';
 import type { TerminationMessages } from './termination-messages.ts';
 import type { RemappedRoot } from './user-namespace.ts';
 
@@ -21,16 +21,16 @@ import type { RemappedRoot } from './user-namespace.ts';
  * The default timeout for list and inspect calls. A container that cannot be inspected must not block a list
  * (moby#44300), and a list must not block all Pods.
  */
-export const ANSWER_TIMEOUT_MS = 5000;
+export const DOCKER_INSPECT_TIMEOUT_MS = 5000;
 const INSPECTS_AT_ONCE = 8;
 
-export interface Host {
+export interface DockerDriverState {
   node: string;
   /** The node's data directory. */
   directory: string;
   log: Log;
-  engine: Engine;
-  images: Images;
+  engine: DockerEngine;
+  images: DockerImages;
   imageGroups: ImageGroups;
   hostPorts: HostPorts;
   terminationMessages: TerminationMessages;
@@ -42,9 +42,9 @@ export interface Host {
   /** Returns true if the engine is Podman, which also speaks Docker's API. */
   isPodman: () => Promise<boolean>;
   /** The Pods that consist of one container. */
-  lonePods: LonePods;
+  lonePods: SoloPods;
   /** The containers of single-container Pods that are created but not started yet. */
-  coming: Map<string, Coming>;
+  coming: Map<string, PendingContainerStart>;
   /** The node-mounted volumes of each container, keyed by container id and kept until it starts (hidden-mounts.ts). */
   mounted: Map<string, string[]>;
   /** The path of the start gate for single-container Pods; undefined if it cannot be used here. */
@@ -65,8 +65,8 @@ export interface Host {
 }
 
 /** A container between its creation and its start. */
-export interface Coming {
-  lone: LonePod;
+export interface PendingContainerStart {
+  lone: SoloPod;
   isFirst: boolean;
   /** The program that the start gate will exec; absent if the container has no gate. */
   program?: string | undefined;
@@ -75,7 +75,7 @@ export interface Coming {
 }
 
 /** Maps all items through an async function, with limited concurrency. */
-export async function inAll<T, R>(items: T[], work: (item: T) => Promise<R>): Promise<R[]> {
+export async function mapInspectsConcurrently<T, R>(items: T[], work: (item: T) => Promise<R>): Promise<R[]> {
   const results: R[] = [];
   let next = 0;
   const worker = async (): Promise<void> => {
@@ -85,12 +85,16 @@ export async function inAll<T, R>(items: T[], work: (item: T) => Promise<R>): Pr
   return results;
 }
 
-export async function listKind(
-  { engine, directory, node, answerTimeoutMs }: Host,
+export async function listOwnContainers(
+  { engine, directory, node, answerTimeoutMs }: DockerDriverState,
   kind: 'sandbox' | 'container',
 ): Promise<ContainerInfo[]> {
-  const label = [`${LABEL.node}=${node}`, `${LABEL.directory}=${directory}`, `${LABEL.kind}=${kind}`];
-  const asked = call(engine, 'list', engine.calls.listContainers({ all: true, filters: { label } }));
+  const label = [
+    `${ENGINE_LABEL.node}=${node}`,
+    `${ENGINE_LABEL.directory}=${directory}`,
+    `${ENGINE_LABEL.kind}=${kind}`,
+  ];
+  const asked = callEngine(engine, 'list', engine.calls.listContainers({ all: true, filters: { label } }));
   asked.catch(() => undefined); // The call may still fail after the deadline.
   const late = (): Error =>
     new Fault('RUNTIME_UNAVAILABLE', `the engine did not list its containers within ${answerTimeoutMs} ms`, 'later');
@@ -99,38 +103,41 @@ export async function listKind(
   return listed as ContainerInfo[];
 }
 
-const nonsense = ({ where }: Engine, wanted: string): Fault =>
+const nonsense = ({ where }: DockerEngine, wanted: string): Fault =>
   new Fault(
     'RUNTIME_UNAVAILABLE',
     `what answers at ${where} is no container engine: it was asked for ${wanted}`,
     'later',
   );
 
-export async function inspect(host: Host, id: string): Promise<ContainerInspectInfo> {
+export async function inspectDockerContainer(host: DockerDriverState, id: string): Promise<ContainerInspectInfo> {
   const { engine, known } = host;
-  const info = await call(engine, `container ${id.slice(0, 12)}`, engine.calls.getContainer(id).inspect());
+  const info = await callEngine(engine, `container ${id.slice(0, 12)}`, engine.calls.getContainer(id).inspect());
   if (!(info as Partial<ContainerInspectInfo>).State?.Status || !info.Id) throw nonsense(engine, 'one container');
   if (info.State.Running || info.State.Status === 'exited') known.set(info.Id, info);
   return info;
 }
 
-export const inspectKnown = (host: Host, id: string): Promise<ContainerInspectInfo> => {
+export const inspectContainerCached = (host: DockerDriverState, id: string): Promise<ContainerInspectInfo> => {
   const known = host.known.get(id);
-  return known ? Promise.resolve(known) : inspect(host, id);
+  return known ? Promise.resolve(known) : inspectDockerContainer(host, id);
 };
 
 /**
  * Inspects a listed container. An inspect costs the engine 10 ms, so the cached result is used if the list shows an
  * unchanged state.
  */
-export async function inspectListed(host: Host, listed: ContainerInfo): Promise<ContainerInspectInfo | undefined> {
+export async function inspectListedContainer(
+  host: DockerDriverState,
+  listed: ContainerInfo,
+): Promise<ContainerInspectInfo | undefined> {
   const known = host.known.get(listed.Id);
   if (known && known.State.Status === listed.State) return known;
   const late = (): Error =>
     new Fault('RUNTIME_UNAVAILABLE', `container ${listed.Id.slice(0, 12)} cannot be inspected`, 'later');
   let work = host.inspecting.get(listed.Id);
   if (!work) {
-    work = inspect(host, listed.Id).finally(() => host.inspecting.delete(listed.Id));
+    work = inspectDockerContainer(host, listed.Id).finally(() => host.inspecting.delete(listed.Id));
     work.catch(() => undefined); // The call may still fail after the deadline.
     host.inspecting.set(listed.Id, work);
   }
@@ -143,5 +150,5 @@ export async function inspectListed(host: Host, listed: ContainerInfo): Promise<
 }
 
 /** The folder of one sandbox: its Pod's hosts, resolv.conf and termination messages. */
-export const filesOf = (host: Host, podUid: string, attempt: number): string =>
+export const sandboxFilesDirectory = (host: DockerDriverState, podUid: string, attempt: number): string =>
   join(host.files, `${podUid}-${attempt}`);

@@ -1,7 +1,7 @@
 /** Finds the directory of a Docker engine's images and containers, if it is on this machine. */
 import { hostname } from 'node:os';
 import { runCtr } from '../engines/ctr.ts';
-import { call, type Engine } from './engine.ts';
+import { callEngine, type DockerEngine } from './engine.ts';
 
 /** The parts of `docker info` that are used here. */
 interface EngineInfo {
@@ -19,7 +19,7 @@ interface EngineInfo {
 type ImagePlace = { directory: string } | { containerd: string; snapshotter: string };
 
 /** Where the engine stores images; undefined if that is unknown, or if the engine's paths are not on this machine. */
-export function imagePlaceOf(info: EngineInfo, machine: { where: string; name: string }): ImagePlace | undefined {
+export function findImageStorage(info: EngineInfo, machine: { where: string; name: string }): ImagePlace | undefined {
   // Even a Unix socket may lead into a virtual machine, or be forwarded to another machine.
   if (!machine.where.startsWith('unix://') || info.Name !== machine.name) return undefined;
   if (info.DriverStatus?.some(([key, value]) => key === 'driver-type' && value === 'io.containerd.snapshotter.v1')) {
@@ -36,9 +36,9 @@ export async function snapshotDirectory(containerd: string, snapshotter: string)
   return /^\s+root\s+(\/.*?)\s*$/m.exec(output)?.[1];
 }
 
-export async function readImageDirectory(engine: Engine): Promise<string | undefined> {
-  const info = (await call(engine, 'info', engine.calls.info())) as EngineInfo;
-  const place = imagePlaceOf(info, { where: engine.where, name: hostname() });
+export async function readImageDirectory(engine: DockerEngine): Promise<string | undefined> {
+  const info = (await callEngine(engine, 'info', engine.calls.info())) as EngineInfo;
+  const place = findImageStorage(info, { where: engine.where, name: hostname() });
   if (!place || 'directory' in place) return place?.directory;
   // Only root may use containerd's socket.
   return process.getuid?.() === 0 ? await snapshotDirectory(place.containerd, place.snapshotter) : undefined;

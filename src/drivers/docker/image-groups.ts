@@ -9,8 +9,15 @@ import { extract } from 'tar-stream';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { ContainerSpec } from '#src/base/ports/runtime.ts';
-import { referenceOf } from '../engines/demo-image.ts';
-import { call, callOr, type Engine, engineFault, opened, withDeadline } from './engine.ts';
+import { engineImageReference } from '../engines/demo-image.ts';
+import {
+  awaitEngineStream,
+  callEngine,
+  callEngineOrDefault,
+  type DockerEngine,
+  engineFault,
+  withDeadline,
+} from './engine.ts';
 
 const FILE_BYTES_MAX = MIB;
 const LINKS_MAX = 8;
@@ -27,7 +34,7 @@ interface AccountFiles {
 export type ImageGroups = (image: string, user: User) => Promise<number[]>;
 
 /** `directory` is the node's, and tells it from others on the same engine. */
-export function createImageGroups(engine: Engine, directory: string): ImageGroups {
+export function createImageGroups(engine: DockerEngine, directory: string): ImageGroups {
   const known = new BoundedCache<string, AccountFiles>({ bytesMax: 8 * MIB });
   const reading = new Map<string, Promise<AccountFiles>>();
 
@@ -35,12 +42,17 @@ export function createImageGroups(engine: Engine, directory: string): ImageGroup
     // The name is fixed, so that the next try removes a container that a crash has left.
     const name = `kontiki_groups_${hash('sha256', `${directory} ${imageId}`).slice(0, 16)}`;
     const remove = () =>
-      callOr(engine, 'remove helper', engine.calls.getContainer(name).remove({ force: true, v: true }), undefined);
+      callEngineOrDefault(
+        engine,
+        'remove helper',
+        engine.calls.getContainer(name).remove({ force: true, v: true }),
+        undefined,
+      );
     try {
       await remove();
       // It is never started: the engine shows the files of an image only in a container.
       const body = { name, Image: imageId, Cmd: ['none'], NetworkDisabled: true };
-      await call(engine, 'create helper', engine.calls.createContainer(body));
+      await callEngine(engine, 'create helper', engine.calls.createContainer(body));
       const passwd = await readFile(engine, name, '/etc/passwd');
       const files = { passwd, group: await readFile(engine, name, '/etc/group') };
       known.set(imageId, files);
@@ -51,7 +63,11 @@ export function createImageGroups(engine: Engine, directory: string): ImageGroup
   }
 
   return async (image, user) => {
-    const { Id: imageId } = await call(engine, `image ${image}`, engine.calls.getImage(referenceOf(image)).inspect());
+    const { Id: imageId } = await callEngine(
+      engine,
+      `image ${image}`,
+      engine.calls.getImage(engineImageReference(image)).inspect(),
+    );
     const files = known.get(imageId) ?? (await reading.getOrInsertComputed(imageId, read));
     return groupsOfUser(files, user);
   };
@@ -69,9 +85,9 @@ function groupsOfUser({ passwd, group }: AccountFiles, { uid, name = '' }: User)
 }
 
 /** Returns '' for a file that the image lacks. */
-async function readFile(engine: Engine, container: string, path: string, linksLeft = LINKS_MAX): Promise<string> {
+async function readFile(engine: DockerEngine, container: string, path: string, linksLeft = LINKS_MAX): Promise<string> {
   try {
-    const archive = await opened(engine, path, engine.streams.getContainer(container).getArchive({ path }));
+    const archive = await awaitEngineStream(engine, path, engine.streams.getContainer(container).getArchive({ path }));
     const late = (): Error => new Fault('RUNTIME_UNAVAILABLE', `${path} was not sent within ${READ_MS} ms`, 'later');
     const { link, text } = await withDeadline(firstEntryOf(archive, path), READ_MS, late);
     if (link === undefined) return text;

@@ -9,16 +9,24 @@ import { Fault } from '#src/base/fault.ts';
 import { fullImageName } from '#src/base/image-reference.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { EnsuredImage, ImageReceipts, ImageVerification, Runtime } from '#src/base/ports/runtime.ts';
-import { referenceOf } from '../engines/demo-image.ts';
-import { isDemo } from '../engines/demo-name.ts';
-import { createImageReceipts, isInstalled } from '../engines/image-receipts.ts';
-import { createPulledImages, type PulledImages, UNUSED_MS } from '../engines/pulled-images.ts';
+import { engineImageReference } from '../engines/demo-image.ts';
+import { isDemoImage } from '../engines/demo-name.ts';
+import { createImageReceipts, hasImageReceipt } from '../engines/image-receipts.ts';
+import { createPulledImages, IMAGE_UNUSED_MS_MIN, type PulledImages } from '../engines/pulled-images.ts';
 import { createImageAccess } from '../image-access.ts';
 import { createImagePuller } from '../image-puller.ts';
-import { call, callOr, type Engine, engineFault, opened, saidBy, statusOf } from './engine.ts';
-import { createOwnImages, type OwnImages } from './own-images.ts';
-import { failureIn, pullImage } from './pull.ts';
-import { jsonLines, outputOf } from './streams.ts';
+import {
+  awaitEngineStream,
+  callEngine,
+  callEngineOrDefault,
+  type DockerEngine,
+  engineErrorMessage,
+  engineErrorStatus,
+  engineFault,
+} from './engine.ts';
+import { type BuiltInImages, createBuiltInImages } from './own-images.ts';
+import { progressLineError, pullImage } from './pull.ts';
+import { dockerOutputStream, parseJsonLines } from './streams.ts';
 
 /** The command that an image runs by default. */
 export interface ImageCommand {
@@ -26,8 +34,8 @@ export interface ImageCommand {
   cmd: string[];
 }
 
-export interface Images {
-  pause: OwnImages['pause'];
+export interface DockerImages {
+  pause: BuiltInImages['pause'];
   ensure: Runtime['ensureImage'];
   /** The command that an image runs by default. */
   commandOf(image: string): Promise<ImageCommand>;
@@ -43,15 +51,25 @@ export interface Images {
  * `directory` holds the records of which images this node pulled, and for whom; all other images belong to the engine's
  * owner. Without `directory`, the records are kept only in memory.
  */
-export function createImages(engine: Engine, log: Log, directory?: string, verification?: ImageVerification): Images {
+export function createDockerImages(
+  engine: DockerEngine,
+  log: Log,
+  directory?: string,
+  verification?: ImageVerification,
+): DockerImages {
   const { calls, streams } = engine;
   const pulled = createPulledImages(directory === undefined ? undefined : join(directory, 'pulled-images.json'));
   const commands = new BoundedCache<string, ImageCommand>({ bytesMax: 4 * MIB });
   const receipts = createImageReceipts(directory);
 
-  async function look(image: string): Promise<EnsuredImage | undefined> {
-    const reference = referenceOf(image);
-    const found = await callOr(engine, `image ${reference}`, calls.getImage(reference).inspect(), undefined);
+  async function findImage(image: string): Promise<EnsuredImage | undefined> {
+    const reference = engineImageReference(image);
+    const found = await callEngineOrDefault(
+      engine,
+      `image ${reference}`,
+      calls.getImage(reference).inspect(),
+      undefined,
+    );
     if (!found) return undefined;
     // From API 1.50 on empty fields are left out.
     const { Config } = found as { Config?: { User?: string; Entrypoint?: string[] | null; Cmd?: string[] | null } };
@@ -60,7 +78,7 @@ export function createImages(engine: Engine, log: Log, directory?: string, verif
   }
 
   async function list(): ReturnType<Runtime['listImages']> {
-    const images = await call(engine, 'images', calls.listImages());
+    const images = await callEngine(engine, 'images', calls.listImages());
     return images.map((image) => ({
       id: image.Id,
       names: image.RepoTags ?? [],
@@ -69,10 +87,10 @@ export function createImages(engine: Engine, log: Log, directory?: string, verif
     }));
   }
 
-  const own = createOwnImages(engine, log, look);
+  const own = createBuiltInImages(engine, log, findImage);
   const { ensure, load } = createImagePuller<EnsuredImage>(
     {
-      look,
+      look: findImage,
       list,
       load: (archive) => loadArchive(engine, archive),
       pull: async (image, login) => await pullImage(engine, image, login),
@@ -83,25 +101,25 @@ export function createImages(engine: Engine, log: Log, directory?: string, verif
   return {
     pause: () => own.pause(),
     async ensure(image, policy, credentials) {
-      if (isDemo(image)) return await own.demo();
+      if (isDemoImage(image)) return await own.demo();
       return await ensure(image, policy, credentials);
     },
     async commandOf(image) {
       // The command is normally cached, because the image was just inspected for the same container.
-      const known = commands.get(referenceOf(image));
+      const known = commands.get(engineImageReference(image));
       if (known) return known;
-      await look(image);
-      return commands.get(referenceOf(image)) ?? { entrypoint: [], cmd: [] };
+      await findImage(image);
+      return commands.get(engineImageReference(image)) ?? { entrypoint: [], cmd: [] };
     },
     async save(image) {
-      const archive = opened(engine, `image ${image}`, streams.getImage(referenceOf(image)).get());
-      return outputOf(await archive, { raw: true });
+      const archive = awaitEngineStream(engine, `image ${image}`, streams.getImage(engineImageReference(image)).get());
+      return dockerOutputStream(await archive, { raw: true });
     },
     load,
     removeUnused: () => removeUnused(engine, pulled, receipts),
     async remove(name) {
       // The image is removed without force, so the engine refuses if a container uses it.
-      await callOr(engine, `remove image ${name}`, calls.getImage(name).remove(), undefined);
+      await callEngineOrDefault(engine, `remove image ${name}`, calls.getImage(name).remove(), undefined);
       pulled.forget(name);
     },
     receipts,
@@ -110,12 +128,12 @@ export function createImages(engine: Engine, log: Log, directory?: string, verif
 }
 
 /** Returns the names of the images that the engine found in the archive. */
-async function loadArchive({ streams }: Engine, archive: AsyncIterable<Uint8Array>): Promise<string[]> {
+async function loadArchive({ streams }: DockerEngine, archive: AsyncIterable<Uint8Array>): Promise<string[]> {
   const names: string[] = [];
   try {
     const progress = await streams.loadImage(Readable.from(archive, { objectMode: false }));
-    for await (const line of jsonLines(progress as unknown as AsyncIterable<Buffer>)) {
-      const why = failureIn(line);
+    for await (const line of parseJsonLines(progress as unknown as AsyncIterable<Buffer>)) {
+      const why = progressLineError(line);
       if (why !== undefined) throw new Fault('RUNTIME_IMAGE_LOAD', why, 'never');
       const { stream = '' } = line as { stream?: string };
       const name = /^Loaded image(?: ID)?: (\S+)/.exec(stream)?.[1];
@@ -123,7 +141,7 @@ async function loadArchive({ streams }: Engine, archive: AsyncIterable<Uint8Arra
     }
   } catch (error) {
     if (error instanceof Fault) throw error;
-    throw new Fault('RUNTIME_IMAGE_LOAD', `the engine does not take it: ${saidBy(error)}`, 'never', error);
+    throw new Fault('RUNTIME_IMAGE_LOAD', `the engine does not take it: ${engineErrorMessage(error)}`, 'never', error);
   }
   if (names.length === 0)
     throw new Fault('RUNTIME_IMAGE_LOAD', 'no image was in it; `docker save` writes what is needed', 'never');
@@ -132,19 +150,19 @@ async function loadArchive({ streams }: Engine, archive: AsyncIterable<Uint8Arra
 
 /** Removes an image that this node has pulled and no container has used for a while. Returns its name. */
 async function removeUnused(
-  engine: Engine,
+  engine: DockerEngine,
   pulled: PulledImages,
   receipts: ImageReceipts,
 ): Promise<string | undefined> {
-  const unused = pulled.unusedFor(UNUSED_MS);
+  const unused = pulled.unusedFor(IMAGE_UNUSED_MS_MIN);
   const isId = (image: string): boolean => image.startsWith('sha256:');
   const needsList = unused.length > 0 && (receipts.all.size > 0 || unused.some(isId));
-  const images = needsList ? await call(engine, 'images', engine.calls.listImages()) : [];
+  const images = needsList ? await callEngine(engine, 'images', engine.calls.listImages()) : [];
   for (const image of unused) {
     if (receipts.all.has(fullImageName(image))) continue;
     const isNamed = (name: string): boolean => fullImageName(name) === fullImageName(image);
     const found = images.find(({ Id, RepoTags }) => Id === image || RepoTags?.some(isNamed));
-    if (found !== undefined && isInstalled(receipts, found.Id)) continue;
+    if (found !== undefined && hasImageReceipt(receipts, found.Id)) continue;
     pulled.forget(image);
     // An image that is recorded by id but has a name is removed through the record of that name.
     if (isId(image) && found?.RepoTags?.some((name) => !name.startsWith('<none>'))) continue;
@@ -153,10 +171,10 @@ async function removeUnused(
       await engine.calls.getImage(image).remove();
       return image;
     } catch (error) {
-      if (statusOf(error) === 404) continue;
+      if (engineErrorStatus(error) === 404) continue;
       // The image still exists, so it is queued again behind the others.
       pulled.add(image);
-      if (statusOf(error) !== 409) throw engineFault(engine, error, `remove image ${image}`);
+      if (engineErrorStatus(error) !== 409) throw engineFault(engine, error, `remove image ${image}`);
     }
   }
   return undefined;

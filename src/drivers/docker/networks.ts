@@ -1,7 +1,7 @@
 /** The Docker network of a cluster, for nodes that are not allowed to create network devices themselves. */
 import type { Log } from '#src/base/ports/log.ts';
-import { call, callOr, type Engine, engineFault, statusOf } from './engine.ts';
-import { onceOnEngine } from './engine-lock.ts';
+import { callEngine, callEngineOrDefault, type DockerEngine, engineErrorStatus, engineFault } from './engine.ts';
+import { runOnceWithEngineLock } from './engine-lock.ts';
 
 interface Networks {
   ensure(): Promise<void>;
@@ -10,38 +10,43 @@ interface Networks {
 }
 
 /** The name of the Docker network that nodes with this cluster label share. */
-export const networkName = (clusterLabel: string): string => `kontiki-${clusterLabel}`;
+export const dockerNetworkName = (clusterLabel: string): string => `kontiki-${clusterLabel}`;
 
-export function createNetworks(options: {
-  engine: Engine;
+export function createDockerNetworks(options: {
+  engine: DockerEngine;
   clusterLabel: string;
   /** Returns any image that is present, for the lock container. */
   image: () => Promise<string>;
   log: Log;
 }): Networks {
   const { engine, clusterLabel, image, log } = options;
-  const name = networkName(clusterLabel);
+  const name = dockerNetworkName(clusterLabel);
   const wanted = { Name: name, Driver: 'bridge', CheckDuplicate: true, Labels: { 'kontiki.cluster': clusterLabel } };
-  const look = (): Promise<object | undefined> =>
-    callOr(engine, `network ${name}`, engine.calls.getNetwork(name).inspect() as Promise<object>, undefined);
+  const inspectNetwork = (): Promise<object | undefined> =>
+    callEngineOrDefault(
+      engine,
+      `network ${name}`,
+      engine.calls.getNetwork(name).inspect() as Promise<object>,
+      undefined,
+    );
   return {
     async ensure() {
-      await onceOnEngine(engine, log, {
+      await runOnceWithEngineLock(engine, log, {
         name: `${name}-network`,
         image,
-        done: look,
-        work: async () => void (await call(engine, `network ${name}`, engine.calls.createNetwork(wanted))),
+        done: inspectNetwork,
+        work: async () => void (await callEngine(engine, `network ${name}`, engine.calls.createNetwork(wanted))),
       });
     },
     async removeWhenEmpty() {
       const filters = { network: [name] };
-      const users = await call(engine, 'list', engine.calls.listContainers({ all: true, filters }));
+      const users = await callEngine(engine, 'list', engine.calls.listContainers({ all: true, filters }));
       if (users.length > 0) return;
       try {
         await engine.calls.getNetwork(name).remove();
       } catch (error) {
         // The network is already removed, or a new Pod has joined it in the meantime.
-        if (statusOf(error) === undefined) throw engineFault(engine, error, `network ${name}`);
+        if (engineErrorStatus(error) === undefined) throw engineFault(engine, error, `network ${name}`);
       }
     },
   };

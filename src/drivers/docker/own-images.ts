@@ -2,13 +2,18 @@
 import { Readable } from 'node:stream';
 import type { Log } from '#src/base/ports/log.ts';
 import type { EnsuredImage } from '#src/base/ports/runtime.ts';
-import { demoChanges, demoEntries, demoVersion, referenceOf } from '../engines/demo-image.ts';
+import {
+  demoImageInstructions,
+  demoImageTarEntries,
+  demoImageVersion,
+  engineImageReference,
+} from '../engines/demo-image.ts';
 import { DEMO_IMAGE } from '../engines/demo-name.ts';
-import { pauseImage } from '../engines/pause-image.ts';
+import { buildPauseImage } from '../engines/pause-image.ts';
 import { tarStream } from '../engines/tar.ts';
-import { call, type Engine, opened, saidBy } from './engine.ts';
-import { onceOnEngine, WORK_MS_MAX } from './engine-lock.ts';
-import { finishProgress } from './pull.ts';
+import { awaitEngineStream, callEngine, type DockerEngine, engineErrorMessage } from './engine.ts';
+import { ENGINE_LOCK_WORK_MS_MAX, runOnceWithEngineLock } from './engine-lock.ts';
+import { drainProgressStream } from './pull.ts';
 
 const BUILD_LOCK = 'kontiki-demo-build';
 /** Demo images of other versions, older than this and without a container, are removed. */
@@ -20,7 +25,7 @@ interface SandboxImage {
   command?: string[];
 }
 
-export interface OwnImages {
+export interface BuiltInImages {
   /** Ensures that the sandbox image is present, and returns it. */
   pause(): Promise<SandboxImage>;
   /** Ensures that the demo image is present, and returns it. */
@@ -28,11 +33,11 @@ export interface OwnImages {
 }
 
 /** `look` finds an image in the engine. */
-export function createOwnImages(
-  engine: Engine,
+export function createBuiltInImages(
+  engine: DockerEngine,
   log: Log,
   look: (image: string) => Promise<EnsuredImage | undefined>,
-): OwnImages {
+): BuiltInImages {
   const { calls, streams } = engine;
   /**
    * The check in progress. Its result is not cached, because `docker image prune -a` removes the image whenever no
@@ -42,14 +47,17 @@ export function createOwnImages(
   let engineArchitecture: string | undefined;
 
   const architecture = async (): Promise<string> =>
-    (engineArchitecture ??= (await call(engine, 'version', calls.version())).Arch);
+    (engineArchitecture ??= (await callEngine(engine, 'version', calls.version())).Arch);
 
   async function loadedPause(): Promise<string> {
-    const { reference, archive } = await pauseImage(undefined, (await architecture()) === 'arm64' ? 'arm64' : 'amd64');
+    const { reference, archive } = await buildPauseImage(
+      undefined,
+      (await architecture()) === 'arm64' ? 'arm64' : 'amd64',
+    );
     if (await look(reference)) return reference;
     log.debug('loading the sandbox image', { image: reference });
     const loading = streams.loadImage(Readable.from([archive]));
-    await finishProgress(await opened(engine, 'load', loading), reference);
+    await drainProgressStream(await awaitEngineStream(engine, 'load', loading), reference);
     return reference;
   }
 
@@ -59,24 +67,27 @@ export function createOwnImages(
       // memory.
       await demo();
       const sleep = 'process.on("SIGTERM",()=>process.exit(0));setInterval(()=>{},1e9)';
-      return { image: referenceOf(DEMO_IMAGE), command: ['node', '-e', sleep] };
+      return { image: engineImageReference(DEMO_IMAGE), command: ['node', '-e', sleep] };
     }
     return { image: await loadedPause() };
   }
 
   const demo = (): Promise<EnsuredImage> =>
-    onceOnEngine(engine, log, {
+    runOnceWithEngineLock(engine, log, {
       name: BUILD_LOCK,
       image: loadedPause,
       done: () => look(DEMO_IMAGE),
       async work() {
         const begun = Date.now();
-        const content = Readable.from(tarStream(demoEntries()), { objectMode: false });
+        const content = Readable.from(tarStream(demoImageTarEntries()), { objectMode: false });
         // The tag is part of the name, because Podman ignores a separate tag parameter.
-        const repo = `${DEMO_IMAGE}:${demoVersion()}`;
-        const importing = streams.importImage(content, { repo, changes: demoChanges() });
+        const repo = `${DEMO_IMAGE}:${demoImageVersion()}`;
+        const importing = streams.importImage(content, { repo, changes: demoImageInstructions() });
         // The import takes a second on most machines; the engine does not respond until it has received everything.
-        await finishProgress(await opened(engine, 'import', importing, WORK_MS_MAX), DEMO_IMAGE);
+        await drainProgressStream(
+          await awaitEngineStream(engine, 'import', importing, ENGINE_LOCK_WORK_MS_MAX),
+          DEMO_IMAGE,
+        );
         log.info('made the image kontiki/demo', { milliseconds: Date.now() - begun });
         await removeOldDemos(engine, log);
       },
@@ -89,14 +100,16 @@ export function createOwnImages(
 }
 
 /** Removes unused demo images of other versions. Recent ones are kept, since they may be about to be used. */
-async function removeOldDemos(engine: Engine, log: Log): Promise<void> {
+async function removeOldDemos(engine: DockerEngine, log: Log): Promise<void> {
   const { calls } = engine;
-  const images = await call(engine, 'images', calls.listImages({ filters: { label: ['kontiki.demo'] } }));
+  const images = await callEngine(engine, 'images', calls.listImages({ filters: { label: ['kontiki.demo'] } }));
   for (const { Id, Created, Labels } of images) {
-    if (Labels?.['kontiki.demo'] === demoVersion() || Created * 1000 > Date.now() - OLD_MS) continue;
+    if (Labels?.['kontiki.demo'] === demoImageVersion() || Created * 1000 > Date.now() - OLD_MS) continue;
     await calls
       .getImage(Id)
       .remove()
-      .catch((error: unknown) => log.debug('an old demo image stays', { image: Id, because: saidBy(error) }));
+      .catch((error: unknown) =>
+        log.debug('an old demo image stays', { image: Id, because: engineErrorMessage(error) }),
+      );
   }
 }

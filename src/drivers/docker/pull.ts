@@ -2,8 +2,8 @@
 import { Fault } from '#src/base/fault.ts';
 import { parseImageReference } from '#src/base/image-reference.ts';
 import type { RegistryCredentials } from '#src/base/ports/runtime.ts';
-import { type Engine, engineFault, saidBy, statusOf, withDeadline } from './engine.ts';
-import { jsonLines } from './streams.ts';
+import { type DockerEngine, engineErrorMessage, engineErrorStatus, engineFault, withDeadline } from './engine.ts';
+import { parseJsonLines } from './streams.ts';
 
 /** A pull fails if the registry sends nothing for this long. */
 const PULL_IDLE_MS = 120_000;
@@ -14,7 +14,7 @@ const DOCKER_HUB = 'https://index.docker.io/v1/';
  * The error in a progress line, or undefined if the line reports none. The engine reports failures in its progress
  * stream, after HTTP 200.
  */
-export function failureIn(line: unknown): string | undefined {
+export function progressLineError(line: unknown): string | undefined {
   // Future engine releases send only `errorDetail`, and the oldest sent only `error`.
   const { error, errorDetail } = (line ?? {}) as { error?: unknown; errorDetail?: { message?: unknown } | null };
   const reason = errorDetail?.message ?? error;
@@ -23,14 +23,14 @@ export function failureIn(line: unknown): string | undefined {
 }
 
 /** Reads a progress stream to its end. Faults: RUNTIME_IMAGE_PULL. */
-export async function finishProgress(stream: NodeJS.ReadableStream, image: string): Promise<void> {
-  const lines = jsonLines(stream as unknown as AsyncIterable<Buffer>)[Symbol.asyncIterator]();
+export async function drainProgressStream(stream: NodeJS.ReadableStream, image: string): Promise<void> {
+  const lines = parseJsonLines(stream as unknown as AsyncIterable<Buffer>)[Symbol.asyncIterator]();
   const late = (): Error =>
     new Fault('RUNTIME_IMAGE_PULL', `image ${image}: no data was received for ${PULL_IDLE_MS} ms`, 'later');
   for (;;) {
     const next = await withDeadline(lines.next(), PULL_IDLE_MS, late);
     if (next.done) return;
-    const why = failureIn(next.value);
+    const why = progressLineError(next.value);
     if (why !== undefined) throw new Fault('RUNTIME_IMAGE_PULL', why, 'later');
   }
 }
@@ -39,7 +39,7 @@ export async function finishProgress(stream: NodeJS.ReadableStream, image: strin
  * Builds the credentials for a pull. The server address is the registry in the image's name, because engines that store
  * images in containerd send credentials only to that exact host, and support neither patterns nor paths.
  */
-export function authOf(
+export function buildRegistryAuth(
   image: string,
   { username, password }: RegistryCredentials,
 ): { serveraddress: string; username: string; password: string } {
@@ -48,17 +48,21 @@ export function authOf(
 }
 
 /** Pulls an image. Faults: RUNTIME_IMAGE_PULL, RUNTIME_UNAVAILABLE. */
-export async function pullImage(engine: Engine, image: string, login: RegistryCredentials | undefined): Promise<void> {
+export async function pullImage(
+  engine: DockerEngine,
+  image: string,
+  login: RegistryCredentials | undefined,
+): Promise<void> {
   // For a name without a tag the engine would pull all tags.
   const named = /[@:][^/]*$/.test(image) ? image : `${image}:latest`;
   const late = (): Error =>
     new Fault('RUNTIME_IMAGE_PULL', `the registry of ${image} does not answer within ${PULL_IDLE_MS} ms`, 'later');
   try {
-    const begun = engine.streams.pull(named, login ? { authconfig: authOf(image, login) } : {});
-    await finishProgress(await withDeadline(begun, PULL_IDLE_MS, late), image);
+    const begun = engine.streams.pull(named, login ? { authconfig: buildRegistryAuth(image, login) } : {});
+    await drainProgressStream(await withDeadline(begun, PULL_IDLE_MS, late), image);
   } catch (error) {
     if (error instanceof Fault) throw error;
-    if (statusOf(error) === undefined) throw engineFault(engine, error, `pull ${image}`);
-    throw new Fault('RUNTIME_IMAGE_PULL', saidBy(error), 'later', error);
+    if (engineErrorStatus(error) === undefined) throw engineFault(engine, error, `pull ${image}`);
+    throw new Fault('RUNTIME_IMAGE_PULL', engineErrorMessage(error), 'later', error);
   }
 }

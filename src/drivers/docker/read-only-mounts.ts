@@ -3,10 +3,10 @@
  * only if a Pod asks for it (KEP-3857).
  */
 import type { ContainerMount } from '#src/base/ports/runtime.ts';
-import { refuseRecursion } from '../engines/mounts.ts';
-import { call, type Engine } from './engine.ts';
+import { rejectRecursiveReadOnly } from '../engines/mounts.ts';
+import { callEngine, type DockerEngine } from './engine.ts';
 
-export const PROPAGATION = { HostToContainer: 'rslave', Bidirectional: 'rshared' } as const;
+export const DOCKER_MOUNT_PROPAGATION = { HostToContainer: 'rslave', Bidirectional: 'rshared' } as const;
 const API = [1, 44] as const;
 const KERNEL = [5, 12] as const;
 
@@ -15,7 +15,7 @@ type Mount = Pick<ContainerMount, 'readOnly' | 'recursiveReadOnly' | 'propagatio
 /** The bind options of a mount. Older engines ignore these fields and leave submounts unchanged. */
 export function bindOptionsOf({ readOnly, recursiveReadOnly, propagation }: Mount): object | undefined {
   const options = {
-    ...(propagation === undefined ? {} : { Propagation: PROPAGATION[propagation] }),
+    ...(propagation === undefined ? {} : { Propagation: DOCKER_MOUNT_PROPAGATION[propagation] }),
     ...(readOnly && recursiveReadOnly === undefined ? { ReadOnlyNonRecursive: true } : {}),
     // The engine rejects recursive read-only mounts with any propagation other than `rprivate`.
     ...(readOnly && recursiveReadOnly === 'Enabled' ? { ReadOnlyForceRecursive: true, Propagation: 'rprivate' } : {}),
@@ -32,8 +32,8 @@ function isFrom(version: string, [major, minor]: readonly [number, number]): boo
  * Rejects recursive read-only mounts if the engine or kernel is too old, because the engine would silently ignore the
  * option. Faults: RUNTIME_UNSUPPORTED.
  */
-export async function checkRecursion(engine: Engine, mounts: readonly ContainerMount[]): Promise<void> {
+export async function checkRecursiveReadOnly(engine: DockerEngine, mounts: readonly ContainerMount[]): Promise<void> {
   if (!mounts.some(({ recursiveReadOnly }) => recursiveReadOnly === 'Enabled')) return;
-  const { ApiVersion, KernelVersion } = await call(engine, 'version', engine.calls.version());
-  refuseRecursion(mounts, isFrom(ApiVersion, API) && isFrom(KernelVersion, KERNEL));
+  const { ApiVersion, KernelVersion } = await callEngine(engine, 'version', engine.calls.version());
+  rejectRecursiveReadOnly(mounts, isFrom(ApiVersion, API) && isFrom(KernelVersion, KERNEL));
 }

@@ -1,10 +1,10 @@
 /**
  * Does work on volumes that needs root, for a node that does not run as root. Containers write to the volumes as root.
  */
-import { referenceOf } from '../engines/demo-image.ts';
+import { engineImageReference } from '../engines/demo-image.ts';
 import { DEMO_IMAGE } from '../engines/demo-name.ts';
-import { call, type Engine } from './engine.ts';
-import type { Images } from './images.ts';
+import { callEngine, type DockerEngine } from './engine.ts';
+import type { DockerImages } from './images.ts';
 
 const VOLUMES = '/volumes';
 
@@ -19,25 +19,29 @@ export interface RootHelper {
   giveToGroup(path: string, group: number, access: 'read' | 'write'): Promise<void>;
 }
 
-export function createRootHelper(options: { engine: Engine; images: Images; directory: string }): RootHelper {
+export function createRootHelper(options: {
+  engine: DockerEngine;
+  images: DockerImages;
+  directory: string;
+}): RootHelper {
   const { engine, images, directory } = options;
   async function run(command: string[]): Promise<void> {
     await images.ensure(DEMO_IMAGE, 'IfNotPresent');
-    const helper = await call(
+    const helper = await callEngine(
       engine,
       'create helper',
       engine.calls.createContainer({
-        Image: referenceOf(DEMO_IMAGE),
+        Image: engineImageReference(DEMO_IMAGE),
         Entrypoint: command,
         User: '0',
         HostConfig: { NetworkMode: 'none', Mounts: [{ Type: 'bind', Source: directory, Target: VOLUMES }] },
       }),
     );
     try {
-      await call(engine, 'start helper', helper.start());
-      await call(engine, 'wait for helper', helper.wait());
+      await callEngine(engine, 'start helper', helper.start());
+      await callEngine(engine, 'wait for helper', helper.wait());
     } finally {
-      await call(engine, 'remove helper', helper.remove({ force: true, v: true }));
+      await callEngine(engine, 'remove helper', helper.remove({ force: true, v: true }));
     }
   }
   return {

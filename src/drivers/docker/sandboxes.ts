@@ -7,17 +7,24 @@ import { join } from 'node:path';
 import type { ContainerInfo } from 'dockerode';
 import type { DnsSpec, HostPort, SandboxSpec, SandboxState } from '#src/base/ports/runtime.ts';
 import { Fault } from '#src/base/fault.ts';
-import { elsewhere, isOfContainer } from '../engines/container-processes.ts';
-import { hostsFile, podsResolvConf, resolvFile } from '../engines/pod-files.ts';
-import { LABEL, seLinuxOptions } from '../engines/security.ts';
-import { remove, signalContainer, unique } from './containers.ts';
-import { call, callOr, saidBy } from './engine.ts';
-import { filesOf, type Host, inAll, inspect, inspectListed, listKind } from './host.ts';
-import { canBeAlone } from './single-containers.ts';
-import { isLone } from './single-container-pods.ts';
-import { sandboxBody, sandboxFacts } from './specs.ts';
-import { sandboxState, uncertainSandbox } from './states.ts';
-import { requireRemapped } from './user-namespace.ts';
+import { isContainerProcess, remoteEngineFault } from '../engines/container-processes.ts';
+import { buildHostsFile, buildResolvConf, hostResolvConfForPod } from '../engines/pod-files.ts';
+import { ENGINE_LABEL, seLinuxOptions } from '../engines/security.ts';
+import { randomNameSuffix, removeDockerContainer, signalContainer } from './containers.ts';
+import { callEngine, callEngineOrDefault, engineErrorMessage } from './engine.ts';
+import {
+  type DockerDriverState,
+  inspectDockerContainer,
+  inspectListedContainer,
+  listOwnContainers,
+  mapInspectsConcurrently,
+  sandboxFilesDirectory,
+} from './host.ts';
+import { supportsSoloPods } from './single-containers.ts';
+import { isSoloPodSandbox } from './single-container-pods.ts';
+import { buildDockerSandboxRequest, sandboxInfoFromLabels } from './specs.ts';
+import { sandboxStateFromDocker, uninspectedSandboxState } from './states.ts';
+import { requireRemappedRoot } from './user-namespace.ts';
 
 function textOf(path: string): string {
   return existsSync(path) ? readFileSync(path, 'utf8') : '';
@@ -27,53 +34,53 @@ function textOf(path: string): string {
  * Writes a sandbox's hosts and resolv.conf files. Programs may modify `hosts`, so each new container gets a fresh copy
  * of `hosts.made`.
  */
-function writeFiles(host: Host, spec: SandboxSpec, ip: string | undefined): void {
-  const directory = filesOf(host, spec.podUid, spec.attempt);
+function writeFiles(host: DockerDriverState, spec: SandboxSpec, ip: string | undefined): void {
+  const directory = sandboxFilesDirectory(host, spec.podUid, spec.attempt);
   mkdirSync(directory, { recursive: true });
-  writeFileSync(join(directory, 'hosts.made'), hostsFile(spec, { ip, host: textOf('/etc/hosts') }));
+  writeFileSync(join(directory, 'hosts.made'), buildHostsFile(spec, { ip, host: textOf('/etc/hosts') }));
   // The engine provides no resolv.conf for a network that it does not manage.
   const own: DnsSpec | undefined =
     !spec.hostNetwork && host.networkMode === 'none'
       ? { nameservers: [], searches: [], options: [], fromHost: 'all' }
       : undefined;
   const dns = spec.dns ?? own;
-  if (dns) writeFileSync(join(directory, 'resolv.conf'), resolvFile(dns, podsResolvConf(spec)));
+  if (dns) writeFileSync(join(directory, 'resolv.conf'), buildResolvConf(dns, hostResolvConfForPod(spec)));
 }
 
 /**
  * Creates the sandbox of a single-container Pod. The container will own the Pod's namespaces, so nothing needs to be
  * started yet.
  */
-async function runLone(host: Host, spec: SandboxSpec): Promise<SandboxState> {
+async function runLone(host: DockerDriverState, spec: SandboxSpec): Promise<SandboxState> {
   writeFiles(host, spec, spec.hostNetwork ? undefined : spec.podIp);
-  const state = await host.lonePods.make(spec, filesOf(host, spec.podUid, spec.attempt));
+  const state = await host.lonePods.make(spec, sandboxFilesDirectory(host, spec.podUid, spec.attempt));
   return await withHostPorts(host, state, spec);
 }
 
-async function withHostPorts(host: Host, state: SandboxState, spec: SandboxSpec): Promise<SandboxState> {
+async function withHostPorts(host: DockerDriverState, state: SandboxState, spec: SandboxSpec): Promise<SandboxState> {
   const notes = await openHostPorts(host, state, spec.hostPorts ?? []);
   return notes.length > 0 ? { ...state, notes } : state;
 }
 
-export async function runSandbox(host: Host, spec: SandboxSpec): Promise<SandboxState> {
+export async function runSandbox(host: DockerDriverState, spec: SandboxSpec): Promise<SandboxState> {
   const { engine, log } = host;
   const hasPlace = spec.hostNetwork || host.networkMode === 'none';
-  if (spec.isAlone && hasPlace && (await canBeAlone(host))) return await runLone(host, spec);
+  if (spec.isAlone && hasPlace && (await supportsSoloPods(host))) return await runLone(host, spec);
   const { image, command } = await host.images.pause();
   const owner = { node: host.node, directory: host.directory };
   const remapped = await host.remapped();
-  if (spec.userNamespace) requireRemapped(remapped);
+  if (spec.userNamespace) requireRemappedRoot(remapped);
   const common = { owner, image, command, networkMode: host.networkMode, remaps: remapped !== undefined };
   const securityOptions = seLinuxOptions(spec, await host.enforced());
-  const body = sandboxBody(spec, { ...common, securityOptions, unique: unique() });
-  const made = await call(engine, 'create sandbox', engine.calls.createContainer(body));
+  const body = buildDockerSandboxRequest(spec, { ...common, securityOptions, unique: randomNameSuffix() });
+  const made = await callEngine(engine, 'create sandbox', engine.calls.createContainer(body));
   try {
-    await call(engine, 'start sandbox', made.start());
-    const state = sandboxState(await inspect(host, made.id));
+    await callEngine(engine, 'start sandbox', made.start());
+    const state = sandboxStateFromDocker(await inspectDockerContainer(host, made.id));
     if (state.state !== 'ready') throw new Fault('RUNTIME_START_FAILED', 'the sandbox ended at once', 'later');
     const pid = Number(/\d+/.exec(state.netnsPath ?? '')?.[0]);
-    if (state.netnsPath !== undefined && !isOfContainer(pid, made.id)) {
-      throw elsewhere(engine, `process ${pid} here is another one, or none`);
+    if (state.netnsPath !== undefined && !isContainerProcess(pid, made.id)) {
+      throw remoteEngineFault(engine, `process ${pid} here is another one, or none`);
     }
     writeFiles(host, spec, state.ip);
     return await withHostPorts(host, state, spec);
@@ -81,27 +88,31 @@ export async function runSandbox(host: Host, spec: SandboxSpec): Promise<Sandbox
     await made
       .remove({ force: true })
       .catch((failure: unknown) =>
-        log.warn('a sandbox that did not start stays', { sandbox: made.id, error: saidBy(failure) }),
+        log.warn('a sandbox that did not start stays', { sandbox: made.id, error: engineErrorMessage(failure) }),
       );
     throw error;
   }
 }
 
-async function membersOf({ engine }: Host, sandboxId: string, all: boolean): Promise<ContainerInfo[]> {
-  const filters = { label: [`${LABEL.sandbox}=${sandboxId}`] };
-  return call(engine, 'list', engine.calls.listContainers({ all, filters }));
+async function membersOf({ engine }: DockerDriverState, sandboxId: string, all: boolean): Promise<ContainerInfo[]> {
+  const filters = { label: [`${ENGINE_LABEL.sandbox}=${sandboxId}`] };
+  return callEngine(engine, 'list', engine.calls.listContainers({ all, filters }));
 }
 
 /** Opens the host ports of a sandbox, including one that an earlier process of this node created. */
-export async function openHostPorts(host: Host, state: SandboxState, ports: HostPort[]): Promise<string[]> {
+export async function openHostPorts(
+  host: DockerDriverState,
+  state: SandboxState,
+  ports: HostPort[],
+): Promise<string[]> {
   if (ports.length === 0 || state.state !== 'ready' || state.ip === undefined) return [];
   return await host.hostPorts.open(state.id, { ip: state.ip, ports });
 }
 
-export async function stopSandbox(host: Host, id: string): Promise<void> {
+export async function stopSandbox(host: DockerDriverState, id: string): Promise<void> {
   host.hostPorts.close(id);
   const members = await membersOf(host, id, false);
-  for (const target of [...members.map((member) => member.Id), ...(isLone(id) ? [] : [id])]) {
+  for (const target of [...members.map((member) => member.Id), ...(isSoloPodSandbox(id) ? [] : [id])]) {
     await signalContainer(host, target, 'SIGKILL').catch((error: unknown) => {
       if (!(error instanceof Fault && error.code === 'RUNTIME_NOT_FOUND')) throw error;
     });
@@ -110,29 +121,36 @@ export async function stopSandbox(host: Host, id: string): Promise<void> {
   if (lone) host.lonePods.stop(lone);
 }
 
-async function removeLone(host: Host, id: string): Promise<void> {
+async function removeLone(host: DockerDriverState, id: string): Promise<void> {
   const lone = await host.lonePods.find(id);
   // This is set before the containers are listed, so that a container that is being created removes itself.
   if (lone) lone.isStopped = true;
-  for (const member of await membersOf(host, id, true)) await remove(host, member.Id);
+  for (const member of await membersOf(host, id, true)) await removeDockerContainer(host, member.Id);
   if (lone) await host.lonePods.remove(lone);
 }
 
-export async function removeSandbox(host: Host, id: string): Promise<void> {
+export async function removeSandbox(host: DockerDriverState, id: string): Promise<void> {
   host.hostPorts.close(id);
-  if (isLone(id)) return await removeLone(host, id);
-  const info = await callOr(host.engine, 'sandbox', host.engine.calls.getContainer(id).inspect(), undefined);
-  for (const member of await membersOf(host, id, true)) await remove(host, member.Id);
-  await remove(host, id);
+  if (isSoloPodSandbox(id)) return await removeLone(host, id);
+  const info = await callEngineOrDefault(
+    host.engine,
+    'sandbox',
+    host.engine.calls.getContainer(id).inspect(),
+    undefined,
+  );
+  for (const member of await membersOf(host, id, true)) await removeDockerContainer(host, member.Id);
+  await removeDockerContainer(host, id);
   if (!info) return;
-  const { podUid, attempt } = sandboxFacts(id, info.Config.Labels);
-  if (podUid !== '') rmSync(filesOf(host, podUid, attempt), { recursive: true, force: true });
+  const { podUid, attempt } = sandboxInfoFromLabels(id, info.Config.Labels);
+  if (podUid !== '') rmSync(sandboxFilesDirectory(host, podUid, attempt), { recursive: true, force: true });
 }
 
 /** Lists the sandboxes. Also opens the host ports of ready sandboxes and closes those of removed ones. */
-export async function listSandboxes(host: Host): Promise<SandboxState[]> {
-  const all = await listKind(host, 'sandbox');
-  const infos = await inAll(all, (listed) => inspectListed(host, listed).catch(() => listed));
+export async function listSandboxes(host: DockerDriverState): Promise<SandboxState[]> {
+  const all = await listOwnContainers(host, 'sandbox');
+  const infos = await mapInspectsConcurrently(all, (listed) =>
+    inspectListedContainer(host, listed).catch(() => listed),
+  );
   // This list is read last, so that a sandbox created in the meantime keeps its ports.
   const lone = await host.lonePods.list();
   host.hostPorts.keepOnly(new Set([...all.map(({ Id }) => Id), ...lone.map(({ id }) => id)]));
@@ -143,12 +161,12 @@ export async function listSandboxes(host: Host): Promise<SandboxState[]> {
     if (!info) continue;
     // A sandbox that cannot be inspected is still reported, because otherwise its Pod would be created a second time.
     if (!('Config' in info)) {
-      states.push(uncertainSandbox(info));
+      states.push(uninspectedSandboxState(info));
       continue;
     }
-    const state = sandboxState(info);
+    const state = sandboxStateFromDocker(info);
     states.push(state);
-    await openHostPorts(host, state, JSON.parse(info.Config.Labels[LABEL.hostPorts] ?? '[]') as HostPort[]);
+    await openHostPorts(host, state, JSON.parse(info.Config.Labels[ENGINE_LABEL.hostPorts] ?? '[]') as HostPort[]);
   }
   return states;
 }

@@ -5,10 +5,10 @@ import type { Duplex } from 'node:stream';
 import type { Exec } from 'dockerode';
 import type { ExecSession, LogOptions, OutputStream } from '#src/base/ports/runtime.ts';
 import { Fault } from '#src/base/fault.ts';
-import { isOfContainer, killOfContainer } from '../engines/container-processes.ts';
-import { writeTo } from '../system/pipes.ts';
-import { call, engineFault, opened, type Engine } from './engine.ts';
-import { outputOf } from './streams.ts';
+import { isContainerProcess, killContainerProcess } from '../engines/container-processes.ts';
+import { writeWithBackpressure } from '../system/pipes.ts';
+import { callEngine, engineFault, awaitEngineStream, type DockerEngine } from './engine.ts';
+import { dockerOutputStream } from './streams.ts';
 
 const TAIL_LINES_MAX = 1_000_000;
 /**
@@ -24,7 +24,11 @@ const CANNOT_RUN = 126;
 const pause = (ms: number): Promise<void> => new Promise((resolve) => void setTimeout(resolve, ms));
 
 /** dockerode returns short logs as one buffer; this is the same request as a stream. */
-function openStream(engine: Engine, path: string, options: Record<string, unknown>): Promise<NodeJS.ReadableStream> {
+function openStream(
+  engine: DockerEngine,
+  path: string,
+  options: Record<string, unknown>,
+): Promise<NodeJS.ReadableStream> {
   const modem = engine.streams.modem as {
     dial(request: object, done: (error: Error | null, stream: NodeJS.ReadableStream) => void): void;
   };
@@ -37,7 +41,7 @@ function openStream(engine: Engine, path: string, options: Record<string, unknow
 }
 
 export async function openLogs(
-  engine: Engine,
+  engine: DockerEngine,
   id: string,
   options: LogOptions & { tty: boolean },
 ): Promise<OutputStream> {
@@ -49,12 +53,12 @@ export async function openLogs(
     tail: options.tailLines === undefined ? 'all' : Math.min(options.tailLines, TAIL_LINES_MAX),
     ...(options.sinceMs === undefined ? {} : { since: (options.sinceMs / 1000).toFixed(3) }),
   };
-  const stream = await opened(
+  const stream = await awaitEngineStream(
     engine,
     `logs of ${id.slice(0, 12)}`,
     openStream(engine, `/containers/${id}/logs`, query),
   );
-  return outputOf(stream, {
+  return dockerOutputStream(stream, {
     raw: options.tty,
     hasTimes: options.timestamps,
     ...(options.limitBytes === undefined ? {} : { limitBytes: options.limitBytes }),
@@ -92,13 +96,13 @@ async function pidOf(exec: Exec): Promise<number | undefined> {
  * Kills the process of an exec, because closing the stream leaves it running (moby#9098). The PID refers to the
  * engine's machine, so a signal is sent from here only after verifying that the engine is on this machine.
  */
-async function killExec(engine: Engine, exec: Exec, at: { containerId: string; mark?: string }): Promise<void> {
+async function killExec(engine: DockerEngine, exec: Exec, at: { containerId: string; mark?: string }): Promise<void> {
   const { containerId, mark } = at;
   const Pid = await pidOf(exec);
   if (Pid === undefined) return;
   let inside = mark === undefined ? undefined : endMarked(mark);
   try {
-    if (mark === undefined) killOfContainer(Pid, containerId);
+    if (mark === undefined) killContainerProcess(Pid, containerId);
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code !== 'EPERM') return; // The process has already exited.
     // This process is not root, but the engine is. So the engine runs kill inside the container, where the process has
@@ -111,8 +115,8 @@ async function killExec(engine: Engine, exec: Exec, at: { containerId: string; m
   await kill.start({ Detach: true });
 }
 
-export async function startExec(
-  engine: Engine,
+export async function startDockerExec(
+  engine: DockerEngine,
   id: string,
   options: {
     command: string[];
@@ -125,9 +129,9 @@ export async function startExec(
 ): Promise<ExecSession> {
   const what = `exec in ${id.slice(0, 12)}`;
   const { tty, stdin } = options;
-  const mark = isOfContainer(options.containerPid, id) ? undefined : randomBytes(8).toString('hex');
+  const mark = isContainerProcess(options.containerPid, id) ? undefined : randomBytes(8).toString('hex');
   const env = [...(options.env ?? []), ...(mark === undefined ? [] : [`${MARK}=${mark}`])];
-  const exec = await call(
+  const exec = await callEngine(
     engine,
     what,
     engine.calls.getContainer(id).exec({
@@ -142,7 +146,7 @@ export async function startExec(
   );
   // The connection is always hijacked, which gives a dedicated socket with back-pressure.
   const begun = engine.streams.getExec(exec.id).start({ hijack: true, stdin, Tty: tty });
-  const socket: Duplex = await opened(engine, what, begun);
+  const socket: Duplex = await awaitEngineStream(engine, what, begun);
   const ended = Promise.withResolvers<void>();
   socket.once('close', ended.resolve);
   socket.once('end', ended.resolve);
@@ -154,11 +158,11 @@ export async function startExec(
     cancelled = true;
     killExec(engine, exec, { containerId: id, ...(mark === undefined ? {} : { mark }) }).catch(() => undefined); // The container or the engine has already stopped.
   };
-  const output = outputOf(socket, { raw: tty, onCancel: kill });
+  const output = dockerOutputStream(socket, { raw: tty, onCancel: kill });
   async function exitCode(): ExecSession['exited'] {
     await ended.promise;
     for (let looks = 0; looks < EXIT_LOOKS_MAX; looks += 1) {
-      const { ExitCode, Running, Pid } = await call(engine, what, exec.inspect());
+      const { ExitCode, Running, Pid } = await callEngine(engine, what, exec.inspect());
       // A command that ran has a PID, even if it exits with the code that Docker uses for a failure to start.
       if (!Running && ExitCode !== null)
         return { exitCode: ExitCode, ...(Pid === 0 && ExitCode === CANNOT_RUN && { isStartFailure: true }) };
@@ -171,7 +175,7 @@ export async function startExec(
   exited.catch(() => undefined); // The caller receives the error when it awaits `exited`.
   return {
     output,
-    write: (chunk) => writeTo(socket, chunk),
+    write: (chunk) => writeWithBackpressure(socket, chunk),
     closeStdin: () => void socket.end(),
     resize: (columns, rows) => {
       exec.resize({ w: columns, h: rows }).catch(() => undefined); // The exec has ended, so there is nothing to resize.
@@ -201,13 +205,13 @@ function untilSilence(output: OutputStream, exited: Promise<unknown>): OutputStr
       let isOver = false;
       /** The time of the last output; undefined while the last chunk is still being handled. */
       let silentSinceMs: number | undefined = 0;
-      const look = (): void => {
+      const cancelIfIdle = (): void => {
         if (silentSinceMs !== undefined && performance.now() - silentSinceMs >= SILENCE_MS) output.cancel();
       };
       const begin = (): void => {
         if (isOver) return;
         if (silentSinceMs !== undefined) silentSinceMs = performance.now();
-        timer = setInterval(look, SILENCE_MS / 4);
+        timer = setInterval(cancelIfIdle, SILENCE_MS / 4);
       };
       exited.then(begin, () => undefined); // If `exited` rejects, the stream breaks too.
       try {
@@ -224,8 +228,8 @@ function untilSilence(output: OutputStream, exited: Promise<unknown>): OutputStr
   };
 }
 
-export async function attachTo(
-  engine: Engine,
+export async function attachToDockerContainer(
+  engine: DockerEngine,
   id: string,
   /** With `logs`, earlier output comes first. */
   options: { tty: boolean; stdin: boolean; logs: boolean },
@@ -233,16 +237,16 @@ export async function attachTo(
   const container = engine.streams.getContainer(id);
   const { stdin, logs } = options;
   const wanted = { stream: true, stdin, stdout: true, stderr: true, hijack: true, logs };
-  const socket = (await opened(engine, `attach to ${id.slice(0, 12)}`, container.attach(wanted))) as Duplex;
+  const socket = (await awaitEngineStream(engine, `attach to ${id.slice(0, 12)}`, container.attach(wanted))) as Duplex;
   const exited = container.wait().then(
     ({ StatusCode }: { StatusCode: number }) => ({ exitCode: StatusCode }),
     (error: unknown) => Promise.reject(engineFault(engine, error, `attach to ${id.slice(0, 12)}`)),
   );
   exited.catch(() => undefined); // The error is reported to whoever awaits `exited`.
-  const output = untilSilence(outputOf(socket, { raw: options.tty }), exited);
+  const output = untilSilence(dockerOutputStream(socket, { raw: options.tty }), exited);
   return {
     output,
-    write: (chunk) => writeTo(socket, chunk),
+    write: (chunk) => writeWithBackpressure(socket, chunk),
     closeStdin: () => void socket.end(),
     resize: (columns, rows) => {
       container.resize({ w: columns, h: rows }).catch(() => undefined); // The container has exited, so there is nothing to resize.
@@ -253,8 +257,8 @@ export async function attachTo(
 }
 
 /** Creates the session for a client that attaches after the container has exited. It replays the container's output. */
-export async function whatWasSaid(
-  engine: Engine,
+export async function replayExitedContainer(
+  engine: DockerEngine,
   id: string,
   { tty, exitCode }: { tty: boolean; exitCode: number },
 ): Promise<ExecSession> {

@@ -10,11 +10,11 @@ import { join } from 'node:path';
 import type { Log } from '#src/base/ports/log.ts';
 import type { SandboxSpec, SandboxState } from '#src/base/ports/runtime.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { isOfContainer } from '../engines/container-processes.ts';
-import { readJson, writeJson } from '../system/json-files.ts';
-import { bootId, startTimeOf } from '../system/process-identity.ts';
+import { isContainerProcess } from '../engines/container-processes.ts';
+import { readJsonFile, writeJsonFileAtomic } from '../system/json-files.ts';
+import { bootId, processStartTime } from '../system/process-identity.ts';
 import { withDeadline } from './engine.ts';
-import type { SandboxFacts } from './specs.ts';
+import type { DockerSandboxInfo } from './specs.ts';
 
 /** The name of the sandbox's state file, in the same directory as the Pod's hosts file. */
 const FILE = 'sandbox.json';
@@ -31,7 +31,7 @@ interface Stored {
 }
 
 /** A container of a single-container Pod. */
-export interface Member {
+export interface SoloPodContainer {
   id: string;
   /** The container's PID; 0 if it is not running, and undefined if the engine has not reported it yet. */
   pid: number | undefined;
@@ -40,55 +40,55 @@ export interface Member {
 }
 
 /** A container as its labels describe it. */
-export interface FoundMember extends Member {
+export interface ListedSoloPodContainer extends SoloPodContainer {
   sandboxId: string;
   podUid: string;
   podName: string;
 }
 
-export interface LonePod extends Stored {
+export interface SoloPod extends Stored {
   id: string;
   /** The containers that were started and not yet removed; they may have exited. */
-  members: Map<string, Member>;
+  members: Map<string, SoloPodContainer>;
   /** Set while the container that will own the network is starting; resolves when it runs or has failed. */
   coming?: Promise<void> | undefined;
   /** A file descriptor that keeps the network namespace alive. */
   netns?: number;
 }
 
-export interface LonePods {
+export interface SoloPods {
   make(spec: SandboxSpec, directory: string): Promise<SandboxState>;
   /** The Pod of this sandbox; undefined if there is none. */
-  find(sandboxId: string): Promise<LonePod | undefined>;
+  find(sandboxId: string): Promise<SoloPod | undefined>;
   /** The container with this id, if it has been started. */
-  member(containerId: string): Promise<Member | undefined>;
+  member(containerId: string): Promise<SoloPodContainer | undefined>;
   /** Drops a container that the engine no longer has. */
   forget(containerId: string): Promise<void>;
   list(): Promise<SandboxState[]>;
   /** Called when the containers of a Pod have exited. */
-  stop(lone: LonePod): void;
-  remove(lone: LonePod): Promise<void>;
+  stop(lone: SoloPod): void;
+  remove(lone: SoloPod): Promise<void>;
 }
 
-export const isLone = (sandboxId: string): boolean => sandboxId.startsWith(PREFIX);
+export const isSoloPodSandbox = (sandboxId: string): boolean => sandboxId.startsWith(PREFIX);
 
 /**
  * `files` is the directory with one subdirectory per sandbox. `containers` lists all of this node's containers in the
  * engine.
  */
-export function createLonePods(files: string, containers: () => Promise<FoundMember[]>, log: Log): LonePods {
-  let loading: Promise<Map<string, LonePod>> | undefined;
+export function createSoloPods(files: string, containers: () => Promise<ListedSoloPodContainer[]>, log: Log): SoloPods {
+  let loading: Promise<Map<string, SoloPod>> | undefined;
   let life: string | undefined;
-  const machine = (): string => (life ??= `${bootId()} ${startTimeOf(1)}`);
+  const machine = (): string => (life ??= `${bootId()} ${processStartTime(1)}`);
 
-  async function load(): Promise<Map<string, LonePod>> {
-    const found = new Map<string, LonePod>();
+  async function load(): Promise<Map<string, SoloPod>> {
+    const found = new Map<string, SoloPod>();
     for (const name of existsSync(files) ? readdirSync(files) : []) {
-      const stored = readJson<Stored>(join(files, name, FILE));
+      const stored = readJsonFile<Stored>(join(files, name, FILE));
       if (stored) found.set(`${PREFIX}${name}`, { ...stored, id: `${PREFIX}${name}`, members: new Map() });
     }
     for (const { sandboxId, podUid, podName, ...member } of await containers()) {
-      if (!isLone(sandboxId)) continue;
+      if (!isSoloPodSandbox(sandboxId)) continue;
       // A power cut may have lost the state file but left the container.
       const lone = found.get(sandboxId) ?? lostPod(sandboxId, { podUid, podName });
       found.set(sandboxId, lone);
@@ -98,24 +98,24 @@ export function createLonePods(files: string, containers: () => Promise<FoundMem
     return found;
   }
 
-  function hold(lone: LonePod): void {
-    const member = runningIn(lone);
+  function hold(lone: SoloPod): void {
+    const member = findRunningContainer(lone);
     try {
-      if (member?.pid !== undefined) holdNetwork(lone, member.pid);
+      if (member?.pid !== undefined) keepNetnsOpen(lone, member.pid);
     } catch (error) {
       log.debug('the network of a pod is not held', { sandbox: lone.id, error: errorMessageOf(error) });
     }
   }
 
   /** Loads all Pods once; a failed load is retried. */
-  const all = (): Promise<Map<string, LonePod>> =>
+  const all = (): Promise<Map<string, SoloPod>> =>
     (loading ??= load().catch((error: unknown) => {
       loading = undefined;
       throw error;
     }));
 
   /** Fills in what the engine could not report when this node started. */
-  async function learn(known: Map<string, LonePod>): Promise<void> {
+  async function learn(known: Map<string, SoloPod>): Promise<void> {
     const uncertain = [...known.values()].filter((lone) => unknownIn(lone));
     if (uncertain.length === 0) return;
     const found = new Map((await containers()).map((member) => [member.id, member]));
@@ -129,26 +129,26 @@ export function createLonePods(files: string, containers: () => Promise<FoundMem
     }
   }
 
-  const directoryOf = ({ id }: LonePod): string => join(files, id.slice(PREFIX.length));
+  const directoryOf = ({ id }: SoloPod): string => join(files, id.slice(PREFIX.length));
 
   return {
     async make(spec, directory) {
       const id = `${PREFIX}${directory.slice(files.length + 1)}`;
       const stored = { spec, createdAtMs: Date.now(), machine: machine(), isStopped: false };
       const known = await all();
-      writeJson(join(directory, FILE), stored);
+      writeJsonFileAtomic(join(directory, FILE), stored);
       const before = known.get(id);
       if (before) letGo(before);
-      const lone = { ...stored, id, members: new Map<string, Member>() };
+      const lone = { ...stored, id, members: new Map<string, SoloPodContainer>() };
       known.set(id, lone);
       return stateOf(lone, machine());
     },
-    find: async (sandboxId) => (isLone(sandboxId) ? (await all()).get(sandboxId) : undefined),
+    find: async (sandboxId) => (isSoloPodSandbox(sandboxId) ? (await all()).get(sandboxId) : undefined),
     member: async (id) => [...(await all()).values()].flatMap(({ members }) => members.get(id) ?? [])[0],
     async forget(id) {
       const known = await loading?.catch(() => undefined); // A load error is reported to the caller that started the load.
       for (const lone of known?.values() ?? [])
-        if (lone.members.delete(id)) rmSync(failureFile(files, lone.id, id), { force: true });
+        if (lone.members.delete(id)) rmSync(startFailureFilePath(files, lone.id, id), { force: true });
     },
     async list() {
       const known = await all();
@@ -160,7 +160,7 @@ export function createLonePods(files: string, containers: () => Promise<FoundMem
       letGo(lone);
       const { spec, createdAtMs, machine: madeIn, isStopped } = lone;
       try {
-        writeJson(join(directoryOf(lone), FILE), { spec, createdAtMs, machine: madeIn, isStopped });
+        writeJsonFileAtomic(join(directoryOf(lone), FILE), { spec, createdAtMs, machine: madeIn, isStopped });
       } catch (error) {
         // The disk is full, or the file was removed. After a restart the node will simply stop the sandbox again.
         log.debug('that a sandbox was stopped is not noted', { sandbox: lone.id, error: errorMessageOf(error) });
@@ -175,11 +175,11 @@ export function createLonePods(files: string, containers: () => Promise<FoundMem
 }
 
 /** The path of the file that records why a container failed to start, which the engine does not know. */
-export const failureFile = (files: string, sandboxId: string, containerId: string): string =>
+export const startFailureFilePath = (files: string, sandboxId: string, containerId: string): string =>
   join(files, sandboxId.slice(PREFIX.length), `start-failed-${containerId.slice(0, 12)}`);
 
 /** A placeholder for a Pod whose state file is lost. Its settings are unknown, so the Pod is recreated. */
-function lostPod(id: string, { podUid, podName }: { podUid: string; podName: string }): LonePod {
+function lostPod(id: string, { podUid, podName }: { podUid: string; podName: string }): SoloPod {
   const attempt = Number(/-(\d+)$/.exec(id)?.[1] ?? 0);
   const names = { podUid, podName, podNamespace: '', hostname: '' };
   return {
@@ -192,9 +192,9 @@ function lostPod(id: string, { podUid, podName }: { podUid: string; podName: str
   };
 }
 
-function stateOf(lone: LonePod, machine: string): SandboxState {
+function stateOf(lone: SoloPod, machine: string): SandboxState {
   const { id, spec, createdAtMs, isStopped } = lone;
-  const netnsPath = networkOf(lone);
+  const netnsPath = soloPodNetnsPath(lone);
   return {
     id,
     podUid: spec.podUid,
@@ -208,30 +208,30 @@ function stateOf(lone: LonePod, machine: string): SandboxState {
 }
 
 /** A running container of the Pod. All containers of the Pod share its network. */
-export function runningIn({ members }: LonePod): Member | undefined {
+export function findRunningContainer({ members }: SoloPod): SoloPodContainer | undefined {
   // A container that has just exited may still be in its cgroup, but no longer has a network.
   const running = [...members.values()].filter(
-    ({ id, pid = 0 }) => isOfContainer(pid, id) && startTimeOf(pid) !== undefined,
+    ({ id, pid = 0 }) => isContainerProcess(pid, id) && processStartTime(pid) !== undefined,
   );
   return running.find(({ isFirst }) => isFirst) ?? running[0];
 }
 
-const unknownIn = ({ members }: LonePod): Member | undefined =>
+const unknownIn = ({ members }: SoloPod): SoloPodContainer | undefined =>
   [...members.values()].find(({ pid }) => pid === undefined);
 
-export function networkOf(lone: LonePod): string | undefined {
-  const member = lone.spec.hostNetwork ? undefined : runningIn(lone);
+export function soloPodNetnsPath(lone: SoloPod): string | undefined {
+  const member = lone.spec.hostNetwork ? undefined : findRunningContainer(lone);
   return member && `/proc/${member.pid}/ns/net`;
 }
 
-export function holdNetwork(lone: LonePod, pid: number): void {
+export function keepNetnsOpen(lone: SoloPod, pid: number): void {
   if (lone.spec.hostNetwork) return;
   const before = lone.netns;
   lone.netns = openSync(`/proc/${pid}/ns/net`, 'r');
   if (before !== undefined) closeSync(before);
 }
 
-function letGo(lone: LonePod): void {
+function letGo(lone: SoloPod): void {
   if (lone.netns !== undefined) closeSync(lone.netns);
   delete lone.netns;
 }
@@ -240,11 +240,11 @@ function letGo(lone: LonePod): void {
  * Returns the container whose network a new container must join (`mate`). If there is none, the new container creates
  * the network, and the next one waits until `settled` is called. Faults: RUNTIME_UNAVAILABLE.
  */
-export async function takePlace(lone: LonePod): Promise<{ mate?: Member; settled: () => void }> {
+export async function joinOrClaimPodNetwork(lone: SoloPod): Promise<{ mate?: SoloPodContainer; settled: () => void }> {
   const late = (): Error =>
     new Fault('RUNTIME_UNAVAILABLE', `another container of pod ${lone.spec.podName} is still being started`, 'later');
   while (lone.coming) await withDeadline(lone.coming, START_MS, late);
-  const mate = runningIn(lone);
+  const mate = findRunningContainer(lone);
   if (mate) return { mate, settled: () => undefined };
   // A container in an unknown state may own the Pod's network, and a second network would take the address away from
   // it.
@@ -263,7 +263,7 @@ export async function takePlace(lone: LonePod): Promise<{ mate?: Member; settled
   };
 }
 
-export function factsOf({ id, spec }: LonePod): SandboxFacts {
+export function soloPodSandboxInfo({ id, spec }: SoloPod): DockerSandboxInfo {
   return {
     id,
     podUid: spec.podUid,

@@ -1,13 +1,13 @@
 /** Builds the engine requests for a single-container Pod. Pure. */
 import type { ContainerCreateOptions } from 'dockerode';
 import type { ContainerSpec, SandboxSpec } from '#src/base/ports/runtime.ts';
-import { LABEL } from '../engines/security.ts';
+import { ENGINE_LABEL } from '../engines/security.ts';
 import type { ImageCommand } from './images.ts';
-import { GATE_PATH } from './start-gate.ts';
+import { START_GATE_PATH } from './start-gate.ts';
 import { hostNetworkMode } from '../system/node-container.ts';
 
 /** The program and its arguments, combined from the spec and the image as the engine would do it. */
-export function commandOf({ command = [], args = [] }: ContainerSpec, image: ImageCommand): string[] {
+export function resolveContainerCommand({ command = [], args = [] }: ContainerSpec, image: ImageCommand): string[] {
   if (command.length > 0) return [...command, ...args];
   // Some images use an empty entrypoint to clear that of their base image.
   const entrypoint = image.entrypoint.join('') === '' ? [] : image.entrypoint;
@@ -15,7 +15,7 @@ export function commandOf({ command = [], args = [] }: ContainerSpec, image: Ima
 }
 
 /** Adapts a create request for a single-container Pod. `body` is the request for the same container in a sandbox. */
-export function loneBody(
+export function buildSoloContainerRequest(
   body: ContainerCreateOptions,
   options: {
     pod: SandboxSpec;
@@ -36,14 +36,14 @@ export function loneBody(
     ...body,
     // A container that joins another has the other's hostname, and one in the host's network has the host's.
     ...(hasNetwork ? { Hostname: pod.hostname.slice(0, 64), NetworkDisabled: true } : {}),
-    ...(gate ? { Entrypoint: [GATE_PATH], Cmd: gate.command } : {}),
-    Labels: { ...body.Labels, ...(mate ? {} : { [LABEL.isFirst]: 'true' }) },
+    ...(gate ? { Entrypoint: [START_GATE_PATH], Cmd: gate.command } : {}),
+    Labels: { ...body.Labels, ...(mate ? {} : { [ENGINE_LABEL.isFirst]: 'true' }) },
     HostConfig: {
       ...HostConfig,
       NetworkMode: pod.hostNetwork ? hostNetworkMode() : (joined ?? 'none'),
       IpcMode: pod.hostIpc ? 'host' : mate?.sharesMemory ? `container:${mate.id}` : 'shareable',
       Mounts: [
-        ...(gate ? [{ Type: 'bind' as const, Source: gate.path, Target: GATE_PATH, ReadOnly: true }] : []),
+        ...(gate ? [{ Type: 'bind' as const, Source: gate.path, Target: START_GATE_PATH, ReadOnly: true }] : []),
         ...(HostConfig.Mounts ?? []),
       ],
     },

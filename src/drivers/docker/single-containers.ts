@@ -7,68 +7,83 @@ import { join } from 'node:path';
 import type { ContainerCreateOptions } from 'dockerode';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { ContainerSpec, RuntimeContainerState } from '#src/base/ports/runtime.ts';
-import { elsewhere, isOfContainer, killOfContainer } from '../engines/container-processes.ts';
-import { LABEL } from '../engines/security.ts';
-import { call, engineFault, withDeadline } from './engine.ts';
-import { type Coming, type Host, inAll, inspect, inspectKnown, inspectListed, listKind } from './host.ts';
+import { isContainerProcess, killContainerProcess, remoteEngineFault } from '../engines/container-processes.ts';
+import { ENGINE_LABEL } from '../engines/security.ts';
+import { callEngine, engineFault, withDeadline } from './engine.ts';
 import {
-  failureFile,
-  type FoundMember,
-  holdNetwork,
-  isLone,
-  type LonePod,
-  takePlace,
+  type DockerDriverState,
+  inspectContainerCached,
+  inspectDockerContainer,
+  inspectListedContainer,
+  listOwnContainers,
+  mapInspectsConcurrently,
+  type PendingContainerStart,
+} from './host.ts';
+import {
+  isSoloPodSandbox,
+  joinOrClaimPodNetwork,
+  keepNetnsOpen,
+  type ListedSoloPodContainer,
+  type SoloPod,
+  startFailureFilePath,
 } from './single-container-pods.ts';
-import { commandOf, loneBody } from './single-container-specs.ts';
-import { GATE_PATH, passGate, placeGate } from './start-gate.ts';
+import { buildSoloContainerRequest, resolveContainerCommand } from './single-container-specs.ts';
+import { installStartGate, passStartGate, START_GATE_PATH } from './start-gate.ts';
 
 /** How long to wait for a killed container to exit. */
 const END_MS = 10_000;
 
 /** Returns true if single-container Pods can run without a sandbox container on this engine. */
-export async function canBeAlone(host: Host): Promise<boolean> {
+export async function supportsSoloPods(host: DockerDriverState): Promise<boolean> {
   if (process.platform !== 'linux' || (await host.isPodman())) return false;
   // SELinux does not let a container execute a host file such as the start gate.
   if ((await host.enforced()).some((option) => option.startsWith('name=selinux'))) return false;
   return (await host.gate()) !== undefined;
 }
 
-export const gateOf = async (host: Pick<Host, 'files'>): Promise<string | undefined> =>
-  await placeGate(join(host.files, '..'));
+export const installHostStartGate = async (host: Pick<DockerDriverState, 'files'>): Promise<string | undefined> =>
+  await installStartGate(join(host.files, '..'));
 
 /** All containers that the engine has for this node, whatever their sandboxes. */
-export async function findMembers(host: Host): Promise<FoundMember[]> {
-  const found = await inAll(await listKind(host, 'container'), async (listed): Promise<FoundMember[]> => {
-    const { Id: id, Labels } = listed;
-    const isFirst = Labels[LABEL.isFirst] === 'true';
-    const [sandboxId = '', podUid = '', podName = ''] = [LABEL.sandbox, LABEL.podUid, LABEL.podName].map(
-      (label) => Labels[label],
-    );
-    const member = { id, pid: undefined, isFirst, sandboxId, podUid, podName };
-    try {
-      const info = await inspectListed(host, listed);
-      return info ? [{ ...member, pid: info.State.Running ? info.State.Pid : 0 }] : [];
-    } catch {
-      return [member]; // The container hangs in the engine, and is inspected again later.
-    }
-  });
+export async function listSoloPodContainers(host: DockerDriverState): Promise<ListedSoloPodContainer[]> {
+  const found = await mapInspectsConcurrently(
+    await listOwnContainers(host, 'container'),
+    async (listed): Promise<ListedSoloPodContainer[]> => {
+      const { Id: id, Labels } = listed;
+      const isFirst = Labels[ENGINE_LABEL.isFirst] === 'true';
+      const [sandboxId = '', podUid = '', podName = ''] = [
+        ENGINE_LABEL.sandbox,
+        ENGINE_LABEL.podUid,
+        ENGINE_LABEL.podName,
+      ].map((label) => Labels[label]);
+      const member = { id, pid: undefined, isFirst, sandboxId, podUid, podName };
+      try {
+        const info = await inspectListedContainer(host, listed);
+        return info ? [{ ...member, pid: info.State.Running ? info.State.Pid : 0 }] : [];
+      } catch {
+        return [member]; // The container hangs in the engine, and is inspected again later.
+      }
+    },
+  );
   return found.flat();
 }
 
-export async function createLone(
-  host: Host,
-  lone: LonePod,
+export async function createSoloContainer(
+  host: DockerDriverState,
+  lone: SoloPod,
   { spec, body }: { spec: ContainerSpec; body: ContainerCreateOptions },
 ): Promise<string> {
-  const { mate, settled } = await takePlace(lone);
+  const { mate, settled } = await joinOrClaimPodNetwork(lone);
   try {
     const path = mate || lone.spec.hostNetwork ? undefined : await host.gate();
     const command =
-      path === undefined ? [] : commandOf(spec, await host.images.commandOf(spec.engineImage ?? spec.image));
+      path === undefined
+        ? []
+        : resolveContainerCommand(spec, await host.images.commandOf(spec.engineImage ?? spec.image));
     // Without a command no gate is used, so that the engine reports the error.
     const gate = path === undefined || command.length === 0 ? undefined : { path, command };
     const joined = mate && { id: mate.id, sharesMemory: mate.isFirst && !(await hasOwnMemory(host, mate.id)) };
-    const wanted = loneBody(body, { pod: lone.spec, mate: joined, gate });
+    const wanted = buildSoloContainerRequest(body, { pod: lone.spec, mate: joined, gate });
     const { id } = await make(host, wanted, path);
     host.coming.set(id, { lone, isFirst: !mate, program: gate?.command[0], settled });
     return id;
@@ -82,21 +97,21 @@ export async function createLone(
  * Whether a container has a volume at /dev/shm. The engine lets no container join the shared memory of such a
  * container, or of one that has itself joined another.
  */
-async function hasOwnMemory(host: Host, id: string): Promise<boolean> {
-  const { Mounts } = await inspectKnown(host, id);
+async function hasOwnMemory(host: DockerDriverState, id: string): Promise<boolean> {
+  const { Mounts } = await inspectContainerCached(host, id);
   return Mounts.some(({ Destination }) => Destination === '/dev/shm');
 }
 
 async function make(
-  { engine }: Host,
+  { engine }: DockerDriverState,
   wanted: ContainerCreateOptions,
   gatePath: string | undefined,
 ): Promise<{ id: string }> {
   try {
-    return await call(engine, 'create container', engine.calls.createContainer(wanted));
+    return await callEngine(engine, 'create container', engine.calls.createContainer(wanted));
   } catch (error) {
     const isAbsent = gatePath !== undefined && errorMessageOf(error).endsWith(`does not exist: ${gatePath}`);
-    throw isAbsent ? elsewhere(engine, `${gatePath} is not there`) : error;
+    throw isAbsent ? remoteEngineFault(engine, `${gatePath} is not there`) : error;
   }
 }
 
@@ -104,31 +119,31 @@ async function make(
  * Connects the network of a started container and releases its start gate. Its program is running when this resolves.
  * Faults: RUNTIME_START_FAILED.
  */
-export async function letIn(
-  host: Host,
+export async function connectAndReleaseContainer(
+  host: DockerDriverState,
   id: string,
-  { lone, isFirst, program }: Coming,
+  { lone, isFirst, program }: PendingContainerStart,
   connect: ((netnsPath: string) => Promise<void>) | undefined,
 ): Promise<void> {
-  const { State } = await inspect(host, id);
+  const { State } = await inspectDockerContainer(host, id);
   if (!State.Running) return;
   const pid = State.Pid;
   const bringsNetwork = isFirst && !lone.spec.hostNetwork;
-  if (bringsNetwork && !isOfContainer(pid, id)) {
+  if (bringsNetwork && !isContainerProcess(pid, id)) {
     // The container may have exited between the two inspections.
-    if (!(await inspect(host, id)).State.Running) return;
-    await end(host, id, pid);
-    throw elsewhere(host.engine, `process ${pid} here is another one, or none`);
+    if (!(await inspectDockerContainer(host, id)).State.Running) return;
+    await killSoloContainer(host, id, pid);
+    throw remoteEngineFault(host.engine, `process ${pid} here is another one, or none`);
   }
   lone.members.set(id, { id, pid, isFirst });
   const giveUp = async (): Promise<void> => {
-    await end(host, id, pid);
+    await killSoloContainer(host, id, pid);
     // An unreachable engine cannot report the exit, and the process may linger for a moment. It is marked as stopped so
     // that no container joins it.
     lone.members.set(id, { id, pid: 0, isFirst });
   };
   if (!bringsNetwork) return;
-  holdNetwork(lone, pid);
+  keepNetnsOpen(lone, pid);
   if (!connect) return;
   try {
     await connect(`/proc/${pid}/ns/net`);
@@ -141,10 +156,10 @@ export async function letIn(
       error,
     );
   }
-  const wrong = program === undefined ? undefined : await passGate(pid, program);
+  const wrong = program === undefined ? undefined : await passStartGate(pid, program);
   if (wrong === undefined) return;
   // The failure is recorded before the container's exit can be observed.
-  writeFileSync(failureFile(host.files, lone.id, id), wrong);
+  writeFileSync(startFailureFilePath(host.files, lone.id, id), wrong);
   await giveUp();
   throw new Fault('RUNTIME_START_FAILED', wrong, 'never');
 }
@@ -153,14 +168,14 @@ export async function letIn(
  * Kills a container that another client has restarted (`docker restart`), because it would wait for a network that is
  * never connected. The Pod then gets a new container.
  */
-export async function endRestarted(host: Host, id: string): Promise<void> {
+export async function killRestartedContainer(host: DockerDriverState, id: string): Promise<void> {
   try {
     const member = await host.lonePods.member(id);
-    if (!member?.isFirst || member.pid === undefined || isOfContainer(member.pid, id)) return;
-    const { Config, State } = await inspect(host, id);
-    if (!State.Running || State.Pid === member.pid || Config.Entrypoint?.[0] !== GATE_PATH) return;
+    if (!member?.isFirst || member.pid === undefined || isContainerProcess(member.pid, id)) return;
+    const { Config, State } = await inspectDockerContainer(host, id);
+    if (!State.Running || State.Pid === member.pid || Config.Entrypoint?.[0] !== START_GATE_PATH) return;
     host.log.info('a container was restarted by another program; recreating it', { container: id.slice(0, 12) });
-    await end(host, id, State.Pid);
+    await killSoloContainer(host, id, State.Pid);
   } catch (error) {
     host.log.debug('failed to inspect a restarted container', {
       container: id,
@@ -173,7 +188,7 @@ export async function endRestarted(host: Host, id: string): Promise<void> {
  * Kills a container, directly by PID if possible. An unreachable or hanging engine must not leave it running, because
  * the next container would join a network that is never connected.
  */
-export async function end(host: Host, id: string, pid: number): Promise<void> {
+export async function killSoloContainer(host: DockerDriverState, id: string, pid: number): Promise<void> {
   const container = host.engine.calls.getContainer(id);
   const ended = container.wait() as Promise<unknown>;
   ended.catch(() => undefined); // The call may still fail after the deadline.
@@ -188,7 +203,7 @@ export async function end(host: Host, id: string, pid: number): Promise<void> {
 
 function killed(pid: number, id: string): boolean {
   try {
-    return killOfContainer(pid, id);
+    return killContainerProcess(pid, id);
   } catch {
     return false; // The process has just exited, or this process is not allowed to kill it.
   }
@@ -198,9 +213,9 @@ function killed(pid: number, id: string): boolean {
  * Adds a recorded start failure to a container's state. The engine treats the start gate as the program, so it cannot
  * report that the exec failed.
  */
-export function withStartFailure({ files }: Host, state: RuntimeContainerState): RuntimeContainerState {
-  if (state.state !== 'exited' || !isLone(state.sandboxId)) return state;
-  const path = failureFile(files, state.sandboxId, state.id);
+export function withStartFailure({ files }: DockerDriverState, state: RuntimeContainerState): RuntimeContainerState {
+  if (state.state !== 'exited' || !isSoloPodSandbox(state.sandboxId)) return state;
+  const path = startFailureFilePath(files, state.sandboxId, state.id);
   if (!existsSync(path)) return state;
   return { ...state, exitCode: 128, reason: 'StartError', message: readFileSync(path, 'utf8') };
 }

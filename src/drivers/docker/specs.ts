@@ -1,15 +1,15 @@
 /** Builds the engine requests for sandboxes and containers. Pure. */
 import type { ContainerCreateOptions, HostConfig } from 'dockerode';
 import type { ContainerMount, ContainerSpec, SandboxSpec } from '#src/base/ports/runtime.ts';
-import { referenceOf } from '../engines/demo-image.ts';
-import { isDemo } from '../engines/demo-name.ts';
+import { engineImageReference } from '../engines/demo-image.ts';
+import { isDemoImage } from '../engines/demo-name.ts';
 import { type BindMount, type MountedFiles, mountedFiles } from '../engines/mounts.ts';
-import { LABEL } from '../engines/security.ts';
-import { bindOptionsOf, PROPAGATION } from './read-only-mounts.ts';
+import { ENGINE_LABEL } from '../engines/security.ts';
+import { bindOptionsOf, DOCKER_MOUNT_PROPAGATION } from './read-only-mounts.ts';
 import { hostNetworkMode } from '../system/node-container.ts';
 
 /** Information about the Pod of a new container, from the labels of its sandbox. */
-export interface SandboxFacts {
+export interface DockerSandboxInfo {
   id: string;
   podUid: string;
   podName: string;
@@ -23,25 +23,25 @@ export interface SandboxFacts {
   ip?: string;
 }
 
-export function sandboxFacts(id: string, labels: Record<string, string>): SandboxFacts {
-  const ip = labels[LABEL.ip];
-  const handler = labels[LABEL.handler];
+export function sandboxInfoFromLabels(id: string, labels: Record<string, string>): DockerSandboxInfo {
+  const ip = labels[ENGINE_LABEL.ip];
+  const handler = labels[ENGINE_LABEL.handler];
   return {
     id,
-    podUid: labels[LABEL.podUid] ?? '',
-    podName: labels[LABEL.podName] ?? '',
-    attempt: Number(labels[LABEL.attempt] ?? 0),
-    hostNetwork: labels[LABEL.hostNetwork] === 'true',
-    sharePids: labels[LABEL.sharePids] === 'true',
-    ...(labels[LABEL.hostPid] === 'true' ? { hostPid: true } : {}),
-    ...(labels[LABEL.hostIpc] === 'true' ? { hostIpc: true } : {}),
-    ...(labels[LABEL.userNamespace] === 'true' ? { userNamespace: true } : {}),
+    podUid: labels[ENGINE_LABEL.podUid] ?? '',
+    podName: labels[ENGINE_LABEL.podName] ?? '',
+    attempt: Number(labels[ENGINE_LABEL.attempt] ?? 0),
+    hostNetwork: labels[ENGINE_LABEL.hostNetwork] === 'true',
+    sharePids: labels[ENGINE_LABEL.sharePids] === 'true',
+    ...(labels[ENGINE_LABEL.hostPid] === 'true' ? { hostPid: true } : {}),
+    ...(labels[ENGINE_LABEL.hostIpc] === 'true' ? { hostIpc: true } : {}),
+    ...(labels[ENGINE_LABEL.userNamespace] === 'true' ? { userNamespace: true } : {}),
     ...(handler === undefined ? {} : { handler }),
     ...(ip === undefined ? {} : { ip }),
   };
 }
 
-export interface Owner {
+export interface DockerOwnerNode {
   node: string;
   directory: string;
 }
@@ -54,10 +54,10 @@ function nameOf(parts: string[], unique: string): string {
     .slice(0, 200);
 }
 
-export function sandboxBody(
+export function buildDockerSandboxRequest(
   spec: SandboxSpec,
   options: {
-    owner: Owner;
+    owner: DockerOwnerNode;
     image: string;
     command: string[] | undefined;
     networkMode: string;
@@ -78,21 +78,21 @@ export function sandboxBody(
     ...(!spec.hostNetwork && options.networkMode === 'none' ? { NetworkDisabled: true } : {}),
     Labels: {
       ...spec.labels,
-      [LABEL.node]: options.owner.node,
-      [LABEL.directory]: options.owner.directory,
-      [LABEL.kind]: 'sandbox',
-      [LABEL.podUid]: spec.podUid,
-      [LABEL.podName]: spec.podName,
-      [LABEL.attempt]: String(spec.attempt),
-      [LABEL.hostNetwork]: String(spec.hostNetwork),
-      [LABEL.sharePids]: String(spec.shareProcessNamespace ?? false),
-      ...(spec.hostPid ? { [LABEL.hostPid]: 'true' } : {}),
-      ...(spec.hostIpc ? { [LABEL.hostIpc]: 'true' } : {}),
-      ...(spec.userNamespace ? { [LABEL.userNamespace]: 'true' } : {}),
-      ...(spec.runtimeHandler === undefined ? {} : { [LABEL.handler]: spec.runtimeHandler }),
-      ...(spec.hostPorts ? { [LABEL.hostPorts]: JSON.stringify(spec.hostPorts) } : {}),
+      [ENGINE_LABEL.node]: options.owner.node,
+      [ENGINE_LABEL.directory]: options.owner.directory,
+      [ENGINE_LABEL.kind]: 'sandbox',
+      [ENGINE_LABEL.podUid]: spec.podUid,
+      [ENGINE_LABEL.podName]: spec.podName,
+      [ENGINE_LABEL.attempt]: String(spec.attempt),
+      [ENGINE_LABEL.hostNetwork]: String(spec.hostNetwork),
+      [ENGINE_LABEL.sharePids]: String(spec.shareProcessNamespace ?? false),
+      ...(spec.hostPid ? { [ENGINE_LABEL.hostPid]: 'true' } : {}),
+      ...(spec.hostIpc ? { [ENGINE_LABEL.hostIpc]: 'true' } : {}),
+      ...(spec.userNamespace ? { [ENGINE_LABEL.userNamespace]: 'true' } : {}),
+      ...(spec.runtimeHandler === undefined ? {} : { [ENGINE_LABEL.handler]: spec.runtimeHandler }),
+      ...(spec.hostPorts ? { [ENGINE_LABEL.hostPorts]: JSON.stringify(spec.hostPorts) } : {}),
       ...(spec.podIp !== undefined && !spec.hostNetwork && options.networkMode === 'none'
-        ? { [LABEL.ip]: spec.podIp }
+        ? { [ENGINE_LABEL.ip]: spec.podIp }
         : {}),
     },
     HostConfig: {
@@ -117,9 +117,13 @@ const CPU_QUOTA_US_MIN = 1000;
 /** The kernel's minimum CPU weight. A container that requests no CPU gets only what others leave. */
 const CPU_SHARES_MIN = 2;
 /** The smallest memory limit that the engine accepts. */
-export const MEMORY_BYTES_MIN = 6 * 1024 * 1024;
+export const DOCKER_MEMORY_BYTES_MIN = 6 * 1024 * 1024;
 
-export function limitsOf({ cpuMillis, cpuRequestMillis, memoryBytes }: ContainerSpec['resources']): HostConfig {
+export function toDockerResourceLimits({
+  cpuMillis,
+  cpuRequestMillis,
+  memoryBytes,
+}: ContainerSpec['resources']): HostConfig {
   return {
     ...(cpuMillis === undefined
       ? {}
@@ -131,13 +135,16 @@ export function limitsOf({ cpuMillis, cpuRequestMillis, memoryBytes }: Container
     // Without MemorySwap the engine would allow the same amount again as swap.
     ...(memoryBytes === undefined
       ? {}
-      : { Memory: Math.max(memoryBytes, MEMORY_BYTES_MIN), MemorySwap: Math.max(memoryBytes, MEMORY_BYTES_MIN) }),
+      : {
+          Memory: Math.max(memoryBytes, DOCKER_MEMORY_BYTES_MIN),
+          MemorySwap: Math.max(memoryBytes, DOCKER_MEMORY_BYTES_MIN),
+        }),
   };
 }
 
-function environmentOf(spec: ContainerSpec, sandbox: SandboxFacts, owner: Owner): string[] {
+function environmentOf(spec: ContainerSpec, sandbox: DockerSandboxInfo, owner: DockerOwnerNode): string[] {
   const env = new Map(
-    isDemo(spec.image)
+    isDemoImage(spec.image)
       ? [
           ['POD_NAME', sandbox.podName],
           ['NODE_NAME', owner.node],
@@ -150,15 +157,19 @@ function environmentOf(spec: ContainerSpec, sandbox: SandboxFacts, owner: Owner)
 
 /** Formats a mount in the older `Binds` syntax, the only one for which Docker does SELinux relabelling. */
 function relabelledBind({ hostPath, containerPath, readOnly, propagation }: BindMount): string {
-  const options = [readOnly ? 'ro' : 'rw', 'z', ...(propagation === undefined ? [] : [PROPAGATION[propagation]])];
+  const options = [
+    readOnly ? 'ro' : 'rw',
+    'z',
+    ...(propagation === undefined ? [] : [DOCKER_MOUNT_PROPAGATION[propagation]]),
+  ];
   return `${hostPath}:${containerPath}:${options.join(',')}`;
 }
 
-export function containerBody(
+export function buildDockerContainerRequest(
   spec: Omit<ContainerSpec, 'mounts'> & { mounts: (ContainerMount & { isOwn?: boolean })[] },
   options: MountedFiles & {
-    owner: Owner;
-    sandbox: SandboxFacts;
+    owner: DockerOwnerNode;
+    sandbox: DockerSandboxInfo;
     securityOptions?: string[];
     remaps?: boolean;
     /** True if the engine uses SELinux, so that containers may use only files with their label. */
@@ -177,7 +188,7 @@ export function containerBody(
   const relabelled = mounts.filter((mount) => options.relabels && mount.isOwn && !mount.hostPath.includes(':'));
   return {
     name: nameOf([sandbox.podName, spec.name, String(spec.attempt)], options.unique),
-    Image: referenceOf(spec.engineImage ?? spec.image),
+    Image: engineImageReference(spec.engineImage ?? spec.image),
     ...(options.hostname === undefined || sandbox.hostNetwork ? {} : { Hostname: options.hostname }),
     ...(spec.command && spec.command.length > 0 ? { Entrypoint: spec.command } : {}),
     ...(spec.args ? { Cmd: spec.args } : {}),
@@ -194,16 +205,16 @@ export function containerBody(
     StdinOnce: spec.stdinOnce ?? false,
     Labels: {
       ...spec.labels,
-      [LABEL.node]: owner.node,
-      [LABEL.directory]: owner.directory,
-      [LABEL.kind]: 'container',
-      [LABEL.podUid]: sandbox.podUid,
-      [LABEL.sandbox]: sandbox.id,
-      [LABEL.container]: spec.name,
-      [LABEL.attempt]: String(spec.attempt),
-      [LABEL.image]: spec.image,
-      ...(options.message === undefined ? {} : { [LABEL.message]: options.message }),
-      ...(spec.terminationMessage?.orLogs ? { [LABEL.messageOrLogs]: 'true' } : {}),
+      [ENGINE_LABEL.node]: owner.node,
+      [ENGINE_LABEL.directory]: owner.directory,
+      [ENGINE_LABEL.kind]: 'container',
+      [ENGINE_LABEL.podUid]: sandbox.podUid,
+      [ENGINE_LABEL.sandbox]: sandbox.id,
+      [ENGINE_LABEL.container]: spec.name,
+      [ENGINE_LABEL.attempt]: String(spec.attempt),
+      [ENGINE_LABEL.image]: spec.image,
+      ...(options.message === undefined ? {} : { [ENGINE_LABEL.message]: options.message }),
+      ...(spec.terminationMessage?.orLogs ? { [ENGINE_LABEL.messageOrLogs]: 'true' } : {}),
     },
     HostConfig: {
       NetworkMode: joined,
@@ -244,12 +255,12 @@ export function containerBody(
       ...(spec.unmaskedProc ? { MaskedPaths: [], ReadonlyPaths: [] } : {}),
       ...(spec.oomScoreAdj === undefined ? {} : { OomScoreAdj: spec.oomScoreAdj }),
       ...(spec.processesMax === undefined ? {} : { PidsLimit: spec.processesMax }),
-      ...limitsOf(spec.resources),
+      ...toDockerResourceLimits(spec.resources),
     },
   };
 }
 
-function pidMode(spec: ContainerSpec, sandbox: SandboxFacts): HostConfig {
+function pidMode(spec: ContainerSpec, sandbox: DockerSandboxInfo): HostConfig {
   if (spec.targetContainerId !== undefined) return { PidMode: `container:${spec.targetContainerId}` };
   if (sandbox.hostPid) return { PidMode: 'host' };
   return sandbox.sharePids ? { PidMode: `container:${sandbox.id}` } : {};

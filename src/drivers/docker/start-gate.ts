@@ -6,11 +6,11 @@
 import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { staticProgram } from '../engines/elf.ts';
-import { run } from '../system/commands.ts';
+import { buildStaticElf } from '../engines/elf.ts';
+import { runSystemCommand } from '../system/commands.ts';
 
 /** The path of the gate inside a container. /dev is created for each container, so nothing is left in its image. */
-export const GATE_PATH = '/dev/kontiki-start';
+export const START_GATE_PATH = '/dev/kontiki-start';
 
 const CODE = Buffer.from(
   [
@@ -46,10 +46,10 @@ const LOOK_MS = 1;
 const LOOKS_MAX = 5000;
 
 /** Writes the gate, and returns its path on this machine; undefined if it cannot run here. */
-export async function placeGate(directory: string): Promise<string | undefined> {
+export async function installStartGate(directory: string): Promise<string | undefined> {
   if (process.platform !== 'linux' || process.arch !== 'x64') return undefined;
   const path = join(directory, 'start-gate');
-  const program = staticProgram(CODE);
+  const program = buildStaticElf(CODE);
   // The file is written only if it differs, so that a node can start on a full disk.
   if (!existsSync(path) || !readFileSync(path).equals(program)) {
     mkdirSync(directory, { recursive: true });
@@ -59,7 +59,7 @@ export async function placeGate(directory: string): Promise<string | undefined> 
   // The mode is set regardless of the node's umask, because a container may run as any user.
   chmodSync(path, 0o755);
   // The gate is run once as a test, because the disk may be mounted noexec. Without arguments it exits immediately.
-  return await run(path, []).then(
+  return await runSystemCommand(path, []).then(
     () => path,
     () => undefined,
   );
@@ -77,7 +77,7 @@ const nameOf = (pid: number): string => {
  * Lets a container pass the gate once its network is connected. Resolves when the program runs or has run, with an
  * error message if it could not be started.
  */
-export async function passGate(pid: number, program: string): Promise<string | undefined> {
+export async function passStartGate(pid: number, program: string): Promise<string | undefined> {
   for (let looks = 0; looks < LOOKS_MAX; looks += 1) {
     const name = nameOf(pid);
     const failed = FAILED.exec(name)?.[1];

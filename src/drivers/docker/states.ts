@@ -1,7 +1,7 @@
 /** Converts the engine's inspect and list results to the types of the Runtime port. Pure. */
 import type { ContainerInfo, ContainerInspectInfo } from 'dockerode';
 import type { RuntimeContainerState, SandboxState } from '#src/base/ports/runtime.ts';
-import { callersLabels, LABEL } from '../engines/security.ts';
+import { ENGINE_LABEL, withoutDriverLabels } from '../engines/security.ts';
 
 /** The engine writes 0001-01-01T00:00:00Z for "never". */
 function timeOf(text: string): number | undefined {
@@ -9,7 +9,7 @@ function timeOf(text: string): number | undefined {
   return Number.isNaN(ms) || ms <= 0 ? undefined : ms;
 }
 
-export function containerState(info: ContainerInspectInfo): RuntimeContainerState {
+export function containerStateFromDocker(info: ContainerInspectInfo): RuntimeContainerState {
   const labels = info.Config.Labels;
   const { State } = info;
   const { StopSignal: stopSignal } = info.Config as { StopSignal?: string };
@@ -17,15 +17,15 @@ export function containerState(info: ContainerInspectInfo): RuntimeContainerStat
   const createdAtMs = timeOf(info.Created) ?? 0;
   const base: RuntimeContainerState = {
     id: info.Id,
-    sandboxId: labels[LABEL.sandbox] ?? '',
-    podUid: labels[LABEL.podUid] ?? '',
-    name: labels[LABEL.container] ?? '',
-    attempt: Number(labels[LABEL.attempt] ?? 0),
+    sandboxId: labels[ENGINE_LABEL.sandbox] ?? '',
+    podUid: labels[ENGINE_LABEL.podUid] ?? '',
+    name: labels[ENGINE_LABEL.container] ?? '',
+    attempt: Number(labels[ENGINE_LABEL.attempt] ?? 0),
     state: 'created',
-    image: labels[LABEL.image] ?? info.Config.Image,
+    image: labels[ENGINE_LABEL.image] ?? info.Config.Image,
     imageId: info.Image,
     createdAtMs,
-    labels: callersLabels(labels),
+    labels: withoutDriverLabels(labels),
     ...(startedAtMs === undefined ? {} : { startedAtMs }),
     ...(stopSignal ? { stopSignal } : {}),
     ...(info.LogPath ? { logPath: info.LogPath } : {}),
@@ -62,20 +62,20 @@ function reasonOf(state: ContainerInspectInfo['State']): string {
   return state.OOMKilled ? 'OOMKilled' : 'Error';
 }
 
-export function sandboxState(info: ContainerInspectInfo): SandboxState {
+export function sandboxStateFromDocker(info: ContainerInspectInfo): SandboxState {
   const labels = info.Config.Labels;
   const { State } = info;
-  const ip = labels[LABEL.ip] ?? engineAddressOf(info);
-  const hostNetwork = labels[LABEL.hostNetwork] === 'true';
+  const ip = labels[ENGINE_LABEL.ip] ?? engineAddressOf(info);
+  const hostNetwork = labels[ENGINE_LABEL.hostNetwork] === 'true';
   return {
     id: info.Id,
-    podUid: labels[LABEL.podUid] ?? '',
-    attempt: Number(labels[LABEL.attempt] ?? 0),
+    podUid: labels[ENGINE_LABEL.podUid] ?? '',
+    attempt: Number(labels[ENGINE_LABEL.attempt] ?? 0),
     state: State.Running ? 'ready' : 'notReady',
     ...(State.Running && info.HostConfig.NetworkMode === 'none' ? { netnsPath: `/proc/${State.Pid}/ns/net` } : {}),
     ...(ip === undefined || hostNetwork ? {} : { ip }),
     createdAtMs: timeOf(info.Created) ?? 0,
-    labels: callersLabels(labels),
+    labels: withoutDriverLabels(labels),
   };
 }
 
@@ -85,19 +85,19 @@ function engineAddressOf(info: { NetworkSettings: { Networks: object } }): strin
 }
 
 /** The state of a container that cannot be inspected in time, from the list alone. */
-export function uncertainState(info: ContainerInfo): RuntimeContainerState {
+export function uninspectedContainerState(info: ContainerInfo): RuntimeContainerState {
   const labels = info.Labels;
   return {
     id: info.Id,
-    sandboxId: labels[LABEL.sandbox] ?? '',
-    podUid: labels[LABEL.podUid] ?? '',
-    name: labels[LABEL.container] ?? '',
-    attempt: Number(labels[LABEL.attempt] ?? 0),
+    sandboxId: labels[ENGINE_LABEL.sandbox] ?? '',
+    podUid: labels[ENGINE_LABEL.podUid] ?? '',
+    name: labels[ENGINE_LABEL.container] ?? '',
+    attempt: Number(labels[ENGINE_LABEL.attempt] ?? 0),
     state: 'unknown',
-    image: labels[LABEL.image] ?? info.Image,
+    image: labels[ENGINE_LABEL.image] ?? info.Image,
     imageId: info.ImageID,
     createdAtMs: info.Created * 1000,
-    labels: callersLabels(labels),
+    labels: withoutDriverLabels(labels),
   };
 }
 
@@ -105,16 +105,17 @@ export function uncertainState(info: ContainerInfo): RuntimeContainerState {
  * The state of a sandbox that cannot be inspected in time, from the list alone. The path of its network namespace is
  * unknown.
  */
-export function uncertainSandbox(info: ContainerInfo): SandboxState {
+export function uninspectedSandboxState(info: ContainerInfo): SandboxState {
   const labels = info.Labels;
-  const ip = labels[LABEL.hostNetwork] === 'true' ? undefined : (labels[LABEL.ip] ?? engineAddressOf(info));
+  const ip =
+    labels[ENGINE_LABEL.hostNetwork] === 'true' ? undefined : (labels[ENGINE_LABEL.ip] ?? engineAddressOf(info));
   return {
     id: info.Id,
-    podUid: labels[LABEL.podUid] ?? '',
-    attempt: Number(labels[LABEL.attempt] ?? 0),
+    podUid: labels[ENGINE_LABEL.podUid] ?? '',
+    attempt: Number(labels[ENGINE_LABEL.attempt] ?? 0),
     state: info.State === 'running' ? 'ready' : 'notReady',
     ...(ip === undefined ? {} : { ip }),
     createdAtMs: info.Created * 1000,
-    labels: callersLabels(labels),
+    labels: withoutDriverLabels(labels),
   };
 }

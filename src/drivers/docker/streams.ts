@@ -14,7 +14,7 @@ const SPACE = 32;
 const JSON_LINE_BYTES_MAX = 1024 * 1024;
 
 /** Wraps an engine stream as an OutputStream with back-pressure: nothing more is read while a handler is busy. */
-export function outputOf(
+export function dockerOutputStream(
   source: NodeJS.ReadableStream,
   options: {
     raw: boolean;
@@ -79,7 +79,7 @@ function withOneTimeALine(handle: OutputHandler): Parameters<ReturnType<typeof c
 }
 
 /** Parses a stream that has one JSON value per line. */
-export async function* jsonLines(source: AsyncIterable<Buffer>): AsyncGenerator<unknown> {
+export async function* parseJsonLines(source: AsyncIterable<Buffer>): AsyncGenerator<unknown> {
   const decoder = new TextDecoder();
   let rest = '';
   for await (const chunk of source) {

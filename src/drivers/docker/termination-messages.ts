@@ -5,9 +5,9 @@
 import type { ContainerInspectInfo } from 'dockerode';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
-import { readMessageFile } from '../engines/message-files.ts';
-import { LABEL } from '../engines/security.ts';
-import type { Engine } from './engine.ts';
+import { readTerminationMessageFile } from '../engines/message-files.ts';
+import { ENGINE_LABEL } from '../engines/security.ts';
+import type { DockerEngine } from './engine.ts';
 import { openLogs } from './sessions.ts';
 
 /** The limits on the log excerpt, the same as in Kubernetes' kubelet. */
@@ -19,7 +19,7 @@ export interface TerminationMessages {
   add(info: ContainerInspectInfo, state: RuntimeContainerState): Promise<RuntimeContainerState>;
 }
 
-export function createTerminationMessages(engine: Engine): TerminationMessages {
+export function createTerminationMessages(engine: DockerEngine): TerminationMessages {
   /** The cached messages of exited containers, since every listing needs them. */
   const kept = new BoundedCache<string, string>({ bytesMax: 8 * MIB, entriesMax: 8192 });
 
@@ -32,9 +32,9 @@ export function createTerminationMessages(engine: Engine): TerminationMessages {
   }
 
   async function find(info: ContainerInspectInfo, exitCode: number): Promise<string> {
-    const file = info.Config.Labels[LABEL.message];
-    const said = file === undefined ? '' : readMessageFile(file);
-    const asksLog = info.Config.Labels[LABEL.messageOrLogs] === 'true';
+    const file = info.Config.Labels[ENGINE_LABEL.message];
+    const said = file === undefined ? '' : readTerminationMessageFile(file);
+    const asksLog = info.Config.Labels[ENGINE_LABEL.messageOrLogs] === 'true';
     return said === '' && asksLog && exitCode !== 0 ? await endOfLog(info).catch(() => '') : said; // Without a log there is no message.
   }
 

@@ -3,25 +3,28 @@ import type { ContainerStats } from 'dockerode';
 import type { ContainerUsage } from '#src/base/ports/runtime.ts';
 import { cgroupUsage } from '../engines/cgroup.ts';
 import { isInCgroupOf } from '../engines/container-processes.ts';
-import { callOr } from './engine.ts';
-import { type Host, inspectKnown } from './host.ts';
+import { callEngineOrDefault } from './engine.ts';
+import { type DockerDriverState, inspectContainerCached } from './host.ts';
 
 /** The resource usage of a container; undefined if it is not running. */
-export async function usageOf(host: Host, containerId: string): Promise<ContainerUsage | undefined> {
+export async function readDockerContainerUsage(
+  host: DockerDriverState,
+  containerId: string,
+): Promise<ContainerUsage | undefined> {
   const { engine } = host;
-  const pid = (await inspectKnown(host, containerId).catch(() => undefined))?.State.Pid ?? 0;
+  const pid = (await inspectContainerCached(host, containerId).catch(() => undefined))?.State.Pid ?? 0;
   // Yields to the event loop between containers, because the kernel sums a whole cgroup tree for some of these files.
   await new Promise((resolve) => setImmediate(resolve));
   const found = isInCgroupOf(pid, containerId) ? cgroupUsage(pid, containerId) : undefined;
   if (found !== undefined) return found;
   // Without `one-shot` the engine takes two samples, a second apart.
   const asked = engine.calls.getContainer(containerId).stats({ stream: false, 'one-shot': true });
-  const stats = await callOr(engine, 'stats', asked, undefined);
-  return stats && readStats(containerId, stats);
+  const stats = await callEngineOrDefault(engine, 'stats', asked, undefined);
+  return stats && parseDockerStats(containerId, stats);
 }
 
 /** Converts Docker's stats to a usage record. An exited container has no numbers or only zeros, and gives undefined. */
-export function readStats(containerId: string, stats: Partial<ContainerStats>): ContainerUsage | undefined {
+export function parseDockerStats(containerId: string, stats: Partial<ContainerStats>): ContainerUsage | undefined {
   const cpuNanos = stats.cpu_stats?.cpu_usage?.total_usage ?? 0;
   const { usage = 0, stats: kinds } = stats.memory_stats ?? {};
   if (cpuNanos === 0 || usage === 0) return undefined;

@@ -5,7 +5,7 @@
 import { lchownSync, lstatSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
-import { call, type Engine } from './engine.ts';
+import { callEngine, type DockerEngine } from './engine.ts';
 
 /** The host user that root in containers is mapped to. */
 export interface RemappedRoot {
@@ -14,8 +14,8 @@ export interface RemappedRoot {
 }
 
 /** Reads the host user that container root is mapped to; undefined if the engine uses no user namespaces. */
-export async function readRemappedRoot(engine: Engine): Promise<RemappedRoot | undefined> {
-  const info = (await call(engine, 'info', engine.calls.info())) as {
+export async function readRemappedRoot(engine: DockerEngine): Promise<RemappedRoot | undefined> {
+  const info = (await callEngine(engine, 'info', engine.calls.info())) as {
     SecurityOptions?: string[];
     DockerRootDir?: string;
   };
@@ -26,7 +26,7 @@ export async function readRemappedRoot(engine: Engine): Promise<RemappedRoot | u
 }
 
 /** Returns the remapped root. Faults: RUNTIME_UNSUPPORTED if the engine has none. */
-export function requireRemapped(root: RemappedRoot | undefined): RemappedRoot {
+export function requireRemappedRoot(root: RemappedRoot | undefined): RemappedRoot {
   if (root) return root;
   throw new Fault(
     'RUNTIME_UNSUPPORTED',

@@ -6,18 +6,18 @@ import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { isFault } from '#src/base/fault.ts';
 import type { VolumeName, Volumes } from '#src/base/ports/volumes.ts';
-import { referenceOf } from '../engines/demo-image.ts';
+import { engineImageReference } from '../engines/demo-image.ts';
 import { commonVolumeCalls } from '../volumes/common-calls.ts';
 import { pathOnEngine } from '../system/node-container.ts';
 import { createSecretMemory } from '../volumes/secret-memory.ts';
 import { createMemoryVolumes } from '../volumes/tmpfs.ts';
-import { createVolumeFiles, giveToGroup } from '../volumes/volumes.ts';
-import type { Host } from './host.ts';
+import { applyFsGroupSync, createVolumeFiles } from '../volumes/volumes.ts';
+import type { DockerDriverState } from './host.ts';
 import { copyImage } from './image-volumes.ts';
 import { createRootHelper } from './root-helper.ts';
 import { shiftOwners } from './user-namespace.ts';
 
-export function createDockerVolumes(host: Host): Volumes {
+export function createDockerVolumes(host: DockerDriverState): Volumes {
   const { engine, images, log } = host;
   const directory = join(host.directory, 'runtime/volumes');
   // Without root all volumes are in one directory, because the helper container mounts only that one.
@@ -33,7 +33,7 @@ export function createDockerVolumes(host: Host): Volumes {
   ): Promise<void> {
     if (fsGroup === undefined) return;
     try {
-      giveToGroup(files.at({ podUid, name }), fsGroup, access);
+      applyFsGroupSync(files.at({ podUid, name }), fsGroup, access);
     } catch (error) {
       if (!isFault(error, 'RUNTIME_PERMISSION')) throw error;
       await rootHelper.giveToGroup(`${podUid}/${name}`, fsGroup, access);
@@ -65,7 +65,7 @@ export function createDockerVolumes(host: Host): Volumes {
     },
     async mountImage({ podUid, name, image }) {
       const hostPath = join(directory, podUid, name);
-      await copyImage(engine, referenceOf(image), hostPath);
+      await copyImage(engine, engineImageReference(image), hostPath);
       return { hostPath };
     },
     async remove(podUid) {

@@ -9,18 +9,24 @@ import { Agent as SecureAgent, request as requestSecurely, type RequestOptions }
 import { connect, isIP, type LookupFunction, type Socket } from 'node:net';
 import type { ConnectionOptions } from 'node:tls';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { isLocalAddress, namedAs, outsideOnly, trustIn, type Trusted } from '../trust.ts';
+import {
+  isLocalAddress,
+  tlsServerNameOptions,
+  nonLocalConnectOptions,
+  tlsTrustOptions,
+  type TlsTrust,
+} from '../trust.ts';
 import { machineProxyFor } from './machine-proxy.ts';
 import {
+  awaitSocketConnected,
   connectToProxy,
-  type Destination,
-  hostOf,
-  opened,
-  portOf,
+  type EgressDestination,
+  openProxyTunnel,
+  type ProxyEndpoint,
   proxyHeaders,
-  secured,
-  tunnel,
-  type Via,
+  startClientTls,
+  unbracketedUrlHost,
+  urlPortOrDefault,
 } from './tunnel.ts';
 
 const USER_AGENT = 'Kontiki';
@@ -31,7 +37,7 @@ const USER_AGENT = 'Kontiki';
 const LOOKUP_MS_MAX = 2000;
 
 /** How a destination is reached. With no field set, the machine's proxy is used where it applies. */
-export interface Route {
+export interface EgressRoute {
   /**
    * True if the destination is a node, a Pod or a Service of this cluster. The machine's proxy is then not used,
    * whatever the address.
@@ -40,7 +46,7 @@ export interface Route {
   /**
    * A proxy that the user has configured for this destination, replacing the machine's. 'none' means no proxy at all.
    */
-  proxy?: Via | 'none' | undefined;
+  proxy?: ProxyEndpoint | 'none' | undefined;
   /** The destination's IP address, if its host name is that of a Service. */
   address?: string | undefined;
   lookup?: LookupFunction | undefined;
@@ -52,7 +58,10 @@ export type OutgoingOptions = Omit<RequestOptions, 'lookup' | 'headers' | 'creat
   Pick<ConnectionOptions, 'secureContext'> & { headers?: Record<string, string | string[] | number> };
 
 /** Creates keep-alive connection pools for requests that need no proxy. */
-export function createAgents(options: ConstructorParameters<typeof Agent>[0]): { plain: Agent; secure: SecureAgent } {
+export function createEgressAgents(options: ConstructorParameters<typeof Agent>[0]): {
+  plain: Agent;
+  secure: SecureAgent;
+} {
   return { plain: new Agent(options), secure: new SecureAgent(options) };
 }
 
@@ -60,15 +69,15 @@ export function createAgents(options: ConstructorParameters<typeof Agent>[0]): {
  * Starts a request, like `https.request`. If the options name no certificate authority, the machine's authorities are
  * trusted. A request through a proxy gets its own connection. @throws the guard's error, and HTTP_PROXY_INVALID.
  */
-export function sendRequest(url: URL, given: OutgoingOptions, route: Route = {}): ClientRequest {
+export function sendEgressRequest(url: URL, given: OutgoingOptions, route: EgressRoute = {}): ClientRequest {
   const isSecure = url.protocol === 'https:';
-  const to = { host: hostOf(url), port: portOf(url) };
+  const to = { host: unbracketedUrlHost(url), port: urlPortOrDefault(url) };
   const needsTrust = isSecure && given.rejectUnauthorized !== false && !given.secureContext && !given.ca;
   const isAnonymous = !Object.keys(given.headers ?? {}).some((name) => name.toLowerCase() === 'user-agent');
   const options = {
     agent: false,
     ...given,
-    ...(needsTrust && trustIn({})),
+    ...(needsTrust && tlsTrustOptions({})),
     headers: { ...given.headers, ...(isAnonymous && route.isInCluster !== true && { 'user-agent': USER_AGENT }) },
   };
   const lookup = lookupFor(to, route);
@@ -81,9 +90,9 @@ export function sendRequest(url: URL, given: OutgoingOptions, route: Route = {})
   const cancel = new AbortController();
   async function open(via: ChosenProxy): Promise<Socket> {
     const socket = await throughProxy(via, { to, route, isForwarded, signal: cancel.signal });
-    const name = tls.servername === undefined ? namedAs(to.host) : {};
+    const name = tls.servername === undefined ? tlsServerNameOptions(to.host) : {};
     return isSecure
-      ? await secured(socket, { ...name, ...(tls as ConnectionOptions), host: to.host }, cancel.signal)
+      ? await startClientTls(socket, { ...name, ...(tls as ConnectionOptions), host: to.host }, cancel.signal)
       : socket;
   }
   class ProxiedRequest extends ClientRequest {
@@ -117,9 +126,9 @@ export function sendRequest(url: URL, given: OutgoingOptions, route: Route = {})
 }
 
 /** Opens a TCP connection, with TLS if `tls` is given. @throws Error if it is not established within `timeoutMs`. */
-export async function openConnection(
-  to: Destination,
-  { tls, timeoutMs, ...route }: Route & { tls?: Trusted | undefined; timeoutMs: number },
+export async function openEgressConnection(
+  to: EgressDestination,
+  { tls, timeoutMs, ...route }: EgressRoute & { tls?: TlsTrust | undefined; timeoutMs: number },
 ): Promise<Socket> {
   const lookup = lookupFor(to, route);
   const proxy = proxyFor({ ...to, isPlainHttp: false }, route);
@@ -128,12 +137,12 @@ export async function openConnection(
   const timer = abortAfter(cancel, timeoutMs);
   try {
     const socket = await (proxy === undefined
-      ? opened(connect({ ...to, lookup }), 'connect', signal)
+      ? awaitSocketConnected(connect({ ...to, lookup }), 'connect', signal)
       : throughProxy(proxy, { to, route, isForwarded: false, signal }));
     if (tls === undefined) return socket;
-    return await secured(
+    return await startClientTls(
       socket,
-      { ...trustIn({ ...tls, serverName: tls.serverName ?? to.host }), host: to.host },
+      { ...tlsTrustOptions({ ...tls, serverName: tls.serverName ?? to.host }), host: to.host },
       signal,
     );
   } finally {
@@ -145,11 +154,11 @@ const abortAfter = (cancel: AbortController, timeoutMs: number): NodeJS.Timeout 
   setTimeout(() => cancel.abort(new Error(`no connection within ${timeoutMs / 1000} s`)), timeoutMs);
 
 /** The lookup function for a direct connection. @throws the guard's error if the host is a forbidden IP address. */
-function lookupFor({ host }: Destination, { address, lookup, guard }: Route): LookupFunction | undefined {
+function lookupFor({ host }: EgressDestination, { address, lookup, guard }: EgressRoute): LookupFunction | undefined {
   const find = address === undefined ? lookup : lookupOf(address);
   if (guard === undefined) return find;
   const { refusal, isForbidden = isLocalAddress } = guard;
-  return outsideOnly(host, refusal, { isForbidden, ...(find && { find }) }).lookup;
+  return nonLocalConnectOptions(host, refusal, { isForbidden, ...(find && { find }) }).lookup;
 }
 
 function lookupOf(address: string): LookupFunction {
@@ -158,12 +167,12 @@ function lookupOf(address: string): LookupFunction {
 }
 
 interface ChosenProxy {
-  via: Via;
+  via: ProxyEndpoint;
   /** The environment variable that names the proxy; absent if the user configured it. */
   variable?: string;
 }
 
-function proxyFor(to: Parameters<typeof machineProxyFor>[0], route: Route): ChosenProxy | undefined {
+function proxyFor(to: Parameters<typeof machineProxyFor>[0], route: EgressRoute): ChosenProxy | undefined {
   if (route.proxy !== undefined) return route.proxy === 'none' ? undefined : { via: route.proxy };
   if (route.isInCluster === true || route.address !== undefined) return undefined;
   const found = machineProxyFor(to);
@@ -178,12 +187,17 @@ function proxyFor(to: Parameters<typeof machineProxyFor>[0], route: Route): Chos
 /** Opens a tunnel to the destination or, for a forwarded request, a connection to the proxy itself. */
 async function throughProxy(
   { via, variable }: ChosenProxy,
-  { to, route, isForwarded, signal }: { to: Destination; route: Route; isForwarded: boolean; signal: AbortSignal },
+  {
+    to,
+    route,
+    isForwarded,
+    signal,
+  }: { to: EgressDestination; route: EgressRoute; isForwarded: boolean; signal: AbortSignal },
 ): Promise<Socket> {
   if (variable !== undefined) await refuseLocalName(to.host, route);
   try {
     if (isForwarded) return await connectToProxy(via, signal);
-    return await tunnel(via, { host: route.address ?? to.host, port: to.port }, signal);
+    return await openProxyTunnel(via, { host: route.address ?? to.host, port: to.port }, signal);
   } catch (error) {
     if (variable === undefined) throw error;
     const proxy = `the proxy ${via.url.host} (${variable})`;
@@ -197,7 +211,7 @@ async function throughProxy(
  * Rejects a guarded name if any of its addresses is local, because the machine's proxy may run on this machine and
  * resolves names itself. A name that the machine cannot resolve is left to the proxy's own rules.
  */
-async function refuseLocalName(host: string, { guard, lookup = lookupByHost }: Route): Promise<void> {
+async function refuseLocalName(host: string, { guard, lookup = lookupByHost }: EgressRoute): Promise<void> {
   if (guard === undefined || isIP(host) > 0) return;
   const { refusal, isForbidden = isLocalAddress } = guard;
   const addresses = await new Promise<LookupAddress[]>((resolve) => {

@@ -3,7 +3,7 @@ import { BlockList, isIP, isIPv6 } from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { Fault } from '#src/base/fault.ts';
 import { isLocalAddress } from '../trust.ts';
-import type { Destination } from './tunnel.ts';
+import type { EgressDestination } from './tunnel.ts';
 
 export interface MachineProxy {
   url: URL;
@@ -25,7 +25,7 @@ const SCHEMES = ['http:', 'https:', 'socks5:'];
  * is tunnelled through `HTTPS_PROXY`. Faults: HTTP_PROXY_INVALID.
  */
 export function machineProxyFor(
-  to: Destination & { isPlainHttp: boolean },
+  to: EgressDestination & { isPlainHttp: boolean },
   env: NodeJS.ProcessEnv = process.env,
 ): MachineProxy | undefined {
   if (variableOf(to, env) === undefined || isOwn(to)) return undefined;
@@ -37,11 +37,11 @@ export function machineProxyFor(
  * `proxyFromEnvironment` requires.
  */
 export function environmentProxyFor(
-  to: Destination & { isPlainHttp: boolean },
+  to: EgressDestination & { isPlainHttp: boolean },
   env: NodeJS.ProcessEnv = process.env,
 ): MachineProxy | undefined {
   const variable = variableOf(to, env);
-  if (variable === undefined || isNamed(env['no_proxy'] || env['NO_PROXY'] || '', to)) return undefined;
+  if (variable === undefined || matchesNoProxyList(env['no_proxy'] || env['NO_PROXY'] || '', to)) return undefined;
   const text = (env[variable] ?? '').trim().replace(/^socks5h:/i, 'socks5:');
   const url = URL.parse(text.includes('://') ? text : `http://${text}`);
   if (url !== null && SCHEMES.includes(url.protocol) && url.hostname !== '') return { url, variable };
@@ -57,14 +57,14 @@ function variableOf({ isPlainHttp }: { isPlainHttp: boolean }, env: NodeJS.Proce
 }
 
 /** Returns true if the destination is the machine itself, or may be part of the cluster. */
-function isOwn(to: Destination): boolean {
-  if (isIP(to.host) === 0) return isNamed(OWN_DOMAINS, to);
-  if (isLocalAddress(to.host) || isNamed(PRIVATE_RANGES, to)) return true;
+function isOwn(to: EgressDestination): boolean {
+  if (isIP(to.host) === 0) return matchesNoProxyList(OWN_DOMAINS, to);
+  if (isLocalAddress(to.host) || matchesNoProxyList(PRIVATE_RANGES, to)) return true;
   return Object.values(networkInterfaces()).some((own) => own?.some(({ address }) => address === to.host));
 }
 
 /** Returns true if a NO_PROXY-style list such as `10.0.0.0/8, .example.com, web:8080` matches the destination. */
-export function isNamed(list: string, { host: given, port }: Destination): boolean {
+export function matchesNoProxyList(list: string, { host: given, port }: EgressDestination): boolean {
   const host = given.toLowerCase().replace(/\.$/, '');
   return list.split(/[,\s]/).some((item) => {
     const text = item.toLowerCase();

@@ -1,17 +1,17 @@
 /** Sends mail by SMTP, over a connection from egress.ts. */
 import { isIP } from 'node:net';
 import type { SendMailOptions } from 'nodemailer';
-import { trustIn, type Trusted } from '../trust.ts';
-import { openConnection, type Route } from './egress.ts';
+import { tlsTrustOptions, type TlsTrust } from '../trust.ts';
+import { type EgressRoute, openEgressConnection } from './egress.ts';
 
 export interface MailServer {
   host: string;
   port: number;
   /** The TLS mode. 'implicit' uses TLS from the start; the other values control STARTTLS. */
   tls: 'implicit' | 'required' | 'optional' | 'never';
-  trust?: Trusted;
+  trust?: TlsTrust;
   login?: { user: string; pass: string } | undefined;
-  route?: Route;
+  route?: EgressRoute;
   /** The timeout for connecting, and for each response of the server. */
   timeoutMs: number;
 }
@@ -21,7 +21,7 @@ export async function sendMail(server: MailServer, mail: SendMailOptions): Promi
   const { host, port, tls, trust = {}, login, timeoutMs } = server;
   // The library is loaded only when there is a mail to send.
   const { createTransport } = await import('nodemailer');
-  const connection = await openConnection({ host, port }, { ...server.route, timeoutMs });
+  const connection = await openEgressConnection({ host, port }, { ...server.route, timeoutMs });
   const serverName = trust.serverName ?? (isIP(host) === 0 ? host : undefined);
   const transport = createTransport({
     connection,
@@ -30,7 +30,7 @@ export async function sendMail(server: MailServer, mail: SendMailOptions): Promi
     secure: tls === 'implicit',
     requireTLS: tls === 'required',
     ignoreTLS: tls === 'never',
-    tls: trustIn({ ...trust, serverName }),
+    tls: tlsTrustOptions({ ...trust, serverName }),
     ...(login && { auth: login }),
     connectionTimeout: timeoutMs,
     greetingTimeout: timeoutMs,

@@ -2,10 +2,10 @@
 import { type IncomingMessage, request } from 'node:http';
 import { connect, isIP, isIPv6, type LookupFunction, type Socket } from 'node:net';
 import { connect as connectSecurely, type ConnectionOptions } from 'node:tls';
-import { trustIn } from '../trust.ts';
+import { tlsTrustOptions } from '../trust.ts';
 
 /** A proxy that was chosen for one request. */
-export interface Via {
+export interface ProxyEndpoint {
   url: URL;
   /** Resolves the proxy's host name. */
   lookup?: LookupFunction | undefined;
@@ -13,21 +13,21 @@ export interface Via {
   isVerified: boolean;
 }
 
-export interface Destination {
+export interface EgressDestination {
   host: string;
   port: number;
 }
 
-export const portOf = ({ protocol, port }: URL): number =>
+export const urlPortOrDefault = ({ protocol, port }: URL): number =>
   Number(port) || ({ 'https:': 443, 'socks5:': 1080 }[protocol] ?? 80);
-export const hostOf = ({ hostname }: URL): string => hostname.replace(/^\[|\]$/g, '');
+export const unbracketedUrlHost = ({ hostname }: URL): string => hostname.replace(/^\[|\]$/g, '');
 
 function credentialsOf({ username, password }: URL): { user: string; password: string } | undefined {
   return username === '' ? undefined : { user: decodeURIComponent(username), password: decodeURIComponent(password) };
 }
 
 /** The headers to send to an HTTP proxy, including its credentials. */
-export function proxyHeaders({ url, headers }: Via): Record<string, string | string[]> {
+export function proxyHeaders({ url, headers }: ProxyEndpoint): Record<string, string | string[]> {
   const login = credentialsOf(url);
   if (login === undefined) return { ...headers };
   const text = Buffer.from(`${login.user}:${login.password}`).toString('base64');
@@ -35,22 +35,22 @@ export function proxyHeaders({ url, headers }: Via): Record<string, string | str
 }
 
 /** Connects to the proxy itself. */
-export async function connectToProxy({ url, lookup, isVerified }: Via, signal: AbortSignal): Promise<Socket> {
-  const place = { host: hostOf(url), port: portOf(url), lookup };
-  if (url.protocol !== 'https:') return await opened(connect(place), 'connect', signal);
-  return await opened(
-    connectSecurely({ ...place, ...trustIn({ serverName: place.host }), rejectUnauthorized: isVerified }),
+export async function connectToProxy({ url, lookup, isVerified }: ProxyEndpoint, signal: AbortSignal): Promise<Socket> {
+  const place = { host: unbracketedUrlHost(url), port: urlPortOrDefault(url), lookup };
+  if (url.protocol !== 'https:') return await awaitSocketConnected(connect(place), 'connect', signal);
+  return await awaitSocketConnected(
+    connectSecurely({ ...place, ...tlsTrustOptions({ serverName: place.host }), rejectUnauthorized: isVerified }),
     'secureConnect',
     signal,
   );
 }
 
 /** Opens a connection to the destination through the proxy. @throws Error when the proxy refuses it. */
-export async function tunnel(via: Via, to: Destination, signal: AbortSignal): Promise<Socket> {
+export async function openProxyTunnel(via: ProxyEndpoint, to: EgressDestination, signal: AbortSignal): Promise<Socket> {
   const socket = await connectToProxy(via, signal);
   try {
-    if (via.url.protocol === 'socks5:') await askSocks(socket, to, credentialsOf(via.url));
-    else await askHttp(socket, to, { headers: proxyHeaders(via), signal });
+    if (via.url.protocol === 'socks5:') await requestSocksTunnel(socket, to, credentialsOf(via.url));
+    else await requestHttpTunnel(socket, to, { headers: proxyHeaders(via), signal });
     return socket;
   } catch (error) {
     socket.destroy();
@@ -59,12 +59,16 @@ export async function tunnel(via: Via, to: Destination, signal: AbortSignal): Pr
 }
 
 /** Starts TLS on an open connection. */
-export function secured(socket: Socket, options: ConnectionOptions, signal: AbortSignal): Promise<Socket> {
-  return opened(connectSecurely({ ...options, socket }), 'secureConnect', signal);
+export function startClientTls(socket: Socket, options: ConnectionOptions, signal: AbortSignal): Promise<Socket> {
+  return awaitSocketConnected(connectSecurely({ ...options, socket }), 'secureConnect', signal);
 }
 
 /** Resolves when the socket is connected. Aborting the signal destroys the socket, even after it has connected. */
-export function opened(socket: Socket, event: 'connect' | 'secureConnect', signal: AbortSignal): Promise<Socket> {
+export function awaitSocketConnected(
+  socket: Socket,
+  event: 'connect' | 'secureConnect',
+  signal: AbortSignal,
+): Promise<Socket> {
   return new Promise((resolve, reject) => {
     const end = (): void => void socket.destroy(signal.reason as Error);
     if (signal.aborted) end();
@@ -76,11 +80,12 @@ export function opened(socket: Socket, event: 'connect' | 'secureConnect', signa
   });
 }
 
-const hostPort = ({ host, port }: Destination): string => (isIPv6(host) ? `[${host}]:${port}` : `${host}:${port}`);
+const hostPort = ({ host, port }: EgressDestination): string =>
+  isIPv6(host) ? `[${host}]:${port}` : `${host}:${port}`;
 
-function askHttp(
+function requestHttpTunnel(
   socket: Socket,
-  to: Destination,
+  to: EgressDestination,
   { headers, signal }: { headers: Record<string, string | string[]>; signal: AbortSignal },
 ): Promise<void> {
   return new Promise((resolve, reject) => {
@@ -113,9 +118,9 @@ const REFUSALS = [
   ...['connection refused', 'too many hops', 'it cannot connect', 'unknown type of address'],
 ];
 
-async function askSocks(
+async function requestSocksTunnel(
   socket: Socket,
-  { host, port }: Destination,
+  { host, port }: EgressDestination,
   login: ReturnType<typeof credentialsOf>,
 ): Promise<void> {
   socket.write(Buffer.from(login === undefined ? [VERSION, 1, NO_LOGIN] : [VERSION, 2, NO_LOGIN, WITH_PASSWORD]));

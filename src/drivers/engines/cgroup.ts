@@ -17,7 +17,7 @@ const fieldsOf = (text: string): Map<string, number> =>
   new Map(text.split('\n').map((line) => [line.split(' ')[0] ?? '', Number(line.split(' ')[1])]));
 
 /** Returns true if the machine uses cgroup v2, which has all controllers in one tree. */
-export const isUnified = (): boolean => existsSync(`${ROOT}/cgroup.controllers`);
+export const isCgroupV2 = (): boolean => existsSync(`${ROOT}/cgroup.controllers`);
 
 /** A container's cgroup paths, keyed by controller. With cgroup v2 the key is the empty string. */
 function groupsOf(pid: number, containerId: string, read: Read): Map<string, string> {
@@ -66,7 +66,10 @@ export function cgroupUsage(pid: number, containerId: string, read: Read = readF
  * Rejects a memory limit below a running container's current usage. cgroup v1 rejects that by itself, but v2 would kill
  * a process.
  */
-export function refuseBelow(used: ContainerUsage | undefined, { memoryBytes = Infinity }: ContainerResources): void {
+export function rejectMemoryLimitBelowUsage(
+  used: ContainerUsage | undefined,
+  { memoryBytes = Infinity }: ContainerResources,
+): void {
   if (used === undefined || used.memoryBytes <= memoryBytes) return;
   const message = `the memory limit cannot become ${memoryBytes} bytes while the container uses ${used.memoryBytes}`;
   throw new Fault('RUNTIME_REFUSED', message, 'later');

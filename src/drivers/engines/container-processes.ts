@@ -5,7 +5,7 @@
  */
 import { readFileSync } from 'node:fs';
 import { Fault } from '#src/base/fault.ts';
-import { signalUnlessGone, startTimeOf } from '../system/process-identity.ts';
+import { processStartTime, signalUnlessGone } from '../system/process-identity.ts';
 
 function read(path: string): string {
   try {
@@ -27,7 +27,7 @@ export function isInCgroupOf(pid: number, containerId: string): boolean {
  * Returns true if the process belongs to the container. A rootless engine without delegated cgroups gives containers no
  * cgroup; there the check is that the parent process is the engine's monitor for this container.
  */
-export function isOfContainer(pid: number, containerId: string): boolean {
+export function isContainerProcess(pid: number, containerId: string): boolean {
   if (isInCgroupOf(pid, containerId)) return true;
   if (pid <= 1 || containerId.length !== 64) return false;
   const parent = /^PPid:\s+(\d+)$/m.exec(read(`/proc/${pid}/status`))?.[1];
@@ -39,7 +39,7 @@ export function isOfContainer(pid: number, containerId: string): boolean {
  * The Fault for an engine whose processes run on another machine or in another PID namespace. `proof` describes how
  * that was detected.
  */
-export const elsewhere = ({ where }: { where: string }, proof: string): Fault =>
+export const remoteEngineFault = ({ where }: { where: string }, proof: string): Fault =>
   new Fault(
     'RUNTIME_UNSUPPORTED',
     `the engine at ${where} runs its processes elsewhere (${proof}); run Kontiki where the engine runs, or without root`,
@@ -50,9 +50,9 @@ export const elsewhere = ({ where }: { where: string }, proof: string): Fault =>
  * Kills a process after verifying that it belongs to this container; otherwise does nothing and returns false. The
  * start time is read before and after the check, so that a reused PID never gets another process killed.
  */
-export function killOfContainer(pid: number, containerId: string): boolean {
-  const started = pid > 1 ? startTimeOf(pid) : undefined;
-  if (started === undefined || !isOfContainer(pid, containerId) || startTimeOf(pid) !== started) return false;
+export function killContainerProcess(pid: number, containerId: string): boolean {
+  const started = pid > 1 ? processStartTime(pid) : undefined;
+  if (started === undefined || !isContainerProcess(pid, containerId) || processStartTime(pid) !== started) return false;
   signalUnlessGone(pid, 'SIGKILL');
   return true;
 }

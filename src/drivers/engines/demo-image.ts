@@ -9,7 +9,7 @@ import { basename, dirname } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { findProgram } from '../system/commands.ts';
-import { DEMO_IMAGE, isDemo } from './demo-name.ts';
+import { DEMO_IMAGE, isDemoImage } from './demo-name.ts';
 import { WGET_SCRIPT, wgetEntries } from './demo-wget.ts';
 import type { TarEntry } from './tar.ts';
 
@@ -22,7 +22,7 @@ const TOOLS = ['sh', 'cat', 'ls', 'sleep', 'echo', 'env', 'date', 'hostname', 'p
  * The version of the demo image. It changes with Kontiki's files in the image and with the Node.js version, so that an
  * older image is rebuilt.
  */
-export function demoVersion(): string {
+export function demoImageVersion(): string {
   const own = Buffer.concat([readFileSync(SERVER), Buffer.from(WGET_SCRIPT)]);
   return `${process.version}-${hash('sha256', own).slice(0, 12)}`;
 }
@@ -31,25 +31,25 @@ export function demoVersion(): string {
  * The name of an image in the engine. The demo image gets a version tag, so that different Kontiki versions side by
  * side each keep their own.
  */
-export function referenceOf(image: string): string {
-  return isDemo(image) ? `${DEMO_IMAGE}:${demoVersion()}` : image;
+export function engineImageReference(image: string): string {
+  return isDemoImage(image) ? `${DEMO_IMAGE}:${demoImageVersion()}` : image;
 }
 
 /**
  * The instructions for `docker import`. Each is a separate string, because Podman reads only the first line of each.
  */
-export function demoChanges(): string[] {
+export function demoImageInstructions(): string[] {
   return [
     'ENV PATH=/usr/local/bin:/usr/bin:/bin',
     'WORKDIR /',
     'ENTRYPOINT ["node","/kontiki/demo-server.js"]',
     'EXPOSE 8080',
-    `LABEL kontiki.demo=${demoVersion()}`,
+    `LABEL kontiki.demo=${demoImageVersion()}`,
   ];
 }
 
 /** The shared libraries and the loader of a program, as ldd lists them; empty for a static program. */
-export function librariesOf(program: string): string[] {
+export function sharedLibrariesOf(program: string): string[] {
   const ldd = findProgram('ldd');
   if (!ldd) return [];
   try {
@@ -68,12 +68,12 @@ export function librariesOf(program: string): string[] {
  * The path of a library in the image. A library that is found only through LD_LIBRARY_PATH is put in a default search
  * directory.
  */
-export const placeOf = (library: string): string =>
+export const libraryPathInImage = (library: string): string =>
   /^\/(usr\/)?lib/.test(library) ? library.slice(1) : `usr/lib/${basename(library)}`;
 
-export function shellEntries(): { entries: TarEntry[]; libraries: string[] } {
+export function shellTarEntries(): { entries: TarEntry[]; libraries: string[] } {
   const busybox = findProgram('busybox');
-  if (busybox && librariesOf(busybox).length === 0) {
+  if (busybox && sharedLibrariesOf(busybox).length === 0) {
     const list = execFileSync(busybox, ['--list'], { encoding: 'utf8', timeout: COMMAND_TIMEOUT_MS });
     const names = list.split('\n').filter((name) => name !== '');
     const own: TarEntry[] = [
@@ -88,12 +88,12 @@ export function shellEntries(): { entries: TarEntry[]; libraries: string[] } {
   const found = TOOLS.flatMap((name) => findProgram(name) ?? []);
   return {
     entries: found.map((path) => ({ path: `bin/${path.split('/').at(-1)}`, type: 'copy', source: realpathSync(path) })),
-    libraries: found.flatMap(librariesOf),
+    libraries: found.flatMap(sharedLibrariesOf),
   };
 }
 
 /** The files of the demo image. Faults: RUNTIME_IMAGE_PULL if this host cannot provide a Linux image. */
-export function demoEntries(): TarEntry[] {
+export function demoImageTarEntries(): TarEntry[] {
   if (process.platform !== 'linux') {
     throw new Fault(
       'RUNTIME_IMAGE_PULL',
@@ -102,8 +102,8 @@ export function demoEntries(): TarEntry[] {
     );
   }
   try {
-    const shell = shellEntries();
-    const libraries = [...new Set([...librariesOf(process.execPath), ...shell.libraries])].filter((path) =>
+    const shell = shellTarEntries();
+    const libraries = [...new Set([...sharedLibrariesOf(process.execPath), ...shell.libraries])].filter((path) =>
       existsSync(path),
     );
     const text = (path: string, content: string): TarEntry => ({
@@ -114,7 +114,11 @@ export function demoEntries(): TarEntry[] {
     });
     const files: TarEntry[] = [
       { path: 'usr/local/bin/node', type: 'copy', source: process.execPath },
-      ...libraries.map((path): TarEntry => ({ path: placeOf(path), type: 'copy', source: realpathSync(path) })),
+      ...libraries.map((path): TarEntry => ({
+        path: libraryPathInImage(path),
+        type: 'copy',
+        source: realpathSync(path),
+      })),
       ...shell.entries,
       { path: 'kontiki/demo-server.js', type: 'copy', source: SERVER, mode: 0o644 },
       text('kontiki/package.json', '{"type":"module"}\n'),

@@ -2,6 +2,6 @@
 
 export const DEMO_IMAGE = 'kontiki/demo';
 
-export function isDemo(image: string): boolean {
+export function isDemoImage(image: string): boolean {
   return /^(docker\.io\/)?kontiki\/demo(:[\w.-]+)?$/.test(image);
 }

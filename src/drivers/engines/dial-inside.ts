@@ -9,7 +9,7 @@ import type { Socket } from 'node:net';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { DialedConnection } from '#src/base/ports/runtime.ts';
 import { findProgram } from '../system/commands.ts';
-import { connectionOf, DIAL_TIMEOUT_MS } from './socket-connection.ts';
+import { connectionFromSocket, DIAL_TIMEOUT_MS } from './socket-connection.ts';
 
 /**
  * How long an idle helper is kept. Loading a web page causes a burst of connections, and a helper takes 0.1 s to start
@@ -86,7 +86,7 @@ class Helper {
         else {
           // A passed socket loses this setting, and without it closing one direction would close both.
           outcome.allowHalfOpen = true;
-          resolve(connectionOf(outcome));
+          resolve(connectionFromSocket(outcome));
         }
       };
       this.#waiting.set(id, answer);
@@ -136,7 +136,7 @@ function helperOf(netnsPath: string): Helper {
  * does, and then the Pod's own address. That address is never dialled from outside, where it may belong to another
  * machine. Faults: RUNTIME_DIAL.
  */
-export async function dialInside(netnsPath: string, hosts: string[], port: number): Promise<DialedConnection> {
+export async function dialInsideNetns(netnsPath: string, hosts: string[], port: number): Promise<DialedConnection> {
   let helper: Helper;
   try {
     helper = helperOf(netnsPath);

@@ -4,9 +4,9 @@ import { Duplex } from 'node:stream';
 import { connect as connectTls } from 'node:tls';
 import { Fault } from '#src/base/fault.ts';
 import type { DialedConnection, Runtime } from '#src/base/ports/runtime.ts';
-import { writeTo } from '../system/pipes.ts';
-import { dialInside } from './dial-inside.ts';
-import { connectionOf, DIAL_TIMEOUT_MS } from './socket-connection.ts';
+import { writeWithBackpressure } from '../system/pipes.ts';
+import { dialInsideNetns } from './dial-inside.ts';
+import { connectionFromSocket, DIAL_TIMEOUT_MS } from './socket-connection.ts';
 
 /** Formats a connect(2) error in the wording that Kubernetes clients know. */
 function dialFailure(error: NodeJS.ErrnoException): string {
@@ -30,7 +30,7 @@ export function dialTcp(host: string, port: number): ReturnType<Runtime['dial']>
     socket.once('connect', () => {
       socket.setTimeout(0);
       socket.removeAllListeners('timeout');
-      resolve(connectionOf(socket));
+      resolve(connectionFromSocket(socket));
     });
   });
 }
@@ -45,11 +45,11 @@ export function dialSandbox(
 ): ReturnType<Runtime['dial']> {
   const { ip, netnsPath } = target;
   if (netnsPath === undefined) return dialTcp(ip ?? '127.0.0.1', port);
-  return dialInside(netnsPath, ['127.0.0.1', ...(ip === undefined ? [] : [ip])], port);
+  return dialInsideNetns(netnsPath, ['127.0.0.1', ...(ip === undefined ? [] : [ip])], port);
 }
 
 /** Starts a TLS session over a connection, without verifying the certificate. Faults: RUNTIME_DIAL. */
-export function overTls(connection: DialedConnection): Promise<DialedConnection> {
+export function wrapConnectionInTls(connection: DialedConnection): Promise<DialedConnection> {
   let readMore: (() => void) | undefined;
   const carrier = new Duplex({
     read: () => readMore?.(),
@@ -95,7 +95,7 @@ export function overTls(connection: DialedConnection): Promise<DialedConnection>
           },
           cancel,
         },
-        write: (chunk) => writeTo(socket, chunk),
+        write: (chunk) => writeWithBackpressure(socket, chunk),
         end: () => void socket.end(),
       });
     });

@@ -14,7 +14,7 @@ const HEADERS = 120;
  * Builds an ELF file with one readable and executable segment. The code is loaded at address 0x400078, which is also
  * the entry point.
  */
-export function staticProgram(code: Buffer, architecture: Architecture = 'amd64'): Buffer {
+export function buildStaticElf(code: Buffer, architecture: Architecture = 'amd64'): Buffer {
   const elf = Buffer.alloc(HEADERS);
   const size = BigInt(HEADERS + code.length);
   elf.write('\x7fELF\x02\x01\x01', 0, 'latin1');

@@ -41,7 +41,7 @@ interface Found extends ArchivedImage {
  * Passes `load` an archive with the images and names that `choose` returns. Faults: RUNTIME_IMAGE_LOAD, and any thrown
  * by `archive`, `choose` and `load`.
  */
-export async function loadChosen<T>(
+export async function loadSelectedImages<T>(
   archive: AsyncIterable<Uint8Array>,
   { choose, load }: { choose: ChooseImages; load: (archive: AsyncIterable<Uint8Array>) => Promise<T> },
 ): Promise<T> {

@@ -3,7 +3,7 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import type { ImageReceipt, ImageReceipts } from '#src/base/ports/runtime.ts';
 import { isText, matchesShape } from '#src/base/shape.ts';
-import { readJson, writeJson } from '../system/json-files.ts';
+import { readJsonFile, writeJsonFileAtomic } from '../system/json-files.ts';
 
 const FILE = 'image-receipts.json';
 const isReceipt = matchesShape({ loadedAt: isText(64), digest: isText(256), imageId: isText(256) });
@@ -13,7 +13,8 @@ const isReceipt = matchesShape({ loadedAt: isText(64), digest: isText(256), imag
  * costs another check.
  */
 export function createImageReceipts(directory: string | undefined): ImageReceipts {
-  const stored = directory === undefined ? undefined : readJson<Record<string, ImageReceipt>>(join(directory, FILE));
+  const stored =
+    directory === undefined ? undefined : readJsonFile<Record<string, ImageReceipt>>(join(directory, FILE));
   const all = new Map(Object.entries(stored ?? {}).filter(([, receipt]) => isReceipt(receipt)));
   return {
     all,
@@ -22,7 +23,7 @@ export function createImageReceipts(directory: string | undefined): ImageReceipt
       else all.set(name, receipt);
       if (directory === undefined) return;
       mkdirSync(directory, { recursive: true });
-      writeJson(join(directory, FILE), Object.fromEntries(all));
+      writeJsonFileAtomic(join(directory, FILE), Object.fromEntries(all));
     },
   };
 }
@@ -31,5 +32,5 @@ export function createImageReceipts(directory: string | undefined): ImageReceipt
  * Returns true if the image was installed from the cluster. It must stay however full the disk is, because no registry
  * could supply it again.
  */
-export const isInstalled = ({ all }: ImageReceipts, imageId: string): boolean =>
+export const hasImageReceipt = ({ all }: ImageReceipts, imageId: string): boolean =>
   all.values().some((receipt) => receipt.imageId === imageId);

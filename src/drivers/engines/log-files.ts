@@ -90,7 +90,7 @@ function tailOffset(path: string, count: number): number {
  * Opens a log file as a stream. `isOver` reports that the container has exited, so that following stops after its last
  * line.
  */
-export function openLog(path: string, options: LogOptions, isOver: () => boolean): OutputStream {
+export function openCriLogFile(path: string, options: LogOptions, isOver: () => boolean): OutputStream {
   let cancelled = false;
   let wake: (() => void) | undefined;
 

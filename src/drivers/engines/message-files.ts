@@ -7,13 +7,13 @@ import { chmodSync, closeSync, fstatSync, openSync, readSync, writeFileSync } fr
 const FILE_BYTES_MAX = 4096;
 
 /** Creates a world-writable file, since the container may run as any user. */
-export function makeMessageFile(path: string): void {
+export function createTerminationMessageFile(path: string): void {
   writeFileSync(path, '');
   chmodSync(path, 0o666);
 }
 
 /** Reads a termination message. Of a file that is too long, only the end is returned. */
-export function readMessageFile(path: string): string {
+export function readTerminationMessageFile(path: string): string {
   let file: number | undefined;
   try {
     file = openSync(path, 'r');

@@ -34,7 +34,7 @@ export function mountedFiles(
  * Rejects recursive read-only mounts if the engine does not support them.
  * Faults: RUNTIME_UNSUPPORTED, with Kubernetes' message.
  */
-export function refuseRecursion(mounts: readonly ContainerMount[], isSupported: boolean): void {
+export function rejectRecursiveReadOnly(mounts: readonly ContainerMount[], isSupported: boolean): void {
   const asking = mounts.find(({ recursiveReadOnly }) => recursiveReadOnly === 'Enabled');
   if (asking === undefined || isSupported) return;
   throw new Fault(

@@ -17,7 +17,7 @@ const VICTIMS_MAX = 4096;
 const VICTIM = /^[0-7],[^;]*;oom-kill:.*?,task_memcg=[^,]*?([0-9a-f]{64})/;
 
 /** `newRecords` yields the records of the kernel's log that it has not yielded before. */
-export function createOomKills(
+export function createOomKillDetector(
   newRecords: () => Iterable<string>,
 ): (state: RuntimeContainerState) => RuntimeContainerState {
   const victims = new Set<string>();
@@ -59,4 +59,4 @@ function* readKernelLog(): Generator<string> {
 }
 
 /** Sets the reason of an exited container to OOMKilled if the kernel log reports an OOM kill. */
-export const withOomKill = createOomKills(readKernelLog);
+export const withOomKill = createOomKillDetector(readKernelLog);

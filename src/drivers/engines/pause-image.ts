@@ -3,7 +3,7 @@
  * INT and reaps children. It is built here, so that no registry is needed.
  */
 import { hash } from 'node:crypto';
-import { type Architecture, ownArchitecture, staticProgram } from './elf.ts';
+import { type Architecture, buildStaticElf, ownArchitecture } from './elf.ts';
 import { tarBytes } from './tar.ts';
 
 /** The machine code of pause-amd64.s: rt_sigprocmask, then rt_sigtimedwait and wait4 in a loop, then exit(0). */
@@ -52,12 +52,12 @@ const CODE: Record<Architecture, Buffer> = { amd64: AMD64, arm64: Buffer.from(Ui
  * Builds the archive for `docker load`. By default the tag is the content's hash, so the tag alone shows whether the image is
  * present.
  */
-export async function pauseImage(
+export async function buildPauseImage(
   name?: string,
   architecture = ownArchitecture(),
 ): Promise<{ reference: string; archive: Buffer }> {
   const layer = await tarBytes([
-    { path: 'pause', type: 'file', content: staticProgram(CODE[architecture], architecture), mode: 0o755 },
+    { path: 'pause', type: 'file', content: buildStaticElf(CODE[architecture], architecture), mode: 0o755 },
   ]);
   const config = Buffer.from(
     JSON.stringify({

@@ -14,7 +14,7 @@ const BEHIND_STUB = '/run/systemd/resolve/resolv.conf';
 const STUB = /^\s*nameserver\s+127\.0\.0\.53\b/m;
 
 /** Builds a Pod's hosts file. `host` is the content of the machine's hosts file, which host-network Pods get. */
-export function hostsFile(
+export function buildHostsFile(
   spec: Pick<SandboxSpec, 'hostname' | 'hostNetwork' | 'fqdn' | 'hostAliases' | 'podIp' | 'secondIp'>,
   { ip, host }: { ip: string | undefined; host: string },
 ): string {
@@ -43,14 +43,14 @@ export function hostsFile(
  * The machine's resolv.conf as a Pod can use it. If it names systemd's loopback stub, which a Pod cannot reach, the
  * upstream servers are used.
  */
-export function podsResolvConf({ hostNetwork }: Pick<SandboxSpec, 'hostNetwork'>): string {
+export function hostResolvConfForPod({ hostNetwork }: Pick<SandboxSpec, 'hostNetwork'>): string {
   const text = hostResolvConf();
   return !hostNetwork && STUB.test(text) && existsSync(BEHIND_STUB) ? readFileSync(BEHIND_STUB, 'utf8') : text;
 }
 
 /** Builds a Pod's resolv.conf. `host` is the content of the machine's resolv.conf. */
-export function resolvFile(dns: DnsSpec, host: string): string {
-  const own = readResolv(host);
+export function buildResolvConf(dns: DnsSpec, host: string): string {
+  const own = parseResolvConf(host);
   const none: ResolverSettings = { nameservers: [], searches: [], options: [] };
   // The search domain `.`, which systemd writes, is omitted: musl cannot parse it, and every name is tried unchanged
   // after the search domains anyway.
@@ -74,7 +74,7 @@ export function hostResolvConf(): string {
   return existsSync('/etc/resolv.conf') ? readFileSync('/etc/resolv.conf', 'utf8') : '';
 }
 
-export function readResolv(text: string): ResolverSettings {
+export function parseResolvConf(text: string): ResolverSettings {
   const valuesOf = (keyword: string): string[][] =>
     [...text.matchAll(new RegExp(`^\\s*${keyword}\\s+(.+)$`, 'gm'))].map(([, rest = '']) => rest.trim().split(/\s+/));
   return {

@@ -4,7 +4,7 @@ import { dirname } from 'node:path';
 import { fullImageName } from '#src/base/image-reference.ts';
 
 /** How long an image must be unused before it may be removed. A recently used image may be about to be used again. */
-export const UNUSED_MS = 120_000;
+export const IMAGE_UNUSED_MS_MIN = 120_000;
 
 export interface PulledImages {
   add(image: string): void;

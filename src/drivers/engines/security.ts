@@ -88,7 +88,7 @@ function seccompFile(name: string): string {
 }
 
 /** The labels by which drivers find their sandboxes and containers again after a restart of the node. */
-export const LABEL = {
+export const ENGINE_LABEL = {
   node: 'kontiki.node',
   directory: 'kontiki.directory',
   kind: 'kontiki.kind',
@@ -113,10 +113,10 @@ export const LABEL = {
 } as const;
 
 /** Labels that the driver sets on every object, and that callers get back if they set them, too. */
-const SHARED = new Set<string>([LABEL.node]);
-const OWN = new Set<string>(Object.values(LABEL));
+const SHARED = new Set<string>([ENGINE_LABEL.node]);
+const OWN = new Set<string>(Object.values(ENGINE_LABEL));
 
 /** The labels that the caller gave an object, without the driver's own. */
-export function callersLabels(labels: Record<string, string>): Record<string, string> {
+export function withoutDriverLabels(labels: Record<string, string>): Record<string, string> {
   return Object.fromEntries(Object.entries(labels).filter(([key]) => !OWN.has(key) || SHARED.has(key)));
 }

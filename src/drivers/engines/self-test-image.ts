@@ -9,7 +9,7 @@ import { dirname, join } from 'node:path';
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import { findProgram } from '../system/commands.ts';
-import { librariesOf, placeOf } from './demo-image.ts';
+import { libraryPathInImage, sharedLibrariesOf } from './demo-image.ts';
 import type { TarEntry } from './tar.ts';
 
 /** Any bash will do, so the tag changes only with the layout of the image. */
@@ -56,11 +56,11 @@ export async function ensureSelfTestImage(
 async function archiveOf(bash: string): Promise<AsyncIterable<Buffer>> {
   // tar.ts is loaded lazily, because the image is already present at most starts.
   const { tarBytes, tarStream } = await import('./tar.ts');
-  const linked = librariesOf(bash);
+  const linked = sharedLibrariesOf(bash);
   const loaded = linked.flatMap((path) => RESOLVER_LIBRARIES.map((name) => join(dirname(path), name)));
   const files = [...new Set([...linked, ...loaded])]
     .filter((path) => existsSync(path))
-    .map((path): TarEntry => ({ path: placeOf(path), type: 'copy', source: realpathSync(path) }));
+    .map((path): TarEntry => ({ path: libraryPathInImage(path), type: 'copy', source: realpathSync(path) }));
   files.push({ path: BASH.slice(1), type: 'copy', source: realpathSync(bash) });
   const directories = new Set(['etc']);
   for (const { path } of files)

@@ -1,12 +1,12 @@
 /** Adapts a socket to the connection type of the Runtime port. */
 import type { Socket } from 'node:net';
 import type { DialedConnection } from '#src/base/ports/runtime.ts';
-import { writeTo } from '../system/pipes.ts';
+import { writeWithBackpressure } from '../system/pipes.ts';
 
 export const DIAL_TIMEOUT_MS = 5000;
 
 /** Wraps a socket as a connection whose two directions close independently. */
-export function connectionOf(socket: Socket): DialedConnection {
+export function connectionFromSocket(socket: Socket): DialedConnection {
   socket.on('error', () => socket.destroy());
   return {
     output: {
@@ -16,7 +16,7 @@ export function connectionOf(socket: Socket): DialedConnection {
       },
       cancel: () => void socket.destroy(),
     },
-    write: (chunk) => writeTo(socket, chunk),
+    write: (chunk) => writeWithBackpressure(socket, chunk),
     end: () => void socket.end(),
   };
 }

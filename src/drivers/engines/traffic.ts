@@ -10,7 +10,7 @@ const OUT = { bytes: 8, packets: 9, errors: 10, dropped: 11 };
  * The traffic counters of a process's network namespace; undefined if the process has exited or has no namespace of its
  * own. `self` selects this process.
  */
-export function trafficOf(pid: number | 'self'): InterfaceTraffic[] | undefined {
+export function readNetworkTraffic(pid: number | 'self'): InterfaceTraffic[] | undefined {
   try {
     const isOwn = pid === 'self' || readlinkSync(`/proc/${pid}/ns/net`) !== readlinkSync('/proc/self/ns/net');
     return isOwn ? parseTraffic(readFileSync(`/proc/${pid}/net/dev`, 'utf8')) : undefined;

@@ -6,14 +6,14 @@
 import { appendFileSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 
-export const LEASES = 'experiment-faults.json';
+export const FAULT_LEASES_FILE = 'experiment-faults.json';
 /** The file in the data directory that lists the ids of the faults that actually affected the node, one per line. */
-export const FELT = 'experiment-felt';
+export const TRIGGERED_FAULTS_FILE = 'experiment-felt';
 const LOOK_MS = 20;
 /** The maximum duration of a fault lease. An experiment must renew a longer fault. */
-export const LEASE_MS_MAX = 120_000;
+export const FAULT_LEASE_MS_MAX = 120_000;
 
-export interface Lease {
+export interface FaultLease {
   /** The id of the injected fault; undefined if the node need not report whether it was affected. */
   id?: number;
   /** The kind of fault, as named in src/lab/faults.ts. */
@@ -26,9 +26,9 @@ export interface Lease {
   amount?: number;
 }
 
-export class Leases {
+export class FaultLeases {
   readonly #data: string;
-  #leases: Lease[] = [];
+  #leases: FaultLease[] = [];
   #text = '';
   readonly #felt = new Set<number>();
 
@@ -38,7 +38,7 @@ export class Leases {
   }
 
   /** Finds an active fault, and records that it affected this node. */
-  find(kind: Lease['kind'], to?: string): Lease | undefined {
+  find(kind: FaultLease['kind'], to?: string): FaultLease | undefined {
     const nowMs = Date.now();
     const found = this.#leases.find(
       (one) => one.kind === kind && one.untilMs > nowMs && (one.to === undefined || to === undefined || one.to === to),
@@ -51,7 +51,7 @@ export class Leases {
     if (this.#felt.has(id)) return;
     this.#felt.add(id);
     try {
-      appendFileSync(join(this.#data, FELT), `${id}\n`);
+      appendFileSync(join(this.#data, TRIGGERED_FAULTS_FILE), `${id}\n`);
     } catch {
       // The experiment is being removed, and needs no report.
     }
@@ -60,7 +60,7 @@ export class Leases {
   #look(): void {
     let text = '';
     try {
-      text = readFileSync(join(this.#data, LEASES), 'utf8');
+      text = readFileSync(join(this.#data, FAULT_LEASES_FILE), 'utf8');
     } catch {
       // Without the file there are no faults.
     }
@@ -76,10 +76,10 @@ export class Leases {
 }
 
 /** Parses the lease file. A half-written file is read again at the next poll. */
-function leasesIn(text: string): Lease[] {
+function leasesIn(text: string): FaultLease[] {
   try {
-    const found = JSON.parse(text) as Lease[];
-    const latestMs = Date.now() + LEASE_MS_MAX;
+    const found = JSON.parse(text) as FaultLease[];
+    const latestMs = Date.now() + FAULT_LEASE_MS_MAX;
     return Array.isArray(found) ? found.map((one) => ({ ...one, untilMs: Math.min(one.untilMs, latestMs) })) : [];
   } catch {
     return [];

@@ -9,9 +9,15 @@ import { connect, createServer, isIPv6, type Server, type Socket } from 'node:ne
 import type { Log } from '#src/base/ports/log.ts';
 import type { HostPort } from '#src/base/ports/runtime.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { HostPortRules, LedPort } from '../dataplane/host-port-rules.ts';
-import { type MayEnter, type Opened, EVERY, partsOf, type PortPart } from './listen-addresses.ts';
-import { forwardUdp, ownAddresses } from './udp.ts';
+import type { ForwardedHostPort, HostPortRules } from '../dataplane/host-port-rules.ts';
+import {
+  type HostPortClientFilter,
+  type HostPortListener,
+  WILDCARD_HOST_IPS,
+  splitHostPortBindings,
+  type HostPortBinding,
+} from './listen-addresses.ts';
+import { forwardUdp, machineIpv4Addresses } from './udp.ts';
 
 const CONNECTIONS_MAX = 4096;
 /**
@@ -23,7 +29,7 @@ const SETTLED_MS = 2000;
  * TCP keep-alive settings for clients. The Pod's server is connected to this process and cannot notice a vanished
  * client. Probes are rare, since a ten-second network outage during a probe drops the connection.
  */
-export const KEEP_ALIVE = { keepAlive: true, keepAliveInitialDelay: 2 * 3_600_000 };
+export const PROXY_TCP_KEEP_ALIVE = { keepAlive: true, keepAliveInitialDelay: 2 * 3_600_000 };
 
 export interface HostPorts {
   /** Opens a sandbox's host ports, and returns a message for each that could not be opened. Idempotent. */
@@ -34,8 +40,8 @@ export interface HostPorts {
 }
 
 interface Held {
-  led: LedPort;
-  opened: Opened;
+  led: ForwardedHostPort;
+  opened: HostPortListener;
 }
 
 /** `rules` are the kernel rules of the data plane that connects these Pods, if it has any. */
@@ -53,19 +59,19 @@ export function createHostPorts(log: Log, rules?: HostPortRules): HostPorts {
     if (own && own.size > 0) void lead();
   }
 
-  const forward = ({ port, hosts: some }: PortPart, ip: string): Promise<Opened> => {
-    const all = some ?? ownAddresses;
+  const forward = ({ port, hosts: some }: HostPortBinding, ip: string): Promise<HostPortListener> => {
+    const all = some ?? machineIpv4Addresses;
     const free = (at: string): boolean => rules?.isForNames(at, port.hostPort) !== true;
     if (port.protocol === 'UDP') return forwardUdp(port, ip, mayEnter(ip), () => all().filter(free));
     // A wildcard listener would keep other programs from listening on individual addresses.
-    const isSingle = EVERY.includes(port.hostIp) && (some !== undefined || !all().every(free));
+    const isSingle = WILDCARD_HOST_IPS.includes(port.hostIp) && (some !== undefined || !all().every(free));
     const hosts = isSingle ? all().filter(free) : [port.hostIp];
     return forwardTcp(port, ip, { hosts, hasIpv6: some !== undefined, mayEnter: mayEnter(ip) });
   };
 
   /** NetworkPolicies never block traffic from a Pod's own machine. For other clients, the kernel rules decide. */
   const mayEnter =
-    (ip: string): MayEnter =>
+    (ip: string): HostPortClientFilter =>
     (from, to) =>
       from === to || rules?.isLimited(ip) !== true;
 
@@ -75,7 +81,7 @@ export function createHostPorts(log: Log, rules?: HostPortRules): HostPorts {
       held.set(sandboxId, own);
       const before = own.size;
       const failures: string[] = [];
-      for (const part of ports.flatMap((port) => partsOf(port, rules?.places()))) {
+      for (const part of ports.flatMap((port) => splitHostPortBindings(port, rules?.places()))) {
         const { port } = part;
         const key = `${port.protocol} ${port.hostIp}:${port.hostPort}`;
         const known = own.get(key);
@@ -112,8 +118,8 @@ const plain = (ip = ''): string => (isIPv6(ip) ? ip.replace(/^::ffff:(?=\d+\.)/i
 async function forwardTcp(
   { hostPort, containerPort }: HostPort,
   ip: string,
-  { hosts, hasIpv6, mayEnter }: { hosts: readonly string[]; hasIpv6: boolean; mayEnter: MayEnter },
-): Promise<Opened> {
+  { hosts, hasIpv6, mayEnter }: { hosts: readonly string[]; hasIpv6: boolean; mayEnter: HostPortClientFilter },
+): Promise<HostPortListener> {
   const servers: Server[] = [];
   const close = (): void => {
     for (const server of servers) server.close();
@@ -150,7 +156,7 @@ function listen(
   carry: (client: Socket) => void,
   { port, host, ipv6Only = false }: { port: number; host: string; ipv6Only?: boolean },
 ): Promise<Server> {
-  const server = createServer({ ...KEEP_ALIVE, allowHalfOpen: true }, carry);
+  const server = createServer({ ...PROXY_TCP_KEEP_ALIVE, allowHalfOpen: true }, carry);
   server.maxConnections = CONNECTIONS_MAX;
   return new Promise((resolve, reject) => {
     server.once('error', reject);

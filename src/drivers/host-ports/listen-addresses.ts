@@ -7,14 +7,14 @@ import { networkInterfaces } from 'node:os';
 import type { NodeNetwork } from '#src/base/ports/dataplane.ts';
 import type { HostPort } from '#src/base/ports/runtime.ts';
 
-export interface HostPortPlaces {
+export interface HostPortAddresses {
   own: string;
   /** The current IPv4 addresses that all nodes of the machine share. */
   shared: () => string[];
 }
 
 /** A host port, or the part of it that is open at some of its addresses. */
-export interface PortPart {
+export interface HostPortBinding {
   port: HostPort;
   /** The addresses to listen on; if absent, `port.hostIp` is used. */
   hosts?: () => string[];
@@ -23,27 +23,27 @@ export interface PortPart {
 }
 
 /** Returns true if a client at `from` that connected to `to`, an address of this machine, may be proxied to the Pod. */
-export type MayEnter = (from: string, to: string) => boolean;
+export type HostPortClientFilter = (from: string, to: string) => boolean;
 
-export interface Opened {
+export interface HostPortListener {
   close(): void;
   /** Updates the listeners after the machine's addresses have changed. */
   refresh?(): Promise<void>;
 }
 
 /** The wildcard host addresses, which mean all addresses. */
-export const EVERY: readonly string[] = ['', '0.0.0.0', '::'];
+export const WILDCARD_HOST_IPS: readonly string[] = ['', '0.0.0.0', '::'];
 /** Matches the Pod links and bridges of all clusters, whose addresses belong to individual nodes and to Services. */
 const CLUSTER_DEVICE = /^kt[0-9a-f]{4}/;
 
-export const isLoopback = (ip = ''): boolean => ip.startsWith('127.');
+export const isIpv4Loopback = (ip = ''): boolean => ip.startsWith('127.');
 
 /**
  * The host port addresses of a node that shares its machine. Undefined if the node uses the machine's own address, so
  * that no other node of the cluster runs there.
  */
-export function placesOf({ hostIp, nodeIp }: NodeNetwork): HostPortPlaces | undefined {
-  return isLoopback(hostIp) ? { own: nodeIp, shared: machineAddresses } : undefined;
+export function hostPortAddressesOf({ hostIp, nodeIp }: NodeNetwork): HostPortAddresses | undefined {
+  return isIpv4Loopback(hostIp) ? { own: nodeIp, shared: machineAddresses } : undefined;
 }
 
 function machineAddresses(): string[] {
@@ -55,8 +55,8 @@ function machineAddresses(): string[] {
   return [...new Set(found)];
 }
 
-export function partsOf(port: HostPort, places: HostPortPlaces | undefined): PortPart[] {
-  if (!places || !EVERY.includes(port.hostIp)) return [{ port, isOptional: false }];
+export function splitHostPortBindings(port: HostPort, places: HostPortAddresses | undefined): HostPortBinding[] {
+  if (!places || !WILDCARD_HOST_IPS.includes(port.hostIp)) return [{ port, isOptional: false }];
   return [
     { port: { ...port, hostIp: places.own }, isOptional: false },
     { port, hosts: places.shared, isOptional: true },

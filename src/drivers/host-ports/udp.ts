@@ -5,8 +5,8 @@
 import { createSocket, type Socket } from 'node:dgram';
 import { networkInterfaces } from 'node:os';
 import type { HostPort } from '#src/base/ports/runtime.ts';
-import { EVERY } from './listen-addresses.ts';
-import type { MayEnter, Opened } from './listen-addresses.ts';
+import { WILDCARD_HOST_IPS } from './listen-addresses.ts';
+import type { HostPortClientFilter, HostPortListener } from './listen-addresses.ts';
 
 const CLIENTS_MAX = 1024;
 const IDLE_MS = 60_000;
@@ -21,7 +21,7 @@ interface Client {
 }
 
 /** The IPv4 addresses of this machine. */
-export function ownAddresses(): string[] {
+export function machineIpv4Addresses(): string[] {
   const all = Object.values(networkInterfaces()).flatMap((addresses) => addresses ?? []);
   const found = all.flatMap(({ family, address }) => (family === 'IPv4' ? [address] : []));
   return [...new Set(found)].slice(0, ADDRESSES_MAX);
@@ -51,9 +51,9 @@ const hasCode = (error: unknown, code: string): boolean => (error as NodeJS.Errn
 export async function forwardUdp(
   { hostIp, hostPort, containerPort }: HostPort,
   ip: string,
-  mayEnter: MayEnter,
-  addresses: () => readonly string[] = ownAddresses,
-): Promise<Opened> {
+  mayEnter: HostPortClientFilter,
+  addresses: () => readonly string[] = machineIpv4Addresses,
+): Promise<HostPortListener> {
   const outside = new Map<string, Socket>();
   /** The clients. Each has its own socket to the Pod, so that replies can be matched to it. */
   const clients = new Map<string, Client>();
@@ -106,7 +106,7 @@ export async function forwardUdp(
     for (const at of outside.keys()) leave(at);
   };
 
-  if (!EVERY.includes(hostIp)) {
+  if (!WILDCARD_HOST_IPS.includes(hostIp)) {
     await listen(hostIp);
     return { close };
   }

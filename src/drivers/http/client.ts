@@ -12,10 +12,10 @@ import type {
   HttpOpenOptions,
   HttpStreamingResponse,
 } from '#src/base/ports/http.ts';
-import { createAgents, type Route, sendRequest } from '../egress/egress.ts';
-import { namedAs, trustIn } from '../trust.ts';
-import { headersOf } from './headers.ts';
-import { rawStreamOf } from './upgraded-connections.ts';
+import { createEgressAgents, type EgressRoute, sendEgressRequest } from '../egress/egress.ts';
+import { tlsServerNameOptions, tlsTrustOptions } from '../trust.ts';
+import { readRequestHeaders } from './headers.ts';
+import { rawStreamFromSocket } from './upgraded-connections.ts';
 
 type Identified = Omit<HttpOpenOptions, 'body'>;
 
@@ -25,7 +25,7 @@ const kept = new WeakMap<SecureContext, Agent>();
 function keptFor(context: SecureContext): Agent {
   const known = kept.get(context);
   if (known !== undefined) return known;
-  const agent = createAgents({ keepAlive: true, maxFreeSockets: 1 }).secure;
+  const agent = createEgressAgents({ keepAlive: true, maxFreeSockets: 1 }).secure;
   kept.set(context, agent);
   return agent;
 }
@@ -34,10 +34,10 @@ function keptFor(context: SecureContext): Agent {
  * Sends one request and buffers the response. With `isKept` the connection stays open for later requests, so a command
  * that sends five requests needs only one handshake. Faults: HTTP_*.
  */
-export function fetchOnce(options: HttpFetchOptions, { isKept = false } = {}): Promise<HttpFetchResult> {
+export function fetchHttpBuffered(options: HttpFetchOptions, { isKept = false } = {}): Promise<HttpFetchResult> {
   return new Promise((resolve, reject) => {
     const events = new EventEmitter();
-    const sent = sendRequest(
+    const sent = sendEgressRequest(
       new URL(options.url),
       {
         method: options.method,
@@ -68,7 +68,7 @@ export function fetchOnce(options: HttpFetchOptions, { isKept = false } = {}): P
       response.on('end', () =>
         events.emit('done', undefined, {
           status: response.statusCode ?? 0,
-          headers: headersOf(response),
+          headers: readRequestHeaders(response),
           body: Buffer.concat(chunks),
         }),
       );
@@ -96,20 +96,20 @@ export function fetchOnce(options: HttpFetchOptions, { isKept = false } = {}): P
       if (!isStale) return void events.emit('done', faultOf(error, options.url));
       clearTimeout(timer);
       events.removeAllListeners();
-      resolve(fetchOnce(options));
+      resolve(fetchHttpBuffered(options));
     });
     sent.end(options.body);
   });
 }
 
 /** Sends one request and streams the response. Faults: HTTP_*. */
-export function openOnce(options: HttpOpenOptions): Promise<HttpStreamingResponse> {
+export function fetchHttpStreamed(options: HttpOpenOptions): Promise<HttpStreamingResponse> {
   return new Promise((resolve, reject) => {
     const { url, method, headers = {}, body, timeoutMs } = options;
     // Without this header Node would not announce the body of a DELETE.
     const isChunked = body !== undefined && headers['content-length'] === undefined;
     const all = isChunked ? { ...headers, 'transfer-encoding': 'chunked' } : headers;
-    const sent = sendRequest(new URL(url), { method, headers: all, ...trustOf(options) }, routeOf(options));
+    const sent = sendEgressRequest(new URL(url), { method, headers: all, ...trustOf(options) }, routeOf(options));
     const fail = (fault: Fault): void => {
       clearTimeout(timer);
       sent.destroy();
@@ -127,7 +127,11 @@ export function openOnce(options: HttpOpenOptions): Promise<HttpStreamingRespons
     sent.once('upgrade', (response, socket, head) => {
       clearTimeout(timer);
       if (head.length > 0) socket.unshift(head);
-      resolve({ ...answerOf(sent, response, url), cancel: () => void socket.destroy(), raw: rawStreamOf(socket) });
+      resolve({
+        ...answerOf(sent, response, url),
+        cancel: () => void socket.destroy(),
+        raw: rawStreamFromSocket(socket),
+      });
     });
     if (body === undefined) sent.end();
     // A failure here destroys the request, which reports its own error. After an early response the rest of the body is
@@ -140,7 +144,7 @@ function answerOf(sent: ClientRequest, response: IncomingMessage, url: string): 
   const parts = response[Symbol.asyncIterator]() as AsyncIterator<Buffer>;
   return {
     status: response.statusCode ?? 0,
-    headers: headersOf(response),
+    headers: readRequestHeaders(response),
     async read() {
       try {
         const { done, value } = await parts.next();
@@ -179,7 +183,7 @@ function contextOf({ authorityPem, systemAuthorities, certificatePem, privateKey
   if (known !== undefined) return known;
   const own = certificatePem === undefined ? {} : { cert: certificatePem, key: privateKeyPem };
   const isVerified = authorityPem !== undefined || systemAuthorities === true;
-  const made = createSecureContext({ ...(isVerified ? trustIn({ authorityPem }) : {}), ...own });
+  const made = createSecureContext({ ...(isVerified ? tlsTrustOptions({ authorityPem }) : {}), ...own });
   // OpenSSL's parsed certificates take about four times their PEM.
   contexts.set(name, made, 4 * name.length);
   return made;
@@ -190,12 +194,12 @@ function trustOf(options: Identified): object {
   if (!url.startsWith('https:')) return {};
   return {
     secureContext: contextOf(options),
-    ...(serverName === undefined ? {} : namedAs(serverName)),
+    ...(serverName === undefined ? {} : tlsServerNameOptions(serverName)),
     ...(authorityPem !== undefined || systemAuthorities === true ? {} : { rejectUnauthorized: false }),
   };
 }
 
-function routeOf({ url, isOutside, isInCluster }: Identified): Route {
+function routeOf({ url, isOutside, isInCluster }: Identified): EgressRoute {
   if (isOutside !== true) return { isInCluster };
   const refusal = (): Fault =>
     new Fault('HTTP_UNREACHABLE', `${url} leads to an address of the node itself, which is not asked`, 'never');

@@ -33,7 +33,7 @@ function lowerCase(name: string): string {
  * Reads a request's headers from `rawHeaders`. Node's own headers object costs more, and is used only where its rules
  * for repeated names are needed.
  */
-export function headersOf(request: Received): HttpHeaders {
+export function readRequestHeaders(request: Received): HttpHeaders {
   const { rawHeaders } = request;
   const headers = new Headers();
   let authority: string | undefined;

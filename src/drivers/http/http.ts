@@ -13,14 +13,14 @@ import type { SecureContextOptions, TLSSocket } from 'node:tls';
 import { WebSocketServer } from 'ws';
 import { splitPemBlocks } from '#src/base/pem.ts';
 import type { Http, HttpServeOptions, HttpServer, HttpServerIdentity } from '#src/base/ports/http.ts';
-import { fetchOnce, openOnce } from './client.ts';
-import { serveStreams } from './http2-streams.ts';
-import { endIdleConnections, IDLE_TIMES, type IdleTimes, TCP_KEEPALIVE_MS } from './idle-connections.ts';
+import { fetchHttpBuffered, fetchHttpStreamed } from './client.ts';
+import { serveHttp2Streams } from './http2-streams.ts';
+import { endIdleConnections, HTTP_IDLE_TIMEOUTS, type HttpIdleTimeouts, TCP_KEEPALIVE_MS } from './idle-connections.ts';
 import { listenOn } from './listen.ts';
-import { listenForPassed } from './unix-socket-forward.ts';
-import { fingerprintOf, requestOf, trustHelper } from './request.ts';
-import { Http1Response, ignored } from './response.ts';
-import { plainAnswer, upgradeOf } from './upgrade.ts';
+import { listenForForwardedRequests } from './unix-socket-forward.ts';
+import { peerCertificateFingerprint, requestFromHttp1, trustHelperConnection } from './request.ts';
+import { Http1Response, ignoreStreamError } from './response.ts';
+import { createHttpUpgrade, formatRawHttpResponse } from './upgrade.ts';
 
 /**
  * The limit on the total size of headers, as in Go's server, whatever their number. A user may be in hundreds of
@@ -53,8 +53,8 @@ function connectionsMax(): number {
 }
 
 /** Creates the real implementation of the Http port. */
-export function createHttp(times: IdleTimes = IDLE_TIMES): Http {
-  return { serve: async (options) => await serve(options, times), fetch: fetchOnce, open: openOnce };
+export function createHttp(times: HttpIdleTimeouts = HTTP_IDLE_TIMEOUTS): Http {
+  return { serve: async (options) => await serve(options, times), fetch: fetchHttpBuffered, open: fetchHttpStreamed };
 }
 
 const secureOptions = (identity: HttpServerIdentity): SecureContextOptions => ({
@@ -64,7 +64,7 @@ const secureOptions = (identity: HttpServerIdentity): SecureContextOptions => ({
   minVersion: 'TLSv1.2',
 });
 
-function secureServer(options: HttpServeOptions, times: IdleTimes): Http2SecureServer {
+function secureServer(options: HttpServeOptions, times: HttpIdleTimeouts): Http2SecureServer {
   const server = createSecureServer({
     allowHTTP1: true,
     ...secureOptions(options),
@@ -110,7 +110,7 @@ function lacksHeaders({ rawHeaders }: IncomingMessage): boolean {
   return rawHeaders.length >= 2 * HEADER_PAIRS_MAX;
 }
 
-async function serve(options: HttpServeOptions, times: IdleTimes): Promise<HttpServer> {
+async function serve(options: HttpServeOptions, times: HttpIdleTimeouts): Promise<HttpServer> {
   const server = secureServer(options, times);
   const sockets = new WebSocketServer({
     noServer: true,
@@ -126,7 +126,7 @@ async function serve(options: HttpServeOptions, times: IdleTimes): Promise<HttpS
     return () => void (active -= 1);
   };
   const onHttp1 = (request: IncomingMessage, response: ServerResponse): void => {
-    request.on('error', ignored); // The response's 'close' event reports that the client has disconnected.
+    request.on('error', ignoreStreamError); // The response's 'close' event reports that the client has disconnected.
     response.on('close', began());
     // The idle timeout is disabled, because a long watch is not idle.
     response.setTimeout(0);
@@ -135,13 +135,13 @@ async function serve(options: HttpServeOptions, times: IdleTimes): Promise<HttpS
       response.end();
       return;
     }
-    const asked = requestOf(request);
+    const asked = requestFromHttp1(request);
     options.handle(asked, new Http1Response(asked, response));
   };
   server.on('request', onHttp1 as never);
-  serveStreams(server, options.handle, began);
+  serveHttp2Streams(server, options.handle, began);
   const onUpgrade = (request: IncomingMessage, socket: Socket, head: Buffer): void => {
-    const upgrade = upgradeOf(sockets, request, socket, head);
+    const upgrade = createHttpUpgrade(sockets, request, socket, head);
     if (lacksHeaders(request)) upgrade.refuse(431, {}, Buffer.from('too many headers\n'));
     else if (options.upgrade) options.upgrade(upgrade);
     else upgrade.refuse(400, {}, Buffer.from('no upgrade here\n'));
@@ -150,7 +150,7 @@ async function serve(options: HttpServeOptions, times: IdleTimes): Promise<HttpS
   server.on('sessionError', () => undefined); // The session of one client is broken; its streams close.
   server.on('clientError', (_error, socket: Socket) => {
     if (socket.writable)
-      socket.end(plainAnswer(400, { 'Content-Type': 'text/plain' }, Buffer.from('malformed request\n')));
+      socket.end(formatRawHttpResponse(400, { 'Content-Type': 'text/plain' }, Buffer.from('malformed request\n')));
     else socket.destroy();
   });
   server.on('tlsClientError', (_error, socket: Socket) => socket.destroy());
@@ -185,11 +185,11 @@ async function serve(options: HttpServeOptions, times: IdleTimes): Promise<HttpS
       passed.maxHeadersCount = HEADER_PAIRS_MAX;
       passed.on('request', onHttp1).on('upgrade', onUpgrade);
       passed.on('connection', (socket: Socket) => {
-        trustHelper(socket);
+        trustHelperConnection(socket);
         open.add(socket);
         socket.once('close', () => open.delete(socket));
       });
-      await listenForPassed(passed, helpers.folder);
+      await listenForForwardedRequests(passed, helpers.folder);
       listeners.push(passed);
     }
     for (const address of options.listen) {
@@ -243,7 +243,8 @@ function createClientConnections(server: Http2SecureServer): ClientConnections {
   });
   return {
     cut(fingerprint) {
-      for (const socket of [...open]) if (fingerprintOf(socket.getPeerCertificate()) === fingerprint) socket.destroy();
+      for (const socket of [...open])
+        if (peerCertificateFingerprint(socket.getPeerCertificate()) === fingerprint) socket.destroy();
     },
     cutUntrusted(authorityPem) {
       const authorities = splitPemBlocks(authorityPem).map((pem) => new X509Certificate(pem));

@@ -5,8 +5,8 @@
  */
 import { constants, type Http2SecureServer, type IncomingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import type { HttpServeOptions } from '#src/base/ports/http.ts';
-import { requestOfStream } from './request.ts';
-import { Http2Response, ignored } from './response.ts';
+import { requestFromHttp2Stream } from './request.ts';
+import { Http2Response, ignoreStreamError } from './response.ts';
 
 const { HTTP2_HEADER_STATUS: STATUS, NGHTTP2_FLAG_END_STREAM: END_STREAM } = constants;
 
@@ -14,7 +14,7 @@ const { HTTP2_HEADER_STATUS: STATUS, NGHTTP2_FLAG_END_STREAM: END_STREAM } = con
  * Handles a server's HTTP/2 streams. `began` is called when a request starts, and the function that it returns when the
  * request ends. Call this after adding the server's 'request' listener.
  */
-export function serveStreams(
+export function serveHttp2Streams(
   server: Http2SecureServer,
   handle: HttpServeOptions['handle'],
   began: () => () => void,
@@ -23,10 +23,10 @@ export function serveStreams(
   // HTTP/1.1.
   server.removeAllListeners('stream');
   server.on('stream', (stream: ServerHttp2Stream, headers, flags, rawHeaders) => {
-    stream.on('error', ignored); // The response's 'close' event reports that the client has disconnected.
+    stream.on('error', ignoreStreamError); // The response's 'close' event reports that the client has disconnected.
     stream.on('close', began());
     if (isRefused(stream, headers)) return;
-    const request = requestOfStream(stream, headers, rawHeaders);
+    const request = requestFromHttp2Stream(stream, headers, rawHeaders);
     const response = new Http2Response(request, stream);
     // An unread body must not block the client, which sends all of it before it reads the response.
     if ((flags & END_STREAM) === 0)

@@ -6,7 +6,7 @@ import type { Http2SecureServer, Http2Session, ServerHttp2Session } from 'node:h
 import type { Socket } from 'node:net';
 
 /** The timeouts for idle connections in milliseconds, the same as in kube-apiserver. */
-export interface IdleTimes {
+export interface HttpIdleTimeouts {
   /**
    * How long a connection may go without a request; with HTTP/2 up to twice as long. Clients keep connections for
    * reuse, and a new one costs them a TLS handshake.
@@ -16,11 +16,11 @@ export interface IdleTimes {
   pingMs: number;
 }
 
-export const IDLE_TIMES: IdleTimes = { idleMs: 90_000, pingMs: 15_000 };
+export const HTTP_IDLE_TIMEOUTS: HttpIdleTimeouts = { idleMs: 90_000, pingMs: 15_000 };
 /** The idle time after which the kernel sends TCP keep-alive probes, ten within ten seconds. */
 export const TCP_KEEPALIVE_MS = 30_000;
 
-export function endIdleConnections(server: Http2SecureServer, times: IdleTimes): void {
+export function endIdleConnections(server: Http2SecureServer, times: HttpIdleTimeouts): void {
   server.setTimeout(times.idleMs);
   // The timeout between HTTP/1.1 requests. The cast is needed because TypeScript declares this field only for plain
   // servers.
@@ -28,7 +28,7 @@ export function endIdleConnections(server: Http2SecureServer, times: IdleTimes):
   server.on('timeout', (connection?: Http2Session | Socket) => {
     if (connection !== undefined && !('ping' in connection)) connection.destroy();
   });
-  server.on('session', (session) => lookAfter(session, times));
+  server.on('session', (session) => watchSessionIdle(session, times));
   server.on('secureConnection', (socket: Socket) => socket.once('end', () => cutUnlessClosed(socket, times.pingMs)));
 }
 
@@ -46,7 +46,7 @@ function cutUnlessClosed(socket: Socket, graceMs: number): void {
  * Watches an HTTP/2 session for idleness with a separate timer, because the session's own timer does not restart once
  * it has fired (Node 26.10).
  */
-function lookAfter(session: ServerHttp2Session, { idleMs, pingMs }: IdleTimes): void {
+function watchSessionIdle(session: ServerHttp2Session, { idleMs, pingMs }: HttpIdleTimeouts): void {
   let open = 0;
   let wasUsed = false;
   session.on('stream', (stream) => {
@@ -55,14 +55,14 @@ function lookAfter(session: ServerHttp2Session, { idleMs, pingMs }: IdleTimes): 
     stream.once('close', () => (open -= 1));
   });
   const timer = setInterval(() => {
-    if (open > 0) askWhetherThere(session, pingMs);
+    if (open > 0) pingClient(session, pingMs);
     else if (!wasUsed) session.close();
     wasUsed = false;
   }, idleMs);
   session.once('close', () => clearInterval(timer));
 }
 
-function askWhetherThere(session: ServerHttp2Session, pingMs: number): void {
+function pingClient(session: ServerHttp2Session, pingMs: number): void {
   const gone = (): void => session.destroy();
   const timer = setTimeout(gone, pingMs);
   const isSent = session.ping((error) => {

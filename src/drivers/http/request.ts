@@ -7,7 +7,7 @@ import type { Socket } from 'node:net';
 import type { PeerCertificate, TLSSocket } from 'node:tls';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { HttpBodyLimits, HttpClientIdentity, HttpHeaders, HttpRequest } from '#src/base/ports/http.ts';
-import { headersOf } from './headers.ts';
+import { readRequestHeaders } from './headers.ts';
 
 type Body = IncomingMessage | ServerHttp2Stream;
 
@@ -37,7 +37,7 @@ function peerOf(connection: TLSSocket | Http2Session | undefined, socketOf: () =
 }
 
 /** A certificate's fingerprint: the lower-case hex SHA-256 of its DER form, or '' if there is no certificate. */
-export const fingerprintOf = ({ fingerprint256 = '' }: Partial<PeerCertificate>): string =>
+export const peerCertificateFingerprint = ({ fingerprint256 = '' }: Partial<PeerCertificate>): string =>
   fingerprint256.replaceAll(':', '').toLowerCase();
 
 function subjectOf(socket: TLSSocket): HttpClientIdentity | undefined {
@@ -46,7 +46,7 @@ function subjectOf(socket: TLSSocket): HttpClientIdentity | undefined {
   const commonName = Array.isArray(subject?.CN) ? subject.CN[0] : subject?.CN;
   if (commonName === undefined) return undefined;
   const organizations = subject?.O === undefined ? [] : Array.isArray(subject.O) ? subject.O : [subject.O];
-  const fingerprint = fingerprintOf(certificate);
+  const fingerprint = peerCertificateFingerprint(certificate);
   return { commonName, organizations, expiresMs: Date.parse(certificate.valid_to), fingerprint };
 }
 
@@ -119,7 +119,7 @@ interface Head {
 }
 
 /** Builds a request as a plain object with only own properties, because callers copy it to override fields. */
-function made(
+function buildRequest(
   { method = 'GET', url = '/', headers, httpVersion }: Head,
   peer: Peer | undefined,
   body: Body,
@@ -141,12 +141,12 @@ function made(
   return request;
 }
 
-export function requestOf(request: IncomingMessage): HttpRequest {
+export function requestFromHttp1(request: IncomingMessage): HttpRequest {
   const { method, url } = request;
   const socket = request.socket as TLSSocket;
-  const headers = headersOf(request);
+  const headers = readRequestHeaders(request);
   const peer = helpers.has(socket) ? peerIn(headers) : peerOf(socket, () => socket);
-  return made({ method, url, headers, httpVersion: '1.1' }, peer, request);
+  return buildRequest({ method, url, headers, httpVersion: '1.1' }, peer, request);
 }
 
 /**
@@ -158,10 +158,10 @@ const PASSED_FOR = 'kontiki-passed-for';
 const helpers = new WeakSet<Socket>();
 
 /** Marks a connection as coming from a helper process, so that the client identities forwarded over it are trusted. */
-export const trustHelper = (connection: Socket): void => void helpers.add(connection);
+export const trustHelperConnection = (connection: Socket): void => void helpers.add(connection);
 
 /** Builds the header that identifies the original client of a forwarded request. */
-export const passedFor = ({ remoteAddress, client }: HttpRequest): Record<string, string> => ({
+export const forwardedClientHeader = ({ remoteAddress, client }: HttpRequest): Record<string, string> => ({
   [PASSED_FOR]: encodeURIComponent(JSON.stringify({ remoteAddress, client })),
 });
 
@@ -173,7 +173,7 @@ function peerIn(headers: HttpHeaders): Peer {
     : (JSON.parse(decodeURIComponent(header)) as Peer);
 }
 
-export function requestOfStream(
+export function requestFromHttp2Stream(
   stream: ServerHttp2Stream,
   headers: IncomingHttpHeaders,
   rawHeaders: string[],
@@ -181,5 +181,9 @@ export function requestOfStream(
   const { ':method': method, ':path': url } = headers;
   const { session } = stream;
   const peer = peerOf(session, () => session?.socket as TLSSocket);
-  return made({ method, url, headers: headersOf({ headers, rawHeaders }), httpVersion: '2' }, peer, stream);
+  return buildRequest(
+    { method, url, headers: readRequestHeaders({ headers, rawHeaders }), httpVersion: '2' },
+    peer,
+    stream,
+  );
 }

@@ -7,7 +7,7 @@ import type { ServerResponse } from 'node:http';
 import { constants as http2Constants, type OutgoingHttpHeaders, type ServerHttp2Stream } from 'node:http2';
 import { constants, createGzip, type Gzip } from 'node:zlib';
 import type { HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
-import { gather } from '../system/buffers.ts';
+import { concatIntoPooledBuffer } from '../system/buffers.ts';
 
 const HIGH_WATER_BYTES = 256 * 1024;
 /** Bodies up to this size are sent as a latin1 string, with one character per byte. */
@@ -36,7 +36,7 @@ function acceptsGzip({ headers }: HttpRequest): boolean {
 }
 
 // An error listener that does nothing. After a broken pipe the 'close' event follows and informs the handlers.
-export const ignored = (): void => undefined;
+export const ignoreStreamError = (): void => undefined;
 
 /**
  * The base class of responses. It is a class because an object with its own closures for each request costs more than
@@ -59,7 +59,7 @@ abstract class Response<Raw extends ServerResponse | ServerHttp2Stream> implemen
     this.#request = request;
     this.raw = raw;
     (raw as EventEmitter).on('close', () => this.#close());
-    (raw as EventEmitter).on('error', ignored);
+    (raw as EventEmitter).on('error', ignoreStreamError);
   }
 
   protected abstract sendHead(status: number, headers: Headers): void;
@@ -95,7 +95,7 @@ abstract class Response<Raw extends ServerResponse | ServerHttp2Stream> implemen
   writeAll(pieces: readonly Uint8Array[]): boolean {
     if (this.closed) return true;
     this.hasBody = true;
-    const { chunk, release } = gather(pieces);
+    const { chunk, release } = concatIntoPooledBuffer(pieces);
     // After an error the buffer may still be in use, so it is left to the garbage collector and not released.
     const sent = (error?: Error | null): void => {
       if (!error) release();

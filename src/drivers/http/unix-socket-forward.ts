@@ -24,8 +24,8 @@ import {
   type HelperRequestForwarder,
   type RawStream,
 } from '#src/base/ports/http.ts';
-import { passedFor } from './request.ts';
-import { rawStreamOf } from './upgraded-connections.ts';
+import { forwardedClientHeader } from './request.ts';
+import { rawStreamFromSocket } from './upgraded-connections.ts';
 
 const NAME = 'node.sock';
 /** A body up to this size is sent in one write together with its headers. */
@@ -45,7 +45,7 @@ const OF_CONNECTION = new Set(['connection', 'keep-alive', 'te', 'trailer', 'tra
  * Listens on the Unix socket for forwarded requests. A socket path is limited to 107 bytes and data directories can be
  * deep, so on Linux the path goes through the directory's file descriptor.
  */
-export async function listenForPassed(server: Server, folder: string): Promise<void> {
+export async function listenForForwardedRequests(server: Server, folder: string): Promise<void> {
   const path = join(folder, NAME);
   rmSync(path, { force: true });
   const opened = existsSync('/proc/self/fd') ? openSync(folder, constants.O_RDONLY) : undefined;
@@ -73,9 +73,9 @@ const GONE = JSON.stringify({
 });
 
 /** Creates the forwarder for a helper process, whose working directory must be the server's socket directory. */
-export function createPassage(): HelperRequestForwarder {
+export function createUnixSocketForwarder(): HelperRequestForwarder {
   const agent = new Agent({ keepAlive: true, maxFreeSockets: CONNECTIONS_KEPT });
-  const ask = (request: HttpRequest, upgrade?: string): ClientRequest =>
+  const forwardRequest = (request: HttpRequest, upgrade?: string): ClientRequest =>
     httpRequest({
       socketPath: NAME,
       agent: upgrade === undefined ? agent : false,
@@ -83,13 +83,13 @@ export function createPassage(): HelperRequestForwarder {
       path: request.url,
       headers: {
         ...sentHeaders(request.headers),
-        ...passedFor(request),
+        ...forwardedClientHeader(request),
         ...(upgrade === undefined ? {} : { connection: 'Upgrade', upgrade }),
       },
     });
   return {
     request(request, response) {
-      const sent = ask(request);
+      const sent = forwardRequest(request);
       let state: 'asked' | 'answering' | 'over' = 'asked';
       const fail = (): void => {
         if (state === 'answering') response.abort('the answer of the node broke off');
@@ -114,13 +114,13 @@ export function createPassage(): HelperRequestForwarder {
       sendBody(request, sent).catch((error: unknown) => sent.destroy(error as Error));
     },
     upgrade(upgrade) {
-      const sent = ask(upgrade.request, upgrade.request.headers['upgrade'] ?? '');
+      const sent = forwardRequest(upgrade.request, upgrade.request.headers['upgrade'] ?? '');
       sent.on('error', () => upgrade.refuse(503, { 'content-type': 'application/json' }, Buffer.from(GONE)));
       sent.on('upgrade', (answer, socket, head) => {
         const headers = { ...(answer.headers as Record<string, string>), connection: 'Upgrade' };
         const client = upgrade.acceptRaw(headers);
         if (head.length > 0) socket.unshift(head);
-        const server = rawStreamOf(socket);
+        const server = rawStreamFromSocket(socket);
         copy(client, server);
         copy(server, client);
       });

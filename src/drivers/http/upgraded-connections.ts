@@ -29,7 +29,7 @@ export const CLOSED_WEB_SOCKET: HttpWebSocket = {
  * Calls `handle` when the socket closes, or if it is already closed. A client may disconnect while its request is being
  * authorized.
  */
-export function whenClosed(socket: Socket, handle: () => void): void {
+export function onSocketClosed(socket: Socket, handle: () => void): void {
   if (socket.destroyed) queueMicrotask(handle);
   else socket.once('close', () => handle());
 }
@@ -40,7 +40,7 @@ export function whenClosed(socket: Socket, handle: () => void): void {
  * readable before reading a frame, such as the Python client, then never sees the frames that its TLS library has
  * already buffered.
  */
-export function webSocketOf(socket: WebSocket): HttpWebSocket {
+export function wrapWebSocket(socket: WebSocket): HttpWebSocket {
   const waiting: { send: (sent: () => void) => void; bytes: number }[] = [];
   let waitingBytes = 0;
   let isBusy = false;
@@ -77,7 +77,7 @@ export function webSocketOf(socket: WebSocket): HttpWebSocket {
   };
 }
 
-export function rawStreamOf(socket: Socket): RawStream {
+export function rawStreamFromSocket(socket: Socket): RawStream {
   // All waiting writes share one listener, because a connection may carry many streams.
   const waiting: (() => void)[] = [];
   const wake = (): void => {
@@ -94,7 +94,7 @@ export function rawStreamOf(socket: Socket): RawStream {
         : new Promise((resolve) => waiting.push(resolve)),
     onData: (handle) => socket.on('data', handle),
     onEnd: (handle) => socket.on('end', handle),
-    onClose: (handle) => whenClosed(socket, handle),
+    onClose: (handle) => onSocketClosed(socket, handle),
     pause: () => void socket.pause(),
     resume: () => void socket.resume(),
     end: () => {

@@ -7,7 +7,7 @@ import { createProblems } from '#src/base/problems.ts';
 
 const ranks: Record<LogLevel, number> = { debug: 0, info: 1, warn: 2, error: 3 };
 
-export interface LogSettings {
+export interface LogOutputOptions {
   /** Lines below this level are dropped. Default `info`. */
   level?: LogLevel;
   /** If true, writes one JSON object per line (`time`, `level`, `subsystem`, `message`, fields) instead of text. */
@@ -20,7 +20,7 @@ export interface LogSettings {
  * Creates the real Log. Text lines read `12:03:44.120 WARN  raft: sentence key=value`. An event is always one line,
  * whatever the message contains, so that `grep` and `tail` see whole events.
  */
-export function createLog(settings: LogSettings = {}, root = 'node'): Log {
+export function createLog(settings: LogOutputOptions = {}, root = 'node'): Log {
   const minimum = ranks[settings.level ?? 'info'];
   const write = settings.write ?? ((line: string) => void process.stderr.write(line));
   const format = settings.json === true ? jsonLine : textLine;

@@ -13,7 +13,7 @@ import type { PluginMethodHandlers } from '#src/base/ports/plugins.ts';
 import { PLUGIN_SERVICES } from './schema.ts';
 
 /** Creates the gRPC server, and returns the function that accepts a new connection. */
-export function createAnswers(answers: PluginMethodHandlers): (socket: Socket) => void {
+export function createPluginGrpcServer(answers: PluginMethodHandlers): (socket: Socket) => void {
   const server = new Server();
   for (const [service, methods] of Object.entries(answers)) {
     const handlers: UntypedServiceImplementation = {};

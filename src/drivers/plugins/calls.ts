@@ -2,9 +2,9 @@
 import { Client, credentials, type ServiceError, status as codes } from '@grpc/grpc-js';
 import { Fault } from '#src/base/fault.ts';
 import type { PluginStreamHandlers } from '#src/base/ports/plugins.ts';
-import type { Service } from '../system/messages.ts';
+import type { GrpcServiceDefinition } from '../system/messages.ts';
 import { PLUGIN_SERVICES } from './schema.ts';
-import { shortPath } from './socket-path.ts';
+import { shortenSocketPath } from './socket-path.ts';
 
 const MESSAGE_BYTES_MAX = 16 * 1024 * 1024;
 
@@ -40,7 +40,7 @@ export function createPluginCalls(): PluginCalls {
     clients.delete(path);
   };
 
-  const definitionOf = (method: string): Service[string] => {
+  const definitionOf = (method: string): GrpcServiceDefinition[string] => {
     const [service = '', name = ''] = method.split('/');
     const definition = PLUGIN_SERVICES[service]?.[name];
     if (definition === undefined) throw new Fault('PLUGIN_UNKNOWN', `no plug-in is asked for ${method}`, 'never');
@@ -102,7 +102,7 @@ export function createPluginCalls(): PluginCalls {
 async function connect(path: string): Promise<Client> {
   // A socket path is not a valid gRPC authority, so a default one is set.
   const options = { 'grpc.default_authority': 'localhost', 'grpc.max_receive_message_length': MESSAGE_BYTES_MAX };
-  return new Client(`unix://${await shortPath(path)}`, credentials.createInsecure(), options);
+  return new Client(`unix://${await shortenSocketPath(path)}`, credentials.createInsecure(), options);
 }
 
 function faultOf(error: ServiceError | null, method: string): Fault {

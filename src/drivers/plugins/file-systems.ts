@@ -13,7 +13,7 @@ const FRESH_MS = 250;
  * number plus the mounted subtree. The kernel does not reuse a device number while a container still has the old file
  * system.
  */
-export function createFileSystems(directory: string): (path: string) => string | undefined {
+export function createMountIdentityLookup(directory: string): (path: string) => string | undefined {
   let table = new Map<string, string>();
   let root = directory;
   let readMs = -Infinity;

@@ -2,10 +2,10 @@
 import { mkdir, readdir, readFile, rename, rm, rmdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import type { PluginFolder, PluginInfo } from '#src/base/ports/plugins.ts';
-import { findProgram, run } from '../system/commands.ts';
-import { giveTreeToGroup } from '../volumes/fs-group.ts';
-import { mountsBelow } from '../volumes/tmpfs.ts';
-import { createFileSystems } from './file-systems.ts';
+import { findProgram, runSystemCommand } from '../system/commands.ts';
+import { applyFsGroupToTree } from '../volumes/fs-group.ts';
+import { listMountsBelow } from '../volumes/tmpfs.ts';
+import { createMountIdentityLookup } from './file-systems.ts';
 
 /**
  * The kubelet directory that driver manifests refer to. A Pod that mounts this host path gets the node's own folder
@@ -39,15 +39,16 @@ export function createPluginFolder(directory: string): PluginFolder {
     removeEmpty,
     async mount(hostPath, path) {
       await mkdir(at(path), { recursive: true, mode: 0o750 });
-      await run(findProgram('mount') ?? 'mount', ['--bind', hostPath, at(path)]);
+      await runSystemCommand(findProgram('mount') ?? 'mount', ['--bind', hostPath, at(path)]);
     },
     async unmount(path) {
-      if (mountsBelow(at(path)).length > 0) await run(findProgram('umount') ?? 'umount', ['-l', at(path)]);
+      if (listMountsBelow(at(path)).length > 0)
+        await runSystemCommand(findProgram('umount') ?? 'umount', ['-l', at(path)]);
       // Only empty folders are removed: a volume that is still mounted keeps its data.
       for (let folder = path; folder.startsWith('pods/'); folder = dirname(folder)) await removeEmpty(folder);
     },
-    ...(process.platform === 'linux' && { fileSystemAt: createFileSystems(directory) }),
-    giveToGroup: (path, gid) => giveTreeToGroup(at(path), gid, { unlessRootHas: true }),
+    ...(process.platform === 'linux' && { fileSystemAt: createMountIdentityLookup(directory) }),
+    giveToGroup: (path, gid) => applyFsGroupToTree(at(path), gid, { unlessRootHas: true }),
     async save(name, note) {
       await mkdir(at(NOTES), { recursive: true, mode: 0o700 });
       const file = noteAt(name);

@@ -14,7 +14,7 @@ const SHARED = ['device-plugins', 'plugins', 'plugins_registry', 'pod-resources'
 const linkText = (path: string): string | undefined =>
   lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() ? readlinkSync(path) : undefined;
 
-export function linkFromHost(options: { directory: string; log: Log; hostFolder?: string }): void {
+export function linkKubeletDirectories(options: { directory: string; log: Log; hostFolder?: string }): void {
   const { directory, log, hostFolder = KUBELET_FOLDER } = options;
   const taken: string[] = [];
   try {
@@ -40,7 +40,7 @@ export function linkFromHost(options: { directory: string; log: Log; hostFolder?
 }
 
 /** Removes the links when the node is permanently removed. */
-export function unlinkFromHost(directory: string, hostFolder = KUBELET_FOLDER): void {
+export function unlinkKubeletDirectories(directory: string, hostFolder = KUBELET_FOLDER): void {
   for (const name of SHARED)
     if (linkText(join(hostFolder, name)) === join(directory, name)) rmSync(join(hostFolder, name), { force: true });
 }

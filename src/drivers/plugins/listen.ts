@@ -6,7 +6,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { PluginMethodHandlers } from '#src/base/ports/plugins.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import { shortPath } from './socket-path.ts';
+import { shortenSocketPath } from './socket-path.ts';
 
 const NOT_SERVED: ExpiringProblemKind = {
   part: 'plugins',
@@ -23,7 +23,10 @@ const CONNECTIONS_MAX = 256;
  * Listens on a socket until the returned function is called. If the socket cannot be opened, the failure is logged and
  * the node continues without it.
  */
-export function listenAt(path: string, { answers, log }: { answers: PluginMethodHandlers; log: Log }): () => void {
+export function listenForPlugins(
+  path: string,
+  { answers, log }: { answers: PluginMethodHandlers; log: Log },
+): () => void {
   const open = new Set<Socket>();
   /** The gRPC module is loaded only when needed: that takes time, and most hosts have no plug-in. */
   let take: Promise<(socket: Socket) => void> | undefined;
@@ -32,7 +35,7 @@ export function listenAt(path: string, { answers, log }: { answers: PluginMethod
     open.add(socket);
     socket.on('close', () => open.delete(socket));
     socket.on('error', () => socket.destroy());
-    take ??= import('./answers.ts').then(({ createAnswers }) => createAnswers(answers));
+    take ??= import('./answers.ts').then(({ createPluginGrpcServer }) => createPluginGrpcServer(answers));
     take.then(
       (accept) => accept(socket),
       (error: unknown) => {
@@ -51,7 +54,7 @@ export function listenAt(path: string, { answers, log }: { answers: PluginMethod
     // disappears.
     const entries = await readdir(folder, { withFileTypes: true });
     for (const entry of entries) if (entry.isSocket()) await rm(join(folder, entry.name), { force: true });
-    const address = await shortPath(path);
+    const address = await shortenSocketPath(path);
     if (isStopped) return;
     await new Promise<void>((resolve, reject) => server.once('error', reject).listen(address, resolve));
     await chmod(path, 0o600);

@@ -10,10 +10,10 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import { quietClock } from '#src/drivers/clock.ts';
+import { unrefClock } from '#src/drivers/clock.ts';
 import type { PluginCalls } from './calls.ts';
 import { createPluginFolder, KUBELET_FOLDER } from './folder.ts';
-import { listenAt } from './listen.ts';
+import { listenForPlugins } from './listen.ts';
 
 const NOT_REGISTERED: ExpiringProblemKind = {
   part: 'plugins',
@@ -74,7 +74,7 @@ export function createPlugins({ directory, log }: { directory: string; log: Log 
       );
       return () => end();
     },
-    answer: (path, answers) => listenAt(join(directory, path), { answers, log }),
+    answer: (path, answers) => listenForPlugins(join(directory, path), { answers, log }),
     watch({ register, gone }) {
       const seen = new Map<string, Seen>();
       let isStopped = false;
@@ -112,7 +112,7 @@ export function createPlugins({ directory, log }: { directory: string; log: Log 
         }
       };
 
-      const look = async (): Promise<void> => {
+      const pollSockets = async (): Promise<void> => {
         const found = await socketsIn(sockets);
         for (const [path, known] of seen) {
           if (found.get(path) === known.identity) continue;
@@ -130,8 +130,8 @@ export function createPlugins({ directory, log }: { directory: string; log: Log 
         }
       };
       const loop = createLoop({
-        clock: quietClock,
-        look,
+        clock: unrefClock,
+        look: pollSockets,
         pauseMs: LOOK_MS,
         failed: (error) => log.warn('failed to scan for plug-ins', { error: errorMessageOf(error) }),
         log,

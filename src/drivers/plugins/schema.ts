@@ -2,7 +2,12 @@
  * The gRPC messages between a node and plug-ins, with their field numbers: registration (pluginregistration v1),
  * volumes (CSI 1.x) and devices (dra v1). The notation is that of system/messages.ts; enums are plain numbers.
  */
-import { servicesOf, type Calls, type Messages, type Service } from '../system/messages.ts';
+import {
+  buildGrpcServices,
+  type GrpcMethodSchemas,
+  type ProtoMessageSchemas,
+  type GrpcServiceDefinition,
+} from '../system/messages.ts';
 
 /**
  * The messages between a node and device plug-ins (deviceplugin v1beta1), and those for device monitoring programs
@@ -62,13 +67,13 @@ const POD_RESOURCES = {
   },
 } as const;
 
-const REGISTRATION: Messages = {
+const REGISTRATION: ProtoMessageSchemas = {
   Empty: '',
   PluginInfo: 'type=1 name=2 endpoint=3 supportedVersions*=4',
   RegistrationStatus: 'pluginRegistered:bool=1 error=2',
 };
 
-const CSI: Messages = {
+const CSI: ProtoMessageSchemas = {
   Empty: '',
   GetPluginInfoResponse: 'name=1 vendorVersion=2',
   Kind: 'type:int32=1',
@@ -118,7 +123,7 @@ const CSI: Messages = {
   NodeGetInfoResponse: 'nodeId=1 maxVolumesPerNode:int64=2 accessibleTopology:Topology=3',
 };
 
-const DEVICES: Messages = {
+const DEVICES: ProtoMessageSchemas = {
   Claim: 'namespace=1 uid=2 name=3',
   ClaimsRequest: 'claims*:Claim=1',
   Device: 'requestNames*=1 poolName=2 deviceName=3 cdiDeviceIds*=4',
@@ -128,11 +133,11 @@ const DEVICES: Messages = {
   UnprepareResponse: 'claims{}:Unprepared=1',
 };
 
-const IDENTITY: Calls = {
+const IDENTITY: GrpcMethodSchemas = {
   GetPluginInfo: ['Empty', 'GetPluginInfoResponse'],
   GetPluginCapabilities: ['Empty', 'GetPluginCapabilitiesResponse'],
 };
-const CONTROLLER: Calls = {
+const CONTROLLER: GrpcMethodSchemas = {
   ControllerGetCapabilities: ['Empty', 'RpcCapabilities'],
   CreateVolume: ['CreateVolumeRequest', 'CreateVolumeResponse'],
   DeleteVolume: ['DeleteVolumeRequest', 'Empty'],
@@ -143,7 +148,7 @@ const CONTROLLER: Calls = {
   DeleteSnapshot: ['DeleteSnapshotRequest', 'Empty'],
   ListSnapshots: ['ListSnapshotsRequest', 'ListSnapshotsResponse'],
 };
-const NODE: Calls = {
+const NODE: GrpcMethodSchemas = {
   NodeGetInfo: ['Empty', 'NodeGetInfoResponse'],
   NodeGetCapabilities: ['Empty', 'RpcCapabilities'],
   NodeStageVolume: ['NodeStageVolumeRequest', 'Empty'],
@@ -153,23 +158,23 @@ const NODE: Calls = {
   NodeExpandVolume: ['NodeExpandVolumeRequest', 'NodeExpandVolumeResponse'],
 };
 
-const DEVICE_PLUGIN: Calls = {
+const DEVICE_PLUGIN: GrpcMethodSchemas = {
   NodePrepareResources: ['ClaimsRequest', 'PrepareResponse'],
   NodeUnprepareResources: ['ClaimsRequest', 'UnprepareResponse'],
 };
 
 /** The gRPC service definitions, keyed by full name such as `csi.v1.Node`. They work for both clients and servers. */
-export const PLUGIN_SERVICES: Readonly<Record<string, Service>> = {
-  ...servicesOf('k8s.io.kubelet.pkg.apis.dra.v1', DEVICES, { DRAPlugin: DEVICE_PLUGIN }),
-  ...servicesOf('pluginregistration', REGISTRATION, {
+export const PLUGIN_SERVICES: Readonly<Record<string, GrpcServiceDefinition>> = {
+  ...buildGrpcServices('k8s.io.kubelet.pkg.apis.dra.v1', DEVICES, { DRAPlugin: DEVICE_PLUGIN }),
+  ...buildGrpcServices('pluginregistration', REGISTRATION, {
     Registration: {
       GetInfo: ['Empty', 'PluginInfo'],
       NotifyRegistrationStatus: ['RegistrationStatus', 'Empty'],
     },
   }),
-  ...servicesOf('v1beta1', DEVICE_PLUGINS.messages, DEVICE_PLUGINS.services),
-  ...servicesOf('v1', POD_RESOURCES.messages, POD_RESOURCES.services),
+  ...buildGrpcServices('v1beta1', DEVICE_PLUGINS.messages, DEVICE_PLUGINS.services),
+  ...buildGrpcServices('v1', POD_RESOURCES.messages, POD_RESOURCES.services),
   // Older device monitoring programs use the same service under this package name.
-  ...servicesOf('v1alpha1', POD_RESOURCES.messages, POD_RESOURCES.services),
-  ...servicesOf('csi.v1', CSI, { Identity: IDENTITY, Controller: CONTROLLER, Node: NODE }),
+  ...buildGrpcServices('v1alpha1', POD_RESOURCES.messages, POD_RESOURCES.services),
+  ...buildGrpcServices('csi.v1', CSI, { Identity: IDENTITY, Controller: CONTROLLER, Node: NODE }),
 };

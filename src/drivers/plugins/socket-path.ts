@@ -8,7 +8,7 @@ const SOCKET_PATH_MAX = 100;
  * Returns a path that fits into a socket address. A long path is reached through a descriptor of its folder, which
  * stays open until the process exits.
  */
-export async function shortPath(path: string): Promise<string> {
+export async function shortenSocketPath(path: string): Promise<string> {
   if (Buffer.byteLength(path) <= SOCKET_PATH_MAX) return path;
   const folder = dirname(path);
   const handle = folders.get(folder) ?? open(folder);

@@ -8,7 +8,7 @@ const UNMOUNT_MS = 30_000;
 /** Unmounts everything below a folder, innermost first. All mounts are tried, and then the first failure is thrown. */
 export async function unmountBelow(folder: string): Promise<void> {
   const text = await readFile('/proc/self/mountinfo', 'utf8').catch(() => ''); // The file is missing on systems other than Linux, where nothing is mounted.
-  const own = mountsBelow(folder, text);
+  const own = parseMountsBelow(folder, text);
   let failure: unknown;
   for (const path of own)
     await promisify(execFile)('umount', ['--', path], { timeout: UNMOUNT_MS }).catch((error: unknown) => {
@@ -20,7 +20,7 @@ export async function unmountBelow(folder: string): Promise<void> {
 /**
  * The mount points below a folder, parsed from `/proc/self/mountinfo`, in which spaces are written as octal escapes.
  */
-export function mountsBelow(folder: string, mountinfo: string): string[] {
+export function parseMountsBelow(folder: string, mountinfo: string): string[] {
   return mountinfo
     .split('\n')
     .map((line) =>

@@ -4,7 +4,7 @@ import { request as httpsRequest } from 'node:https';
 import { isIPv6 } from 'node:net';
 import { Fault } from '#src/base/fault.ts';
 import type { ProbeTarget } from '#src/base/ports/prober.ts';
-import { waitFairly } from '../system/fair-wait.ts';
+import { setPauseTolerantTimeout } from '../system/fair-wait.ts';
 
 /**
  * The number of body bytes that are read. The rest is not awaited, so a response that never ends still counts as a
@@ -112,7 +112,7 @@ function get({ url, path, headers, isHook }: Request, timeoutMs: number): Promis
       close();
     };
     let awaited = 'awaiting headers';
-    const stopWaiting = waitFairly(timeoutMs, () =>
+    const stopWaiting = setPauseTolerantTimeout(timeoutMs, () =>
       fail(`context deadline exceeded (Client.Timeout exceeded while ${awaited})`),
     );
     sent.on('error', (error: NodeJS.ErrnoException) =>

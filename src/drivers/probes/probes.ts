@@ -2,7 +2,7 @@
 import { connect } from 'node:net';
 import { Fault } from '#src/base/fault.ts';
 import type { Prober, ProbeResponse, ProbeTarget } from '#src/base/ports/prober.ts';
-import { waitFairly } from '../system/fair-wait.ts';
+import { setPauseTolerantTimeout } from '../system/fair-wait.ts';
 import { probeGrpc } from './grpc.ts';
 import { probeHttp } from './http.ts';
 
@@ -21,7 +21,7 @@ function probeTcp(host: string, port: number, timeoutMs: number): Promise<Record
       socket.destroy();
       reject(new Fault('RUNTIME_PROBE', `dial tcp ${host}:${port}: ${why}`, 'later'));
     };
-    const stopWaiting = waitFairly(timeoutMs, () => fail('i/o timeout'));
+    const stopWaiting = setPauseTolerantTimeout(timeoutMs, () => fail('i/o timeout'));
     socket.once('connect', () => {
       stopWaiting();
       socket.destroy();

@@ -6,11 +6,17 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { Runtime, RuntimeEvent } from '#src/base/ports/runtime.ts';
-import { quietClock } from '../clock.ts';
-import { readJson } from '../system/json-files.ts';
-import { startTimeOf } from '../system/process-identity.ts';
-import { type ContainerFile, listNames, type RuntimeFiles, type SandboxFile, type StateFile } from './files.ts';
-import { containerState, sandboxState } from './state.ts';
+import { unrefClock } from '../clock.ts';
+import { readJsonFile } from '../system/json-files.ts';
+import { processStartTime } from '../system/process-identity.ts';
+import {
+  type ContainerFile,
+  listDirectorySorted,
+  type RuntimeFiles,
+  type SandboxFile,
+  type ShimStateFile,
+} from './files.ts';
+import { readProcessContainerState, readProcessSandboxState } from './state.ts';
 
 const STATE_UNREADABLE: ExpiringProblemKind = {
   part: 'container-runtime',
@@ -30,7 +36,7 @@ interface Events {
   forget(id: string): void;
 }
 
-export function createEvents(files: RuntimeFiles, log: Log): Events {
+export function createProcessExitEvents(files: RuntimeFiles, log: Log): Events {
   const listeners = new Set<(event: RuntimeEvent) => void>();
   const reported = new Set<string>();
   /**
@@ -39,18 +45,18 @@ export function createEvents(files: RuntimeFiles, log: Log): Events {
    */
   const running = new Map<string, { pid: number; started: string } | undefined>();
   let watcher: FSWatcher | undefined;
-  const loop = createLoop({ clock: quietClock, look: () => quietly(look), pauseMs: LOOK_MS });
+  const loop = createLoop({ clock: unrefClock, look: () => quietly(poll), pauseMs: LOOK_MS });
 
   function report(id: string): void {
     if (reported.has(id)) return;
-    const file = readJson<ContainerFile>(files.container(id, 'container.json'));
+    const file = readJsonFile<ContainerFile>(files.container(id, 'container.json'));
     if (!file?.started) return;
-    const { state } = containerState(files, file);
-    const program = state === 'running' ? readJson<StateFile>(files.container(id, 'state.json')) : undefined;
+    const { state } = readProcessContainerState(files, file);
+    const program = state === 'running' ? readJsonFile<ShimStateFile>(files.container(id, 'state.json')) : undefined;
     if (program !== undefined) running.set(id, program);
     if (state !== 'exited') return;
     reported.add(id);
-    const sandbox = readJson<SandboxFile>(files.sandbox(file.sandboxId));
+    const sandbox = readJsonFile<SandboxFile>(files.sandbox(file.sandboxId));
     for (const listener of listeners)
       listener({
         type: 'containerExited',
@@ -63,18 +69,18 @@ export function createEvents(files: RuntimeFiles, log: Log): Events {
   function runsStill(id: string): boolean {
     if (!running.has(id)) return false;
     const program = running.get(id);
-    if (program === undefined || startTimeOf(program.pid) === program.started) return true;
+    if (program === undefined || processStartTime(program.pid) === program.started) return true;
     running.delete(id);
     return false;
   }
 
-  function look(): void {
-    for (const id of listNames(files.containers)) if (!runsStill(id)) report(id);
-    for (const name of listNames(files.sandboxes)) {
+  function poll(): void {
+    for (const id of listDirectorySorted(files.containers)) if (!runsStill(id)) report(id);
+    for (const name of listDirectorySorted(files.sandboxes)) {
       if (runsStill(name.replace(/\.json$/, ''))) continue;
-      const file = readJson<SandboxFile>(join(files.sandboxes, name));
+      const file = readJsonFile<SandboxFile>(join(files.sandboxes, name));
       if (!file || file.stopped || reported.has(file.id)) continue;
-      if (sandboxState(file).state === 'ready') {
+      if (readProcessSandboxState(file).state === 'ready') {
         running.set(file.id, file.holder);
         continue;
       }

@@ -21,7 +21,7 @@ export interface ContainerFile {
   started: boolean;
 }
 
-export interface StateFile {
+export interface ShimStateFile {
   pid: number;
   started: string;
   shimPid: number;
@@ -30,7 +30,7 @@ export interface StateFile {
   startedAtMs: number;
 }
 
-export interface ExitFile {
+export interface ShimExitFile {
   exitCode: number;
   signal?: number;
   finishedAtMs: number;
@@ -38,7 +38,7 @@ export interface ExitFile {
   message?: string;
 }
 
-export function listNames(directory: string): string[] {
+export function listDirectorySorted(directory: string): string[] {
   return existsSync(directory) ? readdirSync(directory).toSorted() : [];
 }
 
@@ -73,7 +73,10 @@ export function runtimeFiles(directory: string): RuntimeFiles {
  * Whether a program exists and is executable. This is checked in advance, because under nsenter a missing program would
  * look as if it had run and failed.
  */
-export function isThere(program: string, { cwd, env }: { cwd: string; env: Record<string, string> }): boolean {
+export function isProgramExecutable(
+  program: string,
+  { cwd, env }: { cwd: string; env: Record<string, string> },
+): boolean {
   const places = program.includes('/') ? [''] : (env['PATH'] ?? '').split(':').map((place) => `${place}/`);
   return places.some((place) => {
     try {

@@ -6,9 +6,9 @@ import { userInfo } from 'node:os';
 import { fileURLToPath } from 'node:url';
 import { Fault } from '#src/base/fault.ts';
 import type { ContainerSpec } from '#src/base/ports/runtime.ts';
-import { DEMO_IMAGE, isDemo } from '../engines/demo-name.ts';
+import { DEMO_IMAGE, isDemoImage } from '../engines/demo-name.ts';
 import { findProgram } from '../system/commands.ts';
-import { bootId, startTimeOf } from '../system/process-identity.ts';
+import { bootId, processStartTime } from '../system/process-identity.ts';
 import type { SandboxFile } from './files.ts';
 
 const DEMO = fileURLToPath(new URL('../engines/demo-server.js', import.meta.url));
@@ -17,16 +17,16 @@ const DEMO = fileURLToPath(new URL('../engines/demo-server.js', import.meta.url)
  * The LD_LIBRARY_PATH to pass on to other Node processes. On a machine without libatomic it points to a folder of the
  * package.
  */
-export const LIBRARIES: Record<string, string> =
+export const NODE_LIBRARY_PATH_ENV: Record<string, string> =
   process.env['LD_LIBRARY_PATH'] === undefined ? {} : { LD_LIBRARY_PATH: process.env['LD_LIBRARY_PATH'] };
 
 /** The directory in which programs look for token, ca.crt and namespace. */
 const SERVICE_ACCOUNT_PATH = '/var/run/secrets/kubernetes.io/serviceaccount';
 
 /** The command line of a container. Faults: RUNTIME_IMAGE_PULL if the spec names no program to run. */
-export function commandOf(spec: ContainerSpec): string[] {
+export function hostProcessCommand(spec: ContainerSpec): string[] {
   if (spec.command && spec.command.length > 0) return [...spec.command, ...(spec.args ?? [])];
-  if (isDemo(spec.image)) return [process.execPath, DEMO, ...(spec.args ?? [])];
+  if (isDemoImage(spec.image)) return [process.execPath, DEMO, ...(spec.args ?? [])];
   // The arguments are treated as the command, as for images without an entrypoint (busybox, alpine, debian): `kubectl
   // run -it --image=busybox -- sh`. Arguments that start with a flag need an entrypoint.
   const [program] = spec.args ?? [];
@@ -38,7 +38,7 @@ export function commandOf(spec: ContainerSpec): string[] {
   );
 }
 
-export function environmentOf(
+export function hostProcessEnvironment(
   spec: ContainerSpec,
   sandbox: SandboxFile,
   options: { namespaces: boolean; messageFile?: string | undefined },
@@ -52,8 +52,8 @@ export function environmentOf(
     env['POD_IP'] = sandbox.spec.podIp;
     env['KONTIKI_LISTEN'] = sandbox.spec.podIp;
   }
-  if (isDemo(spec.image)) {
-    Object.assign(env, LIBRARIES);
+  if (isDemoImage(spec.image)) {
+    Object.assign(env, NODE_LIBRARY_PATH_ENV);
     env['POD_NAME'] = sandbox.spec.podName;
     env['NODE_NAME'] = sandbox.spec.labels['kontiki.node'] ?? '';
   }
@@ -68,7 +68,7 @@ export function environmentOf(
 }
 
 /** Starts a sleeping process that holds a new network namespace and outlives this node process. */
-export async function startHolder(options: { unshare?: string }): Promise<SandboxFile['holder']> {
+export async function startNetnsHolder(options: { unshare?: string }): Promise<SandboxFile['holder']> {
   const unshare = options.unshare ?? findProgram('unshare');
   const sleep = findProgram('sleep');
   const sh = findProgram('sh');
@@ -95,7 +95,7 @@ export async function startHolder(options: { unshare?: string }): Promise<Sandbo
   });
   child.stdout.destroy();
   const pid = child.pid ?? 0;
-  const started = startTimeOf(pid);
+  const started = processStartTime(pid);
   if (started === undefined) throw new Fault('RUNTIME_START_FAILED', 'the sandbox ended at once', 'later');
   return { pid, started, bootId: bootId() };
 }

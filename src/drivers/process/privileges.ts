@@ -11,7 +11,7 @@ function refuse(what: string, why: string): never {
 }
 
 /** Rejects sandbox settings that the process runtime cannot apply. Faults: RUNTIME_UNSUPPORTED. */
-export function refuseSandbox(spec: SandboxSpec): void {
+export function rejectUnsupportedSandbox(spec: SandboxSpec): void {
   if (spec.sysctls && Object.keys(spec.sysctls).length > 0)
     refuse('securityContext.sysctls', 'the process runtime sets none');
   if (spec.runtimeHandler !== undefined)
@@ -26,7 +26,7 @@ interface Who {
 const self = (): Who => ({ uid: process.getuid?.() ?? 0, gid: process.getgid?.() ?? 0 });
 
 /** The setpriv arguments to put before the command. Faults: RUNTIME_UNSUPPORTED, naming the unsupported field. */
-export function privilegesOf(spec: ContainerSpec, who: Who = self()): string[] {
+export function setprivArguments(spec: ContainerSpec, who: Who = self()): string[] {
   refuseUnkept(spec);
   const isRoot = who.uid === 0;
   const { uid, gid } = spec.user ?? {};

@@ -6,37 +6,37 @@
  */
 import { existsSync, mkdirSync } from 'node:fs';
 import type { Runtime } from '#src/base/ports/runtime.ts';
-import { DEMO_IMAGE, isDemo } from '../engines/demo-name.ts';
-import { dialInside } from '../engines/dial-inside.ts';
-import { dialTcp, overTls } from '../engines/dial.ts';
-import { openLog } from '../engines/log-files.ts';
+import { DEMO_IMAGE, isDemoImage } from '../engines/demo-name.ts';
+import { dialInsideNetns } from '../engines/dial-inside.ts';
+import { dialTcp, wrapConnectionInTls } from '../engines/dial.ts';
+import { openCriLogFile } from '../engines/log-files.ts';
 import type { ContainerEngine } from '../engines/pod-files.ts';
-import { trafficOf } from '../engines/traffic.ts';
-import { writeJson } from '../system/json-files.ts';
-import { isSame } from '../system/process-identity.ts';
+import { readNetworkTraffic } from '../engines/traffic.ts';
+import { writeJsonFileAtomic } from '../system/json-files.ts';
+import { isSameProcessAlive } from '../system/process-identity.ts';
 import { openSubPath } from '../volumes/sub-path.ts';
 import { fileBytes } from '../volumes/volumes.ts';
-import { createEvents } from './events.ts';
+import { createProcessExitEvents } from './events.ts';
 import { type ContainerFile, runtimeFiles } from './files.ts';
-import { commandOf, environmentOf } from './launch.ts';
-import { privilegesOf } from './privileges.ts';
-import { createRecords, type Records, signal } from './records.ts';
-import { ownNames } from './resolv-conf.ts';
-import { createSandboxes, newId } from './sandboxes.ts';
-import { attachTo, startExec } from './sessions.ts';
+import { hostProcessCommand, hostProcessEnvironment } from './launch.ts';
+import { setprivArguments } from './privileges.ts';
+import { createProcessRuntimeRecords, type ProcessRuntimeRecords, signalContainerProcesses } from './records.ts';
+import { resolvConfWrapperArgs } from './resolv-conf.ts';
+import { createProcessSandboxes, newProcessRuntimeId } from './sandboxes.ts';
+import { attachToHostProcess, startHostProcessExec } from './sessions.ts';
 import { type ProcessRuntimeOptions, RESOLV_CONF, startShim } from './start.ts';
-import { containerState, sandboxState } from './state.ts';
-import { usageOf } from './usage.ts';
-import { createProcessVolumes, noImages } from './volumes.ts';
+import { readProcessContainerState, readProcessSandboxState } from './state.ts';
+import { readProcessContainerUsage } from './usage.ts';
+import { createProcessVolumes, noImagesFault } from './volumes.ts';
 
 /** The exit code of a removed container, as after SIGKILL. */
 const KILLED = 137;
 
 export function createProcessRuntime(options: ProcessRuntimeOptions): ContainerEngine {
   const files = runtimeFiles(options.directory);
-  const records = createRecords(files);
-  const sandboxes = createSandboxes(options, records);
-  const events = createEvents(files, options.log);
+  const records = createProcessRuntimeRecords(files);
+  const sandboxes = createProcessSandboxes(options, records);
+  const events = createProcessExitEvents(files, options.log);
   const containers = containerCalls(options, records, (id) => events.forget(id));
   return {
     volumes: createProcessVolumes(files.volumes),
@@ -58,7 +58,7 @@ export function createProcessRuntime(options: ProcessRuntimeOptions): ContainerE
       events.forget(id);
     },
     ...containers,
-    traffic: (pid) => Promise.resolve(trafficOf(pid)),
+    traffic: (pid) => Promise.resolve(readNetworkTraffic(pid)),
     onEvent: events.subscribe,
     ...sessionCalls(options, records),
     ...imageCalls,
@@ -69,21 +69,21 @@ export function createProcessRuntime(options: ProcessRuntimeOptions): ContainerE
 const imageCalls = {
   ensureImage: (image) =>
     Promise.resolve({
-      imageId: isDemo(image) ? 'process://kontiki/demo' : 'process://host',
+      imageId: isDemoImage(image) ? 'process://kontiki/demo' : 'process://host',
       pulled: false,
       bytes: 0,
       // The processes run as the node's user.
       user: String(process.getuid?.() ?? 0),
     }),
   listImages: () => Promise.resolve([{ id: 'process://kontiki/demo', names: [DEMO_IMAGE], bytes: 0 }]),
-  saveImage: () => Promise.reject(noImages()),
-  loadImages: () => Promise.reject(noImages()),
+  saveImage: () => Promise.reject(noImagesFault()),
+  loadImages: () => Promise.reject(noImagesFault()),
   removeUnusedImage: () => Promise.resolve(undefined),
 } satisfies Partial<Runtime>;
 
 function containerCalls(
   options: ProcessRuntimeOptions,
-  records: Records,
+  records: ProcessRuntimeRecords,
   forget: (id: string) => void,
 ): Pick<
   ContainerEngine,
@@ -101,12 +101,12 @@ function containerCalls(
   return {
     async createContainer(sandboxId, spec) {
       records.sandbox(sandboxId);
-      commandOf(spec);
-      privilegesOf(spec);
+      hostProcessCommand(spec);
+      setprivArguments(spec);
       const mounts = spec.mounts.map(({ subPath, ...mount }) =>
         subPath ? { ...mount, hostPath: openedAt(mount.hostPath, subPath) } : mount,
       );
-      const id = newId();
+      const id = newProcessRuntimeId();
       mkdirSync(files.container(id), { recursive: true, mode: 0o711 });
       const file: ContainerFile = {
         id,
@@ -115,7 +115,7 @@ function containerCalls(
         createdAtMs: Date.now(),
         started: false,
       };
-      writeJson(files.container(id, 'container.json'), file);
+      writeJsonFileAtomic(files.container(id, 'container.json'), file);
       return { id };
     },
     async startContainer(id) {
@@ -128,7 +128,7 @@ function containerCalls(
     async signalContainer(id, name) {
       records.container(id);
       const state = records.state(id);
-      if (state) signal(state, name as NodeJS.Signals);
+      if (state) signalContainerProcesses(state, name as NodeJS.Signals);
     },
     removeContainer(id) {
       records.kill(id);
@@ -136,14 +136,14 @@ function containerCalls(
       forget(id);
       return Promise.resolve();
     },
-    listContainers: () => Promise.resolve(records.containers().map((file) => containerState(files, file))),
-    inspectContainer: (id) => Promise.resolve().then(() => containerState(files, records.container(id))),
+    listContainers: () => Promise.resolve(records.containers().map((file) => readProcessContainerState(files, file))),
+    inspectContainer: (id) => Promise.resolve().then(() => readProcessContainerState(files, records.container(id))),
     async usage(ids) {
       const running = ids.flatMap((containerId) => {
         const state = records.state(containerId);
-        return isSame(state) ? [{ containerId, pid: state?.pid ?? 0 }] : [];
+        return isSameProcessAlive(state) ? [{ containerId, pid: state?.pid ?? 0 }] : [];
       });
-      return await usageOf(running);
+      return await readProcessContainerUsage(running);
     },
     // A container's processes can write anywhere on the host, so only its log is counted.
     diskParts: (id) => Promise.resolve().then(() => ({ logBytes: fileBytes(files.container(id, 'log')) })),
@@ -162,38 +162,41 @@ function openedAt(root: string, subPath: string): string {
 
 function sessionCalls(
   options: ProcessRuntimeOptions,
-  records: Records,
+  records: ProcessRuntimeRecords,
 ): Pick<ContainerEngine, 'logs' | 'exec' | 'attach' | 'dial'> {
   const { files } = records;
   return {
     async logs(id, logOptions) {
       const file = records.container(id);
-      return openLog(
+      return openCriLogFile(
         files.container(id, 'log'),
         logOptions,
-        () => !existsSync(files.container(id)) || containerState(files, file).state === 'exited',
+        () => !existsSync(files.container(id)) || readProcessContainerState(files, file).state === 'exited',
       );
     },
     exec: (id, execOptions) =>
       Promise.resolve().then(() => {
         const file = records.container(id);
         const sandbox = records.sandbox(file.sandboxId);
-        return startExec({
+        return startHostProcessExec({
           ...execOptions,
-          env: environmentOf(file.spec, sandbox, options),
+          env: hostProcessEnvironment(file.spec, sandbox, options),
           cwd: file.spec.workingDir ?? '/',
-          privileges: [...ownNames(sandbox.spec.dns, files.container(id, RESOLV_CONF)), ...privilegesOf(file.spec)],
-          netnsPath: sandboxState(sandbox).netnsPath,
+          privileges: [
+            ...resolvConfWrapperArgs(sandbox.spec.dns, files.container(id, RESOLV_CONF)),
+            ...setprivArguments(file.spec),
+          ],
+          netnsPath: readProcessSandboxState(sandbox).netnsPath,
         });
       }),
     attach: async (id, { stdin }) => {
       const { spec } = records.container(id);
       const exitCodeOf = (): number | undefined => {
         if (!existsSync(files.container(id))) return KILLED;
-        const state = containerState(files, records.container(id));
+        const state = readProcessContainerState(files, records.container(id));
         return state.state === 'exited' ? (state.exitCode ?? KILLED) : undefined;
       };
-      return await attachTo({
+      return await attachToHostProcess({
         directory: files.container(id),
         hasShimSocket: spec.stdin || spec.tty,
         stdin,
@@ -201,13 +204,13 @@ function sessionCalls(
       });
     },
     async dial(sandboxId, port, { tls } = { tls: false }) {
-      const { netnsPath, ip } = sandboxState(records.sandbox(sandboxId));
+      const { netnsPath, ip } = readProcessSandboxState(records.sandbox(sandboxId));
       const connection = await dialTcp(ip ?? '127.0.0.1', port).catch((error: unknown) => {
         // A server may listen only on the Pod's loopback, which Kubernetes' port-forward connects to.
         if (netnsPath === undefined) throw error;
-        return dialInside(netnsPath, ['127.0.0.1'], port);
+        return dialInsideNetns(netnsPath, ['127.0.0.1'], port);
       });
-      return tls ? await overTls(connection) : connection;
+      return tls ? await wrapConnectionInTls(connection) : connection;
     },
   };
 }

@@ -2,11 +2,17 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
-import { isSame } from '#src/drivers/system/process-identity.ts';
-import { readJson } from '../system/json-files.ts';
-import { type ContainerFile, listNames, type RuntimeFiles, type SandboxFile, type StateFile } from './files.ts';
+import { isSameProcessAlive } from '#src/drivers/system/process-identity.ts';
+import { readJsonFile } from '../system/json-files.ts';
+import {
+  type ContainerFile,
+  listDirectorySorted,
+  type RuntimeFiles,
+  type SandboxFile,
+  type ShimStateFile,
+} from './files.ts';
 
-export interface Records {
+export interface ProcessRuntimeRecords {
   readonly files: RuntimeFiles;
   /** Reads a sandbox. Faults: RUNTIME_NOT_FOUND. */
   sandbox(id: string): SandboxFile;
@@ -15,7 +21,7 @@ export interface Records {
   container(id: string): ContainerFile;
   containers(): ContainerFile[];
   /** The state that a container's shim has written; undefined if there is none yet. */
-  state(containerId: string): StateFile | undefined;
+  state(containerId: string): ShimStateFile | undefined;
   /**
    * Kills a container, even if its shim was started by an earlier process of this node and has not written its state
    * yet.
@@ -23,40 +29,41 @@ export interface Records {
   kill(containerId: string): void;
 }
 
-export function createRecords(files: RuntimeFiles): Records {
+export function createProcessRuntimeRecords(files: RuntimeFiles): ProcessRuntimeRecords {
   const containerFile = (id: string): ContainerFile | undefined =>
-    readJson<ContainerFile>(files.container(id, 'container.json'));
-  const state = (id: string): StateFile | undefined => readJson<StateFile>(files.container(id, 'state.json'));
+    readJsonFile<ContainerFile>(files.container(id, 'container.json'));
+  const state = (id: string): ShimStateFile | undefined =>
+    readJsonFile<ShimStateFile>(files.container(id, 'state.json'));
   return {
     files,
     sandbox(id) {
-      const file = readJson<SandboxFile>(files.sandbox(id));
+      const file = readJsonFile<SandboxFile>(files.sandbox(id));
       if (!file) throw new Fault('RUNTIME_NOT_FOUND', `there is no sandbox ${id}`, 'never');
       return file;
     },
     sandboxes: () =>
-      listNames(files.sandboxes)
+      listDirectorySorted(files.sandboxes)
         .filter((name) => name.endsWith('.json'))
-        .flatMap((name) => readJson<SandboxFile>(join(files.sandboxes, name)) ?? []),
+        .flatMap((name) => readJsonFile<SandboxFile>(join(files.sandboxes, name)) ?? []),
     container(id) {
       const file = containerFile(id);
       if (!file) throw new Fault('RUNTIME_NOT_FOUND', `there is no container ${id}`, 'never');
       return file;
     },
-    containers: () => listNames(files.containers).flatMap((id) => containerFile(id) ?? []),
+    containers: () => listDirectorySorted(files.containers).flatMap((id) => containerFile(id) ?? []),
     state,
     kill(id) {
       // If its spec is missing, the shim kills the container as soon as it has written its state.
       if (!state(id)) rmSync(files.container(id, 'spec.json'), { force: true });
       const begun = state(id);
-      if (begun) signal(begun, 'SIGKILL');
+      if (begun) signalContainerProcesses(begun, 'SIGKILL');
     },
   };
 }
 
 /** Sends a signal to the processes of a container. */
-export function signal(state: StateFile, name: NodeJS.Signals): void {
-  if (!isSame({ pid: state.pid, started: state.started, bootId: state.bootId }) || state.pid <= 1) return;
+export function signalContainerProcesses(state: ShimStateFile, name: NodeJS.Signals): void {
+  if (!isSameProcessAlive({ pid: state.pid, started: state.started, bootId: state.bootId }) || state.pid <= 1) return;
   try {
     // The container leads its own process group: its children get the signal too.
     process.kill(-state.pid, name);

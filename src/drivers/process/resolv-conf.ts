@@ -5,7 +5,7 @@
 import { spawnSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import type { DnsSpec } from '#src/base/ports/runtime.ts';
-import { hostResolvConf, resolvFile } from '../engines/pod-files.ts';
+import { buildResolvConf, hostResolvConf } from '../engines/pod-files.ts';
 import { findProgram } from '../system/commands.ts';
 
 const PROBE_TIMEOUT_MS = 5000;
@@ -24,10 +24,10 @@ function mayMount(unshare: string): boolean {
  * The arguments to put before the command so that it sees its own resolv.conf; empty if the host's file is used. `path`
  * is where the container's file is written.
  */
-export function ownNames(dns: DnsSpec | undefined, path: string): string[] {
+export function resolvConfWrapperArgs(dns: DnsSpec | undefined, path: string): string[] {
   const unshare = findProgram('unshare');
   const sh = findProgram('sh');
   if (dns === undefined || process.getuid?.() !== 0 || !unshare || !sh || !mayMount(unshare)) return [];
-  writeFileSync(path, resolvFile(dns, hostResolvConf()), { mode: 0o644 });
+  writeFileSync(path, buildResolvConf(dns, hostResolvConf()), { mode: 0o644 });
   return [unshare, ...NAMESPACE, sh, '-c', 'mount --bind "$0" /etc/resolv.conf 2>/dev/null; exec "$@"', path];
 }

@@ -3,28 +3,28 @@ import { randomBytes } from 'node:crypto';
 import { Fault } from '#src/base/fault.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import { createHostPorts } from '../host-ports/host-ports.ts';
-import { readJson, writeJson } from '../system/json-files.ts';
-import { isSame, signalUnlessGone } from '../system/process-identity.ts';
-import { listNames, type SandboxFile } from './files.ts';
-import { startHolder } from './launch.ts';
-import { refuseSandbox } from './privileges.ts';
-import type { Records } from './records.ts';
+import { readJsonFile, writeJsonFileAtomic } from '../system/json-files.ts';
+import { isSameProcessAlive, signalUnlessGone } from '../system/process-identity.ts';
+import { listDirectorySorted, type SandboxFile } from './files.ts';
+import { startNetnsHolder } from './launch.ts';
+import { rejectUnsupportedSandbox } from './privileges.ts';
+import type { ProcessRuntimeRecords } from './records.ts';
 import type { ProcessRuntimeOptions } from './start.ts';
-import { sandboxState } from './state.ts';
+import { readProcessSandboxState } from './state.ts';
 
 const SANDBOXES_MAX = 2000;
 
-export const newId = (): string => randomBytes(8).toString('hex');
+export const newProcessRuntimeId = (): string => randomBytes(8).toString('hex');
 
-export function createSandboxes(
+export function createProcessSandboxes(
   options: ProcessRuntimeOptions,
-  records: Records,
+  records: ProcessRuntimeRecords,
 ): Pick<Runtime, 'runSandbox' | 'stopSandbox' | 'listSandboxes'> {
   const { files } = records;
   const hostPorts = createHostPorts(options.log, options.hostPorts);
 
   async function openPorts(file: SandboxFile): Promise<string[]> {
-    const { ip, state } = sandboxState(file);
+    const { ip, state } = readProcessSandboxState(file);
     if (ip === undefined || state !== 'ready') return [];
     // Without a namespace a Pod listens on a loopback address, so a wildcard host port would conflict with the Pod's
     // own listener.
@@ -37,32 +37,32 @@ export function createSandboxes(
 
   return {
     async runSandbox(spec) {
-      if (listNames(files.sandboxes).length >= SANDBOXES_MAX) {
+      if (listDirectorySorted(files.sandboxes).length >= SANDBOXES_MAX) {
         const why = `${SANDBOXES_MAX} sandboxes are the limit of the process runtime`;
         throw new Fault('RUNTIME_UNAVAILABLE', why, 'later');
       }
-      refuseSandbox(spec);
-      const holder = options.namespaces && !spec.hostNetwork ? await startHolder(options) : undefined;
-      const created = { id: newId(), spec, createdAtMs: Date.now(), stopped: false };
+      rejectUnsupportedSandbox(spec);
+      const holder = options.namespaces && !spec.hostNetwork ? await startNetnsHolder(options) : undefined;
+      const created = { id: newProcessRuntimeId(), spec, createdAtMs: Date.now(), stopped: false };
       const file: SandboxFile = { ...created, ...(holder ? { holder } : {}) };
-      writeJson(files.sandbox(file.id), file);
+      writeJsonFileAtomic(files.sandbox(file.id), file);
       const notes = await openPorts(file);
-      return { ...sandboxState(file), ...(notes.length > 0 ? { notes } : {}) };
+      return { ...readProcessSandboxState(file), ...(notes.length > 0 ? { notes } : {}) };
     },
     stopSandbox(id) {
       hostPorts.close(id);
-      const file = readJson<SandboxFile>(files.sandbox(id));
+      const file = readJsonFile<SandboxFile>(files.sandbox(id));
       if (!file) return Promise.resolve();
       for (const container of records.containers()) if (container.sandboxId === id) records.kill(container.id);
-      writeJson(files.sandbox(id), { ...file, stopped: true });
-      if (file.holder && isSame(file.holder)) signalUnlessGone(file.holder.pid, 'SIGKILL');
+      writeJsonFileAtomic(files.sandbox(id), { ...file, stopped: true });
+      if (file.holder && isSameProcessAlive(file.holder)) signalUnlessGone(file.holder.pid, 'SIGKILL');
       return Promise.resolve();
     },
     async listSandboxes() {
       const all = records.sandboxes();
       hostPorts.keepOnly(new Set(all.map(({ id }) => id)));
       for (const file of all) if (file.spec.hostPorts) await openPorts(file);
-      return all.map(sandboxState);
+      return all.map(readProcessSandboxState);
     },
   };
 }

@@ -6,9 +6,9 @@ import type { ExecSession, OutputStream } from '#src/base/ports/runtime.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createFrameParser, type OutputHandler } from '../engines/output-frames.ts';
 import { findProgram } from '../system/commands.ts';
-import { openLog } from '../engines/log-files.ts';
-import { writeTo } from '../system/pipes.ts';
-import { isThere } from './files.ts';
+import { openCriLogFile } from '../engines/log-files.ts';
+import { writeWithBackpressure } from '../system/pipes.ts';
+import { isProgramExecutable } from './files.ts';
 
 /** The exit code after SIGKILL. */
 const KILLED = 137;
@@ -49,7 +49,7 @@ function resizeTerminal(scriptPid: number, size: { columns: number; rows: number
   }
 }
 
-export function startExec(options: {
+export function startHostProcessExec(options: {
   command: string[];
   tty: boolean;
   stdin: boolean;
@@ -62,7 +62,7 @@ export function startExec(options: {
   const { tty, netnsPath, privileges } = options;
   const command = tty ? terminalCommand(options.command) : options.command;
   const nsenter = findProgram('nsenter') ?? 'nsenter';
-  const isKnown = isThere(command[0] ?? '', options);
+  const isKnown = isProgramExecutable(command[0] ?? '', options);
   // A missing program is spawned without wrappers, so that the failure is reported as "not found".
   const [program = '', ...args] = isKnown
     ? [...(netnsPath ? [nsenter, `--net=${netnsPath}`, '--'] : []), ...privileges, ...command]
@@ -94,7 +94,7 @@ export function startExec(options: {
   };
   return {
     output,
-    write: (chunk) => writeTo(child.stdin, chunk),
+    write: (chunk) => writeWithBackpressure(child.stdin, chunk),
     closeStdin: () => void child.stdin.end(),
     resize: (columns, rows) => {
       if (tty) resizeTerminal(child.pid ?? 0, { columns, rows });
@@ -108,7 +108,7 @@ export function startExec(options: {
  * Attaches to a container. A container with stdin or a terminal has a socket at its shim, which streams in both
  * directions. For other containers the log is followed line by line, starting now.
  */
-export async function attachTo(at: {
+export async function attachToHostProcess(at: {
   directory: string;
   hasShimSocket: boolean;
   stdin: boolean;
@@ -117,7 +117,7 @@ export async function attachTo(at: {
 }): Promise<ExecSession> {
   const exitedOf = async (): Promise<{ exitCode: number }> => ({ exitCode: at.exitCodeOf() ?? KILLED });
   if (!at.hasShimSocket) {
-    const output = openLog(
+    const output = openCriLogFile(
       `${at.directory}/log`,
       { follow: true, timestamps: false, tailLines: 0 },
       () => at.exitCodeOf() !== undefined,
@@ -137,7 +137,7 @@ export async function attachTo(at: {
     const head = Buffer.alloc(HEAD_BYTES);
     head[0] = type;
     head.writeUInt32BE(payload.length, 1);
-    return writeTo(socket, Buffer.concat([head, payload]));
+    return writeWithBackpressure(socket, Buffer.concat([head, payload]));
   };
   const quietly = (written: Promise<void>): void => void written.catch(() => undefined); // A failed write is ignored, because the end of the socket reports it.
   return {

@@ -6,20 +6,20 @@ import { Fault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { HostPortRules } from '#src/drivers/dataplane/host-port-rules.ts';
-import { readJson, writeJson } from '../system/json-files.ts';
+import { readJsonFile, writeJsonFileAtomic } from '../system/json-files.ts';
 import {
   type ContainerFile,
-  type ExitFile,
-  isThere,
+  isProgramExecutable,
   type RuntimeFiles,
   type SandboxFile,
-  type StateFile,
+  type ShimExitFile,
+  type ShimStateFile,
 } from './files.ts';
-import { commandOf, environmentOf, LIBRARIES } from './launch.ts';
-import { privilegesOf } from './privileges.ts';
-import { ownNames } from './resolv-conf.ts';
+import { hostProcessCommand, hostProcessEnvironment, NODE_LIBRARY_PATH_ENV } from './launch.ts';
+import { setprivArguments } from './privileges.ts';
+import { resolvConfWrapperArgs } from './resolv-conf.ts';
 import { terminalCommand } from './sessions.ts';
-import { makeMessageFile, sandboxState } from './state.ts';
+import { createProcessMessageFile, readProcessSandboxState } from './state.ts';
 
 const NO_SHIM: ExpiringProblemKind = {
   part: 'container-runtime',
@@ -38,16 +38,19 @@ export async function startShim(
   { file, sandbox, namespaces, log }: { file: ContainerFile; sandbox: SandboxFile; namespaces: boolean; log: Log },
 ): Promise<void> {
   const { id } = file;
-  const state = sandboxState(sandbox);
+  const state = readProcessSandboxState(sandbox);
   if (state.state !== 'ready')
     throw new Fault('RUNTIME_START_FAILED', `sandbox ${file.sandboxId} is not running`, 'later');
-  const command = commandOf(file.spec);
+  const command = hostProcessCommand(file.spec);
   const cwd = file.spec.workingDir ?? '/';
-  const env = environmentOf(file.spec, sandbox, { namespaces, messageFile: makeMessageFile(files, id) });
-  writeJson(files.container(id, 'spec.json'), {
+  const env = hostProcessEnvironment(file.spec, sandbox, {
+    namespaces,
+    messageFile: createProcessMessageFile(files, id),
+  });
+  writeJsonFileAtomic(files.container(id, 'spec.json'), {
     argv: [
-      ...ownNames(sandbox.spec.dns, files.container(id, RESOLV_CONF)),
-      ...privilegesOf(file.spec),
+      ...resolvConfWrapperArgs(sandbox.spec.dns, files.container(id, RESOLV_CONF)),
+      ...setprivArguments(file.spec),
       ...(file.spec.tty ? terminalCommand(command) : command),
     ],
     cwd,
@@ -64,18 +67,18 @@ export async function startShim(
       'never',
     );
   }
-  writeJson(files.container(id, 'container.json'), { ...file, started: true });
-  if (!isThere(command[0] ?? '', { cwd, env })) {
+  writeJsonFileAtomic(files.container(id, 'container.json'), { ...file, started: true });
+  if (!isProgramExecutable(command[0] ?? '', { cwd, env })) {
     const message = `exec: "${command[0]}": executable file not found (the process runtime runs the host's files)`;
-    const exit: ExitFile = { finishedAtMs: Date.now(), exitCode: 128, reason: 'StartError', message };
-    writeJson(files.container(id, 'exit.json'), exit);
+    const exit: ShimExitFile = { finishedAtMs: Date.now(), exitCode: 128, reason: 'StartError', message };
+    writeJsonFileAtomic(files.container(id, 'exit.json'), exit);
     throw new Fault('RUNTIME_START_FAILED', message, 'never');
   }
   const shim = spawn(process.execPath, ['--max-semi-space-size=1', SHIM, files.container(id)], {
     detached: true,
     stdio: 'ignore',
     cwd: '/',
-    env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', ...LIBRARIES },
+    env: { PATH: '/usr/sbin:/usr/bin:/sbin:/bin', ...NODE_LIBRARY_PATH_ENV },
   });
   shim.on('error', (error) =>
     log.error('a shim could not be started', { container: id, error: error.message }, NO_SHIM),
@@ -87,10 +90,10 @@ export async function startShim(
 async function untilStarted(files: RuntimeFiles, id: string): Promise<void> {
   const end = Date.now() + START_TIMEOUT_MS;
   while (Date.now() < end) {
-    const exit = readJson<ExitFile>(files.container(id, 'exit.json'));
+    const exit = readJsonFile<ShimExitFile>(files.container(id, 'exit.json'));
     if (exit?.reason === 'StartError')
       throw new Fault('RUNTIME_START_FAILED', exit.message ?? 'the command could not be started', 'never');
-    if (exit || readJson<StateFile>(files.container(id, 'state.json'))) return;
+    if (exit || readJsonFile<ShimStateFile>(files.container(id, 'state.json'))) return;
     await new Promise((resolve) => setTimeout(resolve, 5));
   }
   throw new Fault(

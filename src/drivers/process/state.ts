@@ -1,14 +1,14 @@
 /** Derives the states of sandboxes and containers from their files and from the processes that those files name. */
 import { chmodSync, closeSync, existsSync, fstatSync, openSync, readSync, writeFileSync } from 'node:fs';
 import type { RuntimeContainerState, SandboxState } from '#src/base/ports/runtime.ts';
-import { isDemo } from '../engines/demo-name.ts';
-import { readJson, throwUnlessGone, writeJson } from '../system/json-files.ts';
-import { isSame } from '../system/process-identity.ts';
-import type { ContainerFile, ExitFile, RuntimeFiles, SandboxFile, StateFile } from './files.ts';
+import { isDemoImage } from '../engines/demo-name.ts';
+import { readJsonFile, rethrowIfOutOfDescriptors, writeJsonFileAtomic } from '../system/json-files.ts';
+import { isSameProcessAlive } from '../system/process-identity.ts';
+import type { ContainerFile, RuntimeFiles, SandboxFile, ShimExitFile, ShimStateFile } from './files.ts';
 
-export function sandboxState(file: SandboxFile): SandboxState {
+export function readProcessSandboxState(file: SandboxFile): SandboxState {
   const { id, spec, holder } = file;
-  const ready = !file.stopped && (holder ? isSame(holder) : true);
+  const ready = !file.stopped && (holder ? isSameProcessAlive(holder) : true);
   return {
     id,
     podUid: spec.podUid,
@@ -21,10 +21,10 @@ export function sandboxState(file: SandboxFile): SandboxState {
   };
 }
 
-export function containerState(files: RuntimeFiles, file: ContainerFile): RuntimeContainerState {
+export function readProcessContainerState(files: RuntimeFiles, file: ContainerFile): RuntimeContainerState {
   const { id, spec } = file;
-  const state = readJson<StateFile>(files.container(id, 'state.json'));
-  const sandbox = readJson<SandboxFile>(files.sandbox(file.sandboxId));
+  const state = readJsonFile<ShimStateFile>(files.container(id, 'state.json'));
+  const sandbox = readJsonFile<SandboxFile>(files.sandbox(file.sandboxId));
   const base: RuntimeContainerState = {
     id,
     sandboxId: file.sandboxId,
@@ -33,7 +33,7 @@ export function containerState(files: RuntimeFiles, file: ContainerFile): Runtim
     attempt: spec.attempt,
     state: 'created',
     image: spec.image,
-    imageId: isDemo(spec.image) ? 'process://kontiki/demo' : 'process://host',
+    imageId: isDemoImage(spec.image) ? 'process://kontiki/demo' : 'process://host',
     createdAtMs: file.createdAtMs,
     logPath: files.container(id, 'log'),
     labels: spec.labels,
@@ -43,8 +43,9 @@ export function containerState(files: RuntimeFiles, file: ContainerFile): Runtim
   // Liveness is checked before the exit file is read, because the shim writes that file just after the process exits,
   // and then exits itself.
   const isAlive =
-    state !== undefined && (isSame(state) || isSame({ ...state, pid: state.shimPid, started: state.shimStarted }));
-  const exit = readJson<ExitFile>(files.container(id, 'exit.json'));
+    state !== undefined &&
+    (isSameProcessAlive(state) || isSameProcessAlive({ ...state, pid: state.shimPid, started: state.shimStarted }));
+  const exit = readJsonFile<ShimExitFile>(files.container(id, 'exit.json'));
   if (exit) {
     const { exitCode, finishedAtMs, signal, reason } = exit;
     const message = exit.message ?? terminationMessageOf(files, file, exitCode);
@@ -69,9 +70,9 @@ export function containerState(files: RuntimeFiles, file: ContainerFile): Runtim
   try {
     // No shim is left to write the exit file, so it is written here. If the exit were derived each time, the container
     // would seem to exit again whenever its node starts.
-    writeJson(files.container(id, 'exit.json'), lost satisfies ExitFile);
+    writeJsonFileAtomic(files.container(id, 'exit.json'), lost satisfies ShimExitFile);
   } catch (error) {
-    throwUnlessGone(error); // The disk is full, or the container is being removed.
+    rethrowIfOutOfDescriptors(error); // The disk is full, or the container is being removed.
   }
   return { ...base, state: 'exited', ...lost };
 }
@@ -85,7 +86,7 @@ const MESSAGE = 'message';
  * Creates a container's termination message file. Its path is passed in KONTIKI_TERMINATION_MESSAGE, because nothing is
  * mounted at the path in the Pod's spec.
  */
-export function makeMessageFile(files: RuntimeFiles, id: string): string {
+export function createProcessMessageFile(files: RuntimeFiles, id: string): string {
   const path = files.container(id, MESSAGE);
   writeFileSync(path, '');
   chmodSync(path, 0o666);

@@ -18,7 +18,9 @@ interface ProcessStat {
   ticks: number;
 }
 
-export async function usageOf(containers: { containerId: string; pid: number }[]): Promise<ContainerUsage[]> {
+export async function readProcessContainerUsage(
+  containers: { containerId: string; pid: number }[],
+): Promise<ContainerUsage[]> {
   if (containers.length === 0) return [];
   const all = await readProcesses();
   const owners = new Map(containers.map(({ containerId, pid }) => [pid, containerId]));

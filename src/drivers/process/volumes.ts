@@ -3,9 +3,9 @@ import { Fault } from '#src/base/fault.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 import { commonVolumeCalls } from '../volumes/common-calls.ts';
 import { createSecretMemory } from '../volumes/secret-memory.ts';
-import { createVolumeFiles, giveToGroup } from '../volumes/volumes.ts';
+import { applyFsGroupSync, createVolumeFiles } from '../volumes/volumes.ts';
 
-export const noImages = (): Fault =>
+export const noImagesFault = (): Fault =>
   new Fault('RUNTIME_UNSUPPORTED', 'this node runs programs of its host, and has no images', 'never');
 
 export function createProcessVolumes(directory: string): Volumes {
@@ -16,15 +16,15 @@ export function createProcessVolumes(directory: string): Volumes {
     ...commonVolumeCalls(files),
     async write(volume) {
       const made = files.write({ ...volume, memory: volume.isSecret ? await secrets.folder() : undefined });
-      if (volume.fsGroup !== undefined) giveToGroup(made.hostPath, volume.fsGroup, 'read');
+      if (volume.fsGroup !== undefined) applyFsGroupSync(made.hostPath, volume.fsGroup, 'read');
       return made;
     },
     async makeEmptyDir(volume) {
       const { isNew, hostPath } = files.emptyDir(volume);
-      if (isNew && volume.fsGroup !== undefined) giveToGroup(hostPath, volume.fsGroup, 'write');
+      if (isNew && volume.fsGroup !== undefined) applyFsGroupSync(hostPath, volume.fsGroup, 'write');
       return { hostPath };
     },
-    mountImage: () => Promise.reject(noImages()),
+    mountImage: () => Promise.reject(noImagesFault()),
     remove: async (podUid) => files.remove(podUid),
   };
 }

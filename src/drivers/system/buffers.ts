@@ -15,7 +15,7 @@ const free: Buffer[] = [];
  * Concatenates the pieces into a pooled buffer. The caller calls `release`, at most once, when the buffer is no longer
  * read.
  */
-export function gather(pieces: readonly Uint8Array[]): { chunk: Buffer; release: () => void } {
+export function concatIntoPooledBuffer(pieces: readonly Uint8Array[]): { chunk: Buffer; release: () => void } {
   let length = 0;
   for (const piece of pieces) length += piece.length;
   const isOwn = length > BUFFER_BYTES;

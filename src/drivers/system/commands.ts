@@ -9,7 +9,7 @@ import { type FileHandle, open, readlink, unlink } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { type Input, runInShell } from './shells.ts';
+import { runInShell, type ShellCommandInput } from './shells.ts';
 
 /**
  * The directories that are searched for programs. containerd's own archive unpacks to /usr/local, which comes last
@@ -41,7 +41,7 @@ export function findProgram(name: string): string | undefined {
  * Extracts the cause from a program's stderr as one line. nft may print warnings first, and prints each error as three
  * lines: the message, the input line, and `^^^` below the wrong part. Its later errors mostly follow from the first.
  */
-export function causeIn(said: string): string {
+export function extractErrorCause(said: string): string {
   // wireguard-go starts with a boxed notice, which is skipped.
   const lines = said
     .trimEnd()
@@ -57,10 +57,10 @@ export function causeIn(said: string): string {
 }
 
 const faultOf = (program: string, args: readonly string[], said: string, error?: unknown): Fault =>
-  new Fault('DATAPLANE_COMMAND', `${program} ${args.join(' ')} failed: ${causeIn(said)}`, 'later', error);
+  new Fault('DATAPLANE_COMMAND', `${program} ${args.join(' ')} failed: ${extractErrorCause(said)}`, 'later', error);
 
 /** Runs a program to completion and returns its stdout. Faults: DATAPLANE_COMMAND with the program's error output. */
-export async function run(program: string, args: string[], input = ''): Promise<string> {
+export async function runSystemCommand(program: string, args: string[], input = ''): Promise<string> {
   if (input.length <= SHELL_INPUT_MAX) return await runWith(program, args, input);
   const file = await namelessFile(input);
   if (file === undefined) return await runHere(program, args, input);
@@ -90,7 +90,7 @@ async function namelessFile(text: string): Promise<{ handle: FileHandle; owner: 
   }
 }
 
-async function runWith(program: string, args: string[], input: Input): Promise<string> {
+async function runWith(program: string, args: string[], input: ShellCommandInput): Promise<string> {
   const limits = { timeoutMs: TIMEOUT_MS, outputBytesMax: OUTPUT_BYTES_MAX };
   const { code, stdout, stderr } = await runInShell(program, args, input, limits).catch((error: unknown) => {
     throw faultOf(program, args, errorMessageOf(error), error);

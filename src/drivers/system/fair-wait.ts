@@ -7,7 +7,7 @@ const PARTS = 4;
  * a response that arrived long ago. So the time is counted in slices, of which a pause uses up only one, and pending
  * input is read before the timeout fires. Returns a function that cancels the wait.
  */
-export function waitFairly(ms: number, end: () => void): () => void {
+export function setPauseTolerantTimeout(ms: number, end: () => void): () => void {
   let left = PARTS;
   const timer = setInterval(() => {
     left -= 1;

@@ -1,16 +1,16 @@
 /** Small JSON files that are written atomically, so that readers never see a partial one. */
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 
-export function readJson<T>(path: string): T | undefined {
+export function readJsonFile<T>(path: string): T | undefined {
   try {
     return JSON.parse(readFileSync(path, 'utf8')) as T;
   } catch (error) {
-    throwUnlessGone(error);
+    rethrowIfOutOfDescriptors(error);
     return undefined; // The file has not been written yet. It cannot be partial, because it appears by a rename.
   }
 }
 
-export function writeJson(path: string, value: unknown): void {
+export function writeJsonFileAtomic(path: string, value: unknown): void {
   // Only the owner may read the file, because a container's environment may contain Secrets.
   writeFileSync(`${path}.new`, JSON.stringify(value), { mode: 0o600 });
   renameSync(`${path}.new`, path);
@@ -20,7 +20,7 @@ export function writeJson(path: string, value: unknown): void {
  * Rethrows an error that is caused by running out of file descriptors. It says nothing about a container, and must not
  * be taken to mean that the container has exited.
  */
-export function throwUnlessGone(error: unknown): void {
+export function rethrowIfOutOfDescriptors(error: unknown): void {
   const { code } = error as NodeJS.ErrnoException;
   if (code === 'EMFILE' || code === 'ENFILE') throw error;
 }

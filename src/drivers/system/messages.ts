@@ -8,10 +8,10 @@ import type { MethodDefinition } from '@grpc/grpc-js';
 import { ProtobufReader, ProtobufWriter } from '#src/base/protobuf.ts';
 
 /** The field list of each message, keyed by message name. */
-export type Messages = Readonly<Record<string, string>>;
+export type ProtoMessageSchemas = Readonly<Record<string, string>>;
 /** The request and response type of each method, keyed by method name. `stream` marks a server-streaming method. */
-export type Calls = Readonly<Record<string, readonly [string, string, 'stream'?]>>;
-export type Service = Readonly<Record<string, MethodDefinition<object, object>>>;
+export type GrpcMethodSchemas = Readonly<Record<string, readonly [string, string, 'stream'?]>>;
+export type GrpcServiceDefinition = Readonly<Record<string, MethodDefinition<object, object>>>;
 
 type Value = string | number | boolean | object | null;
 type Fields = Record<string, Value | undefined>;
@@ -41,11 +41,11 @@ const fieldsOf = (text: string): Field[] =>
 /**
  * Builds the service definitions of a package, keyed by their full names. A message type is prepared on its first use.
  */
-export function servicesOf(
+export function buildGrpcServices(
   name: string,
-  messages: Messages,
-  services: Readonly<Record<string, Calls>>,
-): Record<string, Service> {
+  messages: ProtoMessageSchemas,
+  services: Readonly<Record<string, GrpcMethodSchemas>>,
+): Record<string, GrpcServiceDefinition> {
   const known = new Map<string, Field[]>();
 
   function fields(message: string): Field[] {
@@ -133,7 +133,7 @@ export function servicesOf(
     deserialize: (bytes: Buffer): object => read(new ProtobufReader(bytes), message),
   });
 
-  const callOf = (service: string, call: string, [request, answer, stream]: Calls[string]) => {
+  const callOf = (service: string, call: string, [request, answer, stream]: GrpcMethodSchemas[string]) => {
     const asked = formOf(request);
     const answered = formOf(answer);
     return {

@@ -12,7 +12,7 @@ export const ENGINE_ROOT = '/run/engine-root';
 const LINKS_MAX = 40;
 
 /** The environment variables that `kontiki up` sets in that container. */
-export const NODE_CONTAINER = {
+export const NODE_CONTAINER_ENV = {
   name: 'KONTIKI_CONTAINER',
   /** A comma-separated list of the ports on 127.0.0.1 that are forwarded from the user's machine for the dashboard. */
   podPorts: 'KONTIKI_POD_PORTS',
@@ -23,13 +23,13 @@ export const NODE_CONTAINER = {
 } as const;
 
 /** The name of the node container; undefined outside of it. */
-export const nodeContainerName = (): string | undefined => process.env[NODE_CONTAINER.name];
+export const nodeContainerName = (): string | undefined => process.env[NODE_CONTAINER_ENV.name];
 
 /**
  * Whether the engine sees the node's mounts. If not, a Pod would get the empty directory under a mount instead of its
  * content.
  */
-export const engineSeesMounts = (): boolean => process.env[NODE_CONTAINER.privateMounts] === undefined;
+export const engineSeesMounts = (): boolean => process.env[NODE_CONTAINER_ENV.privateMounts] === undefined;
 
 /** Docker's network mode for Pods with `hostNetwork`: the network of their node. */
 export function hostNetworkMode(): string {
@@ -42,12 +42,12 @@ export function hostNetworkMode(): string {
  * port.
  */
 export const forwardedPodPorts = (): number[] | undefined =>
-  process.env[NODE_CONTAINER.podPorts]?.split(',').filter(Boolean).map(Number);
+  process.env[NODE_CONTAINER_ENV.podPorts]?.split(',').filter(Boolean).map(Number);
 
 /** The path by which this process reaches the file that the engine sees at `path`. Faults: RUNTIME_VOLUME. */
 export function pathOnEngine(path: string): string {
   if (nodeContainerName() === undefined) return path;
-  const there = resolveBelow(ENGINE_ROOT, path);
+  const there = resolvePathInRoot(ENGINE_ROOT, path);
   const [own, engines] = [path, there].map((one) => statSync(one, { throwIfNoEntry: false }));
   return own !== undefined && own.dev === engines?.dev && own.ino === engines.ino ? path : there;
 }
@@ -56,7 +56,7 @@ export function pathOnEngine(path: string): string {
  * Resolves symbolic links as if `root` were `/`. The kernel would resolve an absolute link from this process's own
  * root.
  */
-export function resolveBelow(root: string, path: string): string {
+export function resolvePathInRoot(root: string, path: string): string {
   const parts = path.split('/');
   let resolved = '/';
   let links = 0;

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import type { Writable } from 'node:stream';
 
 /** Writes a chunk, and resolves when the stream can take more. Writes to a stream that has ended are discarded. */
-export async function writeTo(target: Writable, chunk: Uint8Array): Promise<void> {
+export async function writeWithBackpressure(target: Writable, chunk: Uint8Array): Promise<void> {
   if (target.destroyed || target.writableEnded) return;
   if (target.write(chunk)) return;
   const waiting = new AbortController();

@@ -1,15 +1,15 @@
 /** Identifies a process by more than its pid, since the kernel reuses the pids of exited processes. */
 import { readFileSync } from 'node:fs';
-import { throwUnlessGone } from './json-files.ts';
+import { rethrowIfOutOfDescriptors } from './json-files.ts';
 
 /** The start time of a process (field 22 of /proc/<pid>/stat); undefined if it does not exist or is a zombie. */
-export function startTimeOf(pid: number): string | undefined {
+export function processStartTime(pid: number): string | undefined {
   try {
     const stat = readFileSync(`/proc/${pid}/stat`, 'utf8');
     const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
     return fields[0] === 'Z' || fields[0] === 'X' ? undefined : fields[19];
   } catch (error) {
-    throwUnlessGone(error);
+    rethrowIfOutOfDescriptors(error);
     return undefined; // The process does not exist.
   }
 }
@@ -29,6 +29,6 @@ let ownBoot: string | undefined;
 export const bootId = (): string => (ownBoot ??= readFileSync('/proc/sys/kernel/random/boot_id', 'utf8').trim());
 
 /** Whether a recorded process is still running. Pids are reused, so the boot id and start time must match too. */
-export function isSame(process: { pid: number; started: string; bootId: string } | undefined): boolean {
-  return process !== undefined && process.bootId === bootId() && startTimeOf(process.pid) === process.started;
+export function isSameProcessAlive(process: { pid: number; started: string; bootId: string } | undefined): boolean {
+  return process !== undefined && process.bootId === bootId() && processStartTime(process.pid) === process.started;
 }

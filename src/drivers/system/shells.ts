@@ -10,32 +10,32 @@ import type { Socket } from 'node:net';
 /** The maximum number of concurrent programs; further ones wait for a free shell. */
 const SHELLS_MAX = 4;
 /** The maximum number of programs that wait for a shell, enough for several per Pod on a full node. */
-export const WAITING_MAX = 1_000;
+export const SHELL_QUEUE_MAX = 1_000;
 
-export interface Ended {
+export interface ShellCommandResult {
   /** The exit code as a shell reports it: 128 and above for signals. */
   code: number;
   stdout: string;
   stderr: string;
 }
 
-export interface Limits {
+export interface ShellCommandLimits {
   timeoutMs: number;
   outputBytesMax: number;
 }
 
 /** The input of a program: a string without NUL bytes, or a file. */
-export type Input = string | { file: string };
+export type ShellCommandInput = string | { file: string };
 
 interface Shell {
-  run: (command: string, input: Input, limits: Limits) => Promise<Ended>;
+  run: (command: string, input: ShellCommandInput, limits: ShellCommandLimits) => Promise<ShellCommandResult>;
   isAlive: () => boolean;
 }
 
 const quoted = (word: string): string => `'${word.replaceAll("'", `'\\''`)}'`;
 
 /** Builds the shell script for one command. `mark` delimits the end of its input, stdout and stderr. */
-function scriptOf(command: string, given: Input, mark: string): string {
+function scriptOf(command: string, given: ShellCommandInput, mark: string): string {
   const from =
     typeof given === 'string' && given !== ''
       ? [`<<'${mark}' &`, given.replace(/\n?$/, ''), mark]
@@ -165,12 +165,12 @@ function takeShell(): Shell {
 export async function runInShell(
   program: string,
   args: readonly string[],
-  input: Input,
-  limits: Limits,
-): Promise<Ended> {
+  input: ShellCommandInput,
+  limits: ShellCommandLimits,
+): Promise<ShellCommandResult> {
   if (running < SHELLS_MAX) running += 1;
-  else if (waiting.length >= WAITING_MAX)
-    throw new Error(`it was not started: ${WAITING_MAX} programs wait for their turn already; try again later`);
+  else if (waiting.length >= SHELL_QUEUE_MAX)
+    throw new Error(`it was not started: ${SHELL_QUEUE_MAX} programs wait for their turn already; try again later`);
   else await new Promise<void>((resolve) => waiting.push(resolve));
   try {
     const shell = takeShell();

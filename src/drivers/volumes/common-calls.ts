@@ -2,8 +2,8 @@
 import { open, stat } from 'node:fs/promises';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
-import { diskSpace } from './disk-space.ts';
-import { giveTreeToGroup } from './fs-group.ts';
+import { measureDiskSpace } from './disk-space.ts';
+import { applyFsGroupToTree } from './fs-group.ts';
 import { openHostPath } from './host-path.ts';
 import { openSubPath } from './sub-path.ts';
 import type { VolumeFiles } from './volumes.ts';
@@ -24,7 +24,7 @@ export function commonVolumeCalls(
     openHostPath: async (volume) => openHostPath(volume, locate(volume.path)),
     async giveToGroup({ path, fsGroup, unlessRootHas }) {
       if (process.getuid?.() !== 0) return;
-      await giveTreeToGroup(locate(path), fsGroup, { unlessRootHas }).catch((error: NodeJS.ErrnoException) => {
+      await applyFsGroupToTree(locate(path), fsGroup, { unlessRootHas }).catch((error: NodeJS.ErrnoException) => {
         // The file system is read-only or does not support groups. Kubernetes starts the Pod anyway.
         if (['EROFS', 'EPERM', 'ENOTSUP'].includes(error.code ?? '')) return;
         throw new Fault(
@@ -40,7 +40,7 @@ export function commonVolumeCalls(
         if (((error.cause ?? error) as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
         throw error;
       }),
-    diskSpace,
+    diskSpace: measureDiskSpace,
   };
 }
 

@@ -12,7 +12,7 @@ const ANSWER_MS = 1000;
 const pending = new Set<string>();
 
 /** Measures the space of a file system. Faults: RUNTIME_VOLUME if it does not respond. */
-export async function diskSpace(hostPath: string): Promise<DiskSpace> {
+export async function measureDiskSpace(hostPath: string): Promise<DiskSpace> {
   const late = (): Fault => new Fault('RUNTIME_VOLUME', `the file system of ${hostPath} does not answer`, 'later');
   if (pending.has(hostPath) || pending.size >= PENDING_MAX) throw late();
   pending.add(hostPath);

@@ -9,12 +9,12 @@ const FILE_BITS = 0o660;
  * Applies fsGroup as Kubernetes does: the group may read and write all existing files, and owns files created later.
  * With `unlessRootHas`, nothing is done if the top directory shows that it was applied before.
  */
-export async function giveTreeToGroup(path: string, gid: number, { unlessRootHas = false } = {}): Promise<void> {
+export async function applyFsGroupToTree(path: string, gid: number, { unlessRootHas = false } = {}): Promise<void> {
   const root = await stat(path);
   if (unlessRootHas && root.gid === gid && (root.mode & DIRECTORY_BITS) === DIRECTORY_BITS) return;
   for (const entry of await readdir(path, { withFileTypes: true })) {
     const inner = join(path, entry.name);
-    if (entry.isDirectory()) await giveTreeToGroup(inner, gid);
+    if (entry.isDirectory()) await applyFsGroupToTree(inner, gid);
     else {
       await lchown(inner, -1, gid);
       if (entry.isFile()) await chmod(inner, ((await stat(inner)).mode & 0o7777) | FILE_BITS);

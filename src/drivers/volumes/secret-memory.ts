@@ -9,8 +9,8 @@ import { existsSync, mkdirSync, readdirSync, rmSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { findProgram, run } from '../system/commands.ts';
-import { mountsBelow } from './tmpfs.ts';
+import { findProgram, runSystemCommand } from '../system/commands.ts';
+import { listMountsBelow } from './tmpfs.ts';
 
 const PLACE = '/run/kontiki';
 const ID_LENGTH = 16;
@@ -41,7 +41,7 @@ export function createSecretMemory(of: { volumes: string; isEngineApart: boolean
     if (!isPossible || isHidden()) return undefined;
     try {
       mkdirSync(folder, { recursive: true, mode: 0o711 });
-      if (!mountsBelow(folder).includes(folder)) await mountAt(folder);
+      if (!listMountsBelow(folder).includes(folder)) await mountAt(folder);
       // Removes the folders of Pods that were left behind when a data directory was deleted.
       for (const podUid of readdirSync(folder))
         if (!existsSync(join(of.volumes, podUid))) rmSync(join(folder, podUid), { recursive: true, force: true });
@@ -58,13 +58,15 @@ export function createSecretMemory(of: { volumes: string; isEngineApart: boolean
 /** Mounts the tmpfs, with `noswap` if possible. Kernels before 6.4 do not support that option. */
 async function mountAt(folder: string): Promise<void> {
   const mount = findProgram('mount') ?? 'mount';
-  const asked = (options: string): Promise<unknown> => run(mount, ['-t', 'tmpfs', '-o', options, 'tmpfs', folder]);
+  const asked = (options: string): Promise<unknown> =>
+    runSystemCommand(mount, ['-t', 'tmpfs', '-o', options, 'tmpfs', folder]);
   await asked(`${OPTIONS},noswap`).catch(() => asked(OPTIONS));
 }
 
 /** Unmounts the tmpfs and frees its memory, once the node and its containers have stopped. */
 export async function removeSecretMemory(volumes: string): Promise<void> {
   const folder = secretFolderOf(volumes);
-  if (mountsBelow(folder).includes(folder)) await run(findProgram('umount') ?? 'umount', ['-l', folder]);
+  if (listMountsBelow(folder).includes(folder))
+    await runSystemCommand(findProgram('umount') ?? 'umount', ['-l', folder]);
   rmSync(folder, { recursive: true, force: true });
 }

@@ -9,10 +9,10 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { ContainerMount } from '#src/base/ports/runtime.ts';
-import { findProgram, run } from '../system/commands.ts';
+import { findProgram, runSystemCommand } from '../system/commands.ts';
 import { engineSeesMounts, pathOnEngine } from '../system/node-container.ts';
 import { openSubPath } from './sub-path.ts';
-import { mountsBelow } from './tmpfs.ts';
+import { listMountsBelow } from './tmpfs.ts';
 
 const MOUNT_STAYS: ExpiringProblemKind = {
   part: 'volumes',
@@ -47,7 +47,7 @@ export function createSubPaths(directory: string, log: Log): SubPaths {
       if (!canBind || root !== one.hostPath || opened.handle === undefined) return opened.path;
       if (opened.isDirectory) mkdirSync(target, { mode: 0o700 });
       else closeSync(openSync(target, 'w'));
-      await run(mount ?? 'mount', ['--no-canonicalize', '--bind', opened.handle, target]);
+      await runSystemCommand(mount ?? 'mount', ['--no-canonicalize', '--bind', opened.handle, target]);
       return target;
     } finally {
       opened.close();
@@ -56,7 +56,7 @@ export function createSubPaths(directory: string, log: Log): SubPaths {
 
   async function release(targets: string[]): Promise<void> {
     for (const target of targets) {
-      if (mountsBelow(target).length > 0) await run(findProgram('umount') ?? 'umount', ['-l', target]);
+      if (listMountsBelow(target).length > 0) await runSystemCommand(findProgram('umount') ?? 'umount', ['-l', target]);
       removeEmpty(target);
     }
   }

@@ -44,7 +44,7 @@ function leaves(root: string, subPath: string): Fault {
  * Faults: RUNTIME_VOLUME.
  */
 export function openSubPath(root: string, subPath: string, { mustExist = false } = {}): OpenedPath {
-  return process.platform === 'linux' ? walk(root, subPath, mustExist) : look(root, subPath, mustExist);
+  return process.platform === 'linux' ? walk(root, subPath, mustExist) : resolveWithoutProc(root, subPath, mustExist);
 }
 
 function walk(root: string, subPath: string, mustExist: boolean): OpenedPath {
@@ -104,7 +104,7 @@ function openOrMake(path: string, mode: number): number {
 }
 
 /** Resolves a subPath on a system without /proc, where the result can only reflect the current state. */
-function look(root: string, subPath: string, mustExist: boolean): OpenedPath {
+function resolveWithoutProc(root: string, subPath: string, mustExist: boolean): OpenedPath {
   const base = realpathSync(root);
   if (partsOf(subPath).includes('..')) throw leaves(root, subPath);
   if (!mustExist) mkdirSync(join(base, subPath), { recursive: true });

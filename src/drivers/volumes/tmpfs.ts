@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import { findProgram, run } from '../system/commands.ts';
+import { findProgram, runSystemCommand } from '../system/commands.ts';
 import { engineSeesMounts } from '../system/node-container.ts';
 
 const NO_TMPFS: ExpiringProblemKind = {
@@ -20,7 +20,7 @@ export interface MemoryVolumes {
 }
 
 /** The mount points below a directory, in the order in which they were mounted. */
-export function mountsBelow(directory: string): string[] {
+export function listMountsBelow(directory: string): string[] {
   if (process.platform !== 'linux') return [];
   return readFileSync('/proc/self/mountinfo', 'utf8')
     .split('\n')
@@ -31,12 +31,19 @@ export function mountsBelow(directory: string): string[] {
 export function createMemoryVolumes(log: Log): MemoryVolumes {
   return {
     async mount(path, sizeBytes) {
-      if (mountsBelow(path).length > 0) return;
+      if (listMountsBelow(path).length > 0) return;
       const mount = findProgram('mount');
       const size = sizeBytes === undefined ? [] : [`size=${sizeBytes}`];
       try {
         if (!engineSeesMounts()) throw new Error("the engine does not see the mounts of the nodes' container");
-        await run(mount ?? 'mount', ['-t', 'tmpfs', '-o', ['mode=1777', ...size].join(','), 'tmpfs', path]);
+        await runSystemCommand(mount ?? 'mount', [
+          '-t',
+          'tmpfs',
+          '-o',
+          ['mode=1777', ...size].join(','),
+          'tmpfs',
+          path,
+        ]);
       } catch (error) {
         log.warn(
           'an emptyDir of medium Memory is stored on disk: it cannot be mounted',
@@ -46,8 +53,8 @@ export function createMemoryVolumes(log: Log): MemoryVolumes {
       }
     },
     async unmountBelow(directory) {
-      for (const path of mountsBelow(directory).toReversed())
-        await run(findProgram('umount') ?? 'umount', ['-l', path]);
+      for (const path of listMountsBelow(directory).toReversed())
+        await runSystemCommand(findProgram('umount') ?? 'umount', ['-l', path]);
     },
   };
 }

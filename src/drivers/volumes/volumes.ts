@@ -21,7 +21,7 @@ import type { ExistingVolume, VolumeFile } from '#src/base/ports/volumes.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createPodFolders, type PodFolders } from './pod-folders.ts';
 import { secretFolderOf } from './secret-memory.ts';
-import { showFiles } from './visible-files.ts';
+import { syncVisibleFiles } from './visible-files.ts';
 
 export interface VolumeFiles {
   podFolders: PodFolders;
@@ -106,7 +106,7 @@ export function createVolumeFiles(directory: string, pods?: string): VolumeFiles
       rmSync(join(root, '..data.new'), { force: true });
       symlinkSync(version, join(root, '..data.new'));
       renameSync(join(root, '..data.new'), join(root, '..data'));
-      showFiles(root);
+      syncVisibleFiles(root);
       for (const entry of readdirSync(root))
         if (entry.startsWith('..') && entry !== '..data' && entry !== version)
           rmSync(join(root, entry), { recursive: true, force: true });
@@ -204,7 +204,7 @@ async function bytesBelow(path: string, linked = new Set<string>()): Promise<num
  * Applies fsGroup to a volume as Kubernetes does: the group may read (and write) the existing files, and owns files
  * created later. Faults: RUNTIME_PERMISSION if this process is not root.
  */
-export function giveToGroup(path: string, group: number, access: 'read' | 'write'): void {
+export function applyFsGroupSync(path: string, group: number, access: 'read' | 'write'): void {
   const stats = lstatSync(path);
   try {
     lchownSync(path, stats.uid, group);
@@ -220,5 +220,5 @@ export function giveToGroup(path: string, group: number, access: 'read' | 'write
       error,
     );
   }
-  if (stats.isDirectory()) for (const entry of readdirSync(path)) giveToGroup(join(path, entry), group, access);
+  if (stats.isDirectory()) for (const entry of readdirSync(path)) applyFsGroupSync(join(path, entry), group, access);
 }

@@ -1,7 +1,7 @@
 /** Checks the quality of the link to another machine: its packet loss and round-trip time. */
 import { networkInterfaces } from 'node:os';
 import { type DiagnosticFinding, type ExaminedPeer, isPoorLink, type LinkPingStats } from '#src/cluster/findings.ts';
-import { findProgram, run } from '#src/drivers/system/commands.ts';
+import { findProgram, runSystemCommand } from '#src/drivers/system/commands.ts';
 
 const PACKETS = 40;
 const INTERVAL_S = 0.025;
@@ -27,7 +27,7 @@ export async function linkFinding({ name, peer, link = {} }: ExaminedPeer): Prom
   // get through.
   if (ping === undefined || known.level === 'warning') return known;
   const args = ['-q', '-n', '-c', String(PACKETS), '-i', String(INTERVAL_S), '-W', '1', host];
-  const said = await run(ping, args).catch(() => undefined);
+  const said = await runSystemCommand(ping, args).catch(() => undefined);
   return said === undefined ? undefined : judgeLink(name, said);
 }
 

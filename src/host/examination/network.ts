@@ -2,9 +2,9 @@
 import { readFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import type { DiagnosticFinding, ExaminedPeer } from '#src/cluster/findings.ts';
-import { createPaths } from '#src/drivers/dataplane/paths.ts';
+import { createPathFinder } from '#src/drivers/dataplane/paths.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
-import { waitFairly } from '#src/drivers/system/fair-wait.ts';
+import { setPauseTolerantTimeout } from '#src/drivers/system/fair-wait.ts';
 import { PING } from './link.ts';
 
 export const CONNECT_MS = 1500;
@@ -96,7 +96,7 @@ async function connectOnce(address: string): Promise<string | undefined> {
       socket.destroy();
       resolve(why);
     };
-    const stopWaiting = waitFairly(CONNECT_MS, () => end(SILENT));
+    const stopWaiting = setPauseTolerantTimeout(CONNECT_MS, () => end(SILENT));
     socket.once('connect', () => end());
     socket.once('error', (error: NodeJS.ErrnoException) =>
       end(error.code === 'ECONNREFUSED' ? REFUSED : (error.code ?? error.message)),
@@ -107,7 +107,7 @@ async function connectOnce(address: string): Promise<string | undefined> {
 /** Checks the path MTU to another machine; undefined for a member on this machine, or if it cannot be determined. */
 export async function mtuFinding({ name, peer }: ExaminedPeer): Promise<DiagnosticFinding | undefined> {
   const ip = findProgram('ip');
-  const path = ip === undefined ? undefined : await createPaths(ip).to(peer.slice(0, peer.lastIndexOf(':')));
+  const path = ip === undefined ? undefined : await createPathFinder(ip).to(peer.slice(0, peer.lastIndexOf(':')));
   if (path === undefined) return undefined;
   const own = Number(readFileSync(`/sys/class/net/${path.device}/mtu`, 'utf8'));
   return packetFinding(name, { ...path, own, isMeasured: findProgram('ping') !== undefined });

@@ -1,6 +1,6 @@
 /** Sends a request to an address that an administrator has set. A redirect is an error, since it would lead elsewhere. */
-import { sendRequest } from '#src/drivers/egress/egress.ts';
-import { trustIn } from '#src/drivers/trust.ts';
+import { sendEgressRequest } from '#src/drivers/egress/egress.ts';
+import { tlsTrustOptions } from '#src/drivers/trust.ts';
 import { type ServerTrust, textOf } from '#src/telemetry/settings-object.ts';
 
 /** The maximum number of bytes of a response body that are kept for the error message. */
@@ -25,10 +25,10 @@ export function post(
 ): Promise<Answer> {
   return new Promise((resolve, reject) => {
     const bytes = Buffer.from(body);
-    const asked = sendRequest(new URL(url), {
+    const asked = sendEgressRequest(new URL(url), {
       method: 'POST',
       signal: AbortSignal.timeout(timeoutMs),
-      ...(url.startsWith('https:') && trustIn({ authorityPem: ca && textOf(ca), serverName })),
+      ...(url.startsWith('https:') && tlsTrustOptions({ authorityPem: ca && textOf(ca), serverName })),
       headers: { 'content-length': String(bytes.length), ...headers },
     });
     asked.once('response', (answer) => {

@@ -5,10 +5,10 @@
 import { lookup as lookupByHost } from 'node:dns';
 import type { IncomingMessage } from 'node:http';
 import { isIP, type LookupFunction } from 'node:net';
-import { createAgents, type Route, sendRequest } from '#src/drivers/egress/egress.ts';
-import { environmentProxyFor, isNamed } from '#src/drivers/egress/machine-proxy.ts';
-import { hostOf, portOf } from '#src/drivers/egress/tunnel.ts';
-import { isLocalAddress, namedAs, outsideOnly, trustIn } from '#src/drivers/trust.ts';
+import { createEgressAgents, type EgressRoute, sendEgressRequest } from '#src/drivers/egress/egress.ts';
+import { environmentProxyFor, matchesNoProxyList } from '#src/drivers/egress/machine-proxy.ts';
+import { unbracketedUrlHost, urlPortOrDefault } from '#src/drivers/egress/tunnel.ts';
+import { isLocalAddress, nonLocalConnectOptions, tlsServerNameOptions, tlsTrustOptions } from '#src/drivers/trust.ts';
 import type { ScrapeProxy, TlsAccess } from './target.ts';
 
 const KEPT_MS_MAX = 90_000;
@@ -43,28 +43,28 @@ export function createRequester({
   /** Resolves host names. */
   lookup?: LookupFunction | undefined;
 } = {}): Requester {
-  const { plain, secure } = createAgents({ keepAlive: true, timeout: KEPT_MS_MAX, maxFreeSockets: 1 });
+  const { plain, secure } = createEgressAgents({ keepAlive: true, timeout: KEPT_MS_MAX, maxFreeSockets: 1 });
 
   /** The proxy that a monitor's own fields ask for. */
-  function proxyOf(proxy: ScrapeProxy, url: URL): Route['proxy'] {
+  function proxyOf(proxy: ScrapeProxy, url: URL): EgressRoute['proxy'] {
     const { address, connectHeaders: headers, isVerified } = proxy;
-    const to = { host: hostOf(url), port: portOf(url), isPlainHttp: url.protocol !== 'https:' };
+    const to = { host: unbracketedUrlHost(url), port: urlPortOrDefault(url), isPlainHttp: url.protocol !== 'https:' };
     if (proxy.url === undefined) {
       // A proxy from the environment is set by the host's administrator, so it may run on the host itself.
       const found = environmentProxyFor(to);
       return found === undefined ? 'none' : { url: found.url, headers, isVerified };
     }
-    if (isNamed(proxy.noProxy, to)) return 'none';
+    if (matchesNoProxyList(proxy.noProxy, to)) return 'none';
     const at = new URL(proxy.url);
-    refuseForbidden(hostOf(at), isForbidden);
+    refuseForbidden(unbracketedUrlHost(at), isForbidden);
     return { url: at, lookup: outside(address, isForbidden, find), headers, isVerified };
   }
 
-  function routeOf({ server, proxy: wanted }: Asked, url: URL): Route {
-    if (server !== 'pod') refuseForbidden(hostOf(url), isForbidden);
+  function routeOf({ server, proxy: wanted }: Asked, url: URL): EgressRoute {
+    if (server !== 'pod') refuseForbidden(unbracketedUrlHost(url), isForbidden);
     const proxy = wanted && proxyOf(wanted, url);
     if (server === 'pod') return { isInCluster: true, proxy };
-    const refusal = (): Error => new Error(`${hostOf(url)} has only addresses of the node itself`);
+    const refusal = (): Error => new Error(`${unbracketedUrlHost(url)} has only addresses of the node itself`);
     return { proxy, address: server.address, lookup: find, guard: { refusal, isForbidden } };
   }
 
@@ -81,13 +81,13 @@ export function createRequester({
       key,
       minVersion,
       maxVersion,
-      ...(isSecure && isVerified && trustIn({ authorityPem: ca })),
-      ...(serverName !== undefined && namedAs(serverName)),
+      ...(isSecure && isVerified && tlsTrustOptions({ authorityPem: ca })),
+      ...(serverName !== undefined && tlsServerNameOptions(serverName)),
     };
     const common = { method: body === undefined ? 'GET' : 'POST', headers: asked.headers, signal };
     try {
       const options = isSecure ? { ...common, ...tls, agent: secure } : { ...common, agent: plain };
-      const sent = sendRequest(url, options, routeOf(asked, url));
+      const sent = sendEgressRequest(url, options, routeOf(asked, url));
       return await new Promise<IncomingMessage>((resolve, reject) => {
         sent.once('response', resolve);
         sent.once('error', reject);
@@ -123,7 +123,7 @@ function outside(
     address === undefined ? find : (_host, _options, done) => done(null, [{ address, family: isIP(address) }]);
   return (host, options, done) => {
     const refusal = (): Error => new Error(`${host} has only addresses of the node itself`);
-    outsideOnly(host, refusal, { isForbidden, find: known }).lookup(host, options, done);
+    nonLocalConnectOptions(host, refusal, { isForbidden, find: known }).lookup(host, options, done);
   };
 }
 

@@ -3,10 +3,10 @@ import { chmod, mkdir, rm } from 'node:fs/promises';
 import { createServer } from 'node:net';
 import { dirname, join } from 'node:path';
 import { status } from '@grpc/grpc-js';
-import { createAnswers } from '#src/drivers/plugins/answers.ts';
+import { createPluginGrpcServer } from '#src/drivers/plugins/answers.ts';
 import type { PluginMethodHandlers } from '#src/base/ports/plugins.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { shortPath } from '#src/drivers/plugins/socket-path.ts';
+import { shortenSocketPath } from '#src/drivers/plugins/socket-path.ts';
 import { csiCalls, DRIVER, VERSION, type CsiRequest } from './csi-calls.ts';
 import type { VolumesProcess } from './process.ts';
 
@@ -63,13 +63,13 @@ async function listen(path: string, answers: PluginMethodHandlers): Promise<() =
   await mkdir(dirname(path), { recursive: true, mode: 0o755 });
   await rm(path, { force: true });
   const sockets = new Set<{ destroy(): void }>();
-  const accept = createAnswers(answers);
+  const accept = createPluginGrpcServer(answers);
   const server = createServer((socket) => {
     sockets.add(socket);
     socket.on('close', () => sockets.delete(socket));
     accept(socket);
   });
-  const address = await shortPath(path);
+  const address = await shortenSocketPath(path);
   await new Promise<void>((resolve, reject) => server.once('error', reject).listen(address, resolve));
   await chmod(path, 0o600);
   return async () => {

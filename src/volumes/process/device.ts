@@ -7,7 +7,7 @@ import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { mkdir, readFile, rmdir, stat, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { NODE_CONTAINER } from '#src/drivers/system/node-container.ts';
+import { NODE_CONTAINER_ENV } from '#src/drivers/system/node-container.ts';
 import { FORMATS } from './formats.ts';
 import { FILE_NAME } from './fuse.ts';
 
@@ -49,7 +49,7 @@ export function mountPoints(): MountPoint[] {
 export function missingHere(): string | undefined {
   if (process.platform !== 'linux') return 'replicated volumes need Linux';
   if (process.getuid?.() !== 0) return 'replicated volumes need root';
-  const refused = process.env[NODE_CONTAINER.noReplicatedVolumes];
+  const refused = process.env[NODE_CONTAINER_ENV.noReplicatedVolumes];
   if (refused !== undefined)
     return `replicated volumes need loop devices and shared mounts in the nodes' container: ${refused}`;
   if (!existsSync('/dev/fuse')) return 'replicated volumes need /dev/fuse: load the kernel module fuse';

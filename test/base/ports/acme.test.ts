@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import test from 'ava';
 import { type AcmeAccount, type AcmeProgress, acmeRetryAfterMs, type AcmeSettings } from '#src/base/ports/acme.ts';
 import { createAcme } from '#src/drivers/acme/acme.ts';
-import { createRenewals } from '#src/drivers/acme/renewal.ts';
+import { createRenewalInfoReader } from '#src/drivers/acme/renewal.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { isFault } from '#src/base/fault.ts';
@@ -152,7 +152,7 @@ test("ACME: the driver fetches a certificate's renewal information, and does not
   await once(server, 'listening');
   t.teardown(() => void server.close());
   const directory = `http://127.0.0.1:${(server.address() as AddressInfo).port}/directory`;
-  const renewal = createRenewals(createHttp(), directory, {});
+  const renewal = createRenewalInfoReader(createHttp(), directory, {});
   const fromMs = Date.parse('2027-01-02T04:00:00Z');
   const untilMs = Date.parse('2027-01-03T04:00:00Z');
   for (let i = 0; i < 2; i += 1) t.deepEqual(await renewal(EXAMPLE), { fromMs, untilMs, againMs: 7_200_000 });

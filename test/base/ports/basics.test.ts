@@ -13,7 +13,7 @@ import { createClock } from '#src/drivers/clock.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import { processFacts } from '#src/host/machine.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { createDatagrams } from '#src/drivers/datagrams/datagrams.ts';
+import { createSocketDatagrams } from '#src/drivers/datagrams/datagrams.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
@@ -70,7 +70,7 @@ diskContract(test, 'simulated disk', async () => {
   return { disk, run: (promise) => settle(world, promise) };
 });
 
-datagramsContract(test, 'real datagrams', () => ({ datagrams: createDatagrams(), within: (work) => work }));
+datagramsContract(test, 'real datagrams', () => ({ datagrams: createSocketDatagrams(), within: (work) => work }));
 datagramsContract(test, 'simulated datagrams', () => {
   const world = createWorld();
   const datagrams = createSimDatagrams(createSimDatagramNet(), { clock: world.clock(), address: '127.0.0.1' });
@@ -79,7 +79,7 @@ datagramsContract(test, 'simulated datagrams', () => {
 
 test('real datagrams: each of many concurrent queries gets its own response, short or long', async (t) => {
   const host = '127.0.0.1';
-  const server = await createDatagrams().serve({
+  const server = await createSocketDatagrams().serve({
     host,
     port: 0,
     // Some responses are delayed, so that they are sent outside a burst.
@@ -112,7 +112,7 @@ test('real datagrams: slow queries do not block the event loop, however many are
   const count = 500;
   const all = Promise.withResolvers<void>();
   let seen = 0;
-  const server = await createDatagrams().serve({
+  const server = await createSocketDatagrams().serve({
     host,
     port: 0,
     handle() {
@@ -142,7 +142,7 @@ test('real datagrams: slow queries do not block the event loop, however many are
 test('real datagrams: a TCP client that keeps sending queries without reading the responses is disconnected', async (t) => {
   const answer = new Uint8Array(60_000);
   const host = '127.0.0.1';
-  const server = await createDatagrams().serve({ host, port: 0, handle: (_, __, send) => send(answer) });
+  const server = await createSocketDatagrams().serve({ host, port: 0, handle: (_, __, send) => send(answer) });
   const client = connect(server.port, host).resume();
   client.on('error', () => undefined);
   client.write(Buffer.concat(Array.from({ length: 1000 }, () => Uint8Array.of(0, 1, 7))));

@@ -8,16 +8,16 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import test, { type ExecutionContext } from 'ava';
-import { createFlowCleaner, staleFlows } from '#src/drivers/dataplane/conntrack.ts';
-import { firewallLimits } from '#src/drivers/dataplane/firewall.ts';
-import { createOwnership } from '#src/drivers/dataplane/ownership.ts';
+import { createFlowCleaner, findStaleUdpFlows } from '#src/drivers/dataplane/conntrack.ts';
+import { describeFirewallBlocks } from '#src/drivers/dataplane/firewall.ts';
+import { createDataplaneLock } from '#src/drivers/dataplane/ownership.ts';
 import { createUserspaceDataplane } from '#src/drivers/dataplane/userspace.ts';
-import { findProgram, run } from '#src/drivers/system/commands.ts';
+import { findProgram, runSystemCommand } from '#src/drivers/system/commands.ts';
 import { devicePrefix } from '#src/drivers/dataplane/devices.ts';
-import { findTools } from '#src/drivers/dataplane/routed.ts';
-import { rulesetText } from '#src/drivers/dataplane/service-nftables.ts';
+import { findNetworkTools } from '#src/drivers/dataplane/routed.ts';
+import { renderServiceTable } from '#src/drivers/dataplane/service-nftables.ts';
 import type { Dataplane, DataplaneServicePort, NodeNetwork } from '#src/base/ports/dataplane.ts';
-import { runInShell, WAITING_MAX } from '#src/drivers/system/shells.ts';
+import { runInShell, SHELL_QUEUE_MAX } from '#src/drivers/system/shells.ts';
 import { createSimDataplane, createSimDataplaneHost } from '#src/lab/sim/dataplane.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { needs } from '#test/support/needs.ts';
@@ -50,7 +50,7 @@ const NODE_PORT = 21_877;
 const ALONE = ['--net', '--pid', '--fork', '--kill-child', '--mount-proc'];
 
 function canMakeNamespaces(): boolean {
-  if (process.getuid?.() !== 0 || !findTools().tools) return false;
+  if (process.getuid?.() !== 0 || !findNetworkTools().tools) return false;
   try {
     execFileSync('unshare', [...ALONE, 'true']);
     return true;
@@ -186,13 +186,13 @@ needs('root with ip, nft and network namespaces', canMakeNamespaces())(
 
 test('the nftables ruleset has one chain per endpoint count, not one per Service', (t) => {
   const many = Array.from({ length: 50 }, (_, i) => ({ ...web, id: `default/s${i}`, clusterIps: [`10.2.1.${i}`] }));
-  const text = rulesetText(network, many);
+  const text = renderServiceTable(network, many);
   t.is(text.match(/chain r2 /g)?.length, 1);
   t.is(text.match(/: goto r2/g)?.length, 50);
 });
 
 test('the nftables ruleset rejects connections to a Service without endpoints instead of letting them time out', (t) => {
-  const text = rulesetText(network, [{ ...web, endpoints: [] }]);
+  const text = renderServiceTable(network, [{ ...web, endpoints: [] }]);
   t.regex(text, /add element \S+ \S+ noep \{ 10\.2\.0\.9\. 6\. 80 \}/);
   t.notRegex(text, /goto r0/);
 });
@@ -209,18 +209,21 @@ test('staleFlows selects only the UDP flows whose destination is no longer an en
   ].join('\n');
   const service: DataplaneServicePort = { ...web, protocol: 'UDP', nodePort: 30_080 };
   t.deepEqual(
-    staleFlows(listing, [service], ['192.168.0.1']).map((which) => [which[1], which[5]]),
+    findStaleUdpFlows(listing, [service], ['192.168.0.1']).map((which) => [which[1], which[5]]),
     [
       ['10.2.0.9', '10.1.0.99'],
       ['192.168.0.1', '10.1.0.99'],
     ],
   );
-  t.deepEqual(staleFlows(listing, [web], ['192.168.0.1']), []);
-  t.deepEqual(staleFlows(listing, [{ ...service, kept: [{ ip: '10.1.0.99', port: 8080 }] }], ['192.168.0.1']), []);
-  t.deepEqual(staleFlows(listing, [{ ...service, endpoints: [] }], ['192.168.0.1']), [], 'with nobody to go to');
+  t.deepEqual(findStaleUdpFlows(listing, [web], ['192.168.0.1']), []);
+  t.deepEqual(
+    findStaleUdpFlows(listing, [{ ...service, kept: [{ ip: '10.1.0.99', port: 8080 }] }], ['192.168.0.1']),
+    [],
+  );
+  t.deepEqual(findStaleUdpFlows(listing, [{ ...service, endpoints: [] }], ['192.168.0.1']), [], 'with nobody to go to');
   const second: DataplaneServicePort = { ...service, family: 6, clusterIps: [], endpoints: [] };
   const alive = flow('192.168.0.1', 30_080, '10.1.0.2');
-  t.deepEqual(staleFlows(alive, [service, second], ['192.168.0.1', 'fe80::1']), []);
+  t.deepEqual(findStaleUdpFlows(alive, [service, second], ['192.168.0.1', 'fe80::1']), []);
 });
 
 test('the flow cleaner finds a stale flow among 100,000 others, and reports why conntrack cannot list them', async (t) => {
@@ -260,20 +263,23 @@ const firewalls: [string, string, string | undefined][] = [
 ];
 for (const [name, listing, command] of firewalls) {
   test(`firewallLimits reports a firewall that blocks Pod traffic, with the command that fixes it: ${name}`, async (t) => {
-    const limits = await firewallLimits(network, () => Promise.resolve(listing));
+    const limits = await describeFirewallBlocks(network, () => Promise.resolve(listing));
     t.deepEqual(
       limits.map((limit) => limit.includes(command ?? 'nothing')),
       command === undefined ? [] : [true],
     );
     const opened = `${listing} ip saddr 10.1.0.0/16 accept iifname "${devicePrefix(network.clusterId)}*" accept`;
-    t.deepEqual(await firewallLimits(network, (what) => Promise.resolve(what === 'chains' ? listing : opened)), []);
+    t.deepEqual(
+      await describeFirewallBlocks(network, (what) => Promise.resolve(what === 'chains' ? listing : opened)),
+      [],
+    );
   });
 }
 
 test('the suggested firewalld command names the Pod CIDR of each IP family that is not trusted yet', async (t) => {
   const ipv6 = { podCidr: '', nodeIp: '', clusterPodCidr: 'FD00:10:64:0::/64', serviceCidr: '' };
   const listing = `${chain('inet firewalld', 'filter_FORWARD', 'forward', 'accept')} ip saddr 10.1.0.0/16 accept`;
-  const [limit] = await firewallLimits({ ...network, ipv6 }, () => Promise.resolve(listing));
+  const [limit] = await describeFirewallBlocks({ ...network, ipv6 }, () => Promise.resolve(listing));
   t.regex(limit ?? '', /--zone=trusted --add-source=fd00:10:64::\/64 && /);
 });
 
@@ -290,12 +296,12 @@ test('runInShell runs programs in pooled shells, each with its own arguments, in
   await t.throwsAsync(sh('kill -9 $PPID'), { message: 'the shell that ran it has ended' });
   t.is((await sh('echo again')).stdout, 'again\n');
   const long = `it's é\n`.repeat(50_000);
-  t.is(await run('/bin/cat', [], long), long);
+  t.is(await runSystemCommand('/bin/cat', [], long), long);
   // The input file is already unlinked, so a killed process leaves no file behind.
-  t.regex(await run('/bin/readlink', ['/proc/self/fd/0'], long), / \(deleted\)$/m);
-  const loud = await t.throwsAsync(run('/bin/sh', ['-c', `printf 'wrong: %060000d' 0 >&2; exit 1`]));
+  t.regex(await runSystemCommand('/bin/readlink', ['/proc/self/fd/0'], long), / \(deleted\)$/m);
+  const loud = await t.throwsAsync(runSystemCommand('/bin/sh', ['-c', `printf 'wrong: %060000d' 0 >&2; exit 1`]));
   t.regex(loud?.message ?? '', /wrong: 0{900,1000}$/);
-  await t.throwsAsync(run('/no/such', ['program']), {
+  await t.throwsAsync(runSystemCommand('/no/such', ['program']), {
     code: 'DATAPLANE_COMMAND',
     message: /no\/such program failed: .*not found/,
   });
@@ -304,7 +310,9 @@ test('runInShell runs programs in pooled shells, each with its own arguments, in
 test.serial(
   'programs beyond the limit of the shell queue are rejected at once, and the queued ones still run',
   async (t) => {
-    const all = await Promise.allSettled(Array.from({ length: WAITING_MAX + 10 }, () => run('/bin/test', ['x'])));
+    const all = await Promise.allSettled(
+      Array.from({ length: SHELL_QUEUE_MAX + 10 }, () => runSystemCommand('/bin/test', ['x'])),
+    );
     const refused = all.flatMap((one) => (one.status === 'rejected' ? [one.reason as Error] : []));
     t.is(refused.length, 6);
     t.like(refused[0], {
@@ -318,14 +326,14 @@ test.serial(
 test('running a program reports a lack of file descriptors, and works again once some are free', async (t) => {
   const script = `
     import { closeSync, openSync } from 'node:fs';
-    import { run } from '#src/drivers/system/commands.ts';
+    import { runSystemCommand } from '#src/drivers/system/commands.ts';
     const files = [];
     try {
       for (;;) files.push(openSync('/dev/null'));
     } catch {}
-    const all = await Promise.allSettled(Array.from({ length: 6 }, () => run('/bin/echo', ['early'])));
+    const all = await Promise.allSettled(Array.from({ length: 6 }, () => runSystemCommand('/bin/echo', ['early'])));
     for (const file of files) closeSync(file);
-    console.log(all.filter(({ reason }) => reason?.code === 'DATAPLANE_COMMAND').length, await run('/bin/echo', ['late']));`;
+    console.log(all.filter(({ reason }) => reason?.code === 'DATAPLANE_COMMAND').length, await runSystemCommand('/bin/echo', ['late']));`;
   const started = ['-c', 'ulimit -n 100; exec "$@"', 'sh', process.execPath, '--input-type=module', '-e', script];
   const { stdout } = await promisify(execFile)('/bin/sh', started, { timeout: 60_000 });
   t.is(stdout.trim(), '6 late');
@@ -336,8 +344,8 @@ test('the data plane lock passes to the next waiting node when its holder releas
   const alive = setInterval(() => undefined, 1000);
   t.teardown(() => clearInterval(alive));
   const name = `test-${process.pid}`;
-  const first = createOwnership(name);
-  const second = createOwnership(name);
+  const first = createDataplaneLock(name);
+  const second = createDataplaneLock(name);
   await first.acquire();
   const waiting = second.acquire();
   t.true(first.owns());
@@ -353,8 +361,8 @@ test('the data plane lock passes to the next waiting node when its holder releas
 test("the data plane's owner finishes its pending work before the next owner starts", async (t) => {
   const alive = setInterval(() => undefined, 1000);
   t.teardown(() => clearInterval(alive));
-  const first = createOwnership(`work-${process.pid}`);
-  const second = createOwnership(`work-${process.pid}`);
+  const first = createDataplaneLock(`work-${process.pid}`);
+  const second = createDataplaneLock(`work-${process.pid}`);
   await first.acquire();
   const work = Promise.withResolvers<void>();
   const order: string[] = [];

@@ -4,14 +4,14 @@ import { get, type Agent } from 'node:http';
 import { createRequire } from 'node:module';
 import { createServer, type AddressInfo, type Socket } from 'node:net';
 import test from 'ava';
-import { createDocker } from '#src/drivers/docker/engine.ts';
+import { createDockerClient } from '#src/drivers/docker/engine.ts';
 
 const require = createRequire(import.meta.url);
 const isLoaded = (name: string): boolean =>
   Object.keys(require.cache).some((path) => path.includes(`node_modules/${name}/`));
 
 test('the Docker client loads ssh2 only when SSH is used, and does not load gRPC', async (t) => {
-  t.is(typeof createDocker().version, 'function');
+  t.is(typeof createDockerClient().version, 'function');
   t.deepEqual(['ssh2', 'protobufjs', '@grpc/grpc-js'].map(isLoaded), [false, false, false]);
   const server = createServer().listen(0, '127.0.0.1');
   await once(server, 'listening');

@@ -13,9 +13,9 @@ import { text } from 'node:stream/consumers';
 import test from 'ava';
 
 import { createDisk } from '#src/drivers/disk/disk.ts';
-import { START_ROOM_BYTES } from '#src/drivers/disk/start-reserve.ts';
+import { START_RESERVE_BYTES } from '#src/drivers/disk/start-reserve.ts';
 import { createLog } from '#src/drivers/log/log.ts';
-import { hostsFile, resolvFile } from '#src/drivers/engines/pod-files.ts';
+import { buildHostsFile, buildResolvConf } from '#src/drivers/engines/pod-files.ts';
 import { createVolumeFiles } from '#src/drivers/volumes/volumes.ts';
 import type { VolumeFile } from '#src/base/ports/volumes.ts';
 import type { Fault } from '#src/base/fault.ts';
@@ -95,7 +95,7 @@ needs('root and namespaces', canMakeNetns())('a node can start repeatedly on a f
   const program = `
     import { appendFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
     import { createDisk } from '#src/drivers/disk/disk.ts';
-    import { growRoom, makeSpaceToStart } from '#src/drivers/disk/start-reserve.ts';
+    import { growStartReserve, releaseStartReserve } from '#src/drivers/disk/start-reserve.ts';
     const root = process.env.ROOT;
     const fill = () => {
       for (let size = 2 ** 20; size >= 4096; size /= 2)
@@ -105,18 +105,18 @@ needs('root and namespaces', canMakeNetns())('a node can start repeatedly on a f
     const lives = [];
     for (const life of [1, 2, 3, 4, 5]) {
       // What 'kontiki start' writes beside the data directory comes first.
-      makeSpaceToStart(root);
+      releaseStartReserve(root);
       writeFileSync(root + '/pid', 'life ' + life);
       const disk = createDisk(root);
       await disk.lock();
-      await growRoom(root);
+      await growStartReserve(root);
       writeFileSync(root + '/boots', 'life ' + life);
       fill();
       lives.push(life);
       await disk.unlock();
     }
     rmSync(root + '/filler');
-    await growRoom(root);
+    await growStartReserve(root);
     console.log(lives.length, 'lives; with space again the room has', room());
   `;
   const command = 'mount -t tmpfs -o size=32m none "$ROOT" && exec "$NODE" --input-type=module -e "$PROGRAM"';
@@ -132,7 +132,7 @@ test('the start reserve is complete when lock() returns, so no write races with 
   t.teardown(() => rm(root, { recursive: true }));
   const disk = createDisk(root);
   await disk.lock();
-  t.is(statSync(join(root, 'lock', 'room'), { throwIfNoEntry: false })?.size, START_ROOM_BYTES);
+  t.is(statSync(join(root, 'lock', 'room'), { throwIfNoEntry: false })?.size, START_RESERVE_BYTES);
   await disk.unlock();
 });
 
@@ -236,7 +236,7 @@ test('resolvFile drops the search domain `.` that systemd sets on the host, so t
   const dns = { nameservers: ['10.96.0.10'], searches: ['svc.cluster.local'], options: ['ndots:5'] };
   const host = 'nameserver 127.0.0.53\noptions edns0 trust-ad\nsearch .\n';
   t.is(
-    resolvFile({ ...dns, fromHost: 'searches' }, host),
+    buildResolvConf({ ...dns, fromHost: 'searches' }, host),
     'nameserver 10.96.0.10\nsearch svc.cluster.local\noptions ndots:5\n',
   );
 });
@@ -244,7 +244,7 @@ test('resolvFile drops the search domain `.` that systemd sets on the host, so t
 test("a dual-stack Pod's hosts file lists its name for both addresses, as in Kubernetes", (t) => {
   const spec = { hostname: 'db-0', fqdn: 'db-0.db.shop.svc.cluster.local', hostNetwork: false };
   const addresses = { podIp: '10.64.0.7', secondIp: 'fd00:10:64::a40:7' };
-  const text = hostsFile({ ...spec, ...addresses }, { ip: '10.64.0.7', host: '' });
+  const text = buildHostsFile({ ...spec, ...addresses }, { ip: '10.64.0.7', host: '' });
   const names = 'db-0.db.shop.svc.cluster.local\tdb-0';
   t.deepEqual(text.split('\n').slice(-3), [`10.64.0.7\t${names}`, `fd00:10:64::a40:7\t${names}`, '']);
 });

@@ -16,7 +16,7 @@ import { connectCri, type CriEngine } from '#src/drivers/cri/client.ts';
 import { createCriRuntime } from '#src/drivers/cri/cri.ts';
 import { prepareCri } from '#src/drivers/cri/prepare.ts';
 import { connectEngine, createDockerRuntime } from '#src/drivers/docker/docker.ts';
-import { engineAddress } from '#src/drivers/docker/engine-address.ts';
+import { resolveDockerEngineAddress } from '#src/drivers/docker/engine-address.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import { runCommand } from '#src/kubelet/pod/run-command.ts';
 import { isLong } from '#test/lab/sim/seeds.ts';
@@ -140,7 +140,10 @@ needs('a Docker engine', hasEngine(), { serial: true })(
     const directory = directoryFor(t);
     const cutter = new Cutter();
     const socketPath = join(directory, 'socket');
-    await once(cutter.proxy(() => ({ path: engineAddress().socketPath ?? '' })).listen(socketPath), 'listening');
+    await once(
+      cutter.proxy(() => ({ path: resolveDockerEngineAddress().socketPath ?? '' })).listen(socketPath),
+      'listening',
+    );
     const docker = connectEngine({ where: socketPath, socketPath });
     const runtime = createDockerRuntime({ docker, node: NODE, directory, network: 'netns', log: memoryLog() });
     await cutEverywhere(t, runtime, cutter);

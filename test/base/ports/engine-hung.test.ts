@@ -5,9 +5,9 @@ import { hostname, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { connectEngine, createDockerRuntime } from '#src/drivers/docker/docker.ts';
-import { imagePlaceOf } from '#src/drivers/docker/image-directory.ts';
+import { findImageStorage } from '#src/drivers/docker/image-directory.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
-import { LABEL } from '#src/drivers/engines/security.ts';
+import { ENGINE_LABEL } from '#src/drivers/engines/security.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { needs } from '#test/support/needs.ts';
 import { containerSpec, sandboxSpec, shell } from './contracts/runtime.ts';
@@ -49,7 +49,7 @@ async function engineThat(
 const json = (response: ServerResponse, body: unknown): void =>
   void response.writeHead(200, { 'content-type': 'application/json' }).end(JSON.stringify(body));
 
-const labels = { [LABEL.container]: 'main', [LABEL.podUid]: 'u' };
+const labels = { [ENGINE_LABEL.container]: 'main', [ENGINE_LABEL.podUid]: 'u' };
 const listed = ['good', 'hung'].map((Id) => ({ Id, Labels: labels, State: 'running', Created: 1, Image: 'i' }));
 const good = {
   Id: 'good',
@@ -82,12 +82,13 @@ needs('Linux on x86-64', process.platform === 'linux' && process.arch === 'x64')
   async (t) => {
     const running: object[] = [];
     const { runtime, asked, again } = await engineThat(t, (path, response) => {
-      if (path.startsWith('/containers/json')) json(response, path.includes(`${LABEL.kind}=sandbox`) ? [] : running);
+      if (path.startsWith('/containers/json'))
+        json(response, path.includes(`${ENGINE_LABEL.kind}=sandbox`) ? [] : running);
       if (/^\/(version|info)/.test(path)) json(response, { Arch: 'amd64' });
       if (/^\/(images|containers\/create)/.test(path)) json(response, { Id: 'new', Config: {} });
     });
     const { id } = await runtime.runSandbox(sandboxSpec({ hostNetwork: false, podIp: '10.9.8.7', isAlone: true }));
-    running.push({ ...listed[1], Labels: { ...labels, [LABEL.sandbox]: id, [LABEL.isFirst]: 'true' } });
+    running.push({ ...listed[1], Labels: { ...labels, [ENGINE_LABEL.sandbox]: id, [ENGINE_LABEL.isFirst]: 'true' } });
     const later = again();
     t.like(await later.listSandboxes(), { length: 1, 0: { id, state: 'ready', netnsPath: undefined } });
     await t.throwsAsync(later.createContainer(id, containerSpec(shell('sleep 300'))), {
@@ -139,16 +140,16 @@ test('docker: the image directory is known only for an engine on this machine', 
   });
   t.is(await runtime.imageDirectory?.(), '/data/docker');
   const machine = { where: 'unix:///s', name: hostname() };
-  t.is(imagePlaceOf({ ...info, Name: 'docker-desktop' }, machine), undefined);
-  t.is(imagePlaceOf(info, { ...machine, where: 'tcp://10.0.0.1:2375' }), undefined);
+  t.is(findImageStorage({ ...info, Name: 'docker-desktop' }, machine), undefined);
+  t.is(findImageStorage(info, { ...machine, where: 'tcp://10.0.0.1:2375' }), undefined);
   const Driver = 'overlayfs';
   const leaves = {
     ...info,
     Driver,
     DriverStatus: [['driver-type', 'io.containerd.snapshotter.v1']] as [string, string][],
   };
-  t.is(imagePlaceOf(leaves, machine), undefined, 'that directory is not the one');
-  t.deepEqual(imagePlaceOf({ ...leaves, Containerd: { Address: '/c' } }, machine), {
+  t.is(findImageStorage(leaves, machine), undefined, 'that directory is not the one');
+  t.deepEqual(findImageStorage({ ...leaves, Containerd: { Address: '/c' } }, machine), {
     containerd: '/c',
     snapshotter: Driver,
   });

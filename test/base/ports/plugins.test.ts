@@ -3,8 +3,8 @@ import test from 'ava';
 import { mkdirSync, mkdtempSync, readdirSync, readlinkSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { linkFromHost, unlinkFromHost } from '#src/drivers/plugins/host-links.ts';
-import { mountsBelow } from '#src/drivers/plugins/unmount.ts';
+import { linkKubeletDirectories, unlinkKubeletDirectories } from '#src/drivers/plugins/host-links.ts';
+import { parseMountsBelow } from '#src/drivers/plugins/unmount.ts';
 import { createPlugins } from '#src/drivers/plugins/plugins.ts';
 import type { PluginInfo } from '#src/base/ports/plugins.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -89,13 +89,13 @@ test("linkFromHost links the host's kubelet directories to the first node only, 
   const [directory, hostFolder] = [join(root, 'n1/kubelet'), join(root, 'host')] as const;
   mkdirSync(join(hostFolder, 'plugins'), { recursive: true });
   symlinkSync(join(root, 'deleted/kubelet/pods'), join(hostFolder, 'pods'));
-  linkFromHost({ directory, log: memoryLog(), hostFolder });
-  linkFromHost({ directory: join(root, 'n2/kubelet'), log: memoryLog(), hostFolder });
+  linkKubeletDirectories({ directory, log: memoryLog(), hostFolder });
+  linkKubeletDirectories({ directory: join(root, 'n2/kubelet'), log: memoryLog(), hostFolder });
   const linked = ['device-plugins', 'plugins_registry', 'pod-resources', 'pods'];
   for (const name of linked) t.is(readlinkSync(join(hostFolder, name)), join(directory, name));
-  unlinkFromHost(join(root, 'n2/kubelet'), hostFolder);
+  unlinkKubeletDirectories(join(root, 'n2/kubelet'), hostFolder);
   t.deepEqual(readdirSync(hostFolder), ['device-plugins', 'plugins', ...linked.slice(1)]);
-  unlinkFromHost(directory, hostFolder);
+  unlinkKubeletDirectories(directory, hostFolder);
   t.deepEqual(readdirSync(hostFolder), ['plugins']);
 });
 
@@ -108,5 +108,8 @@ test('mountsBelow lists the mounts under a folder, innermost first', (t) => {
     '/data/kubelets/x',
   ];
   const text = lines.map((path, at) => `${at} 1 8:1 / ${path} rw shared:1 - ext4 /dev/sda1 rw`).join('\n');
-  t.deepEqual(mountsBelow('/data/kubelet', text), ['/data/kubelet/pods/a/mount/in side', '/data/kubelet/pods/a/mount']);
+  t.deepEqual(parseMountsBelow('/data/kubelet', text), [
+    '/data/kubelet/pods/a/mount/in side',
+    '/data/kubelet/pods/a/mount',
+  ]);
 });

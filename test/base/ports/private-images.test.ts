@@ -9,8 +9,8 @@ import test, { type ExecutionContext } from 'ava';
 import { connectCri } from '#src/drivers/cri/client.ts';
 import { createCriRuntime } from '#src/drivers/cri/cri.ts';
 import { createDockerRuntime } from '#src/drivers/docker/docker.ts';
-import type { Engine } from '#src/drivers/docker/engine.ts';
-import { createImages } from '#src/drivers/docker/images.ts';
+import type { DockerEngine } from '#src/drivers/docker/engine.ts';
+import { createDockerImages } from '#src/drivers/docker/images.ts';
 import type { RegistryCredentials, Runtime } from '#src/base/ports/runtime.ts';
 import { hasContainerd, startContainerd } from '#test/support/containerd.ts';
 import { hasDockerd, startDockerd } from '#test/support/dockerd.ts';
@@ -218,8 +218,8 @@ for (const [name, isHere, make] of ENGINES) {
 needs('root, unshare and the program of docker', docker !== undefined, { serial: true })(
   'docker: the sandbox image is re-created after it was pruned',
   async (t) => {
-    const engine = docker?.engine as Engine;
-    const images = createImages(engine, memoryLog());
+    const engine = docker?.engine as DockerEngine;
+    const images = createDockerImages(engine, memoryLog());
     const { image } = await images.pause();
     await engine.calls.getImage(image).remove();
     await Promise.all([images.pause(), images.pause()]);

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Server, type Socket } from 'node:net';
 import test, { type ExecutionContext } from 'ava';
-import { createRelay } from '#src/drivers/relay.ts';
+import { createTcpRelay } from '#src/drivers/relay.ts';
 
 const HOST = '127.0.0.1';
 
@@ -39,7 +39,7 @@ test('the relay forwards a connection to the first server that accepts it, and c
   const dead = `${HOST}:${await freePort()}`;
   let targets = [dead, a.place, b.place];
   const port = await freePort();
-  const listener = await createRelay().listen({ host: HOST, port }, () => targets);
+  const listener = await createTcpRelay().listen({ host: HOST, port }, () => targets);
   t.teardown(() => listener.close());
   const dial = (): Socket => connect({ host: HOST, port });
   const first = dial();
@@ -58,7 +58,7 @@ test('the relay fails with HTTP_ADDRESS_IN_USE when its port is taken', async (t
   const { server } = await serverNamed(t, 'a');
   const { port } = server.address() as AddressInfo;
   await t.throwsAsync(
-    createRelay().listen({ host: HOST, port }, () => []),
+    createTcpRelay().listen({ host: HOST, port }, () => []),
     { code: 'HTTP_ADDRESS_IN_USE' },
   );
 });

@@ -11,14 +11,18 @@ import { Readable } from 'node:stream';
 import { inspect } from 'node:util';
 import test from 'ava';
 import type { ContainerInspectInfo, HostConfig } from 'dockerode';
-import { connectEngine, engineFault, pingEngine, type Engine } from '#src/drivers/docker/engine.ts';
-import { bindOptionsOf, checkRecursion } from '#src/drivers/docker/read-only-mounts.ts';
-import { containerBody, sandboxBody, sandboxFacts } from '#src/drivers/docker/specs.ts';
-import { isDemo } from '#src/drivers/engines/demo-name.ts';
-import { containerState } from '#src/drivers/docker/states.ts';
-import { jsonLines, outputOf } from '#src/drivers/docker/streams.ts';
-import { pauseImage } from '#src/drivers/engines/pause-image.ts';
-import { callersLabels, LABEL, securityOptions } from '#src/drivers/engines/security.ts';
+import { connectEngine, engineFault, pingEngine, type DockerEngine } from '#src/drivers/docker/engine.ts';
+import { bindOptionsOf, checkRecursiveReadOnly } from '#src/drivers/docker/read-only-mounts.ts';
+import {
+  buildDockerContainerRequest,
+  buildDockerSandboxRequest,
+  sandboxInfoFromLabels,
+} from '#src/drivers/docker/specs.ts';
+import { isDemoImage } from '#src/drivers/engines/demo-name.ts';
+import { containerStateFromDocker } from '#src/drivers/docker/states.ts';
+import { dockerOutputStream, parseJsonLines } from '#src/drivers/docker/streams.ts';
+import { buildPauseImage } from '#src/drivers/engines/pause-image.ts';
+import { ENGINE_LABEL, securityOptions, withoutDriverLabels } from '#src/drivers/engines/security.ts';
 import { tarBytes } from '#src/drivers/engines/tar.ts';
 import { containerSpec, sandboxSpec, textOf } from './contracts/runtime.ts';
 
@@ -34,9 +38,12 @@ test('docker: stream frames are parsed wherever their headers and payloads are s
   for (let size = 1; size <= frames.length; size += 1) {
     const chunks: Buffer[] = [];
     for (let at = 0; at < frames.length; at += size) chunks.push(frames.subarray(at, at + size));
-    t.deepEqual(await textOf(outputOf(Readable.from(chunks), { raw: false })), { stdout: 'out more', stderr: 'err' });
+    t.deepEqual(await textOf(dockerOutputStream(Readable.from(chunks), { raw: false })), {
+      stdout: 'out more',
+      stderr: 'err',
+    });
   }
-  t.deepEqual(await textOf(outputOf(Readable.from([frames]), { raw: false, limitBytes: 5 })), {
+  t.deepEqual(await textOf(dockerOutputStream(Readable.from([frames]), { raw: false, limitBytes: 5 })), {
     stdout: 'out',
     stderr: 'er',
   });
@@ -48,7 +55,7 @@ test('docker: a long log line gets a single timestamp, however its frames are sp
   for (let size = 1; size <= all.length; size += 1) {
     const chunks: Buffer[] = [];
     for (let at = 0; at < all.length; at += size) chunks.push(all.subarray(at, at + size));
-    const output = outputOf(Readable.from(chunks), { raw: false, hasTimes: true });
+    const output = dockerOutputStream(Readable.from(chunks), { raw: false, hasTimes: true });
     t.deepEqual(await textOf(output), { stdout: '1Z long\n5Z last\n', stderr: '2Z err\n' });
   }
 });
@@ -64,7 +71,7 @@ test('docker: the stream reader does not read ahead of a busy handler, and stops
     })(),
     { highWaterMark: 1 },
   );
-  const output = outputOf(source, { raw: false });
+  const output = dockerOutputStream(source, { raw: false });
   let handled = 0;
   await output.pump(async () => {
     handled += 1;
@@ -81,7 +88,7 @@ test('jsonLines parses input that is split anywhere, even inside a character', a
   const cut = (async function* () {
     for (const byte of bytes) yield Buffer.from([byte]);
   })();
-  for await (const value of jsonLines(cut)) found.push(value);
+  for await (const value of parseJsonLines(cut)) found.push(value);
   t.deepEqual(found, [{ a: 'ä' }, { b: 1 }]);
 });
 
@@ -105,13 +112,13 @@ test('docker: recursiveReadOnly: Enabled is rejected unless the engine and the k
   const mounts = [
     { volume: 'v', hostPath: '/h', containerPath: '/v', readOnly: true, recursiveReadOnly: 'Enabled' as const },
   ];
-  const engineOf = (ApiVersion: string, KernelVersion: string): Engine =>
-    ({ calls: { version: () => Promise.resolve({ ApiVersion, KernelVersion }) } }) as unknown as Engine;
+  const engineOf = (ApiVersion: string, KernelVersion: string): DockerEngine =>
+    ({ calls: { version: () => Promise.resolve({ ApiVersion, KernelVersion }) } }) as unknown as DockerEngine;
   for (const [api, kernel] of [
     ['1.41', '6.1.0-13-amd64'],
     ['1.51', '5.4.0'],
   ] as const)
-    await t.throwsAsync(checkRecursion(engineOf(api, kernel), mounts), {
+    await t.throwsAsync(checkRecursiveReadOnly(engineOf(api, kernel), mounts), {
       code: 'RUNTIME_UNSUPPORTED',
       message: /volume "v" requested recursive read-only mode/,
     });
@@ -119,14 +126,14 @@ test('docker: recursiveReadOnly: Enabled is rejected unless the engine and the k
     ['1.44', '5.12.0'],
     ['2.0', '6.1.0-13-amd64'],
   ] as const)
-    await t.notThrowsAsync(checkRecursion(engineOf(api, kernel), mounts));
+    await t.notThrowsAsync(checkRecursiveReadOnly(engineOf(api, kernel), mounts));
 });
 
 const facts = { id: 'sb', podUid: 'u1', podName: 'web-0', attempt: 0, hostNetwork: false, sharePids: true };
 const owner = { node: 'n1', directory: '/data/n1' };
 
 test('docker: containerBody joins the sandbox and translates command, limits and security settings for the engine', (t) => {
-  const body = containerBody(
+  const body = buildDockerContainerRequest(
     containerSpec({
       command: ['/bin/run'],
       args: ['-v'],
@@ -166,9 +173,13 @@ test('docker: containerBody joins the sandbox and translates command, limits and
     (body.HostConfig?.Mounts ?? []).map(({ BindOptions }) => BindOptions as unknown),
     [undefined, { ReadOnlyNonRecursive: true }],
   );
-  t.deepEqual(callersLabels(body.Labels ?? {}), containerSpec().labels);
-  t.like(body.Labels, { [LABEL.sandbox]: 'sb', [LABEL.directory]: '/data/n1', [LABEL.attempt]: '0' });
-  const bare = containerBody(containerSpec({ image: 'other' }), { owner, sandbox: facts, unique: 'x' });
+  t.deepEqual(withoutDriverLabels(body.Labels ?? {}), containerSpec().labels);
+  t.like(body.Labels, {
+    [ENGINE_LABEL.sandbox]: 'sb',
+    [ENGINE_LABEL.directory]: '/data/n1',
+    [ENGINE_LABEL.attempt]: '0',
+  });
+  const bare = buildDockerContainerRequest(containerSpec({ image: 'other' }), { owner, sandbox: facts, unique: 'x' });
   t.false('Entrypoint' in bare || 'Cmd' in bare || 'User' in bare, "absent: the image's own");
   t.deepEqual(bare.Env, []);
   t.deepEqual(bare.Healthcheck, { Test: ['NONE'] }, "the image's HEALTHCHECK does not run");
@@ -185,7 +196,7 @@ test("docker: with SELinux, containers get their requested labels and the node's
     { volume: 'of-host', hostPath: '/srv', containerPath: '/srv', readOnly: false, isOwn: false },
   ];
   const bodyOf = (relabels: boolean): HostConfig | undefined =>
-    containerBody(
+    buildDockerContainerRequest(
       { ...containerSpec(), mounts },
       { owner, sandbox: facts, hosts: '/data/hosts', relabels, unique: 'x' },
     ).HostConfig;
@@ -200,7 +211,13 @@ test("docker: with SELinux, containers get their requested labels and the node's
 
 test("docker: a sandbox whose network the data plane sets up has the engine's networking disabled", (t) => {
   const bodyOf = (networkMode: string, hostNetwork = false): object =>
-    sandboxBody(sandboxSpec({ hostNetwork }), { owner, image: 'pause', command: undefined, networkMode, unique: 'x' });
+    buildDockerSandboxRequest(sandboxSpec({ hostNetwork }), {
+      owner,
+      image: 'pause',
+      command: undefined,
+      networkMode,
+      unique: 'x',
+    });
   t.like(bodyOf('none'), { NetworkDisabled: true, HostConfig: { NetworkMode: 'none' } });
   t.false('NetworkDisabled' in bodyOf('kontiki-c1'), 'the engine connects it');
   t.false('NetworkDisabled' in bodyOf('none', true));
@@ -209,15 +226,18 @@ test("docker: a sandbox whose network the data plane sets up has the engine's ne
 test('docker: with userns-remap a Pod gets a user namespace only on request, and Podman is given the hostname', (t) => {
   const made = { owner, image: 'pause', command: undefined, networkMode: 'none', unique: 'x' };
   const users = (userNamespace: boolean, remaps: boolean): unknown[] => {
-    const sandbox = sandboxBody(sandboxSpec({ userNamespace }), { ...made, remaps });
-    const found = sandboxFacts('sb', sandbox.Labels ?? {});
-    const container = containerBody(containerSpec(), { owner, sandbox: found, remaps, unique: 'x' });
+    const sandbox = buildDockerSandboxRequest(sandboxSpec({ userNamespace }), { ...made, remaps });
+    const found = sandboxInfoFromLabels('sb', sandbox.Labels ?? {});
+    const container = buildDockerContainerRequest(containerSpec(), { owner, sandbox: found, remaps, unique: 'x' });
     return [sandbox, container].map(({ HostConfig }) => HostConfig?.UsernsMode);
   };
   t.deepEqual(users(false, true), ['host', 'host']);
   t.deepEqual(users(true, true), [undefined, undefined]);
   t.deepEqual(users(false, false), [undefined, undefined]);
-  t.is(containerBody(containerSpec(), { owner, sandbox: facts, hostname: 'web', unique: 'x' }).Hostname, 'web');
+  t.is(
+    buildDockerContainerRequest(containerSpec(), { owner, sandbox: facts, hostname: 'web', unique: 'x' }).Hostname,
+    'web',
+  );
 });
 
 test("docker: inspecting the engine's HTTP agent for a debug log does not serialize all of its sockets", (t) => {
@@ -255,14 +275,14 @@ for (const [what, state, expected] of [
       ...state,
     };
     const info = { Id: 'c', Created: at(0), Image: 'sha256:1', Config: { Labels: {}, Image: 'i' }, State };
-    t.like(containerState(info as unknown as ContainerInspectInfo), expected);
+    t.like(containerStateFromDocker(info as unknown as ContainerInspectInfo), expected);
   });
 }
 
 test('docker: a container whose finish time precedes its start time is reported with a duration of zero', (t) => {
   const State = { Status: 'exited', Running: false, ExitCode: 0, Error: '', StartedAt: at(2), FinishedAt: at(1) };
   const info = { Id: 'c', Created: at(0), Image: 'x', Config: { Labels: {}, Image: 'i' }, State };
-  const { startedAtMs, finishedAtMs } = containerState(info as unknown as ContainerInspectInfo);
+  const { startedAtMs, finishedAtMs } = containerStateFromDocker(info as unknown as ContainerInspectInfo);
   t.is(finishedAtMs, startedAtMs);
 });
 
@@ -300,8 +320,8 @@ test('docker: an engine that accepts connections but never responds is reported 
 });
 
 test('the sandbox image is reproducible, so every node builds the same small archive', async (t) => {
-  const first = await pauseImage(undefined, 'amd64');
-  const second = await pauseImage(undefined, 'amd64');
+  const first = await buildPauseImage(undefined, 'amd64');
+  const second = await buildPauseImage(undefined, 'amd64');
   t.is(first.reference, 'kontiki/pause:3768fc4a5b40');
   t.deepEqual(first, second);
   t.true(first.archive.length < 8192);
@@ -321,6 +341,6 @@ test('tar can list the directories, symlinks and long paths of an archive writte
 });
 
 test('isDemo matches kontiki/demo with any tag, and no other image', (t) => {
-  for (const image of ['kontiki/demo', 'kontiki/demo:2', 'docker.io/kontiki/demo']) t.true(isDemo(image), image);
-  for (const image of ['kontiki/demos', 'else/kontiki/demo', 'demo']) t.false(isDemo(image), image);
+  for (const image of ['kontiki/demo', 'kontiki/demo:2', 'docker.io/kontiki/demo']) t.true(isDemoImage(image), image);
+  for (const image of ['kontiki/demos', 'else/kontiki/demo', 'demo']) t.false(isDemoImage(image), image);
 });

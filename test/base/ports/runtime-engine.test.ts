@@ -20,11 +20,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { connectEngine, createDockerRuntime, pingEngine } from '#src/drivers/docker/docker.ts';
-import { createImages } from '#src/drivers/docker/images.ts';
-import { onceOnEngine } from '#src/drivers/docker/engine-lock.ts';
+import { createDockerImages } from '#src/drivers/docker/images.ts';
+import { runOnceWithEngineLock } from '#src/drivers/docker/engine-lock.ts';
 import { createRootHelper } from '#src/drivers/docker/root-helper.ts';
-import { isOfContainer, killOfContainer } from '#src/drivers/engines/container-processes.ts';
-import { startExec } from '#src/drivers/docker/sessions.ts';
+import { isContainerProcess, killContainerProcess } from '#src/drivers/engines/container-processes.ts';
+import { startDockerExec } from '#src/drivers/docker/sessions.ts';
 import { securityOptions } from '#src/drivers/engines/security.ts';
 import { createProber } from '#src/drivers/probes/probes.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
@@ -60,10 +60,10 @@ onLinux("a host process is never mistaken for a container's process or killed as
   await new Promise((resolve) => stranger.once('spawn', resolve));
   const pid = stranger.pid ?? 0;
   const containerId = 'a'.repeat(64);
-  t.false(isOfContainer(pid, containerId));
-  t.false(isOfContainer(pid, ''));
-  t.false(killOfContainer(pid, containerId));
-  for (const none of [0, 1, -1]) t.false(killOfContainer(none, containerId));
+  t.false(isContainerProcess(pid, containerId));
+  t.false(isContainerProcess(pid, ''));
+  t.false(killContainerProcess(pid, containerId));
+  for (const none of [0, 1, -1]) t.false(killContainerProcess(none, containerId));
   t.true(existsSync(`/proc/${pid}`));
   t.is(stranger.exitCode, null);
 });
@@ -72,9 +72,9 @@ onDocker("docker: a container's process is identified by its cgroup", async (t) 
   const runtime = open(t);
   const { id } = await run(runtime, shell('sleep 300'));
   const { pid = 0 } = await runtime.inspectContainer(id);
-  t.true(isOfContainer(pid, id));
-  t.false(isOfContainer(pid, 'b'.repeat(64)));
-  t.true(killOfContainer(pid, id));
+  t.true(isContainerProcess(pid, id));
+  t.false(isContainerProcess(pid, 'b'.repeat(64)));
+  t.true(killContainerProcess(pid, id));
   t.is((await ended(runtime, id)).exitCode, 137);
 });
 
@@ -83,7 +83,7 @@ onDocker('docker: an exec is killed from inside its container when no host pid c
   const { id } = await run(runtime, shell('sleep 300'));
   const options = { command: ['/bin/sh', '-c', 'sleep 200; true'], tty: false, stdin: false };
   // Simulates an engine on another machine, whose pids mean nothing here.
-  const session = await startExec(engine, id, { ...options, containerPid: 0 });
+  const session = await startDockerExec(engine, id, { ...options, containerPid: 0 });
   const sleepers = async (): Promise<string> => {
     const listed = await runtime.exec(id, {
       command: ['/bin/sh', '-c', 'ps | grep -c "sleep 2[0]0"'],
@@ -115,13 +115,13 @@ onDocker(
   'docker: onceOnEngine runs slow work only once, and a holder that died does not block the others',
   async (t) => {
     const name = `kontiki-test-once-${process.pid}`;
-    const images = createImages(engine, memoryLog());
+    const images = createDockerImages(engine, memoryLog());
     const finish = Promise.withResolvers<void>();
     let looks = 0;
     let works = 0;
     let isDone = false;
     const begin = (): Promise<boolean> =>
-      onceOnEngine(engine, memoryLog(), {
+      runOnceWithEngineLock(engine, memoryLog(), {
         name,
         image: async () => (await images.pause()).image,
         done() {
@@ -238,7 +238,7 @@ onDocker('docker: on a non-root node, a helper container changes the group of vo
   mkdirSync(join(directory, 'pod/data/below'), { recursive: true, mode: 0o755 });
   writeFileSync(join(directory, 'pod/data/below/file'), 'x', { mode: 0o600 });
   symlinkSync('/etc/passwd', join(directory, 'pod/data/link'));
-  const helper = createRootHelper({ engine, images: createImages(engine, memoryLog()), directory });
+  const helper = createRootHelper({ engine, images: createDockerImages(engine, memoryLog()), directory });
   await helper.giveToGroup('pod/data', 4321, 'write');
   const at = (path: string): [number, string] => {
     const { gid, mode } = statSync(join(directory, 'pod/data', path));

@@ -21,9 +21,9 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import test, { type ExecutionContext } from 'ava';
 import { connectEngine, createDockerRuntime, pingEngine } from '#src/drivers/docker/docker.ts';
-import { referenceOf } from '#src/drivers/engines/demo-image.ts';
-import { attachTo } from '#src/drivers/docker/sessions.ts';
-import { openLog } from '#src/drivers/engines/log-files.ts';
+import { engineImageReference } from '#src/drivers/engines/demo-image.ts';
+import { attachToDockerContainer } from '#src/drivers/docker/sessions.ts';
+import { openCriLogFile } from '#src/drivers/engines/log-files.ts';
 import { createProcessRuntime } from '#src/drivers/process/process.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { chooseRuntime } from '#src/drivers/runtime.ts';
@@ -193,7 +193,7 @@ test('process runtime: a log follower misses nothing across a rotation, and a lo
   const line = (tag: 'F' | 'P', text: string): string => `2026-01-01T00:00:00.000000000Z stdout ${tag} ${text}\n`;
   writeFileSync(path, line('F', 'first'));
   let looks = 0;
-  const log = openLog(path, { follow: true, timestamps: true }, () => {
+  const log = openCriLogFile(path, { follow: true, timestamps: true }, () => {
     looks += 1;
     if (looks < 2) return false;
     appendFileSync(path, line('P', 'lo') + line('P', 'n'));
@@ -354,7 +354,7 @@ onDocker('docker: attach connects to stdin, and an exec terminal has raw output 
   const late = await runtime.attach(quick.id, { tty: false, stdin: true });
   t.is((await textOf(late.output)).stdout, 'hi there\n', 'who comes for it finds what it said');
   // Simulates a container that exits between the inspect and the attach, so that nothing closes the input.
-  const missed = await attachTo(engine, quick.id, { tty: false, stdin: true, logs: true });
+  const missed = await attachToDockerContainer(engine, quick.id, { tty: false, stdin: true, logs: true });
   t.is((await textOf(missed.output)).stdout, 'hi there\n');
 
   const second = await run(runtime, shell('sleep 300'));
@@ -382,14 +382,14 @@ onDocker(
 onDocker('docker: nodes that start at the same time build the kontiki/demo image only once', async (t) => {
   const first = openDocker(t);
   await engine.calls
-    .getImage(referenceOf('kontiki/demo'))
+    .getImage(engineImageReference('kontiki/demo'))
     .remove({ force: true })
     .catch(() => undefined);
   const answers = await Promise.all(
     [first, openDocker(t), openDocker(t)].map(({ runtime }) => runtime.ensureImage('kontiki/demo', 'IfNotPresent')),
   );
   t.is(new Set(answers.map((answer) => answer.imageId)).size, 1);
-  t.true((await first.runtime.listImages()).some(({ names }) => names.includes(referenceOf('kontiki/demo'))));
+  t.true((await first.runtime.listImages()).some(({ names }) => names.includes(engineImageReference('kontiki/demo'))));
 });
 
 onDocker('docker: nodes on one engine see their own Pods only', async (t) => {

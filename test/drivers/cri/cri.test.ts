@@ -10,7 +10,7 @@ import type { CriEngine } from '#src/drivers/cri/client.ts';
 import { createCriRuntime } from '#src/drivers/cri/cri.ts';
 import { prepareCri } from '#src/drivers/cri/prepare.ts';
 import { createLogRotation } from '#src/drivers/cri/log-rotation.ts';
-import { containerConfig, sandboxConfig } from '#src/drivers/cri/specs.ts';
+import { buildCriContainerConfig, buildCriSandboxConfig } from '#src/drivers/cri/specs.ts';
 import { Fault } from '#src/base/fault.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { containerSpec, sandboxSpec } from '#test/base/ports/contracts/runtime.ts';
@@ -125,7 +125,7 @@ test('when containerd uses the systemd cgroup driver, the cgroup parent of Pods 
     });
     const call = (method: string): Promise<object> => Promise.resolve(method === 'Status' ? { info: { config } } : {});
     const { cgroupParent } = await prepareCri({ call } as unknown as CriEngine, memoryLog());
-    const made = sandboxConfig(sandboxSpec(), { node: 'n1', directory, cgroupParent }, 'logs');
+    const made = buildCriSandboxConfig(sandboxSpec(), { node: 'n1', directory, cgroupParent }, 'logs');
     return (made as { linux: { cgroupParent: string } }).linux.cgroupParent;
   };
   t.is(await parentFor({ SystemdCgroup: true }), 'system.slice');
@@ -146,7 +146,7 @@ test('containerd: mounts are recursively read-only when the Pod requests it and 
   const mount = { volume: 'v', hostPath: '/h', containerPath: '/v', readOnly: true } as const;
   const seen = (canRecurse: boolean): unknown => {
     const mounts = [mount, { ...mount, recursiveReadOnly: 'IfPossible' as const }];
-    const config = containerConfig(containerSpec({ mounts }), {
+    const config = buildCriContainerConfig(containerSpec({ mounts }), {
       owner: { node: 'n1', directory: '/d' },
       sandbox: { id: 's', spec: sandboxSpec() },
       image: 'i',
@@ -179,15 +179,18 @@ test('containerd: mounts are recursively read-only when the Pod requests it and 
 });
 
 test('containerd: a Localhost seccomp profile is passed to the engine by its absolute path', (t) => {
-  const config = containerConfig(containerSpec({ seccomp: { type: 'Localhost', profile: 'profiles/audit.json' } }), {
-    owner: { node: 'n1', directory: '/d' },
-    sandbox: { id: 's', spec: sandboxSpec() },
-    image: 'i',
-    files: [],
-    message: undefined,
-    logPath: 'log',
-    canSpare: true,
-  });
+  const config = buildCriContainerConfig(
+    containerSpec({ seccomp: { type: 'Localhost', profile: 'profiles/audit.json' } }),
+    {
+      owner: { node: 'n1', directory: '/d' },
+      sandbox: { id: 's', spec: sandboxSpec() },
+      image: 'i',
+      files: [],
+      message: undefined,
+      logPath: 'log',
+      canSpare: true,
+    },
+  );
   const seccomp = { profileType: 2, localhostRef: '/var/lib/kubelet/seccomp/profiles/audit.json' };
   t.like(config, { linux: { securityContext: { seccomp } } });
 });

@@ -7,7 +7,7 @@ import { promisify } from 'node:util';
 import type { NodeNetwork, PodNetworkPolicy } from '#src/base/ports/dataplane.ts';
 import { devicePrefix } from '#src/drivers/dataplane/devices.ts';
 import { policyRuleset } from '#src/drivers/dataplane/network-policy-nftables.ts';
-import { findProgram, run } from '#src/drivers/system/commands.ts';
+import { findProgram, runSystemCommand } from '#src/drivers/system/commands.ts';
 import { canMakeNetns, PROJECT } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { hasOldNetfilter, OLD_NETFILTER, oldNft, withOldIptables } from '#test/support/old-netfilter.ts';
@@ -35,7 +35,10 @@ withOld('nft 0.9.8 loads the NetworkPolicy rules, and no name in them is a keywo
   const rules = [{ policy: 'default/web', peers, ports: [{ protocol: 'TCP' as const, from: 80, to: 90 }] }];
   const policies: PodNetworkPolicy[] = [{ ip: '10.1.0.2', ingress: rules, egress: [] }];
   const script = `${oldNft} -f - && ${oldNft} list ruleset`;
-  t.regex(await run(UNSHARE, ['--net', 'sh', '-c', script], policyRuleset(network, policies)), /10\.1\.0\.2 : jump/);
+  t.regex(
+    await runSystemCommand(UNSHARE, ['--net', 'sh', '-c', script], policyRuleset(network, policies)),
+    /10\.1\.0\.2 : jump/,
+  );
   // nft 0.9.8 rejects only `to` as a name, so `from` has to be checked here.
   t.notRegex(policyRuleset(network, policies), /\b(map|set|chain) (to|from) /);
 });
@@ -97,7 +100,7 @@ withNft(
   async (t) => {
     const many = Array.from({ length: 200 }, (_, i) => `10.0.0.${i}`).join(', ');
     const text = `table ip t { set s { type ipv4_addr; }; }\nadd element ip t s { ${many}, 10.0.0.0/8, ${many} }\n`;
-    const error = await t.throwsAsync(run(UNSHARE, ['--net', NFT, '-f', '-'], text));
+    const error = await t.throwsAsync(runSystemCommand(UNSHARE, ['--net', NFT, '-f', '-'], text));
     t.regex(error?.message ?? '', /failed: Error: .*interval.* \(in '….*10\.0\.0\.0\/8.*…'\)$/);
     t.notRegex(error?.message ?? '', /\^/);
   },

@@ -1,6 +1,6 @@
 /** Checks that incremental updates of the Service table give the same result as building it from scratch. */
 import test, { type ExecutionContext } from 'ava';
-import { ServiceTable, type TableChange } from '#src/drivers/dataplane/service-table.ts';
+import { ServiceTable, type ServiceTableChange } from '#src/drivers/dataplane/service-table.ts';
 import type { DataplaneServicePort } from '#src/base/ports/dataplane.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 
@@ -41,7 +41,7 @@ class Kernel {
   readonly chains = new Set<string>();
 
   /** Applies a change as strictly as nft does: nothing may be added twice, and only existing items may be deleted. */
-  apply(change: TableChange): string[] {
+  apply(change: ServiceTableChange): string[] {
     const wrong: string[] = [];
     const each = (all: Map<string, string[]>): string[] =>
       [...all].flatMap(([name, elements]) => elements.map((element) => `${name} ${element}`));

@@ -1,7 +1,7 @@
 import { execFile, execFileSync } from 'node:child_process';
 import { promisify } from 'node:util';
 import test from 'ava';
-import { causeIn, findProgram } from '#src/drivers/system/commands.ts';
+import { extractErrorCause, findProgram } from '#src/drivers/system/commands.ts';
 import { needs } from '#test/support/needs.ts';
 import { machine } from '#test/support/wireguard-lab.ts';
 
@@ -36,5 +36,5 @@ needs('root, and WireGuard (Debian: wireguard-tools, wireguard-go)', canEncrypt(
 test("causeIn extracts wireguard-go's error message from after its boxed notice", (t) => {
   const said =
     '┌───┐\n│   │\n│ Running wireguard-go is not required │\n└───┘\nERROR: (kw0) UAPI listen error: unix socket in use\n';
-  t.is(causeIn(said), 'ERROR: (kw0) UAPI listen error: unix socket in use');
+  t.is(extractErrorCause(said), 'ERROR: (kw0) UAPI listen error: unix socket in use');
 });

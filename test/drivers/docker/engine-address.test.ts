@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { engineAddress } from '#src/drivers/docker/engine-address.ts';
+import { resolveDockerEngineAddress } from '#src/drivers/docker/engine-address.ts';
 import { needs } from '#test/support/needs.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 
@@ -36,9 +36,12 @@ needs('the docker command', DOCKER !== undefined)(
       { HOME, DOCKER_HOST: `unix://${HOME}/other.sock`, DOCKER_CONTEXT: 'far' },
     ];
     for (const env of environments)
-      t.is(engineAddress(env).where, docker(env, 'context', 'inspect', '--format', '{{.Endpoints.docker.Host}}'));
-    t.is(engineAddress({ HOME }).socketPath, `${HOME}/mine.sock`);
-    t.deepEqual(engineAddress({ HOME, DOCKER_CONTEXT: 'far' }).remote, {
+      t.is(
+        resolveDockerEngineAddress(env).where,
+        docker(env, 'context', 'inspect', '--format', '{{.Endpoints.docker.Host}}'),
+      );
+    t.is(resolveDockerEngineAddress({ HOME }).socketPath, `${HOME}/mine.sock`);
+    t.deepEqual(resolveDockerEngineAddress({ HOME, DOCKER_CONTEXT: 'far' }).remote, {
       protocol: 'http',
       host: '127.0.0.1',
       port: '12375',
@@ -47,11 +50,11 @@ needs('the docker command', DOCKER !== undefined)(
 );
 
 test('without DOCKER_HOST or a context the engine is at the default socket', (t) => {
-  t.is(engineAddress({ HOME: emptyHome(t) }).socketPath, '/var/run/docker.sock');
+  t.is(resolveDockerEngineAddress({ HOME: emptyHome(t) }).socketPath, '/var/run/docker.sock');
 });
 
 test('a Docker context that does not exist is an error, with no fallback to the default engine', (t) => {
-  t.throws(() => engineAddress({ HOME: emptyHome(t), DOCKER_CONTEXT: 'gone' }), {
+  t.throws(() => resolveDockerEngineAddress({ HOME: emptyHome(t), DOCKER_CONTEXT: 'gone' }), {
     code: 'RUNTIME_UNAVAILABLE',
     message: /the Docker context 'gone' cannot be read.*docker context use/,
   });

@@ -1,10 +1,10 @@
 /** Tests of the registry credentials sent to Docker, and of the pull failures that Docker reports. */
 import test from 'ava';
-import { authOf, failureIn } from '#src/drivers/docker/pull.ts';
+import { buildRegistryAuth, progressLineError } from '#src/drivers/docker/pull.ts';
 
 test("the credentials sent to Docker name the image's registry, never a wildcard pattern", (t) => {
   const login = { registry: '*.example.com/team', username: 'u', password: 'p' };
-  const serverOf = (image: string): string => authOf(image, login).serveraddress;
+  const serverOf = (image: string): string => buildRegistryAuth(image, login).serveraddress;
   t.is(serverOf('r.example.com:5000/team/app:1'), 'r.example.com:5000');
   for (const image of ['nginx', 'docker.io/team/app', 'index.docker.io/library/nginx'])
     t.is(serverOf(image), 'https://index.docker.io/v1/');
@@ -20,4 +20,4 @@ for (const [line, want] of [
   [null, undefined],
 ] as const)
   test(`docker: failureIn classifies ${JSON.stringify(line)} in a pull's progress stream`, (t) =>
-    t.is(failureIn(line), want));
+    t.is(progressLineError(line), want));

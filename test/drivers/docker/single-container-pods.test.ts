@@ -9,9 +9,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { connectEngine, createDockerRuntime, pingEngine } from '#src/drivers/docker/docker.ts';
-import { createImages } from '#src/drivers/docker/images.ts';
-import { commandOf } from '#src/drivers/docker/single-container-specs.ts';
-import { passGate, placeGate } from '#src/drivers/docker/start-gate.ts';
+import { createDockerImages } from '#src/drivers/docker/images.ts';
+import { resolveContainerCommand } from '#src/drivers/docker/single-container-specs.ts';
+import { installStartGate, passStartGate } from '#src/drivers/docker/start-gate.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import type { ContainerSpec } from '#src/base/ports/runtime.ts';
 import { canMakeNetns } from '#test/support/lab.ts';
@@ -104,7 +104,7 @@ asRoot(
 
 asRoot('docker: an image that contains only its program starts and stops normally', async (t) => {
   const { runtime, pod, start } = open(t);
-  const { image } = await createImages(engine, memoryLog()).pause();
+  const { image } = await createDockerImages(engine, memoryLog()).pause();
   const id = await start(await pod(), { image });
   t.is((await runtime.inspectContainer(id)).state, 'running');
   await runtime.signalContainer(id, 'SIGTERM');
@@ -308,7 +308,7 @@ onNetns(
   "the gate program executes the container's command as the engine would, or reports why it cannot",
   async (t) => {
     const directory = mkdtempSync(join(tmpdir(), 'kontiki-gate-'));
-    const gate = (await placeGate(directory)) ?? '';
+    const gate = (await installStartGate(directory)) ?? '';
     const children: ChildProcess[] = [];
     t.teardown(() => {
       for (const child of children) child.kill('SIGKILL');
@@ -330,7 +330,7 @@ onNetns(
       const over = once(child, 'close').then(([code]) => `${said}${code}`);
       const hasFailed = (): boolean => readFileSync(`/proc/${child.pid}/comm`, 'utf8').startsWith('start failed');
       await Promise.race([over, until('its end', () => Promise.resolve(hasFailed()))]).catch(() => undefined);
-      const wrong = await passGate(child.pid ?? 0, command[0] ?? '');
+      const wrong = await passStartGate(child.pid ?? 0, command[0] ?? '');
       return wrong ?? (await over);
     };
     const start = 'unable to start container process: exec:';
@@ -354,7 +354,7 @@ onNetns(
 
 test("commandOf uses the image's entrypoint and arguments where the Pod specifies none", (t) => {
   const of = (over: Partial<ContainerSpec>, entrypoint = ['/entry'], cmd = ['serve']): string =>
-    commandOf(containerSpec(over), { entrypoint, cmd }).join(' ');
+    resolveContainerCommand(containerSpec(over), { entrypoint, cmd }).join(' ');
   t.is(of({}), '/entry serve');
   t.is(of({ command: [], args: [] }), '/entry serve');
   t.is(of({ args: ['-v'] }), '/entry -v');

@@ -9,9 +9,9 @@ import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { createServer as createTlsServer } from 'node:tls';
 import test from 'ava';
-import { createRenewals } from '#src/drivers/acme/renewal.ts';
+import { createRenewalInfoReader } from '#src/drivers/acme/renewal.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { openConnection, type Route, sendRequest } from '#src/drivers/egress/egress.ts';
+import { type EgressRoute, openEgressConnection, sendEgressRequest } from '#src/drivers/egress/egress.ts';
 import { sendMail } from '#src/drivers/egress/mail.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { post as postLogs } from '#src/telemetry/logs/send/outcome.ts';
@@ -73,8 +73,8 @@ const get = (url: string, timeoutMs = LIMITS.timeoutMs) =>
 const toLoopback: LookupFunction = (_host, _options, done) => done(null, [{ address: '127.0.0.1', family: 4 }]);
 const unresolved: LookupFunction = (_host, _options, done) => done(new Error('no such name'), '');
 
-async function statusOf(url: string, route: Route): Promise<number | undefined> {
-  const [response] = (await once(sendRequest(new URL(url), {}, route).end(), 'response')) as [IncomingMessage];
+async function statusOf(url: string, route: EgressRoute): Promise<number | undefined> {
+  const [response] = (await once(sendEgressRequest(new URL(url), {}, route).end(), 'response')) as [IncomingMessage];
   return response.resume().statusCode;
 }
 
@@ -82,7 +82,7 @@ const SENDERS: Record<string, (url: string) => Promise<unknown>> = {
   'the Http port': get,
   'a streamed request': async (url) =>
     await (await http.open({ ...LIMITS, method: 'GET', url, systemAuthorities: true })).read(),
-  'an ACME renewal': (url) => createRenewals(http, url, { systemAuthorities: true })(''),
+  'an ACME renewal': (url) => createRenewalInfoReader(http, url, { systemAuthorities: true })(''),
   'an alert': (url) => postAlert(url, { headers: {}, body: '{}', timeoutMs: LIMITS.timeoutMs }),
   'a batch of logs': (url) => postLogs({ url, headers: {}, lookup: unresolved }, '', { type: 'text/plain', body: 'a' }),
   "a monitor's request": async (url) => {
@@ -161,7 +161,7 @@ test.serial('each kind of connection through an unresponsive proxy fails at its 
   await t.throwsAsync(postAlert('https://silent.test/', { headers: {}, body: '', timeoutMs: 100 }), {
     message: /through the proxy .* did not answer in time/,
   });
-  await t.throwsAsync(openConnection({ host: 'silent.test', port: 25 }, { timeoutMs: 100 }), {
+  await t.throwsAsync(openEgressConnection({ host: 'silent.test', port: 25 }, { timeoutMs: 100 }), {
     message: /through the proxy .* did not answer in time/,
   });
 });

@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { createServer, type AddressInfo, type Server } from 'node:net';
 import type { ExecutionContext } from 'ava';
 import test from 'ava';
-import { dialInside } from '#src/drivers/engines/dial-inside.ts';
+import { dialInsideNetns } from '#src/drivers/engines/dial-inside.ts';
 import type { DialedConnection } from '#src/base/ports/runtime.ts';
 import { dialTcp } from '#src/drivers/engines/dial.ts';
 import { isRoot } from '#test/support/lab.ts';
@@ -29,7 +29,7 @@ for (const [name, declare, dial] of [
   [
     'inside a namespace',
     needs('root', isRoot, {}),
-    (port: number) => dialInside('/proc/self/ns/net', ['127.0.0.1'], port),
+    (port: number) => dialInsideNetns('/proc/self/ns/net', ['127.0.0.1'], port),
   ],
 ] as [string, typeof test, (port: number) => Promise<DialedConnection>][]) {
   declare(`dial ${name}: a server that has half-closed its side still receives data`, async (t) => {
@@ -63,7 +63,7 @@ needs(
     readFileSync(`/proc/self/task/${process.pid}/children`, 'utf8').trim().split(' ').filter(Boolean);
   const before = new Set(children());
   const echoed = async (i: number): Promise<string> => {
-    const connection = await dialInside('/proc/self/ns/net', ['127.0.0.1'], port);
+    const connection = await dialInsideNetns('/proc/self/ns/net', ['127.0.0.1'], port);
     await connection.write(new TextEncoder().encode(`number ${i}`));
     connection.end();
     let text = '';

@@ -1,7 +1,7 @@
 /** Tests of deriving the reason OOMKilled from the kernel log when the engine has missed the kill. */
 import test from 'ava';
 import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
-import { createOomKills } from '#src/drivers/engines/oom-kills.ts';
+import { createOomKillDetector } from '#src/drivers/engines/oom-kills.ts';
 
 const VICTIM = 'a'.repeat(64);
 const OTHER = 'b'.repeat(64);
@@ -13,7 +13,7 @@ const ended = (id: string, exitCode = 137) =>
 for (const group of [`/docker/${VICTIM}`, `/system.slice/cri-containerd-${VICTIM}.scope`])
   test(`a container that the kernel killed in cgroup ${group.replace(VICTIM, 'ID')} is OOMKilled, also on later queries`, (t) => {
     const unread = [recordOf(group)];
-    const withOomKill = createOomKills(() => unread.splice(0));
+    const withOomKill = createOomKillDetector(() => unread.splice(0));
     const reasons = [ended(OTHER), ended(VICTIM), ended(VICTIM), ended(VICTIM, 1)].map(
       (state) => withOomKill(state).reason,
     );
@@ -21,5 +21,5 @@ for (const group of [`/docker/${VICTIM}`, `/system.slice/cri-containerd-${VICTIM
   });
 
 test('an OOM record that a user program wrote to the kernel log is ignored', (t) => {
-  t.is(createOomKills(() => [recordOf(`/docker/${VICTIM}`, 14)])(ended(VICTIM)).reason, 'Error');
+  t.is(createOomKillDetector(() => [recordOf(`/docker/${VICTIM}`, 14)])(ended(VICTIM)).reason, 'Error');
 });

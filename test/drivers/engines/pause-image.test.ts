@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { pauseImage } from '#src/drivers/engines/pause-image.ts';
+import { buildPauseImage } from '#src/drivers/engines/pause-image.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { until } from '#test/base/ports/contracts/runtime.ts';
 import { needs } from '#test/support/needs.ts';
@@ -21,7 +21,7 @@ for (const [architecture, arch, emulator] of [
     async (t) => {
       const cwd = mkdtempSync(join(tmpdir(), 'kontiki-pause-'));
       t.teardown(() => rmSync(cwd, { recursive: true }));
-      execFileSync('tar', ['-x'], { cwd, input: (await pauseImage(undefined, architecture)).archive });
+      execFileSync('tar', ['-x'], { cwd, input: (await buildPauseImage(undefined, architecture)).archive });
       execFileSync('tar', ['-xf', 'layer.tar'], { cwd });
       const [{ Config }] = JSON.parse(readFileSync(join(cwd, 'manifest.json'), 'utf8')) as [{ Config: string }];
       t.like(JSON.parse(readFileSync(join(cwd, Config), 'utf8')), { architecture });

@@ -1,6 +1,6 @@
 import test from 'ava';
 import type { IncomingMessage } from 'node:http';
-import { headersOf } from '#src/drivers/http/headers.ts';
+import { readRequestHeaders } from '#src/drivers/http/headers.ts';
 import { REPEATED_HEADER_SEPARATOR } from '#src/base/ports/http.ts';
 
 test('headersOf keeps commas inside repeated Impersonate-Group headers', (t) => {
@@ -10,7 +10,7 @@ test('headersOf keeps commas inside repeated Impersonate-Group headers', (t) => 
     rawHeaders: ['Impersonate-Group', groups[0], 'Accept', 'a', 'Accept', 'b', 'Impersonate-Group', groups[1]],
   } as unknown as IncomingMessage;
   t.deepEqual(
-    { ...headersOf(request) },
+    { ...readRequestHeaders(request) },
     { 'impersonate-group': groups.join(REPEATED_HEADER_SEPARATOR), accept: 'a, b' },
   );
 });

@@ -9,9 +9,9 @@ import test, { type ExecutionContext } from 'ava';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import type { HttpResponse } from '#src/base/ports/http.ts';
-import { IDLE_TIMES, type IdleTimes } from '#src/drivers/http/idle-connections.ts';
+import { HTTP_IDLE_TIMEOUTS, type HttpIdleTimeouts } from '#src/drivers/http/idle-connections.ts';
 
-const SHORT: IdleTimes = { idleMs: 200, pingMs: 2_000 };
+const SHORT: HttpIdleTimeouts = { idleMs: 200, pingMs: 2_000 };
 
 /**
  * Starts a server that answers `/quiet` with headers only and keeps the stream open. It answers all other paths
@@ -19,7 +19,7 @@ const SHORT: IdleTimes = { idleMs: 200, pingMs: 2_000 };
  */
 async function served(
   t: ExecutionContext,
-  times: IdleTimes,
+  times: HttpIdleTimeouts,
 ): Promise<{ port: number; ca: string; quiet: HttpResponse[] }> {
   const own = await createCrypto().createAuthority({ commonName: 'localhost', validityDays: 1 });
   const quiet: HttpResponse[] = [];
@@ -101,7 +101,7 @@ test('an HTTP/2 client that does not answer pings is disconnected, and its strea
 });
 
 test('the HTTP/1.1 keep-alive timeout is 90 seconds, as in kube-apiserver', async (t) => {
-  const socket = await tls(await served(t, IDLE_TIMES), 'http/1.1');
+  const socket = await tls(await served(t, HTTP_IDLE_TIMEOUTS), 'http/1.1');
   t.teardown(() => void socket.destroy());
   socket.write('GET / HTTP/1.1\r\nHost: x\r\n\r\n');
   const [answer] = (await once(socket, 'data')) as [Buffer];

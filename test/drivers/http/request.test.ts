@@ -2,7 +2,7 @@ import type { IncomingMessage } from 'node:http';
 import { PassThrough } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import test from 'ava';
-import { requestOf } from '#src/drivers/http/request.ts';
+import { requestFromHttp1 } from '#src/drivers/http/request.ts';
 
 /** Builds a request whose connection was authenticated with a client certificate that expires at `validTo`. */
 function requestWith(validTo: Date): IncomingMessage {
@@ -19,14 +19,14 @@ function requestWith(validTo: Date): IncomingMessage {
 }
 
 test('a client certificate that expires while its connection is open no longer authenticates requests', (t) => {
-  t.is(requestOf(requestWith(new Date(Date.now() + 60_000))).client?.commonName, 'jane');
-  t.is(requestOf(requestWith(new Date(Date.now() - 60_000))).client, undefined);
+  t.is(requestFromHttp1(requestWith(new Date(Date.now() + 60_000))).client?.commonName, 'jane');
+  t.is(requestFromHttp1(requestWith(new Date(Date.now() - 60_000))).client, undefined);
 });
 
 /** A body of three parts of 10 bytes, whose read pauses at 15 bytes until `wait` settles. */
 async function pausedBody(wait: Promise<void>): Promise<{ stream: PassThrough; body: Promise<Uint8Array> }> {
   const stream = new PassThrough();
-  const request = requestOf(Object.assign(stream, requestWith(new Date())));
+  const request = requestFromHttp1(Object.assign(stream, requestWith(new Date())));
   const body = request.body({ bytesMax: 100, timeoutMs: 60_000, pause: { atBytes: 15, wait: () => wait } });
   for (let part = 0; part < 3; part += 1) {
     stream.write(Buffer.alloc(10));

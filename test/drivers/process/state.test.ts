@@ -5,9 +5,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { runtimeFiles, type ContainerFile } from '#src/drivers/process/files.ts';
-import { writeJson } from '#src/drivers/system/json-files.ts';
-import { bootId, startTimeOf } from '#src/drivers/system/process-identity.ts';
-import { containerState } from '#src/drivers/process/state.ts';
+import { writeJsonFileAtomic } from '#src/drivers/system/json-files.ts';
+import { bootId, processStartTime } from '#src/drivers/system/process-identity.ts';
+import { readProcessContainerState } from '#src/drivers/process/state.ts';
 
 test('an exit status that is written during inspection is reported, not mistaken for a lost container', (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kontiki-state-'));
@@ -17,16 +17,16 @@ test('an exit status that is written during inspection is reported, not mistaken
   const shimPid = shim.pid ?? 0;
   const file = { id: 'c', sandboxId: 's', spec: { labels: {}, image: 'host' }, createdAtMs: 0, started: true };
   mkdirSync(files.container('c'));
-  const container = { pid: 0, started: '', shimPid, shimStarted: startTimeOf(shimPid), bootId: bootId() };
-  writeJson(files.container('c', 'state.json'), { ...container, startedAtMs: 1 });
+  const container = { pid: 0, started: '', shimPid, shimStarted: processStartTime(shimPid), bootId: bootId() };
+  writeJsonFileAtomic(files.container('c', 'state.json'), { ...container, startedAtMs: 1 });
 
-  const state = containerState(
+  const state = readProcessContainerState(
     {
       ...files,
       sandbox: (id) => {
-        writeJson(files.container('c', 'exit.json'), { exitCode: 0, finishedAtMs: 2 });
+        writeJsonFileAtomic(files.container('c', 'exit.json'), { exitCode: 0, finishedAtMs: 2 });
         shim.kill('SIGKILL');
-        while (startTimeOf(shimPid) !== undefined);
+        while (processStartTime(shimPid) !== undefined);
         return files.sandbox(id);
       },
     },
@@ -42,8 +42,8 @@ test('a container lost in a machine reboot keeps the same exit state, rather tha
   const file = { id: 'c', sandboxId: 's', spec: { labels: {}, image: 'host' }, createdAtMs: 0, started: true };
   mkdirSync(files.container('c'));
   const gone = { pid: 0, started: '', shimPid: 0, shimStarted: '', bootId: 'of another start' };
-  writeJson(files.container('c', 'state.json'), { ...gone, startedAtMs: 1 });
-  const look = () => containerState(files, file as unknown as ContainerFile);
+  writeJsonFileAtomic(files.container('c', 'state.json'), { ...gone, startedAtMs: 1 });
+  const look = () => readProcessContainerState(files, file as unknown as ContainerFile);
   const first = look();
   t.like(first, { state: 'exited', exitCode: 137, reason: 'ContainerStatusUnknown' });
   const ms = Date.now();

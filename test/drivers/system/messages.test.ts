@@ -3,14 +3,16 @@
  * protobuf.dev/programming-guides/encoding.
  */
 import test from 'ava';
-import { servicesOf } from '#src/drivers/system/messages.ts';
+import { buildGrpcServices } from '#src/drivers/system/messages.ts';
 
 const MESSAGES = {
   All: 'text=1 count:int64=2 isOn:bool=3 inner:Inner=4 texts*=5 numbers*:int64=6 labels{}=7',
   Usage: 'bytes:uint64=1',
   Inner: 'name=1',
 };
-const store = servicesOf('a.v1', MESSAGES, { Store: { Put: ['All', 'All', 'stream'], Measure: ['Inner', 'Usage'] } });
+const store = buildGrpcServices('a.v1', MESSAGES, {
+  Store: { Put: ['All', 'All', 'stream'], Measure: ['Inner', 'Usage'] },
+});
 const call = store['a.v1.Store']!['Put']!;
 const sent = (content: object): string => call.requestSerialize(content).toString('hex');
 const heard = (hex: string): object => call.requestDeserialize(Buffer.from(hex, 'hex'));

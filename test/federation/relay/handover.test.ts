@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { createCompanions } from '#src/drivers/companions.ts';
+import { createHelperProcesses } from '#src/drivers/companions.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createLinkAuthority, issueLinkCredentials } from '#src/federation/links/credentials.ts';
 import { HOLDER_FILE, RELAY_FOLDER } from '#src/federation/services/relay-keeper.ts';
@@ -41,7 +41,7 @@ async function open(port: number): Promise<Socket | undefined> {
 test('a relay keeps serving after its node exits, hands its port to the next relay, and exits when its file is removed', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kt-relay-'));
   t.teardown(() => rmSync(directory, { recursive: true, force: true }));
-  const companions = createCompanions({ directory });
+  const companions = createHelperProcesses({ directory });
   const crypto = createCrypto();
   const authority = await createLinkAuthority(crypto, KEY);
   const echo = createServer((socket) => socket.pipe(socket)).listen(0, host);

@@ -2,7 +2,7 @@
 import test from 'ava';
 
 import type { Pod } from '#src/api/objects/pod.ts';
-import { cgroupUsage, refuseBelow } from '#src/drivers/engines/cgroup.ts';
+import { cgroupUsage, rejectMemoryLimitBelowUsage } from '#src/drivers/engines/cgroup.ts';
 import { parseTraffic } from '#src/drivers/engines/traffic.ts';
 import type { NodeStats } from '#src/kubelet/stats/measurements.ts';
 import { summaryOf } from '#src/kubelet/stats/summary.ts';
@@ -242,7 +242,9 @@ test("cgroupUsage reads a container's usage from cgroup v1 and cgroup v2 files",
   t.deepEqual(cgroupUsage(7, 'a', unified), found);
   t.deepEqual(cgroupUsage(9, 'a', unified), found, 'with a systemd of its own');
 
-  t.notThrows(() => refuseBelow(found, { memoryBytes: 1 << 20 }));
-  t.notThrows(() => refuseBelow(found, {}));
-  t.throws(() => refuseBelow(found, { memoryBytes: 600_000 }), { message: /600000 bytes while .* uses 618496/ });
+  t.notThrows(() => rejectMemoryLimitBelowUsage(found, { memoryBytes: 1 << 20 }));
+  t.notThrows(() => rejectMemoryLimitBelowUsage(found, {}));
+  t.throws(() => rejectMemoryLimitBelowUsage(found, { memoryBytes: 600_000 }), {
+    message: /600000 bytes while .* uses 618496/,
+  });
 });

@@ -9,7 +9,7 @@ import test, { type ExecutionContext } from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { createProcessVolumes } from '#src/drivers/process/volumes.ts';
 import { removeSecretMemory, secretFolderOf } from '#src/drivers/volumes/secret-memory.ts';
-import { mountsBelow } from '#src/drivers/volumes/tmpfs.ts';
+import { listMountsBelow } from '#src/drivers/volumes/tmpfs.ts';
 import { mountVolumes, type VolumeSources } from '#src/kubelet/volumes/volumes.ts';
 import { Fault } from '#src/base/fault.ts';
 
@@ -87,7 +87,7 @@ test('on Linux as root, Secret volumes are stored in memory and ConfigMap volume
   const secret = await volumes.write({ podUid: 'u', name: 's', files, isSecret: true });
   const map = await volumes.write({ podUid: 'u', name: 'm', files });
   const isRoot = process.platform === 'linux' && process.getuid?.() === 0;
-  const inMemory = mountsBelow(secretFolderOf(directory));
+  const inMemory = listMountsBelow(secretFolderOf(directory));
   t.is(
     inMemory.some((path) => secret.hostPath.startsWith(`${path}/`)),
     isRoot,

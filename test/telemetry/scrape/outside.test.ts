@@ -4,7 +4,7 @@ import { connect, createServer as createSocketServer, type AddressInfo, type Soc
 import test, { type ExecutionContext } from 'ava';
 import { createPageFetcher } from '#src/telemetry/scrape/fetch-page.ts';
 import { isLocalAddress } from '#src/drivers/trust.ts';
-import { isNamed } from '#src/drivers/egress/machine-proxy.ts';
+import { matchesNoProxyList } from '#src/drivers/egress/machine-proxy.ts';
 import { SCRAPE_LIMITS, type OAuth2Access, type ScrapeAccess, type ScrapeProxy } from '#src/telemetry/scrape/target.ts';
 
 async function listening(t: ExecutionContext, server: Server | ReturnType<typeof createSocketServer>): Promise<number> {
@@ -184,5 +184,5 @@ test('isNamed matches noProxy entries by CIDR, address with port, and domain suf
     [' , *', 'example.com', 80, true],
     ['', 'example.com', 80, false],
   ] as const)
-    t.is(isNamed(list, { host, port }), want, `${list} names ${host}:${port}`);
+    t.is(matchesNoProxyList(list, { host, port }), want, `${list} names ${host}:${port}`);
 });

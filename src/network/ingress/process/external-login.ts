@@ -4,8 +4,8 @@
  */
 import type { ClientRequest, IncomingMessage } from 'node:http';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { createAgents, OutgoingOptions, Route } from '#src/drivers/egress/egress.ts';
-import { trustIn } from '#src/drivers/trust.ts';
+import type { createEgressAgents, EgressRoute, OutgoingOptions } from '#src/drivers/egress/egress.ts';
+import { tlsTrustOptions } from '#src/drivers/trust.ts';
 import type { Field } from '#src/network/ingress/head.ts';
 import type { ExternalAuth } from '#src/network/ingress/route.ts';
 import type { Reply } from './answers.ts';
@@ -138,22 +138,22 @@ interface Silence {
   isUnseen: boolean;
 }
 
-type AskOptions = OutgoingOptions & { route?: Route };
+type AskOptions = OutgoingOptions & { route?: EgressRoute };
 
 type Ask = (url: URL, options: AskOptions) => Promise<Answer | Silence>;
 
 /** Creates the function that requests the external URL. Node's HTTP module is loaded at the first call. */
 function createAsk(): Ask {
-  let agents: ReturnType<typeof createAgents> | undefined;
+  let agents: ReturnType<typeof createEgressAgents> | undefined;
   return async (url, { route, ...given }) => {
     const isSecure = url.protocol === 'https:';
-    const options = isSecure ? { ...given, ...trustIn({ serverName: given.servername }) } : given;
+    const options = isSecure ? { ...given, ...tlsTrustOptions({ serverName: given.servername }) } : given;
     const egress = await import('#src/drivers/egress/egress.ts');
-    agents ??= egress.createAgents({ keepAlive: true, maxSockets: SOCKETS_MAX });
+    agents ??= egress.createEgressAgents({ keepAlive: true, maxSockets: SOCKETS_MAX });
     const agent = isSecure ? agents.secure : agents.plain;
     let sent: ClientRequest;
     try {
-      sent = egress.sendRequest(url, { ...options, agent, timeout: ASK_MS_MAX }, route);
+      sent = egress.sendEgressRequest(url, { ...options, agent, timeout: ASK_MS_MAX }, route);
     } catch (error) {
       return { why: errorMessageOf(error), isUnseen: true };
     }

@@ -1,7 +1,7 @@
 /** The TLS settings for connections to Pods, and which certificates of Pods are accepted. */
 import { createHash } from 'node:crypto';
 import { checkServerIdentity, type ConnectionOptions, createSecureContext, type PeerCertificate } from 'node:tls';
-import { namedAs, trustIn } from '#src/drivers/trust.ts';
+import { tlsServerNameOptions, tlsTrustOptions } from '#src/drivers/trust.ts';
 import type { Trust } from '#src/network/ingress/route.ts';
 
 export interface PodTls {
@@ -32,9 +32,12 @@ export function podTlsOf(trust: Trust | undefined, host: string): PodTls {
   const made: PodTls = {
     key: createHash('sha256').update(JSON.stringify(trust)).digest('base64'),
     options: {
-      ...namedAs(serverName),
+      ...tlsServerNameOptions(serverName),
       rejectUnauthorized: true,
-      secureContext: createSecureContext({ ...trustIn({ authorityPem: authoritiesPem }), minVersion: 'TLSv1.2' }),
+      secureContext: createSecureContext({
+        ...tlsTrustOptions({ authorityPem: authoritiesPem }),
+        minVersion: 'TLSv1.2',
+      }),
       checkServerIdentity: (_, certificate) =>
         altNames.length === 0 ? checkServerIdentity(serverName, certificate) : doubtOf(certificate, altNames),
     },

@@ -5,7 +5,7 @@ import { randomUUID } from 'node:crypto';
 import type { LookupFunction, Socket } from 'node:net';
 import { hostname } from 'node:os';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { openConnection } from '#src/drivers/egress/egress.ts';
+import { openEgressConnection } from '#src/drivers/egress/egress.ts';
 import { pingOf, wrongPong } from '../forward/handshake.ts';
 import { EventTime, pack, unpack, type Packable, type Unpacked } from '../forward/msgpack.ts';
 import type { Destination } from './outcome.ts';
@@ -83,7 +83,7 @@ async function greet({ socket, next }: Link, key: string): Promise<void> {
 
 async function linkTo({ host, port, isSecure, lookup, ca }: FluentdTarget): Promise<Link> {
   const tls = isSecure ? { authorityPem: ca } : undefined;
-  const socket = await openConnection({ host, port }, { tls, lookup, timeoutMs: CONNECT_MS_MAX });
+  const socket = await openEgressConnection({ host, port }, { tls, lookup, timeoutMs: CONNECT_MS_MAX });
   let rest = Buffer.alloc(0);
   const values: Unpacked[] = [];
   let waiting: PromiseWithResolvers<Unpacked> | undefined;

@@ -2,8 +2,8 @@
 import type { LookupFunction } from 'node:net';
 import { gzipSync } from 'node:zlib';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { createAgents, sendRequest } from '#src/drivers/egress/egress.ts';
-import { trustIn } from '#src/drivers/trust.ts';
+import { createEgressAgents, sendEgressRequest } from '#src/drivers/egress/egress.ts';
+import { tlsTrustOptions } from '#src/drivers/trust.ts';
 import type { SentLine } from './sent-line.ts';
 
 /** The lines that the receiver has rejected permanently. */
@@ -58,7 +58,7 @@ export interface Posted {
 }
 
 /** Batches follow each other closely, so their connections stay open for a while. */
-const agents = createAgents({ keepAlive: true, timeout: 5000 });
+const agents = createEgressAgents({ keepAlive: true, timeout: 5000 });
 
 /** Sends a POST request. @throws Error if there is no response. */
 export function post(
@@ -68,13 +68,13 @@ export function post(
 ): Promise<Posted> {
   return new Promise((resolve, reject) => {
     const body = gzipSync(given.body);
-    const request = sendRequest(
+    const request = sendEgressRequest(
       new URL(url.replace(/\/$/, '') + path),
       {
         method: 'POST',
         agent: url.startsWith('https:') ? agents.secure : agents.plain,
         signal: AbortSignal.timeout(ANSWER_MS_MAX),
-        ...(url.startsWith('https:') && trustIn({ authorityPem: ca })),
+        ...(url.startsWith('https:') && tlsTrustOptions({ authorityPem: ca })),
         headers: {
           'content-type': given.type,
           'content-encoding': 'gzip',

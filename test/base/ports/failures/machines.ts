@@ -9,7 +9,7 @@ import type { Http } from '#src/base/ports/http.ts';
 import type { LinkIdentity, Transport } from '#src/base/ports/transport.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { createDatagrams } from '#src/drivers/datagrams/datagrams.ts';
+import { createSocketDatagrams } from '#src/drivers/datagrams/datagrams.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
@@ -41,7 +41,7 @@ export const realMachine = (): Machine => ({
   crypto: createCrypto(),
   transport: createTransport(),
   http: createHttp(),
-  datagrams: createDatagrams(),
+  datagrams: createSocketDatagrams(),
   run: (promise) => promise,
 });
 

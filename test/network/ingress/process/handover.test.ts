@@ -10,9 +10,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { HANDOVER_SOCKET, INGRESS_PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
-import { createCompanions } from '#src/drivers/companions.ts';
+import { createHelperProcesses } from '#src/drivers/companions.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
-import { startTimeOf } from '#src/drivers/system/process-identity.ts';
+import { processStartTime } from '#src/drivers/system/process-identity.ts';
 import { announceSuccessor, dismissProxy } from '#src/host/waiting-proxy.ts';
 import type { FromProxy, ToProxy } from '#src/network/ingress/messages.ts';
 import { listenerOf, pod, poolOf, routeOf } from '#test/support/ingress-proxy.ts';
@@ -41,7 +41,7 @@ function machine(t: ExecutionContext) {
     { workers = 1, hasGateway = false, answer = (response: ServerResponse): unknown => response.end(name) } = {},
   ) {
     const listening = Promise.withResolvers<number>();
-    const proxy = createCompanions({ directory }).start(
+    const proxy = createHelperProcesses({ directory }).start(
       'ingress',
       {
         message(message) {
@@ -112,10 +112,10 @@ needs('ss (Debian: iproute2)', findProgram('ss') !== undefined)(
     const { port, nodeExits } = await startProxy('old');
     const listening = execFileSync('ss', ['-Hltnp', `src ${host}:${port}`], { encoding: 'utf8' });
     const pid = Number(/pid=(\d+)/.exec(listening)?.[1]);
-    t.not(startTimeOf(pid), undefined);
+    t.not(processStartTime(pid), undefined);
     nodeExits();
     await dismissProxy(directory);
-    t.is(startTimeOf(pid), undefined);
+    t.is(processStartTime(pid), undefined);
   },
 );
 
@@ -144,7 +144,7 @@ test('a dismissed proxy finishes the request that is under way, and does not wai
 async function lockAsOther(directory: string, t: ExecutionContext): Promise<void> {
   await announceSuccessor(directory);
   const lock = JSON.stringify(import.meta.resolve('#src/drivers/disk/lock.ts'));
-  const program = `await (await import(${lock})).holdDirectory(process.argv[1]); console.log(); process.stdin.resume();`;
+  const program = `await (await import(${lock})).lockDataDirectory(process.argv[1]); console.log(); process.stdin.resume();`;
   const holder = spawn(process.execPath, ['--input-type=module', '-e', program, directory]);
   t.teardown(() => holder.kill());
   await once(holder.stdout, 'data');

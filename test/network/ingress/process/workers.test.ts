@@ -9,7 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as delay } from 'node:timers/promises';
 import test, { type ExecutionContext } from 'ava';
-import { createCompanions } from '#src/drivers/companions.ts';
+import { createHelperProcesses } from '#src/drivers/companions.ts';
 import type { FromProxy, ToProxy } from '#src/network/ingress/messages.ts';
 import { changeTo, nothingHeld } from '#src/network/ingress/parts.ts';
 import type { Route } from '#src/network/ingress/route.ts';
@@ -34,7 +34,7 @@ async function start(t: ExecutionContext, ended = (why: string): void => t.fail(
   const directory = mkdtempSync(join(tmpdir(), 'kt-workers-'));
   const told: FromProxy[] = [];
   let heard = Promise.withResolvers<void>();
-  const proxy = createCompanions({ directory }).start(
+  const proxy = createHelperProcesses({ directory }).start(
     'ingress',
     {
       message(message) {
