@@ -13,22 +13,22 @@ import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { StoreOperation, Transaction } from '#src/base/store/command.ts';
-import { addressOf, type Member } from './member.ts';
-import type { Others } from './own-records.ts';
-import type { AdmitAnswer, AdmitRequest } from './requests.ts';
-import { CLUSTERS_MAX, DEADLINE_MS } from './settings.ts';
+import { type FederationMember, placeholderMemberAddress } from './member.ts';
+import type { PeerClusters } from './own-records.ts';
+import type { AdmitRequest, AdmitResponse } from './requests.ts';
+import { FEDERATION_CLUSTERS_MAX, FEDERATION_QUORUM_DEADLINE_MS } from './settings.ts';
 import {
   type ClusterName,
-  endOf,
   type InviteRecord,
-  INVITES,
   type MemberRecord,
   memberRecords,
-  MEMBERS,
-  recordsIn,
-  REMOVED,
+  readSharedRecords,
   type RemovedRecord,
-  SHARES,
+  SHARED_INVITES_PREFIX,
+  SHARED_MEMBERS_PREFIX,
+  SHARED_REMOVED_PREFIX,
+  SHARED_SHARES_PREFIX,
+  sharedPrefixRangeEnd,
 } from './shared-records.ts';
 
 const INVITES_MAX = 100;
@@ -39,24 +39,32 @@ const ATTEMPT_PAUSE_MS = 250;
 /** How many removed members are remembered, so that they can be notified of their removal when they reconnect. */
 const REMOVED_MAX = 100;
 
-export interface Admitting {
-  member: Member;
+export interface FederationAdmissionContext {
+  member: FederationMember;
   clock: Clock;
   crypto: Crypto;
 }
 
-const confirmed = ({ member }: Pick<Admitting, 'member'>): Promise<StoreView> =>
-  member.federation.reader.confirm({ type: 'linearizable' }, { deadlineMs: DEADLINE_MS });
+const readLinearizable = ({ member }: Pick<FederationAdmissionContext, 'member'>): Promise<StoreView> =>
+  member.federation.reader.confirm({ type: 'linearizable' }, { deadlineMs: FEDERATION_QUORUM_DEADLINE_MS });
 
-async function write({ member }: Pick<Admitting, 'member'>, transaction: Transaction): Promise<boolean> {
-  const [result] = await member.federation.proposer.propose([transaction], { deadlineMs: DEADLINE_MS });
+async function write(
+  { member }: Pick<FederationAdmissionContext, 'member'>,
+  transaction: Transaction,
+): Promise<boolean> {
+  const [result] = await member.federation.proposer.propose([transaction], {
+    deadlineMs: FEDERATION_QUORUM_DEADLINE_MS,
+  });
   return result?.ok === true;
 }
 
 /** Creates an invitation for one cluster, and returns its secret. Faults: FEDERATION_INVITES. */
-export async function invite(options: Admitting & { random: Random }, lifeMs: number): Promise<string> {
+export async function createFederationInvitation(
+  options: FederationAdmissionContext & { random: Random },
+  lifeMs: number,
+): Promise<string> {
   const nowMs = options.clock.wallMs();
-  const known = recordsIn<InviteRecord>(await confirmed(options), INVITES);
+  const known = readSharedRecords<InviteRecord>(await readLinearizable(options), SHARED_INVITES_PREFIX);
   const expired = [...known].filter(([, { expiresMs }]) => expiresMs <= nowMs).map(([hash]) => hash);
   if (known.size - expired.length >= INVITES_MAX) {
     const message = `${INVITES_MAX} invitations are already open; wait until one expires`;
@@ -67,8 +75,8 @@ export async function invite(options: Admitting & { random: Random }, lifeMs: nu
   await write(options, {
     conditions: [],
     operations: [
-      ...expired.map((hash) => removalOf(INVITES + hash)),
-      putClusterRecord(INVITES + sha256HexOfText(options.crypto, secret), record),
+      ...expired.map((hash) => removalOf(SHARED_INVITES_PREFIX + hash)),
+      putClusterRecord(SHARED_INVITES_PREFIX + sha256HexOfText(options.crypto, secret), record),
     ],
   });
   return secret;
@@ -84,7 +92,7 @@ export async function invite(options: Admitting & { random: Random }, lifeMs: nu
  * its own record and completes the remaining steps. The cluster starts as a learner, so it does not count towards the
  * quorum before it has caught up.
  */
-export async function admit(options: Admitting, request: AdmitRequest): Promise<AdmitAnswer> {
+export async function admitCluster(options: FederationAdmissionContext, request: AdmitRequest): Promise<AdmitResponse> {
   const { clock, crypto, member } = options;
   const aheadMs = request.nowMs - clock.wallMs();
   if (Math.abs(aheadMs) > CLOCK_SKEW_MS) {
@@ -93,20 +101,26 @@ export async function admit(options: Admitting, request: AdmitRequest): Promise<
   }
   const { cluster, certificatePem } = request;
   for (let attempt = 0; attempt < ATTEMPTS_MAX; attempt += 1) {
-    const view = await confirmed(options);
-    const inviteKey = INVITES + sha256HexOfText(crypto, request.secret);
+    const view = await readLinearizable(options);
+    const inviteKey = SHARED_INVITES_PREFIX + sha256HexOfText(crypto, request.secret);
     const used = checkInvite(getClusterRecord<InviteRecord>(view, inviteKey), certificatePem, clock.wallMs());
     const known = memberRecords(view);
     const present = known.get(cluster);
     if (present !== undefined && present.certificatePem !== certificatePem) throw nameTaken(cluster);
-    if (present === undefined && known.size >= CLUSTERS_MAX) {
-      const message = `the federation has ${CLUSTERS_MAX} clusters already`;
+    if (present === undefined && known.size >= FEDERATION_CLUSTERS_MAX) {
+      const message = `the federation has ${FEDERATION_CLUSTERS_MAX} clusters already`;
       throw new Fault('FEDERATION_FULL', message, 'never');
     }
     const record = present ?? newRecord(request, nextMember(member, cluster), clock.wallMs());
     const isWritten = await write(options, {
-      conditions: [keyUnchangedCondition(view, inviteKey), keyUnchangedCondition(view, MEMBERS + cluster)],
-      operations: [putClusterRecord(inviteKey, used), putClusterRecord(MEMBERS + cluster, plain(record))],
+      conditions: [
+        keyUnchangedCondition(view, inviteKey),
+        keyUnchangedCondition(view, SHARED_MEMBERS_PREFIX + cluster),
+      ],
+      operations: [
+        putClusterRecord(inviteKey, used),
+        putClusterRecord(SHARED_MEMBERS_PREFIX + cluster, withoutRevision(record)),
+      ],
     });
     if (!isWritten) continue;
     await addLearner(options, record.member);
@@ -114,7 +128,7 @@ export async function admit(options: Admitting, request: AdmitRequest): Promise<
       federationId: member.federation.id,
       federationName: member.federation.name,
       member: record.member,
-      others: othersIn(await confirmed(options), record.member),
+      others: otherMembersInSharedState(await readLinearizable(options), record.member),
     };
   }
   throw new Fault('FEDERATION_BUSY', 'others join at the same time; try again', 'later');
@@ -145,7 +159,7 @@ function newRecord(request: AdmitRequest, member: string, nowMs: number): Member
 }
 
 /** Strips the `revision` field that the store adds to a record on reading. */
-function plain<T extends object>(record: T): T {
+function withoutRevision<T extends object>(record: T): T {
   const { revision: _own, ...rest } = record as T & { revision?: number };
   return rest as T;
 }
@@ -156,16 +170,17 @@ function plain<T extends object>(record: T): T {
  * disk. Under its old id it could vote a second time in the same term, or be counted as holding entries that it has
  * lost. With a new id, the votes and acknowledgements of its old disk never count for it.
  */
-function nextMember({ replica }: Member, cluster: ClusterName): string {
+function nextMember({ replica }: FederationMember, cluster: ClusterName): string {
   const last = lastRemovedMember(replica.members.status(), cluster);
   return last === undefined ? cluster : formatMemberName(cluster, membershipNumberOf(last) + 1);
 }
 
-async function addLearner({ member, clock }: Admitting, id: string): Promise<void> {
+async function addLearner({ member, clock }: FederationAdmissionContext, id: string): Promise<void> {
   const { members } = member.replica;
   await afterPendingChange(clock, async () => {
     const { voters, learners } = members.status();
-    if (!voters.includes(id) && !learners.includes(id)) await members.addLearner(id, addressOf(id), `${id} joins`);
+    if (!voters.includes(id) && !learners.includes(id))
+      await members.addLearner(id, placeholderMemberAddress(id), `${id} joins`);
   });
 }
 
@@ -189,10 +204,10 @@ async function afterPendingChange(clock: Clock, change: () => Promise<void>): Pr
  * a voter without a record would remain in the quorum. The tombstone lets the others still authenticate the removed
  * cluster when it reconnects, in order to notify it of its removal.
  */
-export async function remove(options: Admitting, cluster: ClusterName): Promise<void> {
+export async function removeFederationMember(options: FederationAdmissionContext, cluster: ClusterName): Promise<void> {
   const { member, clock } = options;
   const { members } = member.replica;
-  const view = await confirmed(options);
+  const view = await readLinearizable(options);
   const record = memberRecords(view).get(cluster);
   if (record === undefined) {
     const known = [...memberRecords(view).keys()].join(', ');
@@ -212,15 +227,22 @@ export async function remove(options: Admitting, cluster: ClusterName): Promise<
     if (voters.includes(record.member) || learners.includes(record.member))
       await members.remove(record.member, `${cluster} is removed`);
   });
-  const former = [...recordsIn(view, REMOVED).keys()];
+  const former = [...readSharedRecords(view, SHARED_REMOVED_PREFIX).keys()];
   const tombstone: RemovedRecord = { cluster, certificatePem: record.certificatePem };
   await write(options, {
     conditions: [],
     operations: [
-      removalOf(MEMBERS + cluster),
-      { type: 'deleteRange', from: `${SHARES}${cluster}/`, to: endOf(`${SHARES}${cluster}/`), limit: 10_000 },
-      ...former.slice(0, Math.max(0, former.length - REMOVED_MAX + 1)).map((id) => removalOf(REMOVED + id)),
-      putClusterRecord(REMOVED + record.member, tombstone),
+      removalOf(SHARED_MEMBERS_PREFIX + cluster),
+      {
+        type: 'deleteRange',
+        from: `${SHARED_SHARES_PREFIX}${cluster}/`,
+        to: sharedPrefixRangeEnd(`${SHARED_SHARES_PREFIX}${cluster}/`),
+        limit: 10_000,
+      },
+      ...former
+        .slice(0, Math.max(0, former.length - REMOVED_MAX + 1))
+        .map((id) => removalOf(SHARED_REMOVED_PREFIX + id)),
+      putClusterRecord(SHARED_REMOVED_PREFIX + record.member, tombstone),
     ],
   });
 }
@@ -229,9 +251,9 @@ export async function remove(options: Admitting, cluster: ClusterName): Promise<
 const removalOf = (key: string): StoreOperation => ({ type: 'deleteRange', from: key, to: `${key}!`, limit: 1 });
 
 /** The other members with their certificates and addresses, including removed ones, in the form that the links need. */
-export function othersIn(view: StoreView, self: string): Others {
-  const others: Others = {};
-  for (const [member, { cluster, certificatePem }] of recordsIn<RemovedRecord>(view, REMOVED))
+export function otherMembersInSharedState(view: StoreView, self: string): PeerClusters {
+  const others: PeerClusters = {};
+  for (const [member, { cluster, certificatePem }] of readSharedRecords<RemovedRecord>(view, SHARED_REMOVED_PREFIX))
     others[member] = { cluster, certificatePem, addresses: [], isRemoved: true };
   for (const [cluster, { member, certificatePem, addresses }] of memberRecords(view))
     if (member !== self) others[member] = { cluster, certificatePem, addresses };

@@ -14,8 +14,8 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { openClusterDisk, type ClusterDisk } from './disk/cluster-disk.ts';
-import { openMember, type Member, type MemberOptions } from './member.ts';
-import { type Membership, DISK_PREFIX, othersOf } from './own-records.ts';
+import { openFederationMember, type FederationMember, type FederationMemberOptions } from './member.ts';
+import { type FederationMembership, FEDERATION_DISK_PREFIX, readPeerClusters } from './own-records.ts';
 import type { FederationTimes } from './settings.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { StoreReader } from '#src/base/store/view.ts';
@@ -50,20 +50,20 @@ export interface ClusterMemberOptions {
   reader: StoreReader;
   times: FederationTimes;
   /** This cluster's membership, from its own store; undefined if it is in no federation. */
-  membership: () => Membership | undefined;
+  membership: () => FederationMembership | undefined;
   /**
    * Opens the links to the other clusters. `term` is the term of this cluster's leader; if a member has two processes,
    * the one with the newer term wins.
    */
-  connect: (membership: Membership, term: number) => Promise<MemberLinks>;
+  connect: (membership: FederationMembership, term: number) => Promise<MemberLinks>;
   /** Called when a member starts. The returned function is called when it stops. */
-  onMember: (member: Member) => () => void;
-  replica?: MemberOptions['replica'];
+  onMember: (member: FederationMember) => () => void;
+  replica?: FederationMemberOptions['replica'];
 }
 
 interface Running {
   term: number;
-  member: Member;
+  member: FederationMember;
   links: MemberLinks;
   end: () => void;
 }
@@ -82,7 +82,7 @@ export class ClusterMember {
     this.#log = options.ports.log.scope('federation');
   }
 
-  get member(): Member | undefined {
+  get member(): FederationMember | undefined {
     return this.#running?.member;
   }
 
@@ -126,13 +126,13 @@ export class ClusterMember {
     }
   }
 
-  async #open(membership: Membership, term: number): Promise<void> {
+  async #open(membership: FederationMembership, term: number): Promise<void> {
     const { ports, proposer, reader, times, connect, onMember, replica } = this.#options;
-    const disk: ClusterDisk = await openClusterDisk({ proposer, reader, term, prefix: DISK_PREFIX, isLate });
+    const disk: ClusterDisk = await openClusterDisk({ proposer, reader, term, prefix: FEDERATION_DISK_PREFIX, isLate });
     const links = await connect(membership, term);
-    let member: Member | undefined;
+    let member: FederationMember | undefined;
     try {
-      member = await openMember({
+      member = await openFederationMember({
         ports,
         disk,
         peers: links.peers,
@@ -140,7 +140,7 @@ export class ClusterMember {
         membership,
         times,
         isHeld: () => disk.isHeld(),
-        others: () => othersOf(reader.local()),
+        others: () => readPeerClusters(reader.local()),
         ...(replica === undefined ? {} : { replica }),
         onFatal: (fault) => this.#ended(member, fault.message),
       });
@@ -160,7 +160,7 @@ export class ClusterMember {
     await links.close();
   }
 
-  #ended(member: Member | undefined, why: string): void {
+  #ended(member: FederationMember | undefined, why: string): void {
     if (member === undefined || this.#running?.member !== member) return;
     this.#log.info('the member of the federation has ended here', { why });
     const running = this.#running;

@@ -11,43 +11,43 @@ import type { LinkIdentity, LinkKind, TransportLink } from '#src/base/ports/tran
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { Proposer, StoreOperation } from '#src/base/store/command.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { admit, invite, remove } from './admission.ts';
+import { admitCluster, createFederationInvitation, removeFederationMember } from './admission.ts';
 import { ClusterMember, type MemberLinks } from './cluster-member.ts';
-import { removalOf } from './disk/cluster-disk.ts';
-import type { FederationWork } from './federation.ts';
-import { askToJoin, formatInvitation, mayAskAgain, parseInvitation } from './joining.ts';
+import { clusterDiskRemovalOps } from './disk/cluster-disk.ts';
+import type { FederationComponent } from './federation.ts';
+import { formatInvitation, isJoinRetryable, parseInvitation, requestFederationJoin } from './joining.ts';
 import {
   createLinkAuthority,
+  decryptLinkAuthority,
   issueLinkCredentials,
   type LinkCredentials,
-  openLinkAuthority,
 } from './links/credentials.ts';
 import { parseLinkName } from './links/names.ts';
-import { type OwnFacts, startMemberSync } from './member-sync.ts';
+import { type OwnMemberInfo, startMemberSync } from './member-sync.ts';
 import {
   type AdmitRequest,
-  checkAddresses,
-  checkName,
-  checkPlace,
   FEDERATION_PROTOCOL,
   parseAdmitRequest,
+  validateClusterAddresses,
+  validateClusterName,
+  validateClusterTopology,
 } from './requests.ts';
 import { type ClusterLinks, connectClusters } from './links/connect.ts';
-import type { Member } from './member.ts';
+import type { FederationMember } from './member.ts';
 import {
-  type Membership,
-  DISK_PREFIX,
-  endedMembership,
-  type Others,
-  OTHERS_KEY,
-  othersOf,
-  SELF_KEY,
-  selfOf,
-  type SelfRecord,
+  type FederationMembership,
+  FEDERATION_DISK_PREFIX,
+  membershipEndReason,
+  type PeerClusters,
+  FEDERATION_OTHERS_KEY,
+  readPeerClusters,
+  FEDERATION_SELF_KEY,
+  readFederationSelf,
+  type FederationSelfRecord,
 } from './own-records.ts';
-import { DEADLINE_MS, type FederationTimes } from './settings.ts';
-import type { Capacity } from './shared-records.ts';
-import { type FederationStatus, HEARD_MS, mayFail } from './status.ts';
+import { FEDERATION_QUORUM_DEADLINE_MS, type FederationTimes } from './settings.ts';
+import type { ClusterCapacity } from './shared-records.ts';
+import { CLUSTER_UP_WINDOW_MS, type FederationStatus, toleratedClusterFailures } from './status.ts';
 
 const INVITE_MS_DEFAULT = 3_600_000;
 const INVITE_MS_MAX = 30 * 86_400_000;
@@ -58,7 +58,7 @@ const CAPACITY_MS = 15_000;
 /** How long a request waits for a new member to settle. After that the member continues in the background. */
 const SETTLE_MS = 15_000;
 
-export interface CoordinatorOptions {
+export interface FederationCoordinatorOptions {
   ports: Pick<Ports, 'clock' | 'random' | 'log' | 'crypto' | 'transport'> & { http: Http };
   /** The cluster's own store. */
   proposer: Proposer;
@@ -72,20 +72,20 @@ export interface CoordinatorOptions {
   /** The HOST:PORT at which each of the cluster's nodes accepts links. */
   nodeAddresses: () => string[];
   /** The cluster's allocatable and requested resources; undefined until they are known. */
-  capacity: () => Promise<Capacity | undefined>;
-  works: readonly FederationWork[];
+  capacity: () => Promise<ClusterCapacity | undefined>;
+  works: readonly FederationComponent[];
 }
 
-export class Coordinator {
-  readonly #options: CoordinatorOptions;
+export class FederationCoordinator {
+  readonly #options: FederationCoordinatorOptions;
   readonly #member: ClusterMember;
   #credentials: { of: string; issued: Promise<LinkCredentials> } | undefined;
   #links: ClusterLinks | undefined;
   /** Set while this cluster is leaving; called when the other clusters report its removal. */
   #leaves: (() => void) | undefined;
-  #room: { untilMs: number; known: Capacity | undefined } = { untilMs: 0, known: undefined };
+  #room: { untilMs: number; known: ClusterCapacity | undefined } = { untilMs: 0, known: undefined };
 
-  constructor(options: CoordinatorOptions) {
+  constructor(options: FederationCoordinatorOptions) {
     this.#options = options;
     const { ports, proposer, reader, times } = options;
     this.#member = new ClusterMember({
@@ -106,7 +106,7 @@ export class Coordinator {
     const name = parseLinkName(serverName);
     const view = this.#options.reader.local();
     const self = this.#membership();
-    const other = name && othersOf(view)[name.member];
+    const other = name && readPeerClusters(view)[name.member];
     if (self === undefined || other === undefined || name?.federationId !== self.federationId) return undefined;
     return { ...(await this.#credentialsOf(self)), authorityPem: other.certificatePem };
   }
@@ -119,23 +119,27 @@ export class Coordinator {
     return true;
   }
 
-  #credentialsOf(self: SelfRecord): Promise<LinkCredentials> {
+  #credentialsOf(self: FederationSelfRecord): Promise<LinkCredentials> {
     const { ports, clusterKeys } = this.#options;
     if (this.#credentials?.of !== self.certificatePem)
       this.#credentials = { of: self.certificatePem, issued: issueLinkCredentials(ports.crypto, clusterKeys(), self) };
     return this.#credentials.issued;
   }
 
-  async #connect(membership: Membership, term: number): Promise<MemberLinks> {
+  async #connect(membership: FederationMembership, term: number): Promise<MemberLinks> {
     const { ports, reader, release, clusterKeys } = this.#options;
-    const { privateKeyPem } = await openLinkAuthority(ports.crypto, clusterKeys(), selfOf(reader.local())!);
+    const { privateKeyPem } = await decryptLinkAuthority(
+      ports.crypto,
+      clusterKeys(),
+      readFederationSelf(reader.local())!,
+    );
     const links = await connectClusters({
       ports,
       membership,
       term,
       release,
-      credentials: await this.#credentialsOf(selfOf(reader.local())!),
-      others: () => othersOf(reader.local()),
+      credentials: await this.#credentialsOf(readFederationSelf(reader.local())!),
+      others: () => readPeerClusters(reader.local()),
       onRemoved: (why) => void this.#removed(why),
     });
     this.#links = links;
@@ -163,26 +167,30 @@ export class Coordinator {
     return this.#member.stop();
   }
 
-  #membership(): SelfRecord | undefined {
-    const self = selfOf(this.#options.reader.local());
-    return self === undefined || endedMembership(self, this.#options.clusterId) !== undefined ? undefined : self;
+  #membership(): FederationSelfRecord | undefined {
+    const self = readFederationSelf(this.#options.reader.local());
+    return self === undefined || membershipEndReason(self, this.#options.clusterId) !== undefined ? undefined : self;
   }
 
-  #opened(member: Member): () => void {
+  #opened(member: FederationMember): () => void {
     const { ports, works } = this.#options;
     const ends = works.map((work) => work(member.federation));
     member.federation.onAsk('federation/admit', (_from, body) => this.#admitAsLeader(member, parseAdmitRequest(body)));
     member.federation.onAsk('federation/remove', (_from, body) =>
-      this.#removeAsLeader(member, checkName(body, 'the cluster')),
+      this.#removeAsLeader(member, validateClusterName(body, 'the cluster')),
     );
     const end = startMemberSync({
       member,
-      membership: selfOf(this.#options.reader.local())!,
+      membership: readFederationSelf(this.#options.reader.local())!,
       clock: ports.clock,
       log: ports.log,
       facts: () => this.#facts(),
       keepOthers: (others) =>
-        this.#write([putClusterRecord(OTHERS_KEY, { others: pinned(others, othersOf(this.#options.reader.local())) })]),
+        this.#write([
+          putClusterRecord(FEDERATION_OTHERS_KEY, {
+            others: pinned(others, readPeerClusters(this.#options.reader.local())),
+          }),
+        ]),
       onRemoved: (why) => void this.#removed(why),
     });
     return () => {
@@ -191,9 +199,9 @@ export class Coordinator {
     };
   }
 
-  async #facts(): Promise<OwnFacts> {
+  async #facts(): Promise<OwnMemberInfo> {
     const { ports, reader, release, capacity, nodeAddresses } = this.#options;
-    const { place, addresses, certificatePem } = selfOf(reader.local())!;
+    const { place, addresses, certificatePem } = readFederationSelf(reader.local())!;
     const nowMs = ports.clock.monotonicMs();
     if (nowMs >= this.#room.untilMs) this.#room = { untilMs: nowMs + CAPACITY_MS, known: await capacity() };
     const { known: room } = this.#room;
@@ -218,14 +226,18 @@ export class Coordinator {
     ports.log.scope('federation').warn('this cluster was removed from its federation', { why });
     // The write is conditional, because the membership may have ended or been replaced in the meantime. If it fails,
     // the other clusters report the removal again.
-    const conditions = [keyUnchangedCondition(reader.local(), SELF_KEY)];
-    const operations = [putClusterRecord(SELF_KEY, { ...plain(self), removed: why })];
-    await proposer.propose([{ conditions, operations }], { deadlineMs: DEADLINE_MS }).catch(() => undefined);
+    const conditions = [keyUnchangedCondition(reader.local(), FEDERATION_SELF_KEY)];
+    const operations = [putClusterRecord(FEDERATION_SELF_KEY, { ...withoutRevision(self), removed: why })];
+    await proposer
+      .propose([{ conditions, operations }], { deadlineMs: FEDERATION_QUORUM_DEADLINE_MS })
+      .catch(() => undefined);
     await this.#member.refresh();
   }
 
   async #write(operations: StoreOperation[]): Promise<void> {
-    await this.#options.proposer.propose([{ conditions: [], operations }], { deadlineMs: DEADLINE_MS });
+    await this.#options.proposer.propose([{ conditions: [], operations }], {
+      deadlineMs: FEDERATION_QUORUM_DEADLINE_MS,
+    });
   }
 
   // ── what operators ask ──────────────────────────────────────────────────
@@ -248,7 +260,7 @@ export class Coordinator {
       case 'leave':
         return await this.#leave(given);
       case 'remove': {
-        const cluster = checkName(given['cluster'], 'the cluster');
+        const cluster = validateClusterName(given['cluster'], 'the cluster');
         if (cluster === this.#member.member?.federation.self) return await this.#leave(given);
         await this.#runOnLeader('federation/remove', cluster, (member) => this.#removeAsLeader(member, cluster));
         return { message: `${cluster} was removed from the federation` };
@@ -265,14 +277,14 @@ export class Coordinator {
   }
 
   #status(): FederationStatus {
-    const self = selfOf(this.#options.reader.local());
+    const self = readFederationSelf(this.#options.reader.local());
     if (self === undefined) return { isMember: false };
-    return statusOf(self, endedMembership(self, this.#options.clusterId), this.#member.member);
+    return statusOf(self, membershipEndReason(self, this.#options.clusterId), this.#member.member);
   }
 
   async #init(given: Record<string, unknown>): Promise<unknown> {
     this.#requireFree();
-    const federationName = checkName(given['name'], 'the name of the federation');
+    const federationName = validateClusterName(given['name'], 'the name of the federation');
     const own = await this.#newSelf(given);
     const federationId = this.#options.ports.random.uuid();
     await this.#begin({ ...own, federationId, federationName, member: own.cluster, isFounder: true }, {});
@@ -288,7 +300,7 @@ export class Coordinator {
       throw new Fault('FEDERATION_REQUEST', message, 'never');
     }
     const { ports, servingAuthorityPem } = this.#options;
-    const secret = await invite({ ...ports, member: this.#running() }, lifeMs);
+    const secret = await createFederationInvitation({ ...ports, member: this.#running() }, lifeMs);
     return { token: formatInvitation(ports.crypto, servingAuthorityPem, secret), lifeSeconds };
   }
 
@@ -307,7 +319,7 @@ export class Coordinator {
       place: own.place,
       addresses: own.addresses ?? nodeAddresses(),
     };
-    const answer = await this.#again(() => askToJoin(ports, invitation, request), mayAskAgain);
+    const answer = await this.#again(() => requestFederationJoin(ports, invitation, request), isJoinRetryable);
     const { others, ...membership } = answer;
     await this.#begin({ ...own, ...membership }, others);
     const isIn = (): boolean =>
@@ -317,7 +329,7 @@ export class Coordinator {
   }
 
   async #leave({ force }: Record<string, unknown>): Promise<unknown> {
-    const self = selfOf(this.#options.reader.local());
+    const self = readFederationSelf(this.#options.reader.local());
     if (self === undefined) throw notMember();
     if (force !== true && this.#membership() !== undefined) {
       // The other clusters may close the links, giving the removal as the reason, before the response arrives.
@@ -342,9 +354,10 @@ export class Coordinator {
   async #place(given: Record<string, unknown>): Promise<unknown> {
     const self = this.#membership();
     if (self === undefined) throw notMember();
-    const place = { ...self.place, ...checkPlace(given) };
-    const addresses = given['addresses'] === undefined ? {} : { addresses: checkAddresses(given['addresses']) };
-    await this.#write([putClusterRecord(SELF_KEY, { ...plain(self), ...addresses, place })]);
+    const place = { ...self.place, ...validateClusterTopology(given) };
+    const addresses =
+      given['addresses'] === undefined ? {} : { addresses: validateClusterAddresses(given['addresses']) };
+    await this.#write([putClusterRecord(FEDERATION_SELF_KEY, { ...withoutRevision(self), ...addresses, place })]);
     const { region = 'none', zone = 'none' } = place;
     return { message: `${self.cluster}: region ${region}, zone ${zone}` };
   }
@@ -362,57 +375,66 @@ export class Coordinator {
 
   async #newSelf(
     given: Record<string, unknown>,
-  ): Promise<Omit<SelfRecord, 'federationId' | 'federationName' | 'member'>> {
+  ): Promise<Omit<FederationSelfRecord, 'federationId' | 'federationName' | 'member'>> {
     const { ports, clusterId, clusterKeys } = this.#options;
     const [clusterKey = ''] = clusterKeys();
-    const cluster = checkName(given['as'] ?? `cluster-${clusterId.slice(0, 6)}`, 'the name of this cluster (--as)');
-    const place = checkPlace(given);
-    const addresses = given['addresses'] === undefined ? {} : { addresses: checkAddresses(given['addresses']) };
+    const cluster = validateClusterName(
+      given['as'] ?? `cluster-${clusterId.slice(0, 6)}`,
+      'the name of this cluster (--as)',
+    );
+    const place = validateClusterTopology(given);
+    const addresses =
+      given['addresses'] === undefined ? {} : { addresses: validateClusterAddresses(given['addresses']) };
     return { clusterId, cluster, place, ...addresses, ...(await createLinkAuthority(ports.crypto, clusterKey)) };
   }
 
-  async #begin(self: SelfRecord, others: Others): Promise<void> {
+  async #begin(self: FederationSelfRecord, others: PeerClusters): Promise<void> {
     await this.#forget();
-    await this.#write([putClusterRecord(SELF_KEY, self), putClusterRecord(OTHERS_KEY, { others })]);
+    await this.#write([
+      putClusterRecord(FEDERATION_SELF_KEY, self),
+      putClusterRecord(FEDERATION_OTHERS_KEY, { others }),
+    ]);
     await this.#member.refresh();
   }
 
   async #forget(): Promise<void> {
     const view = this.#options.reader.local();
-    const keys = [SELF_KEY, OTHERS_KEY].filter((key) => getClusterRecord(view, key) !== undefined);
+    const keys = [FEDERATION_SELF_KEY, FEDERATION_OTHERS_KEY].filter(
+      (key) => getClusterRecord(view, key) !== undefined,
+    );
     await this.#write(keys.map((key) => ({ type: 'delete', key })));
     await this.#member.refresh();
-    await this.#write(removalOf(this.#options.reader.local(), DISK_PREFIX));
+    await this.#write(clusterDiskRemovalOps(this.#options.reader.local(), FEDERATION_DISK_PREFIX));
   }
 
-  #running(): Member {
+  #running(): FederationMember {
     const { member } = this.#member;
     if (member !== undefined) return member;
-    const self = selfOf(this.#options.reader.local());
+    const self = readFederationSelf(this.#options.reader.local());
     if (self === undefined) throw notMember();
     const why =
-      endedMembership(self, this.#options.clusterId) ?? 'the member of this cluster is just starting; try again';
+      membershipEndReason(self, this.#options.clusterId) ?? 'the member of this cluster is just starting; try again';
     throw new Fault('FEDERATION_NOT_RUNNING', why, 'later');
   }
 
-  #admitAsLeader(member: Member, request: AdmitRequest): Promise<unknown> {
+  #admitAsLeader(member: FederationMember, request: AdmitRequest): Promise<unknown> {
     this.#requireLead(member);
-    return admit({ ...this.#options.ports, member }, request);
+    return admitCluster({ ...this.#options.ports, member }, request);
   }
 
-  async #removeAsLeader(member: Member, cluster: string): Promise<null> {
+  async #removeAsLeader(member: FederationMember, cluster: string): Promise<null> {
     this.#requireLead(member);
-    await remove({ ...this.#options.ports, member }, cluster);
+    await removeFederationMember({ ...this.#options.ports, member }, cluster);
     return null;
   }
 
-  #requireLead({ federation }: Member): void {
+  #requireLead({ federation }: FederationMember): void {
     if (federation.leadingTerm() !== undefined) return;
     throw new Fault('REPLICA_NOT_LEADER', `${federation.self} does not lead the federation`, 'elsewhere');
   }
 
   /** Runs the request on the federation's leader. */
-  #runOnLeader<T>(path: string, body: unknown, here: (member: Member) => Promise<T>): Promise<unknown> {
+  #runOnLeader<T>(path: string, body: unknown, here: (member: FederationMember) => Promise<T>): Promise<unknown> {
     return this.#again(
       async () => {
         const member = this.#running();
@@ -465,7 +487,7 @@ const notMember = (): Fault => {
  * impersonate that cluster on its links. Addresses and the other fields do follow the shared state. A cluster can get a
  * new certificate only by rejoining under a new member id.
  */
-const pinned = (others: Others, known: Others): Others =>
+const pinned = (others: PeerClusters, known: PeerClusters): PeerClusters =>
   Object.fromEntries(
     Object.entries(others).map(([member, other]) => [
       member,
@@ -474,16 +496,20 @@ const pinned = (others: Others, known: Others): Others =>
   );
 
 /** Strips the `revision` field that the store adds to a record on reading. */
-function plain(self: SelfRecord): SelfRecord {
-  const { revision: _own, ...rest } = self as SelfRecord & { revision?: number };
+function withoutRevision(self: FederationSelfRecord): FederationSelfRecord {
+  const { revision: _own, ...rest } = self as FederationSelfRecord & { revision?: number };
   return rest;
 }
 
-function statusOf(self: SelfRecord, ended: string | undefined, member: Member | undefined): FederationStatus {
+function statusOf(
+  self: FederationSelfRecord,
+  ended: string | undefined,
+  member: FederationMember | undefined,
+): FederationStatus {
   const members = (member?.federation.members() ?? []).map((one) => ({
     ...one,
     lastHeardMs: Number.isFinite(one.lastHeardMs) ? Math.round(one.lastHeardMs) : null,
-    isUp: one.lastHeardMs <= HEARD_MS,
+    isUp: one.lastHeardMs <= CLUSTER_UP_WINDOW_MS,
   }));
   const leader = members.find(({ isLeader }) => isLeader)?.name;
   const ageMs = member?.federation.reader.ageMs();
@@ -498,6 +524,6 @@ function statusOf(self: SelfRecord, ended: string | undefined, member: Member | 
     ...(term === undefined ? {} : { term }),
     members,
     stateAgeMs: ageMs === undefined ? null : Math.round(ageMs),
-    mayFail: mayFail(members),
+    mayFail: toleratedClusterFailures(members),
   };
 }

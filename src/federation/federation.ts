@@ -10,7 +10,7 @@
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import type { StoreReader } from '#src/base/store/view.ts';
-import type { ClusterView } from './own-records.ts';
+import type { FederatedClusterView } from './own-records.ts';
 import type { ClusterName } from './shared-records.ts';
 
 /**
@@ -31,7 +31,7 @@ export interface Federation {
   /** Reads the shared state. `reader.local().watch(…)` reports changes, as in the cluster's own store. */
   readonly reader: StoreReader;
   /** All clusters including this one, sorted by name. */
-  members(): ClusterView[];
+  members(): FederatedClusterView[];
   /** The federation's Raft term if this cluster is the leader; undefined while another cluster leads. */
   leadingTerm(): number | undefined;
   /**
@@ -63,4 +63,4 @@ export interface Federation {
  * A component on the cluster's leader that uses the federation, such as the placement planner. It is called once for
  * each `Federation` instance, and returns a function that is called when that instance stops.
  */
-export type FederationWork = (federation: Federation) => () => void;
+export type FederationComponent = (federation: Federation) => () => void;

@@ -48,7 +48,7 @@ export function fencedPeers(peers: Peers, isHeld: () => Promise<boolean>, log: L
   }
 
   return {
-    ...boundTo(peers),
+    ...bindPeerMethods(peers),
     send(to, channel, message) {
       if (channel !== RAFT_CHANNEL || !needsProof(to, message as RaftMessage)) peers.send(to, channel, message);
       else if (waiting < WAITING_MAX) void prove(to, message as RaftMessage);
@@ -57,7 +57,7 @@ export function fencedPeers(peers: Peers, isHeld: () => Promise<boolean>, log: L
 }
 
 /** Copies a `Peers` object with bound methods, so that it can be spread even if it is a class instance. */
-export function boundTo(peers: Peers): Peers {
+export function bindPeerMethods(peers: Peers): Peers {
   return {
     self: peers.self,
     send: (...given) => peers.send(...given),

@@ -12,59 +12,66 @@ import type { ClusterName } from './shared-records.ts';
  */
 const FINGERPRINT_DIGITS = 32;
 
-export interface Sender {
+export interface FederatedSender {
   user: string;
   groups: string[];
 }
 
 /** The group that contains every cluster of a federation. */
-export const groupOf = (federationName: string): string => `kontiki:federation:${federationName}`;
+export const federationGroupName = (federationName: string): string => `kontiki:federation:${federationName}`;
 /**
  * The group for objects that the given owner cluster (`home`) wrote, as relayed by the federation's leader. It is used
  * for ordinary workloads, which must keep running when their owner cluster is down and cannot confirm anything.
  */
-export const homeGroupOf = (federationName: string, home: ClusterName, certificatePem: string | undefined): string =>
-  `${groupOf(federationName)}:from:${home}:${certificatePem === undefined ? 'unknown' : fingerprintOf(certificatePem)}`;
+export const ownerClusterGroupName = (
+  federationName: string,
+  home: ClusterName,
+  certificatePem: string | undefined,
+): string =>
+  `${federationGroupName(federationName)}:from:${home}:${certificatePem === undefined ? 'unknown' : fingerprintOf(certificatePem)}`;
 /** The group that is authorized for objects in a namespace that does not exist yet. */
-export const newNamespacesGroupOf = (federationName: string): string => `${groupOf(federationName)}:new-namespaces`;
+export const newNamespacesGroupName = (federationName: string): string =>
+  `${federationGroupName(federationName)}:new-namespaces`;
 /** The group of remote users from all clusters, which applies to every request of theirs. */
-export const anyVisitorOf = (federationName: string): string => `${groupOf(federationName)}:any-visitor`;
+export const anyRemoteUserGroupName = (federationName: string): string =>
+  `${federationGroupName(federationName)}:any-visitor`;
 /** The group of remote users from all clusters, which applies only to requests that their own cluster allows. */
-export const visitorsGroupOf = (federationName: string): string => `${groupOf(federationName)}:visitors`;
+export const remoteUsersGroupName = (federationName: string): string =>
+  `${federationGroupName(federationName)}:visitors`;
 
 /**
  * The user name of another cluster. It includes the certificate's fingerprint, because any member may remove a cluster
  * and admit a different one under the same name. A cluster without a certificate has no permissions of its own.
  */
-export const userOf = (cluster: ClusterName, certificatePem: string | undefined): string =>
+export const clusterUserName = (cluster: ClusterName, certificatePem: string | undefined): string =>
   `kontiki:cluster:${cluster}:${certificatePem === undefined ? 'unknown' : fingerprintOf(certificatePem)}`;
 
 /**
  * The user name for remote users of another cluster when they access this one. They do not inherit their cluster's
  * permissions, because a cluster's objects are checked for what they do, but its users' requests are not.
  */
-export const visitorOf = (cluster: ClusterName, certificatePem: string | undefined): string =>
-  userOf(cluster, certificatePem).replace('cluster', 'visitor');
+export const remoteUserName = (cluster: ClusterName, certificatePem: string | undefined): string =>
+  clusterUserName(cluster, certificatePem).replace('cluster', 'visitor');
 
 /**
  * The identity of a cluster as the author of records, in the form `CLUSTER:FINGERPRINT`. A cluster that rejoins under
  * the same name is a different author.
  */
-export type Author = string;
+export type ClusterAuthorId = string;
 
-export const authorOf = (cluster: ClusterName, certificatePem: string | undefined): Author =>
+export const clusterAuthorId = (cluster: ClusterName, certificatePem: string | undefined): ClusterAuthorId =>
   `${cluster}:${certificatePem === undefined ? 'unknown' : fingerprintOf(certificatePem)}`;
 
-export const clusterOfAuthor = (author: Author): ClusterName => author.split(':', 1)[0]!;
+export const clusterOfAuthor = (author: ClusterAuthorId): ClusterName => author.split(':', 1)[0]!;
 
 const fingerprintOf = (certificatePem: string): string =>
   toHex(sha256(new TextEncoder().encode(certificatePem.trim()))).slice(0, FINGERPRINT_DIGITS);
 
 /** Replaces the fingerprint in an RBAC subject name with that of the cluster's new certificate. */
-export const knownBy = (subject: string, certificatePem: string): string =>
+export const withCertificateFingerprint = (subject: string, certificatePem: string): string =>
   subject.replace(/[^:]*$/u, fingerprintOf(certificatePem));
 
 const ONE = /^kontiki:(?:cluster|visitor|federation:[^:]+:from):([^:]+):/u;
 
 /** The cluster that a user or group name refers to; undefined for unrelated subjects and for groups of all clusters. */
-export const clusterOf = (subject: string): ClusterName | undefined => ONE.exec(subject)?.[1];
+export const clusterOfRbacSubject = (subject: string): ClusterName | undefined => ONE.exec(subject)?.[1];

@@ -7,7 +7,7 @@ import { Fault, isFault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import { requestWithJoinToken, sha256HexOfText } from '#src/cluster/join.ts';
-import type { AdmitAnswer, AdmitRequest } from './requests.ts';
+import type { AdmitRequest, AdmitResponse } from './requests.ts';
 
 const TIMEOUT_MS = 30_000;
 const INVITATION = /^(federation1\.([0-9a-f]{64})\.([0-9a-f]{32}))@([^:@\s]+)(?::(\d{1,5}))?$/;
@@ -45,11 +45,11 @@ const CODES: Readonly<Record<string, string>> = {
  * Sends the join request to the inviting cluster. Faults: FEDERATION_UNREACHABLE, FEDERATION_INVITATION, and
  * FEDERATION_REFUSED with the other side's reason.
  */
-export async function askToJoin(
+export async function requestFederationJoin(
   { http, crypto }: Pick<Ports, 'http' | 'crypto'>,
   { server, ...proof }: Invitation,
   request: Omit<AdmitRequest, 'secret'>,
-): Promise<AdmitAnswer> {
+): Promise<AdmitResponse> {
   try {
     return (await requestWithJoinToken({ http, crypto, server }, proof, {
       path: '/cluster/v1/federation/admit',
@@ -58,7 +58,7 @@ export async function askToJoin(
       // A name that every serving certificate has. The dialled address cannot be verified, because behind NAT a cluster
       // has addresses that it does not know.
       serverName: 'kubernetes',
-    })) as AdmitAnswer;
+    })) as AdmitResponse;
   } catch (error) {
     if (!isFault(error)) throw error;
     throw new Fault(CODES[error.code] ?? 'FEDERATION_UNREACHABLE', error.message, error.retry, error);
@@ -66,4 +66,4 @@ export async function askToJoin(
 }
 
 /** Whether a failed join request may be retried, for example because its response was lost. */
-export const mayAskAgain = (error: unknown): boolean => isFault(error) && error.retry !== 'never';
+export const isJoinRetryable = (error: unknown): boolean => isFault(error) && error.retry !== 'never';

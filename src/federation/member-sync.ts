@@ -9,11 +9,18 @@ import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { othersIn } from './admission.ts';
-import type { Member } from './member.ts';
-import type { Membership, Others } from './own-records.ts';
-import { DEADLINE_MS } from './settings.ts';
-import { type Capacity, type MemberRecord, memberRecords, MEMBERS, REMOVED, type Room } from './shared-records.ts';
+import { otherMembersInSharedState } from './admission.ts';
+import type { FederationMember } from './member.ts';
+import type { FederationMembership, PeerClusters } from './own-records.ts';
+import { FEDERATION_QUORUM_DEADLINE_MS } from './settings.ts';
+import {
+  type ClusterCapacity,
+  type ClusterResourceTotals,
+  type MemberRecord,
+  memberRecords,
+  SHARED_MEMBERS_PREFIX,
+  SHARED_REMOVED_PREFIX,
+} from './shared-records.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const DUTY_WAITS: ExpiringProblemKind = {
@@ -30,16 +37,16 @@ const POLL_MS = 1000;
 const CAPACITY_CHANGE_MIN = 1 / 20;
 
 /** The fields of the member record that a cluster reports about itself. */
-export type OwnFacts = Omit<MemberRecord, 'member' | 'joinedAtMs'>;
+export type OwnMemberInfo = Omit<MemberRecord, 'member' | 'joinedAtMs'>;
 
 export interface MemberSyncOptions {
-  member: Member;
-  membership: Membership;
+  member: FederationMember;
+  membership: FederationMembership;
   clock: Clock;
   log: Log;
-  facts: () => Promise<OwnFacts>;
+  facts: () => Promise<OwnMemberInfo>;
   /** Stores the other members' certificates and addresses for this member's next start. */
-  keepOthers: (others: Others) => Promise<void>;
+  keepOthers: (others: PeerClusters) => Promise<void>;
   onRemoved: (why: string) => void;
 }
 
@@ -54,7 +61,8 @@ export function startMemberSync(options: MemberSyncOptions): () => void {
     const records = memberRecords(view);
     const known = records.get(membership.cluster);
     if (known?.member !== membership.member) {
-      if (view.get(REMOVED + membership.member) !== undefined) onRemoved('the federation has removed this cluster');
+      if (view.get(SHARED_REMOVED_PREFIX + membership.member) !== undefined)
+        onRemoved('the federation has removed this cluster');
       // Only the founder has to create its own record; the other members got theirs on admission.
       if (membership.isFounder !== true || records.size > 0) return;
     }
@@ -66,11 +74,11 @@ export function startMemberSync(options: MemberSyncOptions): () => void {
     };
     if (known?.capacity !== undefined && isAlike(known.capacity, next.capacity)) next.capacity = known.capacity;
     if (known !== undefined && isSame(known, next)) return;
-    const key = MEMBERS + membership.cluster;
+    const key = SHARED_MEMBERS_PREFIX + membership.cluster;
     await federation.proposer.propose(
       [{ conditions: [keyUnchangedCondition(view, key)], operations: [putClusterRecord(key, next)] }],
       {
-        deadlineMs: DEADLINE_MS,
+        deadlineMs: FEDERATION_QUORUM_DEADLINE_MS,
       },
     );
   }
@@ -78,7 +86,7 @@ export function startMemberSync(options: MemberSyncOptions): () => void {
   async function storeOthers(view: StoreView): Promise<void> {
     // A member that has just joined has no shared records yet, and knows only what it learned on admission.
     if (memberRecords(view).size === 0) return;
-    const others = othersIn(view, membership.member);
+    const others = otherMembersInSharedState(view, membership.member);
     const text = JSON.stringify(others);
     if (text === kept) return;
     await keepOthers(others);
@@ -93,7 +101,7 @@ export function startMemberSync(options: MemberSyncOptions): () => void {
     if (memberRecords(view).get(membership.cluster)?.isWitness === true) await replica.members.transferLeadership();
   }
 
-  async function look(): Promise<void> {
+  async function syncOnce(): Promise<void> {
     for (const work of [storeOthers, publishOwnRecord, lead]) {
       if (isStopped) return;
       try {
@@ -104,7 +112,7 @@ export function startMemberSync(options: MemberSyncOptions): () => void {
     }
   }
 
-  const loop = createLoop({ clock, look, pauseMs: POLL_MS });
+  const loop = createLoop({ clock, look: syncOnce, pauseMs: POLL_MS });
   loop.start();
   return () => {
     isStopped = true;
@@ -120,10 +128,10 @@ function isSame(known: MemberRecord, next: MemberRecord): boolean {
   );
 }
 
-function isAlike(known: Capacity, next: Capacity | undefined): boolean {
+function isAlike(known: ClusterCapacity, next: ClusterCapacity | undefined): boolean {
   if (next === undefined) return false;
   const whole = known.allocatable;
-  const isNear = (a: Room, b: Room): boolean =>
+  const isNear = (a: ClusterResourceTotals, b: ClusterResourceTotals): boolean =>
     (['cpuMillis', 'memoryBytes', 'pods'] as const).every(
       (field) => Math.abs(a[field] - b[field]) <= whole[field] * CAPACITY_CHANGE_MIN,
     );

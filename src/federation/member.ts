@@ -12,27 +12,32 @@ import type { StoreReader } from '#src/base/store/view.ts';
 import { createReplica, type Replica, type ReplicaOptions } from '#src/consensus/replica/replica.ts';
 import type { Federation } from './federation.ts';
 import { fencedPeers } from './fencing.ts';
-import type { Membership, ClusterView, Others } from './own-records.ts';
-import { ownedPeers } from './ownership.ts';
-import { ASK_TIMEOUT_MS, type FederationTimes, replicaSettings, WAL_SEGMENT_BYTES } from './settings.ts';
+import type { FederationMembership, FederatedClusterView, PeerClusters } from './own-records.ts';
+import { withOwnershipChecks } from './ownership.ts';
+import {
+  FEDERATION_REQUEST_TIMEOUT_MS,
+  FEDERATION_WAL_SEGMENT_BYTES,
+  federationReplicaSettings,
+  type FederationTimes,
+} from './settings.ts';
 import { type ClusterName, type MemberRecord, memberRecords } from './shared-records.ts';
 
 /** The directory of the log on the member's disk. */
-export const LOG_DIRECTORY = 'log';
+export const FEDERATION_LOG_DIRECTORY = 'log';
 const ASK = 'federation.ask';
 const STREAM = 'federation.stream';
 
-export interface MemberOptions {
+export interface FederationMemberOptions {
   ports: { clock: Clock; random: Random; log: Log };
   disk: Disk;
   /** The links to the other clusters' members, addressed by their names in the Raft group. */
   peers: Peers;
-  membership: Membership;
+  membership: FederationMembership;
   times: FederationTimes;
   /** Checks that this is still the member's only process. Absent if only one process can open its disk. */
   isHeld?: () => Promise<boolean>;
   /** The certificates and addresses of the other members, as this member's links use them. */
-  others?: () => Others;
+  others?: () => PeerClusters;
   /** The private key of the certificate that the other members have pinned. */
   privateKeyPem?: string | undefined;
   /** Replica options for experiments and tests. */
@@ -41,7 +46,7 @@ export interface MemberOptions {
   onFatal: (fault: Fault) => void;
 }
 
-export interface Member {
+export interface FederationMember {
   readonly federation: Federation;
   readonly replica: Replica;
   start(): void;
@@ -50,10 +55,10 @@ export interface Member {
 }
 
 /** Opens the member's replica on its disk and links. Faults: those of `createReplica`. */
-export async function openMember(options: MemberOptions): Promise<Member> {
+export async function openFederationMember(options: FederationMemberOptions): Promise<FederationMember> {
   const { ports, disk, membership, isHeld, times } = options;
   const log = scopedLog(ports.log);
-  const peers = ownedPeers(isHeld === undefined ? options.peers : fencedPeers(options.peers, isHeld, log), {
+  const peers = withOwnershipChecks(isHeld === undefined ? options.peers : fencedPeers(options.peers, isHeld, log), {
     clusterOf,
     view: () => opened.reads.local(),
     log,
@@ -61,18 +66,18 @@ export async function openMember(options: MemberOptions): Promise<Member> {
   });
   const opened = await createReplica({
     ports: { ...ports, disk, log },
-    directory: LOG_DIRECTORY,
+    directory: FEDERATION_LOG_DIRECTORY,
     clusterId: membership.federationId,
     self: membership.member,
     peers,
     config: {
-      settings: replicaSettings(times),
-      walSegmentBytes: WAL_SEGMENT_BYTES,
+      settings: federationReplicaSettings(times),
+      walSegmentBytes: FEDERATION_WAL_SEGMENT_BYTES,
       ...(membership.isFounder === true
         ? {
             bootstrap: {
               voters: [membership.member],
-              addresses: { [membership.member]: addressOf(membership.member) },
+              addresses: { [membership.member]: placeholderMemberAddress(membership.member) },
             },
           }
         : {}),
@@ -103,12 +108,12 @@ function scopedLog(log: Log): Log {
 }
 
 /** A placeholder address for a member. Raft needs one for each member, but links find a cluster through its records. */
-export const addressOf = (member: string): string => `${member}:1`;
+export const placeholderMemberAddress = (member: string): string => `${member}:1`;
 
 function federationOf(
   replica: Replica,
   peers: Peers,
-  { membership, isHeld, others, privateKeyPem }: MemberOptions,
+  { membership, isHeld, others, privateKeyPem }: FederationMemberOptions,
 ): Federation {
   const { members } = replica;
   // Records that name another cluster's member are ignored, because they would give the named cluster's links and
@@ -163,7 +168,7 @@ function federationOf(
       // federation's leader wrote.
       return record && (others === undefined ? record : others()[record.member])?.certificatePem;
     },
-    ask: async (cluster, path, body, { timeoutMs = ASK_TIMEOUT_MS } = {}) =>
+    ask: async (cluster, path, body, { timeoutMs = FEDERATION_REQUEST_TIMEOUT_MS } = {}) =>
       await peers.request(memberOf(cluster), ASK, { path, body }, { timeoutMs }),
     onAsk: (path, handle) => void asked.set(path, handle),
     openStream: async (cluster, path, header) =>
@@ -206,7 +211,10 @@ interface Hearing {
   peers: Peers;
 }
 
-function clustersOf({ replica, peers }: Hearing, records: ReadonlyMap<ClusterName, MemberRecord>): ClusterView[] {
+function clustersOf(
+  { replica, peers }: Hearing,
+  records: ReadonlyMap<ClusterName, MemberRecord>,
+): FederatedClusterView[] {
   const status = replica.members.status();
   const heard = new Map(peers.states().map(({ name, heardAgoMs = Infinity }) => [name, heardAgoMs]));
   return [...records].map(([name, record]) => {

@@ -13,15 +13,15 @@
  */
 import type { StoreView } from '#src/base/store/view.ts';
 import { getClusterRecord } from '#src/cluster/record-data.ts';
-import type { Capacity, ClusterName, Place } from './shared-records.ts';
+import type { ClusterCapacity, ClusterLocation, ClusterName } from './shared-records.ts';
 
 const PREFIX = '/kontiki/federation/';
-export const SELF_KEY = `${PREFIX}self`;
-export const OTHERS_KEY = `${PREFIX}others`;
-export const DISK_PREFIX = `${PREFIX}disk/`;
+export const FEDERATION_SELF_KEY = `${PREFIX}self`;
+export const FEDERATION_OTHERS_KEY = `${PREFIX}others`;
+export const FEDERATION_DISK_PREFIX = `${PREFIX}disk/`;
 
 /** A cluster of the federation, as this cluster sees it. */
-export interface ClusterView extends Place {
+export interface FederatedClusterView extends ClusterLocation {
   name: ClusterName;
   labels: Record<string, string>;
   isSelf: boolean;
@@ -32,7 +32,7 @@ export interface ClusterView extends Place {
   /** True for a witness, which only votes and runs nothing. */
   isWitness: boolean;
   /** The cluster's capacity; absent until it has reported it. */
-  capacity?: Capacity;
+  capacity?: ClusterCapacity;
   /**
    * The time in ms since the last message from that cluster: 0 for this cluster itself, and Infinity if none has
    * arrived since this member was opened.
@@ -44,7 +44,7 @@ export interface ClusterView extends Place {
 }
 
 /** The identity of this cluster in its federation. */
-export interface Membership {
+export interface FederationMembership {
   federationId: string;
   federationName: string;
   /** This cluster's name. */
@@ -57,14 +57,14 @@ export interface Membership {
   certificatePem?: string;
 }
 
-export interface SelfRecord extends Membership {
+export interface FederationSelfRecord extends FederationMembership {
   /** The id that the cluster had when it joined. */
   clusterId: string;
   /** The certificate of the cluster's link CA, which the other clusters have pinned. */
   certificatePem: string;
   /** The link CA with its private key, encrypted with the cluster key, in hex. */
   sealedAuthority: string;
-  place: Place;
+  place: ClusterLocation;
   /** The HOST:PORT at which other clusters reach this one, if the operator overrides the nodes' addresses. */
   addresses?: string[];
   /** The reason given by the other clusters when they reported that they removed this one. */
@@ -72,7 +72,7 @@ export interface SelfRecord extends Membership {
 }
 
 /** The certificate and addresses of another cluster, as the links need them. */
-export interface Other {
+export interface PeerCluster {
   cluster: ClusterName;
   certificatePem: string;
   addresses: string[];
@@ -81,24 +81,24 @@ export interface Other {
 }
 
 /** The other clusters, keyed by their member names in the Raft group. */
-export type Others = Record<string, Other>;
+export type PeerClusters = Record<string, PeerCluster>;
 
-export function selfOf(view: StoreView): SelfRecord | undefined {
-  return getClusterRecord<SelfRecord>(view, SELF_KEY);
+export function readFederationSelf(view: StoreView): FederationSelfRecord | undefined {
+  return getClusterRecord<FederationSelfRecord>(view, FEDERATION_SELF_KEY);
 }
 
-export function othersOf(view: StoreView): Others {
-  return getClusterRecord<{ others: Others }>(view, OTHERS_KEY)?.others ?? {};
+export function readPeerClusters(view: StoreView): PeerClusters {
+  return getClusterRecord<{ others: PeerClusters }>(view, FEDERATION_OTHERS_KEY)?.others ?? {};
 }
 
 /** Whether the cluster is an active member of a federation. */
 export function isFederated(view: StoreView, clusterId: string): boolean {
-  const self = view.get(SELF_KEY) === undefined ? undefined : selfOf(view);
-  return self !== undefined && endedMembership(self, clusterId) === undefined;
+  const self = view.get(FEDERATION_SELF_KEY) === undefined ? undefined : readFederationSelf(view);
+  return self !== undefined && membershipEndReason(self, clusterId) === undefined;
 }
 
 /** The reason why this cluster's membership is no longer valid; undefined if it is valid. */
-export function endedMembership(self: SelfRecord, clusterId: string): string | undefined {
+export function membershipEndReason(self: FederationSelfRecord, clusterId: string): string | undefined {
   if (self.removed !== undefined) return self.removed;
   if (self.clusterId === clusterId) return undefined;
   return (

@@ -16,12 +16,19 @@ import { getClusterRecord } from '#src/cluster/record-data.ts';
 import type { ProposalMessage } from '#src/consensus/replica/received.ts';
 import { PROPOSE_METHOD } from '#src/consensus/replica/writes/leader-batch.ts';
 import { decodeCommand, joinBatchItems } from '#src/consensus/store/codec.ts';
-import { boundTo } from './fencing.ts';
-import { type ClusterName, MEMBERS, OBJECTS, PLACEMENTS, REMOVED, SHARES } from './shared-records.ts';
+import { bindPeerMethods } from './fencing.ts';
+import {
+  type ClusterName,
+  SHARED_MEMBERS_PREFIX,
+  SHARED_OBJECTS_PREFIX,
+  SHARED_PLACEMENTS_PREFIX,
+  SHARED_REMOVED_PREFIX,
+  SHARED_SHARES_PREFIX,
+} from './shared-records.ts';
 
 /** Key prefixes that are followed by the owning cluster's name. */
-const OWN = [MEMBERS, SHARES, 'exports/', 'relays/', 'openers/'];
-const BY_LEADER = [PLACEMENTS, REMOVED];
+const OWN = [SHARED_MEMBERS_PREFIX, SHARED_SHARES_PREFIX, 'exports/', 'relays/', 'openers/'];
+const BY_LEADER = [SHARED_PLACEMENTS_PREFIX, SHARED_REMOVED_PREFIX];
 /**
  * The minimum interval between log lines about one cluster, because the same rejection recurs with each of its retries.
  */
@@ -71,7 +78,7 @@ function violationOf(from: ClusterName, operation: StoreOperation, view: StoreVi
     const owner = key.slice(own.length).split('/', 1)[0];
     return owner === from ? undefined : `${key} is written by cluster ${owner}`;
   }
-  if (!key.startsWith(OBJECTS)) return undefined;
+  if (!key.startsWith(SHARED_OBJECTS_PREFIX)) return undefined;
   const known = getClusterRecord<ObjectOwner>(view, key);
   if (operation.type !== 'put') return known === undefined || known.home === from ? undefined : ofOther(key, known);
   const next = recordOf(operation);
@@ -109,7 +116,7 @@ interface OwnershipOptions {
 }
 
 /** Wraps the links so that proposals are authorized before the replica receives them. */
-export function ownedPeers(peers: Peers, { clusterOf, view, log, nowMs }: OwnershipOptions): Peers {
+export function withOwnershipChecks(peers: Peers, { clusterOf, view, log, nowMs }: OwnershipOptions): Peers {
   const said = new Map<string, number>();
   function check(member: string, payload: unknown): void {
     const from = clusterOf(member);
@@ -134,7 +141,7 @@ export function ownedPeers(peers: Peers, { clusterOf, view, log, nowMs }: Owners
             return await handle(from, payload);
           },
     );
-  return { ...boundTo(peers), onRequest };
+  return { ...bindPeerMethods(peers), onRequest };
 }
 
 /** Decodes the transactions of a proposal. Returns none for a malformed message, which the replica rejects itself. */

@@ -1,8 +1,8 @@
 /** The requests that clusters exchange during a join, and their validation. */
 import { Fault } from '#src/base/fault.ts';
 import { quoteReceivedValue } from '#src/cluster/join.ts';
-import type { Others } from './own-records.ts';
-import type { ClusterName, Place } from './shared-records.ts';
+import type { PeerClusters } from './own-records.ts';
+import type { ClusterLocation, ClusterName } from './shared-records.ts';
 
 /**
  * The version of the federation protocol. It is incremented when clusters with an older version become incompatible.
@@ -21,18 +21,18 @@ export interface AdmitRequest {
   cluster: ClusterName;
   certificatePem: string;
   addresses: string[];
-  place: Place;
+  place: ClusterLocation;
   release: string;
   isWitness: boolean;
   /** The joining cluster's wall-clock time. */
   nowMs: number;
 }
 
-export interface AdmitAnswer {
+export interface AdmitResponse {
   federationId: string;
   federationName: string;
   member: string;
-  others: Others;
+  others: PeerClusters;
 }
 
 function bad(field: string, value: unknown, want: string): never {
@@ -40,12 +40,12 @@ function bad(field: string, value: unknown, want: string): never {
 }
 
 /** Validates a cluster or federation name. Faults: FEDERATION_REQUEST. */
-export function checkName(value: unknown, field: string): string {
+export function validateClusterName(value: unknown, field: string): string {
   if (typeof value === 'string' && CLUSTER_NAME.test(value)) return value;
   return bad(field, value, 'a DNS-1123 label: lower-case letters, digits and -, at most 63 characters');
 }
 
-export function checkAddresses(value: unknown): string[] {
+export function validateClusterAddresses(value: unknown): string[] {
   const isAddress = (one: unknown): boolean => {
     const port = typeof one === 'string' ? Number(ADDRESS.exec(one)?.[1]) : NaN;
     return port >= 1 && port <= 65_535;
@@ -57,9 +57,9 @@ export function checkAddresses(value: unknown): string[] {
 }
 
 /** Validates region, zone and labels; absent fields stay absent. */
-export function checkPlace(input: unknown): Place {
+export function validateClusterTopology(input: unknown): ClusterLocation {
   const { region, zone, labels } = (input ?? {}) as Record<string, unknown>;
-  const place: Place = {};
+  const place: ClusterLocation = {};
   for (const [field, value] of Object.entries({ region, zone })) {
     if (value === undefined) continue;
     if (typeof value !== 'string' || !/^[\w.-]{1,63}$/.test(value))
@@ -96,10 +96,10 @@ export function parseAdmitRequest(body: unknown): AdmitRequest {
   return {
     protocol: FEDERATION_PROTOCOL,
     secret: secret as string,
-    cluster: checkName(given.cluster, 'the name of the cluster'),
+    cluster: validateClusterName(given.cluster, 'the name of the cluster'),
     certificatePem: certificatePem as string,
-    addresses: checkAddresses(given.addresses),
-    place: checkPlace(given.place),
+    addresses: validateClusterAddresses(given.addresses),
+    place: validateClusterTopology(given.place),
     release: release as string,
     isWitness: isWitness as boolean,
     nowMs: nowMs as number,

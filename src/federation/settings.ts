@@ -21,9 +21,9 @@ export const FEDERATION_TIMES: FederationTimes = {
  * The size of a WAL segment. It is small because the federation's log is kept in the clusters' own stores, and must
  * stay short.
  */
-export const WAL_SEGMENT_BYTES = 64 * 1024;
+export const FEDERATION_WAL_SEGMENT_BYTES = 64 * 1024;
 
-export function replicaSettings({
+export function federationReplicaSettings({
   federationHeartbeatMs,
   federationElectionMs,
 }: Omit<FederationTimes, 'clusterGraceMs'>): Partial<ReplicaSettings> {
@@ -51,8 +51,8 @@ export function replicaSettings({
 }
 
 /** The timeout of a request to another cluster. */
-export const ASK_TIMEOUT_MS = 10_000;
+export const FEDERATION_REQUEST_TIMEOUT_MS = 10_000;
 /** The timeout of a request that needs a majority of the clusters. */
-export const DEADLINE_MS = 20_000;
+export const FEDERATION_QUORUM_DEADLINE_MS = 20_000;
 /** The maximum number of clusters. A federation is small, since its clusters form a full mesh. */
-export const CLUSTERS_MAX = 50;
+export const FEDERATION_CLUSTERS_MAX = 50;

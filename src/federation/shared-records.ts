@@ -12,40 +12,40 @@
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { getClusterRecord } from '#src/cluster/record-data.ts';
 
-export const MEMBERS = 'members/';
-export const REMOVED = 'removed/';
-export const INVITES = 'invites/';
-export const OBJECTS = 'objects/';
-export const PLACEMENTS = 'placements/';
-export const SHARES = 'shares/';
+export const SHARED_MEMBERS_PREFIX = 'members/';
+export const SHARED_REMOVED_PREFIX = 'removed/';
+export const SHARED_INVITES_PREFIX = 'invites/';
+export const SHARED_OBJECTS_PREFIX = 'objects/';
+export const SHARED_PLACEMENTS_PREFIX = 'placements/';
+export const SHARED_SHARES_PREFIX = 'shares/';
 
 /** The end of the range of all keys that begin with `prefix`. */
-export const endOf = (prefix: string): string => `${prefix.slice(0, -1)}0`;
+export const sharedPrefixRangeEnd = (prefix: string): string => `${prefix.slice(0, -1)}0`;
 
 /** The name of a cluster in its federation: a DNS-1123 label. */
 export type ClusterName = string;
 
-export interface Room {
+export interface ClusterResourceTotals {
   cpuMillis: number;
   memoryBytes: number;
   pods: number;
 }
 
-export interface Capacity {
+export interface ClusterCapacity {
   /** The allocatable resources of all ready nodes. */
-  allocatable: Room;
+  allocatable: ClusterResourceTotals;
   /** The requests of all scheduled Pods. */
-  requested: Room;
+  requested: ClusterResourceTotals;
 }
 
 /** A cluster's location and labels, as set by its operator. */
-export interface Place {
+export interface ClusterLocation {
   region?: string;
   zone?: string;
   labels?: Record<string, string>;
 }
 
-export interface MemberRecord extends Place {
+export interface MemberRecord extends ClusterLocation {
   /** The member's name in the Raft group. A cluster that rejoins is a different member. */
   member: string;
   /** True for a witness, which only votes and runs nothing. */
@@ -57,7 +57,7 @@ export interface MemberRecord extends Place {
   /** The Kontiki release that the cluster runs. */
   release: string;
   joinedAtMs: number;
-  capacity?: Capacity;
+  capacity?: ClusterCapacity;
 }
 
 /** A member that was removed, or has left. */
@@ -76,12 +76,12 @@ export interface InviteRecord {
 }
 
 /** All records whose keys begin with `prefix`, keyed by the rest of the key. */
-export function recordsIn<T>(view: StoreView, prefix: string): Map<string, T> {
-  const { items } = view.range({ from: prefix, to: endOf(prefix), ...WHOLE_RANGE });
+export function readSharedRecords<T>(view: StoreView, prefix: string): Map<string, T> {
+  const { items } = view.range({ from: prefix, to: sharedPrefixRangeEnd(prefix), ...WHOLE_RANGE });
   return new Map(items.map(({ key }) => [key.slice(prefix.length), getClusterRecord<T>(view, key)!]));
 }
 
 /** The records of all members, keyed by cluster name. */
 export function memberRecords(view: StoreView): Map<ClusterName, MemberRecord> {
-  return recordsIn<MemberRecord>(view, MEMBERS);
+  return readSharedRecords<MemberRecord>(view, SHARED_MEMBERS_PREFIX);
 }

@@ -1,8 +1,8 @@
 /** The state of a federation, for users and tools. Pure. */
-import type { ClusterView } from './own-records.ts';
+import type { FederatedClusterView } from './own-records.ts';
 
 /** A cluster counts as up if a message from it has arrived within this time. */
-export const HEARD_MS = 5000;
+export const CLUSTER_UP_WINDOW_MS = 5000;
 
 export type FederationStatus =
   | { isMember: false }
@@ -17,7 +17,7 @@ export type FederationStatus =
       leader?: string;
       term?: number;
       /** The member clusters. `lastHeardMs` is null instead of Infinity. */
-      members: (Omit<ClusterView, 'lastHeardMs'> & { lastHeardMs: number | null; isUp: boolean })[];
+      members: (Omit<FederatedClusterView, 'lastHeardMs'> & { lastHeardMs: number | null; isUp: boolean })[];
       /**
        * The time since a majority of the clusters last confirmed the shared state; null if none has since this node
        * became its cluster's leader.
@@ -28,7 +28,7 @@ export type FederationStatus =
     };
 
 /** How many more voters may fail while a majority stays up; negative if the majority is lost. */
-export function mayFail(members: readonly { isVoter: boolean; isUp: boolean }[]): number {
+export function toleratedClusterFailures(members: readonly { isVoter: boolean; isUp: boolean }[]): number {
   const voters = members.filter(({ isVoter }) => isVoter);
   const majority = Math.floor(voters.length / 2) + 1;
   return voters.filter(({ isUp }) => isUp).length - majority;

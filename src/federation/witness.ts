@@ -8,26 +8,26 @@ import type { Disk } from '#src/base/ports/disk.ts';
 import type { Http } from '#src/base/ports/http.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import { Fault } from '#src/base/fault.ts';
-import { askToJoin, parseInvitation } from './joining.ts';
-import { createLinkAuthority, issueLinkCredentials, type SealedAuthority } from './links/credentials.ts';
+import { parseInvitation, requestFederationJoin } from './joining.ts';
+import { createLinkAuthority, type EncryptedLinkAuthority, issueLinkCredentials } from './links/credentials.ts';
 import { startMemberSync } from './member-sync.ts';
 import { FEDERATION_PROTOCOL } from './requests.ts';
 import { connectClusters } from './links/connect.ts';
-import { openMember, type Member } from './member.ts';
-import type { Membership, Others } from './own-records.ts';
+import { openFederationMember, type FederationMember } from './member.ts';
+import type { FederationMembership, PeerClusters } from './own-records.ts';
 import { FEDERATION_TIMES, type FederationTimes } from './settings.ts';
-import type { Place } from './shared-records.ts';
+import type { ClusterLocation } from './shared-records.ts';
 
 const FILE = 'witness.json';
 const FILE_BYTES_MAX = 4 * 1024 * 1024;
 
 /** What a witness stores besides the log. */
-interface StoredWitness extends SealedAuthority {
+interface StoredWitness extends EncryptedLinkAuthority {
   version: 1;
-  bond: Membership;
+  bond: FederationMembership;
   key: string;
-  place: Place;
-  others: Others;
+  place: ClusterLocation;
+  others: PeerClusters;
 }
 
 export interface WitnessOptions {
@@ -36,7 +36,7 @@ export interface WitnessOptions {
   invitation: string | undefined;
   /** The witness's name in the federation. */
   as: string;
-  place: Place;
+  place: ClusterLocation;
   release: string;
   times?: FederationTimes;
   /** Called when the witness cannot continue, because its disk failed or the federation has removed it. */
@@ -44,14 +44,14 @@ export interface WitnessOptions {
 }
 
 export interface Witness {
-  member: Member;
-  membership: Membership;
+  member: FederationMember;
+  membership: FederationMembership;
   stop(): Promise<void>;
 }
 
 /**
- * Starts a witness, joining the federation on the first start. Faults: those of `askToJoin`, of the disk and of
- * `openMember`.
+ * Starts a witness, joining the federation on the first start. Faults: those of `requestFederationJoin`, of the disk and of
+ * `openFederationMember`.
  */
 export async function startWitness(options: WitnessOptions): Promise<Witness> {
   const { ports, release, onFatal, times = FEDERATION_TIMES } = options;
@@ -73,7 +73,7 @@ export async function startWitness(options: WitnessOptions): Promise<Witness> {
     credentials: await issueLinkCredentials(crypto, kept.key, kept),
     others: () => kept.others,
   });
-  const member = await openMember({ ports, disk, membership, times, onFatal, peers: links.peers });
+  const member = await openFederationMember({ ports, disk, membership, times, onFatal, peers: links.peers });
   const end = startMemberSync({
     member,
     membership,
@@ -113,7 +113,7 @@ async function join({ ports, invitation, as, place, release }: WitnessOptions): 
   }
   const key = encodeHex(ports.random.bytes(32));
   const authority = await createLinkAuthority(ports.crypto, key);
-  const { others, ...membership } = await askToJoin(ports, parseInvitation(invitation), {
+  const { others, ...membership } = await requestFederationJoin(ports, parseInvitation(invitation), {
     protocol: FEDERATION_PROTOCOL,
     cluster: as,
     place,

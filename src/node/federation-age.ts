@@ -11,7 +11,7 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { Client } from '#src/client/client.ts';
 import { createEventRecorder, type EventRecorder, type EventRecorderSetup } from '#src/client/event-recorder.ts';
-import type { Federation, FederationWork } from '#src/federation/federation.ts';
+import type { Federation, FederationComponent } from '#src/federation/federation.ts';
 
 const LOOK_MS = 5_000;
 /**
@@ -37,7 +37,7 @@ export interface AgeOptions extends Omit<EventRecorderSetup, 'component'> {
 }
 
 export const reportAge =
-  (options: AgeOptions): FederationWork =>
+  (options: AgeOptions): FederationComponent =>
   (federation) => {
     const age = new Age(options, federation);
     return () => age.stop();

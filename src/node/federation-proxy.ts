@@ -25,8 +25,8 @@ import type { Client, Identity } from '#src/client/client.ts';
 import { decryptTrustBundle } from '#src/cluster/own-key.ts';
 import { issueAdminCertificate } from '#src/cluster/pki.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { anyVisitorOf, visitorOf, visitorsGroupOf } from '#src/federation/identities.ts';
-import { reachOf } from '#src/federation/workloads/acceptance.ts';
+import { anyRemoteUserGroupName, remoteUserName, remoteUsersGroupName } from '#src/federation/identities.ts';
+import { describePodExtraAccess } from '#src/federation/workloads/acceptance.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { parseTarget } from '#src/server/apiserver/request-path.ts';
 import { apiAddressOf } from './config.ts';
@@ -131,12 +131,15 @@ export class FederationProxy implements FarClusters {
   /** Returns the identity under which a request from another cluster is served. Faults: FEDERATION_FORBIDDEN. */
   async #judge(federation: Federation, from: string, { method, url, user, isAllowed }: FarRequest): Promise<Identity> {
     const client = this.#ground.clientOf('system:federation', 'system:masters');
-    const visitor = visitorOf(from, federation.certificateOf?.(from));
+    const visitor = remoteUserName(from, federation.certificateOf?.(from));
     const { route } = parseTarget(url);
     // Other clusters must not use this cluster's permissions in a third cluster.
     if (farClusterOf(route) !== undefined)
       throw new Fault('FEDERATION_FORBIDDEN', 'requests cannot be proxied through a second cluster', 'never');
-    const visitors = [anyVisitorOf(federation.name), ...(isAllowed ? [visitorsGroupOf(federation.name), visitor] : [])];
+    const visitors = [
+      anyRemoteUserGroupName(federation.name),
+      ...(isAllowed ? [remoteUsersGroupName(federation.name), visitor] : []),
+    ];
     const may = async (who: Identity, resourceAttributes: object): Promise<boolean> =>
       await isAllowedTo(client, who, resourceAttributes);
     const anybody = { user: visitor, groups: visitors };
@@ -159,7 +162,7 @@ export class FederationProxy implements FarClusters {
     // A user may enter any Pod only with permissions of their own, not with those granted to all remote users.
     const own = { ...identity, groups: isKnown ? ['system:authenticated'] : [] };
     if (await may(own, { verb, group: '', resource: 'pods', subresource, namespace, name })) return identity;
-    const reach = await reachOf(client, await podOf(client, namespace, name));
+    const reach = await describePodExtraAccess(client, await podOf(client, namespace, name));
     if (reach === undefined) return identity;
     throw new Fault('FEDERATION_FORBIDDEN', `users of other clusters cannot exec into ${name}: ${reach}`, 'never');
   }

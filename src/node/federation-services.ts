@@ -10,7 +10,7 @@ import type { StoreView } from '#src/base/store/view.ts';
 import { allClusterKeys } from '#src/cluster/own-key.ts';
 import { getClusterRecord, putClusterRecord } from '#src/cluster/record-data.ts';
 import { issueLinkCredentials } from '#src/federation/links/credentials.ts';
-import { endedMembership, selfOf, type SelfRecord } from '#src/federation/own-records.ts';
+import { type FederationSelfRecord, membershipEndReason, readFederationSelf } from '#src/federation/own-records.ts';
 import { RELAY_ANNOTATION, RelaySupervisor } from '#src/federation/services/relay-keeper.ts';
 import type { RelayTable } from '#src/federation/services/relay-table.ts';
 import { cleanUpAfterLeaving } from '#src/federation/workloads/cluster-objects.ts';
@@ -30,7 +30,7 @@ interface TableRecord {
   bond: string;
 }
 
-const membershipText = ({ federationId, member }: SelfRecord): string => `${federationId}/${member}`;
+const membershipText = ({ federationId, member }: FederationSelfRecord): string => `${federationId}/${member}`;
 const isAny = (host: string): boolean => host === '0.0.0.0' || host === '::';
 
 export class ServicesPart {
@@ -60,7 +60,7 @@ export class ServicesPart {
       podSide: isAny(config.peer.host) ? config.peer.host : addresses.api.ip,
       datagramSide: addresses.api.ip,
       credentials: async () => {
-        const self = selfOf(replica.reads.local());
+        const self = readFederationSelf(replica.reads.local());
         if (self === undefined) throw new Error('this cluster has just left its federation');
         return await issueLinkCredentials(ports.crypto, allClusterKeys(own.keys), self);
       },
@@ -75,7 +75,7 @@ export class ServicesPart {
   /** Call this once the cluster belongs to a federation, or may belong to one. */
   start(): void {
     this.#unsubscribe ??= this.#ground.replica.members.onLeadership((term) => (this.#term = term));
-    this.#hasMarks = selfOf(this.#ground.replica.reads.local()) !== undefined;
+    this.#hasMarks = readFederationSelf(this.#ground.replica.reads.local()) !== undefined;
     this.#loop.stop();
     this.#loop.start(0);
   }
@@ -108,9 +108,9 @@ export class ServicesPart {
   }
 
   /** Returns the cluster's membership record; undefined if it is currently in no federation. */
-  #membershipIn(view: StoreView): SelfRecord | undefined {
-    const self = selfOf(view);
-    const isIn = self !== undefined && endedMembership(self, this.#ground.own.identity.clusterId) === undefined;
+  #membershipIn(view: StoreView): FederationSelfRecord | undefined {
+    const self = readFederationSelf(view);
+    const isIn = self !== undefined && membershipEndReason(self, this.#ground.own.identity.clusterId) === undefined;
     return isIn ? self : undefined;
   }
 
@@ -119,7 +119,7 @@ export class ServicesPart {
    * it rejoins.
    */
   #leaveIfLeft(view: StoreView): void {
-    const known = selfOf(view);
+    const known = readFederationSelf(view);
     if (known !== undefined && known.removed === undefined) this.#hasMarks = true;
     else if (this.#hasMarks && !this.#isLeaving && this.#term !== undefined) void this.#leave(this.#term);
   }

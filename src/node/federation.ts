@@ -6,19 +6,19 @@
 import { NODES, PODS } from '#src/api/resources.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { Coordinator } from '#src/federation/coordinator.ts';
-import { RELAY, SUFFIX } from '#src/federation/links/names.ts';
-import type { RelayHeader } from '#src/federation/links/relay.ts';
-import type { Capacity, ClusterName, Room } from '#src/federation/shared-records.ts';
+import type { FederationCoordinator } from '#src/federation/coordinator.ts';
+import { FEDERATION_LINK_STREAM, FEDERATION_SNI_SUFFIX } from '#src/federation/links/names.ts';
+import type { ForwardedLinkHeader } from '#src/federation/links/relay.ts';
+import type { ClusterCapacity, ClusterName, ClusterResourceTotals } from '#src/federation/shared-records.ts';
 import type { Explanation } from '#src/node/health/why/read-objects.ts';
 import type { Route } from '#src/server/apiserver/route.ts';
 import type { FarClusters } from '#src/server/apiserver/far-clusters.ts';
 import type { Identity } from '#src/client/client.ts';
 import { computeNodeCapacityUsage } from '#src/dashboard/overview.ts';
 import { allClusterKeys, keyringForStoreState } from '#src/cluster/own-key.ts';
-import type { Federation, FederationWork } from '#src/federation/federation.ts';
-import { visitorOf, visitorsGroupOf } from '#src/federation/identities.ts';
-import { SELF_KEY } from '#src/federation/own-records.ts';
+import type { Federation, FederationComponent } from '#src/federation/federation.ts';
+import { remoteUserName, remoteUsersGroupName } from '#src/federation/identities.ts';
+import { FEDERATION_SELF_KEY } from '#src/federation/own-records.ts';
 import { createLoop, type PeriodicLoop } from '#src/base/loop.ts';
 import type { GuestServers, LinkKind, TransportLink } from '#src/base/ports/transport.ts';
 import { apiOf } from '#src/network/node-facts.ts';
@@ -48,12 +48,12 @@ export type Allied<T> = T & { federation: FederationPart };
 export class FederationPart {
   /** Links from other clusters arrive at the nodes' peer port. */
   readonly guests: GuestServers = {
-    suffix: SUFFIX,
+    suffix: FEDERATION_SNI_SUFFIX,
     identityFor: async (serverName) => await (await this.#coordinator())?.identityFor(serverName),
     accept: (link, kind, serverName) => void this.#accept(link, kind, serverName),
   };
   #ground: Ground | undefined;
-  #loaded: Promise<Coordinator> | undefined;
+  #loaded: Promise<FederationCoordinator> | undefined;
   #term: number | undefined;
   #unsubscribe: (() => void) | undefined;
   #federation: Federation | undefined;
@@ -102,7 +102,7 @@ export class FederationPart {
     return this.#proxy;
   }
 
-  readonly #answerWhy: FederationWork = (federation) => {
+  readonly #answerWhy: FederationComponent = (federation) => {
     this.#federation = federation;
     federation.onAsk(WHY, async (from, of) => await this.#explain?.(identityOf(federation, from), of as Asked));
     return () => {
@@ -118,7 +118,7 @@ export class FederationPart {
       clock: options.ports.clock,
       pauseMs: MEMBER_LOOK_MS,
       look: () => {
-        if (replica.store.get(SELF_KEY) === undefined) return;
+        if (replica.store.get(FEDERATION_SELF_KEY) === undefined) return;
         looking.stop();
         void this.#openServices();
       },
@@ -128,10 +128,10 @@ export class FederationPart {
       const { what, body } = payload as { what: string; body: unknown };
       return await this.#here(what, body);
     });
-    wire.onStream(RELAY, async (_from, header, stream) => {
-      const { kind, serverName, address } = header as RelayHeader;
-      const { linkOver } = await import('#src/federation/links/relay.ts');
-      if ((await this.#coordinator())?.take(linkOver(stream, address), kind, serverName) === true) return;
+    wire.onStream(FEDERATION_LINK_STREAM, async (_from, header, stream) => {
+      const { kind, serverName, address } = header as ForwardedLinkHeader;
+      const { linkFromStream } = await import('#src/federation/links/relay.ts');
+      if ((await this.#coordinator())?.take(linkFromStream(stream, address), kind, serverName) === true) return;
       throw new Fault('FEDERATION_NOT_HERE', 'this node does not lead its cluster', 'later');
     });
   }
@@ -219,8 +219,9 @@ export class FederationPart {
       throw new Fault('FEDERATION_NONE', message, 'never');
     }
     const writer = { client: this.#ground!.clientOf('system:federation', 'system:masters'), term: this.#term };
-    const { accept, accepts, refuse } = await import('#src/federation/workloads/accepts.ts');
-    const decisions = { accept, accepts, refuse };
+    const { grantFederationAccess, listFederationGrants, revokeFederationAccess } =
+      await import('#src/federation/workloads/accepts.ts');
+    const decisions = { accept: grantFederationAccess, accepts: listFederationGrants, refuse: revokeFederationAccess };
     return await decisions[what](writer, this.#federation, body);
   }
 
@@ -230,22 +231,22 @@ export class FederationPart {
       const { replica, wire } = this.#ground!;
       const { leader, self } = replica.members.status();
       if (leader === undefined || leader === self) throw new Fault('CLUSTER_NO_LEADER', 'no leader is known', 'later');
-      const header: RelayHeader = { kind, serverName, address: link.peer.address };
-      const stream = await wire.openStream(leader, RELAY, header);
-      const { relay } = await import('#src/federation/links/relay.ts');
-      relay(link, stream);
+      const header: ForwardedLinkHeader = { kind, serverName, address: link.peer.address };
+      const stream = await wire.openStream(leader, FEDERATION_LINK_STREAM, header);
+      const { forwardLinkOverStream } = await import('#src/federation/links/relay.ts');
+      forwardLinkOverStream(link, stream);
     } catch (error) {
       link.close(errorMessageOf(error));
     }
   }
 
   /** Returns the federation coordinator; undefined if this cluster belongs to no federation. */
-  async #coordinator(): Promise<Coordinator | undefined> {
-    const isMember = this.#ground?.replica.store.get(SELF_KEY) !== undefined;
+  async #coordinator(): Promise<FederationCoordinator | undefined> {
+    const isMember = this.#ground?.replica.store.get(FEDERATION_SELF_KEY) !== undefined;
     return isMember || this.#loaded !== undefined ? await this.#load() : undefined;
   }
 
-  #load(): Promise<Coordinator> {
+  #load(): Promise<FederationCoordinator> {
     this.#loaded ??= Promise.all([
       import('#src/federation/coordinator.ts'),
       import('#src/federation/workloads/workloads.ts'),
@@ -256,7 +257,7 @@ export class FederationPart {
       import('./federation-age.ts'),
     ]).then(
       ([
-        { Coordinator: Loaded },
+        { FederationCoordinator: Loaded },
         { propagateWorkloads },
         { shareServices },
         services,
@@ -313,8 +314,8 @@ export class FederationPart {
 
 /** Returns the identity that another cluster's users have here. It can read shared namespaces, but no Secrets. */
 function identityOf(federation: Federation, from: ClusterName): Identity {
-  const visitor = visitorOf(from, federation.certificateOf?.(from));
-  return { user: visitor, groups: ['system:authenticated', visitorsGroupOf(federation.name), visitor] };
+  const visitor = remoteUserName(from, federation.certificateOf?.(from));
+  return { user: visitor, groups: ['system:authenticated', remoteUsersGroupName(federation.name), visitor] };
 }
 
 /** Returns the addresses to give to other clusters. Voters are used because they are the longest-lived nodes. */
@@ -324,7 +325,7 @@ function addressesOf({ replica }: Ground): string[] {
 }
 
 /** Returns the capacity of the currently schedulable nodes. The leader's scheduler already caches these objects. */
-async function capacityOf({ cache }: Ground): Promise<Capacity> {
+async function capacityOf({ cache }: Ground): Promise<ClusterCapacity> {
   const nodes = cache.whole<Node>(NODES);
   const pods = cache.whole<Pod>(PODS);
   nodes.start();
@@ -334,7 +335,7 @@ async function capacityOf({ cache }: Ground): Promise<Capacity> {
     const rooms = computeNodeCapacityUsage(nodes.list(), pods.list()).filter(
       ({ isReady, isCordoned }) => isReady && !isCordoned,
     );
-    const sum = (field: 'has' | 'taken'): Room => ({
+    const sum = (field: 'has' | 'taken'): ClusterResourceTotals => ({
       cpuMillis: rooms.reduce((all, room) => all + room[field].cpu, 0),
       memoryBytes: rooms.reduce((all, room) => all + room[field].memory, 0),
       pods: rooms.reduce((all, room) => all + room[field].pods, 0),

@@ -12,14 +12,19 @@ import type { EncryptedRecordGroup } from '#src/cluster/own-key-rotation.ts';
 import { allClusterKeys, clusterKeyIdOf, keyringForStoreState, readClusterKeyRecord } from '#src/cluster/own-key.ts';
 import type { RaftMembership } from '#src/consensus/replica/replica.ts';
 import type { Wire } from '#src/consensus/wire/wire.ts';
-import { CONTEXT as LINKS_CONTEXT } from '#src/federation/links/credentials.ts';
-import { SELF_KEY } from '#src/federation/own-records.ts';
+import { LINK_CA_ENCRYPTION_CONTEXT } from '#src/federation/links/credentials.ts';
+import { FEDERATION_SELF_KEY } from '#src/federation/own-records.ts';
 import { contextOf as keyContext, OLD_KEYS, SEALING_KEY, SETTINGS } from '#src/server/registry/encryption/keyring.ts';
 
 /** The store records that the cluster key encrypts, besides the trust roots. */
 export const SEALED_PLACES: readonly EncryptedRecordGroup[] = [
   ...[SEALING_KEY, OLD_KEYS].map((prefix) => ({ prefix, field: 'secret', contextOf: keyContext, guard: SETTINGS })),
-  { prefix: SELF_KEY, field: 'sealedAuthority', contextOf: () => LINKS_CONTEXT, guard: SELF_KEY },
+  {
+    prefix: FEDERATION_SELF_KEY,
+    field: 'sealedAuthority',
+    contextOf: () => LINK_CA_ENCRYPTION_CONTEXT,
+    guard: FEDERATION_SELF_KEY,
+  },
 ];
 
 const METHOD = 'cluster.key';

@@ -2,7 +2,7 @@
 import test from 'ava';
 import { findGoverningPolicy } from '#src/api/claims.ts';
 import type { PropagationPolicy, PropagationSpec } from '#src/federation/placement/policy.ts';
-import { isTolerated, mustLeaveAtMs } from '#src/federation/placement/taints.ts';
+import { clusterEvictionTimeMs, isClusterTaintTolerated } from '#src/federation/placement/taints.ts';
 
 const web = {
   apiVersion: 'apps/v1',
@@ -62,9 +62,12 @@ test('no federation policy applies to system objects such as the kube-system Nam
 test('mustLeaveAtMs returns the earliest deadline among the NoExecute taints that are not tolerated forever', (t) => {
   const timeAdded = '1970-01-01T00:01:40Z';
   const taints = [{ key: 'down', effect: 'NoExecute', timeAdded } as const];
-  t.is(mustLeaveAtMs(taints), 100_000);
-  t.is(mustLeaveAtMs(taints, [{ key: 'down', operator: 'Exists', tolerationSeconds: 30 }]), 130_000);
-  t.is(mustLeaveAtMs(taints, [{ key: 'down', operator: 'Exists' }]), undefined);
-  t.is(mustLeaveAtMs([{ key: 'down', effect: 'NoSchedule' }]), undefined);
-  t.false(isTolerated({ key: 'a', effect: 'NoSchedule' }, [{ operator: 'Equal' }]), 'an empty key needs Exists');
+  t.is(clusterEvictionTimeMs(taints), 100_000);
+  t.is(clusterEvictionTimeMs(taints, [{ key: 'down', operator: 'Exists', tolerationSeconds: 30 }]), 130_000);
+  t.is(clusterEvictionTimeMs(taints, [{ key: 'down', operator: 'Exists' }]), undefined);
+  t.is(clusterEvictionTimeMs([{ key: 'down', effect: 'NoSchedule' }]), undefined);
+  t.false(
+    isClusterTaintTolerated({ key: 'a', effect: 'NoSchedule' }, [{ operator: 'Equal' }]),
+    'an empty key needs Exists',
+  );
 });

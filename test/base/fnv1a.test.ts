@@ -3,7 +3,7 @@ import test from 'ava';
 import { templateHash } from '#actors/deployment/template-hash.ts';
 import { FNV_START, fnvBytes, fnvBytes64, fnvStep, fnvText } from '#src/base/fnv1a.ts';
 import { DeepHash, HASH_START, mixNumber, mixString } from '#src/consensus/store/hash.ts';
-import { tieOrder } from '#src/federation/placement/division.ts';
+import { clusterTieBreaker } from '#src/federation/placement/division.ts';
 import { createTrace } from '#src/lab/sim/state-checks.ts';
 import { chosen } from '#src/network/announcements.ts';
 import { hash32 } from '#src/server/apiserver/fairness/configuration.ts';
@@ -46,7 +46,7 @@ test('the machine that announces an address is unchanged', (t) => {
 
 test("the order that breaks ties between a federation's clusters is unchanged", (t) => {
   t.deepEqual(
-    ['a', 'b', 'ö', 'uid-4'].map((uid) => tieOrder(uid)('x', 'y')),
+    ['a', 'b', 'ö', 'uid-4'].map((uid) => clusterTieBreaker(uid)('x', 'y')),
     [-1, 1, -1, -1],
   );
 });

@@ -11,8 +11,8 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { createRandom } from '#src/drivers/random.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { PLACEMENTS, SHARES } from '#src/federation/shared-records.ts';
-import { type PlacementRecord, records, type ShareRecord } from '#src/federation/workloads/records.ts';
+import { SHARED_PLACEMENTS_PREFIX, SHARED_SHARES_PREFIX } from '#src/federation/shared-records.ts';
+import { type PlacementRecord, readCachedRecords, type ShareRecord } from '#src/federation/workloads/records.ts';
 import { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
 import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
@@ -88,7 +88,7 @@ async function answer(placements: Iterable<[string, PlacementRecord]>, generatio
           available: replicas,
           status,
         };
-        return { conditions: [], operations: [putClusterRecord(`${SHARES}${cluster}/${key}`, share)] };
+        return { conditions: [], operations: [putClusterRecord(`${SHARED_SHARES_PREFIX}${cluster}/${key}`, share)] };
       }),
     );
     // Yields, because this is the other clusters' work and must not count as a long turn.
@@ -153,7 +153,8 @@ for (let i = 0; i < OBJECTS; i += 1) {
   };
   await client.create(DEPLOYMENTS, { metadata: { name: `web-${i}`, namespace }, spec } as KubeObject);
 }
-const placements = (): Map<string, PlacementRecord> => records(shared.reader.local(), PLACEMENTS);
+const placements = (): Map<string, PlacementRecord> =>
+  readCachedRecords(shared.reader.local(), SHARED_PLACEMENTS_PREFIX);
 while (placements().size < OBJECTS) await rest(500);
 await answer(placements(), 1);
 const revision = (): number => shared.reader.local().revision + own.reader.local().revision;

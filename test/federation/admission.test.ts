@@ -3,12 +3,17 @@
  */
 import test from 'ava';
 
-import { admit, invite, othersIn, remove } from '#src/federation/admission.ts';
+import {
+  admitCluster,
+  createFederationInvitation,
+  otherMembersInSharedState,
+  removeFederationMember,
+} from '#src/federation/admission.ts';
 import { parseInvitation } from '#src/federation/joining.ts';
 import { type AdmitRequest, FEDERATION_PROTOCOL, parseAdmitRequest } from '#src/federation/requests.ts';
-import { endedMembership, type SelfRecord } from '#src/federation/own-records.ts';
-import { memberRecords, MEMBERS, REMOVED } from '#src/federation/shared-records.ts';
-import { mayFail } from '#src/federation/status.ts';
+import { type FederationSelfRecord, membershipEndReason } from '#src/federation/own-records.ts';
+import { memberRecords, SHARED_MEMBERS_PREFIX, SHARED_REMOVED_PREFIX } from '#src/federation/shared-records.ts';
+import { toleratedClusterFailures } from '#src/federation/status.ts';
 import { createWorld, type NodeClock } from '#src/lab/sim/clock.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 import { found } from './founded.ts';
@@ -36,16 +41,16 @@ const request = (
 test('a federation invitation admits only one cluster, and expires', async (t) => {
   const at = await found();
   const { world, clock } = at;
-  const secret = await settle(world, invite(at, HOUR_MS));
-  const answer = await settle(world, admit(at, request(secret, 'b', clock)));
+  const secret = await settle(world, createFederationInvitation(at, HOUR_MS));
+  const answer = await settle(world, admitCluster(at, request(secret, 'b', clock)));
   t.is(answer.member, 'b');
-  t.deepEqual(await settle(world, admit(at, request(secret, 'b', clock))), answer, 'an answer can be lost');
+  t.deepEqual(await settle(world, admitCluster(at, request(secret, 'b', clock))), answer, 'an answer can be lost');
   t.like(memberRecords(at.member.federation.reader.local()).get('b'), { member: 'b', region: 'eu' });
   const refused = (cluster: string, from = secret, more = {}): Promise<unknown> =>
-    settle(world, admit(at, request(from, cluster, clock, more)));
+    settle(world, admitCluster(at, request(from, cluster, clock, more)));
   await t.throwsAsync(refused('c'), { code: 'FEDERATION_INVITATION', message: /another has joined with it/ });
   await t.throwsAsync(refused('c', 'guessed'), { code: 'FEDERATION_INVITATION', message: /is unknown or has expired/ });
-  const late = await settle(world, invite(at, HOUR_MS));
+  const late = await settle(world, createFederationInvitation(at, HOUR_MS));
   const other = { certificatePem: '-----BEGIN CERTIFICATE other' };
   await t.throwsAsync(refused('b', late, other), {
     code: 'FEDERATION_NAME_TAKEN',
@@ -61,15 +66,23 @@ test('a cluster removed from a federation is recorded as removed, and rejoins un
   const at = await found();
   const { world, clock, member } = at;
   const join = async (): Promise<string> =>
-    (await settle(world, admit(at, request(await settle(world, invite(at, HOUR_MS)), 'b', clock)))).member;
+    (
+      await settle(
+        world,
+        admitCluster(at, request(await settle(world, createFederationInvitation(at, HOUR_MS)), 'b', clock)),
+      )
+    ).member;
   t.is(await join(), 'b');
-  await settle(world, remove(at, 'b'));
+  await settle(world, removeFederationMember(at, 'b'));
   const view = member.federation.reader.local();
-  t.is(view.get(`${MEMBERS}b`), undefined);
-  t.truthy(view.get(`${REMOVED}b`));
-  t.like(othersIn(view, 'a'), { b: { isRemoved: true } });
+  t.is(view.get(`${SHARED_MEMBERS_PREFIX}b`), undefined);
+  t.truthy(view.get(`${SHARED_REMOVED_PREFIX}b`));
+  t.like(otherMembersInSharedState(view, 'a'), { b: { isRemoved: true } });
   t.is(await join(), 'b.2');
-  await t.throwsAsync(settle(world, remove(at, 'x')), { code: 'FEDERATION_UNKNOWN_CLUSTER', message: /which has b/ });
+  await t.throwsAsync(settle(world, removeFederationMember(at, 'x')), {
+    code: 'FEDERATION_UNKNOWN_CLUSTER',
+    message: /which has b/,
+  });
 });
 
 test('parseAdmitRequest and parseInvitation validate each field of input from other clusters', (t) => {
@@ -99,14 +112,14 @@ test('parseAdmitRequest and parseInvitation validate each field of input from ot
 });
 
 test('a cluster restored from a backup does not resume its old federation membership', (t) => {
-  const self = { clusterId: 'old', cluster: 'b', federationName: 'world' } as SelfRecord;
-  t.is(endedMembership(self, 'old'), undefined);
-  t.regex(endedMembership(self, 'new') ?? '', /restored .* may have forgotten .*federation remove b/);
-  t.is(endedMembership({ ...self, removed: 'a says so' }, 'old'), 'a says so');
+  const self = { clusterId: 'old', cluster: 'b', federationName: 'world' } as FederationSelfRecord;
+  t.is(membershipEndReason(self, 'old'), undefined);
+  t.regex(membershipEndReason(self, 'new') ?? '', /restored .* may have forgotten .*federation remove b/);
+  t.is(membershipEndReason({ ...self, removed: 'a says so' }, 'old'), 'a says so');
 });
 
 test('the federation status reports how many clusters may fail without losing the quorum', (t) => {
-  const of = (...up: boolean[]): number => mayFail(up.map((isUp) => ({ isUp, isVoter: true })));
+  const of = (...up: boolean[]): number => toleratedClusterFailures(up.map((isUp) => ({ isUp, isVoter: true })));
   t.deepEqual(
     [of(true), of(true, true), of(true, true, true), of(true, true, false), of(true, false, false)],
     [0, 0, 1, 0, -1],

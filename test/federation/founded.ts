@@ -1,9 +1,9 @@
 /**
  * Test fixture of a one-cluster federation in virtual time. Its only member uses the disk kept in a cluster's store.
  */
-import type { Admitting } from '#src/federation/admission.ts';
+import type { FederationAdmissionContext } from '#src/federation/admission.ts';
 import { openClusterDisk } from '#src/federation/disk/cluster-disk.ts';
-import { openMember, type Member } from '#src/federation/member.ts';
+import { openFederationMember, type FederationMember } from '#src/federation/member.ts';
 import { FEDERATION_TIMES } from '#src/federation/settings.ts';
 import { createWorld, type NodeClock, type World } from '#src/lab/sim/clock.ts';
 import { PlainNetwork } from '#src/lab/sim/consensus/network.ts';
@@ -16,10 +16,10 @@ import { runFor, settle } from '#test/support/virtual.ts';
 
 export const DISK = '/disk/';
 
-export interface Founded extends Admitting {
+export interface Founded extends FederationAdmissionContext {
   world: World;
   clock: NodeClock;
-  member: Member;
+  member: FederationMember;
   random: ReturnType<typeof createSimRandom>;
   cluster: MemoryReplica;
 }
@@ -35,7 +35,7 @@ export async function found(cluster: MemoryReplica = memoryReplica({ keepsLog: f
   const network = new PlainNetwork({ world, prng, trace: createTrace() });
   const member = await settle(
     world,
-    openMember({
+    openFederationMember({
       ports: { clock, random, log: memoryLog() },
       disk,
       peers: network.enter('a', clock),

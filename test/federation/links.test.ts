@@ -10,9 +10,9 @@ import { createRandom } from '#src/drivers/random.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import { type ClusterLinks, connectClusters } from '#src/federation/links/connect.ts';
 import { createLinkAuthority, issueLinkCredentials, type LinkCredentials } from '#src/federation/links/credentials.ts';
-import { formatLinkName, parseLinkName, SUFFIX } from '#src/federation/links/names.ts';
-import { linkOver, relay } from '#src/federation/links/relay.ts';
-import type { Others } from '#src/federation/own-records.ts';
+import { FEDERATION_SNI_SUFFIX, formatLinkName, parseLinkName } from '#src/federation/links/names.ts';
+import { forwardLinkOverStream, linkFromStream } from '#src/federation/links/relay.ts';
+import type { PeerClusters } from '#src/federation/own-records.ts';
 import type { LinkKind, TransportLink } from '#src/base/ports/transport.ts';
 import { openLoopbackStream } from '#src/consensus/wire/wire.ts';
 import { eventually } from '#test/support/lab.ts';
@@ -28,7 +28,7 @@ interface Side {
   name: string;
   certificatePem: string;
   credentials: LinkCredentials;
-  others: Others;
+  others: PeerClusters;
   links: ClusterLinks | undefined;
   removed: string[];
 }
@@ -67,7 +67,7 @@ async function listen(
     accept: (link) => link.close('a test'),
     identity: { ...of.credentials, authorityPem: of.certificatePem },
     guests: {
-      suffix: SUFFIX,
+      suffix: FEDERATION_SNI_SUFFIX,
       identityFor: (serverName) => {
         const other = of.others[parseLinkName(serverName)?.member ?? ''];
         return Promise.resolve(other && { ...of.credentials, authorityPem: other.certificatePem });
@@ -105,7 +105,13 @@ test('parseLinkName recovers the dialing member from a link name, and rejects ot
     { member: 'b-1.2', federationId: FEDERATION, back: 7 },
   ])
     t.deepEqual(parseLinkName(formatLinkName(name)), name);
-  for (const text of ['', 'a', `a.b.c${SUFFIX}`, `A.${FEDERATION}${SUFFIX}`, `back-x.a.${FEDERATION}${SUFFIX}`])
+  for (const text of [
+    '',
+    'a',
+    `a.b.c${FEDERATION_SNI_SUFFIX}`,
+    `A.${FEDERATION}${FEDERATION_SNI_SUFFIX}`,
+    `back-x.a.${FEDERATION}${FEDERATION_SNI_SUFFIX}`,
+  ])
     t.is(parseLinkName(text), undefined, text);
 });
 
@@ -136,11 +142,11 @@ test('a federation link is relayed through a node that is not the leader, and a 
   const a = await side('amsterdam');
   const b = await side('berlin');
   const address = await listen(t, a, (link, pass) => {
-    const arrived = (_header: unknown, stream: Parameters<typeof linkOver>[0]): Promise<void> => {
-      pass(linkOver(stream, 'somewhere:1'));
+    const arrived = (_header: unknown, stream: Parameters<typeof linkFromStream>[0]): Promise<void> => {
+      pass(linkFromStream(stream, 'somewhere:1'));
       return Promise.resolve();
     };
-    void openLoopbackStream(clock, arrived, null).then((stream) => relay(link, stream));
+    void openLoopbackStream(clock, arrived, null).then((stream) => forwardLinkOverStream(link, stream));
   });
   introduce(b, a, address);
   introduce(a, b);

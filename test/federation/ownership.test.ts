@@ -7,7 +7,7 @@ import { putClusterRecord } from '#src/cluster/record-data.ts';
 import { PROPOSE_METHOD } from '#src/consensus/replica/writes/leader-batch.ts';
 import { encodeBatchItem } from '#src/consensus/store/codec.ts';
 import type { StoreOperation } from '#src/base/store/command.ts';
-import { ownedPeers, ownershipViolation } from '#src/federation/ownership.ts';
+import { ownershipViolation, withOwnershipChecks } from '#src/federation/ownership.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
 
@@ -71,7 +71,7 @@ test("ownershipViolation lets a change based on an outdated revision through, be
 test("the federation leader rejects a proposal that writes another cluster's record, and logs that once", async (t) => {
   const handlers = new Map<string, (from: string, payload: unknown) => Promise<unknown>>();
   const log = memoryLog();
-  const peers = ownedPeers({ onRequest: (method, handle) => void handlers.set(method, handle) } as Peers, {
+  const peers = withOwnershipChecks({ onRequest: (method, handle) => void handlers.set(method, handle) } as Peers, {
     clusterOf: (member) => member.split('.')[0]!,
     view: () => view,
     log,

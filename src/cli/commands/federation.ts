@@ -1,10 +1,10 @@
 /**
  * `kontiki federation`: creates a federation of clusters, invites and joins members, shows its status, and leaves it.
  */
-import { succeed } from '#src/federation/relay/handover.ts';
-import type { ToRelay } from '#src/federation/services/relay-table.ts';
+import { takeOverFromEarlierRelay } from '#src/federation/relay/handover.ts';
+import type { MessageToRelay } from '#src/federation/services/relay-table.ts';
 import type { FederationStatus } from '#src/federation/status.ts';
-import type { Accepted } from '#src/federation/workloads/accepts.ts';
+import type { FederationGrant } from '#src/federation/workloads/accepts.ts';
 import { formatTextTable } from '../help.ts';
 import { nodesByReachability, requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, type ClusterTopology, nodeApiUrl, readClusterTopology } from '../local/layout.ts';
@@ -20,7 +20,7 @@ import {
   UsageError,
 } from '../usage.ts';
 import { parseValiditySeconds } from './token.ts';
-import { Relay } from '#src/federation/relay/relay.ts';
+import { FederationRelay } from '#src/federation/relay/relay.ts';
 import { spareMemory } from '#src/host/spare-memory.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 
@@ -129,7 +129,7 @@ export async function federationCommand(args: string[]): Promise<number> {
     return 0;
   }
   if (task === 'accepts') {
-    const accepted = (await ask('accepts')) as Accepted[];
+    const accepted = (await ask('accepts')) as FederationGrant[];
     const rows = accepted.map(({ what, namespace = '-', from = 'all' }) => [what, namespace, from]);
     console.log(isJson ? JSON.stringify(accepted) : formatTextTable([['ACCEPTED', 'NAMESPACE', 'FROM'], ...rows]));
     return 0;
@@ -253,15 +253,15 @@ export async function federationRelayCommand(): Promise<number> {
   if (!process.connected)
     throw new UsageError('nodes start this command themselves, when their cluster belongs to a federation');
   const finished = Promise.withResolvers<number>();
-  const relay = new Relay((message) => {
+  const relay = new FederationRelay((message) => {
     if (process.connected) process.send?.(message);
   });
-  const succession = succeed();
-  const take = async (message: Exclude<ToRelay, { type: 'end' }>): Promise<void> => {
+  const succession = takeOverFromEarlierRelay();
+  const take = async (message: Exclude<MessageToRelay, { type: 'end' }>): Promise<void> => {
     await succession;
     await relay.take(message);
   };
-  process.on('message', (message: ToRelay) => {
+  process.on('message', (message: MessageToRelay) => {
     if (message.type === 'end') {
       finished.resolve(0);
       return;

@@ -164,8 +164,8 @@ const OPERATION_BYTES = 100;
 /**
  * The capacity of the disk. It must hold the federation's shared state, twice while a snapshot is taken, and its log.
  */
-export const DISK_BYTES_MAX = 128 * 1024 * 1024;
-const PAGES_MAX = DISK_BYTES_MAX / PAGE_BYTES;
+export const CLUSTER_DISK_BYTES_MAX = 128 * 1024 * 1024;
+const PAGES_MAX = CLUSTER_DISK_BYTES_MAX / PAGE_BYTES;
 /** How long a write waits for a majority of the cluster's nodes. */
 const DEADLINE_MS = 30_000;
 
@@ -208,7 +208,7 @@ export async function openClusterDisk(options: ClusterDiskOptions): Promise<Clus
 }
 
 /** The operations that remove all keys of a cluster disk from the store. */
-export function removalOf(view: StoreView, prefix: string): StoreOperation[] {
+export function clusterDiskRemovalOps(view: StoreView, prefix: string): StoreOperation[] {
   return removal(prefix, view.range({ from: prefix, to: `${prefix}~`, ...FIRST_KEY }).count);
 }
 
@@ -343,7 +343,7 @@ class StoredDisk implements ClusterDisk {
     this.#nextId = Math.max(this.#nextId, id + 1);
     return new Content(id, () => {
       if (this.#pageCount() < PAGES_MAX) return;
-      const message = `the federation's state has no more room in the cluster's store (${DISK_BYTES_MAX} bytes)`;
+      const message = `the federation's state has no more room in the cluster's store (${CLUSTER_DISK_BYTES_MAX} bytes)`;
       throw new Fault('DISK_FULL', message, 'later');
     });
   }

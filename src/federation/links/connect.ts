@@ -4,11 +4,11 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { LinkKind, Transport, TransportLink } from '#src/base/ports/transport.ts';
 import { createWire, type Wire } from '#src/consensus/wire/wire.ts';
-import { addressOf } from '../member.ts';
-import type { Membership, Others } from '../own-records.ts';
+import { placeholderMemberAddress } from '../member.ts';
+import type { FederationMembership, PeerClusters } from '../own-records.ts';
 import type { LinkCredentials } from './credentials.ts';
 import type { LinkName } from './names.ts';
-import { WideTransport } from './transport.ts';
+import { InterClusterTransport } from './transport.ts';
 
 const BACK = 'federation.dial';
 const BACK_TIMEOUT_MS = 10_000;
@@ -17,11 +17,11 @@ const REMOVED = 'removed from the federation:';
 
 export interface ConnectOptions {
   ports: { clock: Clock; random: Random; log: Log; transport: Transport };
-  membership: Membership;
+  membership: FederationMembership;
   /** The term of this process. If a member has two processes, the one with the higher term wins. */
   term: number;
   credentials: LinkCredentials;
-  others: () => Others;
+  others: () => PeerClusters;
   release: string;
   /** Called when another cluster reports that this one was removed. */
   onRemoved: (why: string) => void;
@@ -37,7 +37,7 @@ export interface ClusterLinks {
 export async function connectClusters(options: ConnectOptions): Promise<ClusterLinks> {
   const { ports, membership, term, credentials, others, release, onRemoved } = options;
   const { clock, random } = ports;
-  const transport = new WideTransport({
+  const transport = new InterClusterTransport({
     transport: ports.transport,
     clock,
     self: membership.member,
@@ -72,6 +72,6 @@ export async function connectClusters(options: ConnectOptions): Promise<ClusterL
   // Both sides dial, since one may be behind NAT.
   wire.reachOut(true);
   for (const [member, { isRemoved }] of Object.entries(others()))
-    if (isRemoved !== true) wire.setAddress(member, addressOf(member));
+    if (isRemoved !== true) wire.setAddress(member, placeholderMemberAddress(member));
   return { peers: wire, take: (...link) => transport.take(...link), close: () => wire.close() };
 }

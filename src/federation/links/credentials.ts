@@ -7,19 +7,19 @@ import type { LinkIdentity } from '#src/base/ports/transport.ts';
 import { decodeHexOrZeros, encodeHex } from '#src/cluster/join.ts';
 
 /** The encryption context of the link CA's private key. */
-export const CONTEXT = 'kontiki federation v1';
+export const LINK_CA_ENCRYPTION_CONTEXT = 'kontiki federation v1';
 const DAYS = 3650;
 
-export interface SealedAuthority {
+export interface EncryptedLinkAuthority {
   certificatePem: string;
   sealedAuthority: string;
 }
 
 /** Creates the CA for a cluster's links. `clusterKey`, in hex, encrypts its private key, like those of the other roots. */
-export async function createLinkAuthority(crypto: Crypto, clusterKey: string): Promise<SealedAuthority> {
+export async function createLinkAuthority(crypto: Crypto, clusterKey: string): Promise<EncryptedLinkAuthority> {
   const authority = await crypto.createAuthority({ commonName: 'kontiki-federation-ca', validityDays: DAYS });
   const text = new TextEncoder().encode(JSON.stringify(authority));
-  const sealed = await crypto.seal(decodeHexOrZeros(clusterKey), text, CONTEXT);
+  const sealed = await crypto.seal(decodeHexOrZeros(clusterKey), text, LINK_CA_ENCRYPTION_CONTEXT);
   return { certificatePem: authority.certificatePem, sealedAuthority: encodeHex(sealed) };
 }
 
@@ -32,9 +32,9 @@ export type LinkCredentials = Omit<LinkIdentity, 'authorityPem'>;
 export async function issueLinkCredentials(
   crypto: Crypto,
   clusterKeys: string | readonly string[],
-  { sealedAuthority }: Pick<SealedAuthority, 'sealedAuthority'>,
+  { sealedAuthority }: Pick<EncryptedLinkAuthority, 'sealedAuthority'>,
 ): Promise<LinkCredentials> {
-  const authority = await openLinkAuthority(crypto, clusterKeys, { sealedAuthority });
+  const authority = await decryptLinkAuthority(crypto, clusterKeys, { sealedAuthority });
   const { publicKeyPem, privateKeyPem } = await crypto.generateKeyPair();
   const certificatePem = await crypto.issueCertificate(authority, {
     publicKeyPem,
@@ -46,10 +46,10 @@ export async function issueLinkCredentials(
 }
 
 /** Decrypts the cluster's link CA, trying each cluster key. Faults: SEAL_BROKEN. */
-export async function openLinkAuthority(
+export async function decryptLinkAuthority(
   crypto: Crypto,
   clusterKeys: string | readonly string[],
-  { sealedAuthority }: Pick<SealedAuthority, 'sealedAuthority'>,
+  { sealedAuthority }: Pick<EncryptedLinkAuthority, 'sealedAuthority'>,
 ): Promise<CertificateAuthority> {
   const text = await openWithAny(crypto, [clusterKeys].flat(), decodeHexOrZeros(sealedAuthority));
   return JSON.parse(new TextDecoder().decode(text)) as CertificateAuthority;
@@ -58,7 +58,7 @@ export async function openLinkAuthority(
 async function openWithAny(crypto: Crypto, keys: readonly string[], sealed: Uint8Array): Promise<Uint8Array> {
   const [key = '', ...others] = keys;
   try {
-    return await crypto.open(decodeHexOrZeros(key), sealed, CONTEXT);
+    return await crypto.open(decodeHexOrZeros(key), sealed, LINK_CA_ENCRYPTION_CONTEXT);
   } catch (error) {
     if (others.length === 0) throw error;
     return await openWithAny(crypto, others, sealed);

@@ -6,9 +6,9 @@
  *   back-NUMBER.MEMBER.FEDERATION.kontiki-federation a dial-back, requested because the other side cannot dial this member
  */
 
-export const SUFFIX = '.kontiki-federation';
+export const FEDERATION_SNI_SUFFIX = '.kontiki-federation';
 /** The name of the stream that forwards a link from the node that accepted it to the cluster's leader. */
-export const RELAY = 'federation.link';
+export const FEDERATION_LINK_STREAM = 'federation.link';
 const NAME =
   /^(?:back-(\d{1,15})\.)?([a-z0-9](?:[-a-z0-9]{0,61}[a-z0-9])?(?:\.[1-9]\d{0,8})?)\.([0-9a-f-]{36})\.kontiki-federation$/;
 
@@ -20,7 +20,7 @@ export interface LinkName {
 }
 
 export function formatLinkName({ member, federationId, back }: LinkName): string {
-  return `${back === undefined ? '' : `back-${back}.`}${member}.${federationId}${SUFFIX}`;
+  return `${back === undefined ? '' : `back-${back}.`}${member}.${federationId}${FEDERATION_SNI_SUFFIX}`;
 }
 
 export function parseLinkName(name: string): LinkName | undefined {

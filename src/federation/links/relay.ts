@@ -13,7 +13,7 @@ const WAITING_BYTES_MAX = 16 * 1024 * 1024;
 const DRAIN_ABOVE_BYTES = 1024 * 1024;
 
 /** The first message of the stream. */
-export interface RelayHeader {
+export interface ForwardedLinkHeader {
   kind: LinkKind;
   serverName: string;
   /** The dialling side's HOST:PORT, as seen by the node that accepted the link. */
@@ -21,8 +21,8 @@ export interface RelayHeader {
 }
 
 /** Copies frames in both directions between a link and a stream, until one of them closes. */
-export function relay(link: TransportLink, stream: ByteStream): void {
-  const onward = linkOver(stream, link.peer.address);
+export function forwardLinkOverStream(link: TransportLink, stream: ByteStream): void {
+  const onward = linkFromStream(stream, link.peer.address);
   link.onFrame((frame) => onward.send(frame));
   onward.onFrame((frame) => link.send(frame));
   link.onClose((reason) => onward.close(reason));
@@ -30,7 +30,7 @@ export function relay(link: TransportLink, stream: ByteStream): void {
 }
 
 /** Wraps a byte stream as a link. */
-export function linkOver(stream: ByteStream, address: string): TransportLink {
+export function linkFromStream(stream: ByteStream, address: string): TransportLink {
   const reader = new LengthFrameReader(FRAME_BYTES_MAX);
   let handleFrame: ((frame: Uint8Array) => void) | undefined;
   let handleClose: ((reason: string) => void) | undefined;

@@ -7,7 +7,7 @@ import { pause } from '#src/base/loop.ts';
 import type { Clock, Timer } from '#src/base/ports/clock.ts';
 import type { LinkKind, LinkListener, Transport, TransportLink } from '#src/base/ports/transport.ts';
 import { FRAME_BYTES_MAX } from '#src/consensus/wire/frames.ts';
-import type { Other } from '../own-records.ts';
+import type { PeerCluster } from '../own-records.ts';
 import type { LinkCredentials } from './credentials.ts';
 import { formatLinkName, type LinkName } from './names.ts';
 
@@ -24,14 +24,14 @@ interface WideTransportOptions {
   self: string;
   federationId: string;
   credentials: LinkCredentials;
-  other: (member: string) => Other | undefined;
+  other: (member: string) => PeerCluster | undefined;
   /** Asks this member to dial back, over a link that it has opened. */
   askBack: (member: string, back: number) => Promise<void>;
 }
 
 type Accept = (link: TransportLink, kind: LinkKind) => void;
 
-export class WideTransport implements Transport {
+export class InterClusterTransport implements Transport {
   readonly #options: WideTransportOptions;
   #accept: Accept | undefined;
   /** The monotonic time in ms at which a link from each member was last accepted. */

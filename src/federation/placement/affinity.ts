@@ -1,10 +1,10 @@
 /** Matches clusters against the affinity of a placement, a weight rule or an override. */
 import { labelSelectorMatcher } from '#src/api/selectors.ts';
-import type { Member } from './member.ts';
+import type { PlacementCluster } from './member.ts';
 import type { ClusterAffinity, FieldRequirement } from './policy.ts';
 
 /** All given terms must match, and an excluded cluster never does. An empty affinity matches every cluster. */
-export function matchesCluster(affinity: ClusterAffinity | undefined, member: Member): boolean {
+export function matchesCluster(affinity: ClusterAffinity | undefined, member: PlacementCluster): boolean {
   if (affinity === undefined) return true;
   const { exclude, clusterNames, labelSelector, fieldSelector } = affinity;
   if (exclude?.includes(member.name) === true) return false;
@@ -16,13 +16,13 @@ export function matchesCluster(affinity: ClusterAffinity | undefined, member: Me
 /**
  * Matches a field requirement. A cluster may have several zones: `In` needs one of them to be listed, and `NotIn` none.
  */
-function matchesField({ key, operator, values = [] }: FieldRequirement, member: Member): boolean {
-  const has = fieldValues(member, key);
+function matchesField({ key, operator, values = [] }: FieldRequirement, member: PlacementCluster): boolean {
+  const has = clusterFieldValues(member, key);
   const isIn = has.some((value) => values.includes(value));
   return operator === 'NotIn' ? !isIn : isIn;
 }
 
-export function fieldValues(member: Member, field: string): string[] {
+export function clusterFieldValues(member: PlacementCluster, field: string): string[] {
   if (field === 'cluster') return [member.name];
   if (field === 'zone') return member.zones;
   const value = field === 'region' ? member.region : field === 'provider' ? member.provider : undefined;

@@ -1,8 +1,8 @@
 /** Selects the clusters that a placement may use, their order and their number, by filters and spread constraints. */
-import { fieldValues, matchesCluster } from './affinity.ts';
-import type { Member } from './member.ts';
-import type { ClusterAffinity, Placement, SpreadConstraint, SpreadField } from './policy.ts';
-import { isTolerated } from './taints.ts';
+import { clusterFieldValues, matchesCluster } from './affinity.ts';
+import type { PlacementCluster } from './member.ts';
+import type { ClusterAffinity, PolicyPlacement, SpreadConstraint, SpreadField } from './policy.ts';
+import { isClusterTaintTolerated } from './taints.ts';
 
 /**
  * The score that a region gets for each of its clusters that can hold all replicas. It is large, so that the scores of
@@ -12,8 +12,8 @@ const REGION_WEIGHT = 1000;
 /** The maximum number of region combinations that are tried. Beyond it, the best regions are taken one by one. */
 const COMBINATIONS_MAX = 20_000;
 
-export interface Candidate {
-  member: Member;
+export interface CandidateCluster {
+  member: PlacementCluster;
   /** How many replicas the cluster could hold, including those that it already has. */
   room: number;
   /** True if the object already runs in the cluster. */
@@ -22,8 +22,8 @@ export interface Candidate {
   tier: number;
 }
 
-export interface Wanted {
-  placement: Placement;
+export interface ClusterSelectionRequest {
+  placement: PolicyPlacement;
   /** `apiVersion/kind` of the object. */
   type: string;
   /** The number of replicas to divide. Undefined for objects without replicas, and if each cluster gets all of them. */
@@ -36,30 +36,30 @@ export interface Wanted {
  * The reason why a cluster cannot run the object; undefined if it can. Taints and a missing API are ignored where the
  * object already runs.
  */
-export function reasonAgainst(
-  member: Member,
+export function clusterIneligibilityReason(
+  member: PlacementCluster,
   affinity: ClusterAffinity | undefined,
-  wanted: Wanted,
+  wanted: ClusterSelectionRequest,
   isHolder: boolean,
 ): string | undefined {
   const { placement, type, left } = wanted;
   if (member.isLeaving) return 'it is leaving the federation';
   if (left.has(member.name)) return 'the object had to leave it, or is not accepted there';
   if (!matchesCluster(affinity, member)) return 'the affinity does not match it';
-  const lacking = constraintFields(placement).find((field) => fieldValues(member, field).length === 0);
+  const lacking = constraintFields(placement).find((field) => clusterFieldValues(member, field).length === 0);
   if (lacking !== undefined) return `it has no ${lacking}, which spreadConstraints name`;
   if (isHolder) return undefined;
-  const taint = member.taints.find((one) => !isTolerated(one, placement.clusterTolerations));
+  const taint = member.taints.find((one) => !isClusterTaintTolerated(one, placement.clusterTolerations));
   if (taint !== undefined) return `its taint ${taint.key}:${taint.effect} is not tolerated`;
   if (member.serves !== undefined && !member.serves.has(type)) return `it does not serve ${type}`;
   return undefined;
 }
 
-const constraintFields = ({ spreadConstraints = [] }: Placement): SpreadField[] =>
+const constraintFields = ({ spreadConstraints = [] }: PolicyPlacement): SpreadField[] =>
   spreadConstraints.map(({ spreadByField = 'cluster' }) => spreadByField);
 
 /** Sorts candidates, the best first: by overflow tier, whether they already run the object, capacity, and name. */
-export function inOrder(candidates: Candidate[]): Candidate[] {
+export function sortCandidateClusters(candidates: CandidateCluster[]): CandidateCluster[] {
   return candidates.toSorted(
     (a, b) =>
       a.tier - b.tier ||
@@ -85,11 +85,14 @@ function groupsOf(constraints: SpreadConstraint[] | undefined, field: SpreadFiel
 }
 
 /** The clusters that satisfy the spread constraints, or a message that names the constraint that cannot be met. */
-export function spread(candidates: Candidate[], wanted: Wanted): Candidate[] | string {
+export function applySpreadConstraints(
+  candidates: CandidateCluster[],
+  wanted: ClusterSelectionRequest,
+): CandidateCluster[] | string {
   const constraints = wanted.placement.spreadConstraints;
   const byCluster = groupsOf(constraints, 'cluster') ?? { min: 1, max: Infinity };
   const byRegion = groupsOf(constraints, 'region');
-  const ordered = inOrder(candidates);
+  const ordered = sortCandidateClusters(candidates);
   if (ordered.length < byCluster.min) return tooFew('cluster', byCluster.min, ordered.length);
   if (byRegion !== undefined) return spreadByRegion(ordered, { byRegion, byCluster, divided: wanted.divided });
   return withCapacity(ordered, byCluster.max, wanted.divided);
@@ -102,7 +105,7 @@ const tooFew = (field: string, wanted: number, found: number): string =>
  * Takes the first `max` clusters. If they cannot hold all replicas, the last ones are replaced by those with the most
  * capacity.
  */
-function withCapacity(ordered: Candidate[], max: number, replicas: number | undefined): Candidate[] {
+function withCapacity(ordered: CandidateCluster[], max: number, replicas: number | undefined): CandidateCluster[] {
   const chosen = ordered.slice(0, max);
   if (replicas === undefined) return chosen;
   const rest = ordered.slice(chosen.length).toSorted((a, b) => b.room - a.room);
@@ -119,7 +122,7 @@ function withCapacity(ordered: Candidate[], max: number, replicas: number | unde
 
 interface Region {
   name: string;
-  members: Candidate[];
+  members: CandidateCluster[];
   score: number;
 }
 
@@ -129,7 +132,7 @@ interface RegionConstraint {
   divided: number | undefined;
 }
 
-function spreadByRegion(ordered: Candidate[], wish: RegionConstraint): Candidate[] | string {
+function spreadByRegion(ordered: CandidateCluster[], wish: RegionConstraint): CandidateCluster[] | string {
   const { byRegion, byCluster } = wish;
   const regions = regionsOf(ordered, wish);
   if (regions.length < byRegion.min) return tooFew('region', byRegion.min, regions.length);
@@ -138,14 +141,14 @@ function spreadByRegion(ordered: Candidate[], wish: RegionConstraint): Candidate
     return `no ${byRegion.min} to ${byRegion.max} regions have ${byCluster.min} clusters that can be used`;
   // The best cluster of each region is taken first, then the best of the rest.
   const first = chosen.flatMap(({ members }) => members.slice(0, 1));
-  const rest = inOrder(chosen.flatMap(({ members }) => members.slice(1)));
+  const rest = sortCandidateClusters(chosen.flatMap(({ members }) => members.slice(1)));
   return [...first, ...withCapacity(rest, Math.max(0, byCluster.max - first.length), needed(wish.divided, first))];
 }
 
-const needed = (replicas: number | undefined, first: Candidate[]): number | undefined =>
+const needed = (replicas: number | undefined, first: CandidateCluster[]): number | undefined =>
   replicas === undefined ? undefined : Math.max(0, replicas - first.reduce((sum, { room }) => sum + room, 0));
 
-function regionsOf(ordered: Candidate[], { byRegion, divided }: RegionConstraint): Region[] {
+function regionsOf(ordered: CandidateCluster[], { byRegion, divided }: RegionConstraint): Region[] {
   const byName = Map.groupBy(ordered, ({ member }) => member.region ?? '');
   const part = divided === undefined ? 0 : Math.ceil(divided / Math.max(1, byRegion.min));
   return [...byName].map(([name, members]) => {

@@ -1,7 +1,7 @@
 /** An object's dependencies: the ConfigMaps, Secrets and other objects that are propagated with it under `propagateDeps`. */
 import type { KubeObject } from '#src/api/object.ts';
 
-export interface Dependency {
+export interface PropagatedDependency {
   kind: 'ConfigMap' | 'Secret' | 'PersistentVolumeClaim' | 'ServiceAccount';
   name: string;
 }
@@ -27,7 +27,7 @@ interface Volume {
   projected?: { sources?: { configMap?: Named; secret?: Named }[] };
 }
 
-export interface PodSpec {
+export interface DependencyPodSpec {
   containers?: Container[];
   initContainers?: Container[];
   volumes?: Volume[];
@@ -35,34 +35,37 @@ export interface PodSpec {
   serviceAccountName?: string;
 }
 
-type Found = [Dependency['kind'], string | undefined];
+type Found = [PropagatedDependency['kind'], string | undefined];
 
 /** The dependencies of an object, without duplicates and sorted by kind and name. All are in the object's namespace. */
-export function dependenciesOf(object: KubeObject): Dependency[] {
+export function dependenciesOf(object: KubeObject): PropagatedDependency[] {
   const found = [...ofPod(podTemplateOf(object)?.spec ?? {}), ...ofIngress(object)];
   const keys = new Set(found.flatMap(([kind, name]) => (name === undefined || name === '' ? [] : [`${kind}/${name}`])));
   return [...keys].toSorted().map((key) => {
     const slash = key.indexOf('/');
-    return { kind: key.slice(0, slash) as Dependency['kind'], name: key.slice(slash + 1) };
+    return { kind: key.slice(0, slash) as PropagatedDependency['kind'], name: key.slice(slash + 1) };
   });
 }
 
-export interface PodTemplate {
+export interface DependencyPodTemplate {
   metadata?: KubeObject['metadata'];
-  spec?: PodSpec;
+  spec?: DependencyPodSpec;
 }
 
 /** The object's Pod template, if it has one. */
-export function podTemplateOf(object: KubeObject): PodTemplate | undefined {
+export function podTemplateOf(object: KubeObject): DependencyPodTemplate | undefined {
   interface Template {
-    template?: PodTemplate;
+    template?: DependencyPodTemplate;
   }
-  const { kind, spec } = object as { kind?: string; spec?: PodSpec & Template & { jobTemplate?: { spec?: Template } } };
-  if (kind === 'Pod') return object as PodTemplate;
+  const { kind, spec } = object as {
+    kind?: string;
+    spec?: DependencyPodSpec & Template & { jobTemplate?: { spec?: Template } };
+  };
+  if (kind === 'Pod') return object as DependencyPodTemplate;
   return spec?.template ?? spec?.jobTemplate?.spec?.template;
 }
 
-function ofPod(spec: PodSpec): Found[] {
+function ofPod(spec: DependencyPodSpec): Found[] {
   const containers = [...(spec.containers ?? []), ...(spec.initContainers ?? [])];
   const account = spec.serviceAccountName;
   return [

@@ -1,21 +1,21 @@
 /** Divides a number of replicas between clusters. */
 import { fnvBytes } from '#src/base/fnv1a.ts';
 
-export interface Weighted {
+export interface WeightedCluster {
   name: string;
   weight: number;
 }
 
-export type Shares = Map<string, number>;
+export type ReplicasByCluster = Map<string, number>;
 
 /** Breaks ties between clusters. The order depends on the object, so that remainders do not all go to one cluster. */
-export function tieOrder(uid: string): (a: string, b: string) => number {
+export function clusterTieBreaker(uid: string): (a: string, b: string) => number {
   const hash = fnvBytes(new TextEncoder().encode(uid));
   const direction = (hash & 1) === 0 ? 1 : -1;
   return (a, b) => (a < b ? -direction : a > b ? direction : 0);
 }
 
-interface Claim extends Weighted {
+interface Claim extends WeightedCluster {
   received: number;
 }
 
@@ -23,8 +23,8 @@ interface Claim extends Weighted {
  * Divides replicas by the Webster/Sainte-Laguë method: each replica in turn goes to the cluster with the highest weight
  * ÷ (2 × received + 1). Clusters without weight get nothing.
  */
-export function divideByWeight(replicas: number, clusters: Weighted[], uid: string): Shares {
-  const before = tieOrder(uid);
+export function divideByWeight(replicas: number, clusters: WeightedCluster[], uid: string): ReplicasByCluster {
+  const before = clusterTieBreaker(uid);
   const isFirst = (a: Claim, b: Claim): boolean => {
     const difference = a.weight * (2 * b.received + 1) - b.weight * (2 * a.received + 1);
     if (difference !== 0) return difference > 0;
@@ -45,7 +45,7 @@ export function divideByWeight(replicas: number, clusters: Weighted[], uid: stri
  * The method never gives less than the exact quota minus half the number of clusters. That much is assigned at once, so that
  * a million replicas do not take a million steps.
  */
-function certainParts(replicas: number, clusters: Weighted[]): Claim[] {
+function certainParts(replicas: number, clusters: WeightedCluster[]): Claim[] {
   const weights = clusters.reduce((sum, { weight }) => sum + weight, 0);
   return clusters.map((one) => {
     const exact = (replicas * one.weight) / weights;
@@ -55,4 +55,5 @@ function certainParts(replicas: number, clusters: Weighted[]): Claim[] {
 
 const total = (claims: Claim[]): number => claims.reduce((sum, { received }) => sum + received, 0);
 
-export const sumOf = (shares: Shares): number => [...shares.values()].reduce((sum, count) => sum + count, 0);
+export const totalPlacedReplicas = (shares: ReplicasByCluster): number =>
+  [...shares.values()].reduce((sum, count) => sum + count, 0);

@@ -1,7 +1,7 @@
 /** Decides from its status whether an object's copy in one cluster is healthy. */
 import type { KubeObject } from '#src/api/object.ts';
 
-export type Health = 'Healthy' | 'Unhealthy' | 'Unknown';
+export type PropagatedCopyHealth = 'Healthy' | 'Unhealthy' | 'Unknown';
 
 interface Counted {
   spec?: { replicas?: number; type?: string };
@@ -50,7 +50,7 @@ const RULES: Record<string, Rule> = {
 };
 
 /** Kinds without a rule are `Unknown`, which never causes a failover. */
-export function healthOf(object: KubeObject): Health {
+export function propagatedCopyHealth(object: KubeObject): PropagatedCopyHealth {
   const rule = RULES[object.kind ?? ''];
   if (rule === undefined) return 'Unknown';
   return rule(object) ? 'Healthy' : 'Unhealthy';

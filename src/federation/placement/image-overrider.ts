@@ -16,7 +16,7 @@ interface ImageParts {
 }
 
 /** Applies an override to an image name. `add` appends the value to the part, or creates the part if it is absent. */
-export function imageWith(image: string, { component, operator, value = '' }: ImageOverrider): string {
+export function applyImageOverride(image: string, { component, operator, value = '' }: ImageOverrider): string {
   const parts = partsOf(image);
   if (component === 'Tag') parts.Tag = changedTag(parts.Tag, operator, value);
   else parts[component] = operator === 'remove' ? '' : operator === 'add' ? parts[component] + value : value;

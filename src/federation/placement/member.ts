@@ -1,7 +1,7 @@
 /** A cluster of the federation as placement sees it: its labels, taints and free resources. */
 
 /** A taint on a cluster. */
-export interface Taint {
+export interface ClusterTaint {
   key: string;
   value?: string;
   effect: 'NoSchedule' | 'NoExecute';
@@ -10,29 +10,29 @@ export interface Taint {
 }
 
 /** A node's free resources: plain numbers by resource, including `pods` (`cpu` in millicores, the others in units). */
-export type Amounts = Record<string, number>;
+export type FreeNodeResources = Record<string, number>;
 
-export interface Member {
+export interface PlacementCluster {
   name: string;
   labels: Record<string, string>;
   provider?: string;
   region?: string;
   zones: string[];
-  taints: Taint[];
+  taints: ClusterTaint[];
   /** True if the cluster is leaving the federation, so that nothing more is placed there. */
   isLeaving: boolean;
   /** The `apiVersion/kind` of every kind that the cluster serves; undefined until it has reported them. */
   serves?: ReadonlySet<string>;
   /** The free resources of each of the cluster's nodes. */
-  free: Amounts[];
+  free: FreeNodeResources[];
 }
 
 /** How many more replicas with this request fit on a member's nodes. */
-export function roomOf(member: Member, request: Amounts): number {
+export function replicasThatFit(member: PlacementCluster, request: FreeNodeResources): number {
   return member.free.reduce((sum, node) => sum + roomOfNode(node, { ...request, pods: 1 }), 0);
 }
 
-function roomOfNode(free: Amounts, request: Amounts): number {
+function roomOfNode(free: FreeNodeResources, request: FreeNodeResources): number {
   const counts = Object.entries(request)
     .filter(([, wanted]) => wanted > 0)
     .map(([resource, wanted]) => Math.floor((free[resource] ?? 0) / wanted));

@@ -2,7 +2,7 @@
 import { deepCopy, type KubeObject } from '#src/api/object.ts';
 import { applyJsonPatch } from '#src/api/patch/json-patch.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { type ImageOverrider, imageWith } from './image-overrider.ts';
+import { applyImageOverride, type ImageOverrider } from './image-overrider.ts';
 import { patchYaml } from './yaml-patch.ts';
 
 type Operator = 'add' | 'remove' | 'replace';
@@ -102,10 +102,10 @@ function withImage(object: KubeObject, overrider: ImageOverrider): KubeObject {
   if (path !== undefined) {
     const image = valueAt(object, path);
     if (typeof image !== 'string') throw new Error(`there is no image at ${path}`);
-    return patched(object, [{ operator: 'replace', path, value: imageWith(image, overrider) }]);
+    return patched(object, [{ operator: 'replace', path, value: applyImageOverride(image, overrider) }]);
   }
   for (const container of containersOf(object)) {
-    if (container.image !== undefined) container.image = imageWith(container.image, overrider);
+    if (container.image !== undefined) container.image = applyImageOverride(container.image, overrider);
   }
   return object;
 }

@@ -2,7 +2,7 @@
 import { type ResourceSelector, selectorMatchPrecision } from '#src/api/claims.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { matchesCluster } from './affinity.ts';
-import type { Member } from './member.ts';
+import type { PlacementCluster } from './member.ts';
 import { applyOverriders, type Overriders } from './overriders.ts';
 import type { ClusterAffinity } from './policy.ts';
 
@@ -24,7 +24,11 @@ export interface OverridePolicy extends KubeObject {
  * and the least specific first, so that the most specific one in the object's namespace wins. Faults: FEDERATION_OVERRIDE
  * names the policy and the field.
  */
-export function overridden<T extends KubeObject>(object: T, policies: OverridePolicy[], member: Member): T {
+export function applyOverridePolicies<T extends KubeObject>(
+  object: T,
+  policies: OverridePolicy[],
+  member: PlacementCluster,
+): T {
   const namespace = object.metadata?.namespace;
   const matching = policies
     .filter(({ metadata }) => metadata?.namespace === undefined || metadata.namespace === namespace)

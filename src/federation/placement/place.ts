@@ -4,12 +4,18 @@
  * Read next: policy.ts (what users write).
  */
 import { matchesCluster } from './affinity.ts';
-import { type Candidate, inOrder, reasonAgainst, spread, type Wanted } from './choose.ts';
-import { divideByWeight, type Shares, sumOf, type Weighted } from './division.ts';
-import { type Amounts, type Member, roomOf } from './member.ts';
-import type { AffinityGroup, ClusterAffinity, Placement, ReplicaScheduling } from './policy.ts';
+import {
+  applySpreadConstraints,
+  type CandidateCluster,
+  clusterIneligibilityReason,
+  type ClusterSelectionRequest,
+  sortCandidateClusters,
+} from './choose.ts';
+import { divideByWeight, type ReplicasByCluster, totalPlacedReplicas, type WeightedCluster } from './division.ts';
+import { type FreeNodeResources, type PlacementCluster, replicasThatFit } from './member.ts';
+import type { AffinityGroup, ClusterAffinity, PolicyPlacement, ReplicaScheduling } from './policy.ts';
 
-export interface Workload {
+export interface PlacementWorkload {
   uid: string;
   /** The object's `apiVersion/kind`. */
   type: string;
@@ -18,15 +24,15 @@ export interface Workload {
    */
   replicas: number | undefined;
   /** The resource requests of one replica. */
-  request: Amounts;
+  request: FreeNodeResources;
 }
 
-export interface PlaceInput {
-  workload: Workload;
-  placement: Placement | undefined;
-  members: Member[];
+export interface ClusterPlacementInput {
+  workload: PlacementWorkload;
+  placement: PolicyPlacement | undefined;
+  members: PlacementCluster[];
   /** The current replicas in each cluster. A kind without replicas has 0 in each. */
-  current: Shares;
+  current: ReplicasByCluster;
   /** The group of `clusterAffinities` that is in use. Earlier groups are not tried again. */
   affinityName?: string;
   /** The clusters from which the object was evicted, and which may still have the old copy. */
@@ -35,8 +41,8 @@ export interface PlaceInput {
   isFresh?: boolean;
 }
 
-export type Placed =
-  | { reason: 'Success'; shares: Shares; affinityName?: string }
+export type ClusterPlacementResult =
+  | { reason: 'Success'; shares: ReplicasByCluster; affinityName?: string }
   /** No cluster is eligible, so the object is removed everywhere. */
   | { reason: 'NoClusterFit'; message: string }
   /** The clusters lack capacity, so the current placement stays. */
@@ -44,7 +50,7 @@ export type Placed =
 
 const DUPLICATED: ReplicaScheduling = { replicaSchedulingType: 'Duplicated' };
 
-export function place(input: PlaceInput): Placed {
+export function placeOnClusters(input: ClusterPlacementInput): ClusterPlacementResult {
   const placement = input.placement ?? {};
   const groups = placement.clusterAffinities;
   if (groups === undefined || groups.length === 0) return placeIn(input, placement, placement.clusterAffinity);
@@ -52,7 +58,7 @@ export function place(input: PlaceInput): Placed {
     0,
     groups.findIndex(({ affinityName }) => affinityName === input.affinityName),
   );
-  let first: Placed | undefined;
+  let first: ClusterPlacementResult | undefined;
   for (const group of groups.slice(from)) {
     const placed = placeIn(input, placement, group);
     if (placed.reason === 'Success') return { ...placed, affinityName: group.affinityName };
@@ -62,51 +68,51 @@ export function place(input: PlaceInput): Placed {
 }
 
 function placeIn(
-  input: PlaceInput,
-  placement: Placement,
+  input: ClusterPlacementInput,
+  placement: PolicyPlacement,
   affinity: ClusterAffinity | AffinityGroup | undefined,
-): Placed {
+): ClusterPlacementResult {
   const { workload, current, left = new Set() } = input;
   const scheduling = schedulingOf(placement);
   const divided = isDivided(scheduling) ? workload.replicas : undefined;
-  const wanted: Wanted = { placement, type: workload.type, divided, left };
+  const wanted: ClusterSelectionRequest = { placement, type: workload.type, divided, left };
   const found = candidates(input, wanted, affinity);
   if (typeof found === 'string') return { reason: 'NoClusterFit', message: found };
   // Static weights determine exactly how much each cluster gets, so spread constraints are not applied.
-  const chosen = hasStaticWeights(scheduling) && divided !== undefined ? found : spread(found, wanted);
+  const chosen = hasStaticWeights(scheduling) && divided !== undefined ? found : applySpreadConstraints(found, wanted);
   if (typeof chosen === 'string') return { reason: 'NoClusterFit', message: chosen };
   if (workload.replicas === undefined) return success(new Map(chosen.map(({ member }) => [member.name, 0])));
   if (divided === undefined) return success(new Map(chosen.map(({ member }) => [member.name, workload.replicas ?? 0])));
   return divide({ replicas: divided, chosen, scheduling, current, uid: workload.uid, isFresh: input.isFresh === true });
 }
 
-const success = (shares: Shares): Placed => ({ reason: 'Success', shares });
+const success = (shares: ReplicasByCluster): ClusterPlacementResult => ({ reason: 'Success', shares });
 
 /**
  * The replica scheduling of a placement. If it is omitted, each cluster gets all replicas. If it is given without a
  * type, they are divided, which is Karmada's default.
  */
-const schedulingOf = (placement: Placement): ReplicaScheduling => placement.replicaScheduling ?? DUPLICATED;
+const schedulingOf = (placement: PolicyPlacement): ReplicaScheduling => placement.replicaScheduling ?? DUPLICATED;
 const isDivided = (one: ReplicaScheduling): boolean => one.replicaSchedulingType !== 'Duplicated';
 const hasStaticWeights = ({ replicaDivisionPreference = 'Weighted', weightPreference }: ReplicaScheduling): boolean =>
   replicaDivisionPreference === 'Weighted' && weightPreference?.dynamicWeight === undefined;
 
 function candidates(
-  { workload, members, current }: PlaceInput,
-  wanted: Wanted,
+  { workload, members, current }: ClusterPlacementInput,
+  wanted: ClusterSelectionRequest,
   affinity: ClusterAffinity | AffinityGroup | undefined,
-): Candidate[] | string {
+): CandidateCluster[] | string {
   const tiers: (ClusterAffinity | undefined)[] = [affinity, ...overflowOf(affinity)];
   const reasons: string[] = [];
-  const found = members.flatMap((member): Candidate[] => {
+  const found = members.flatMap((member): CandidateCluster[] => {
     const isHolder = current.has(member.name);
-    const against = tiers.map((tier) => reasonAgainst(member, tier, wanted, isHolder));
+    const against = tiers.map((tier) => clusterIneligibilityReason(member, tier, wanted, isHolder));
     const tier = against.indexOf(undefined);
     if (tier === -1) {
       reasons.push(`${member.name}: ${against[0]}`);
       return [];
     }
-    const room = roomOf(member, workload.request) + (current.get(member.name) ?? 0);
+    const room = replicasThatFit(member, workload.request) + (current.get(member.name) ?? 0);
     return [{ member, room, isHolder, tier }];
   });
   if (found.length > 0) return found;
@@ -118,34 +124,38 @@ const overflowOf = (affinity: ClusterAffinity | AffinityGroup | undefined): Clus
 
 interface Division {
   replicas: number;
-  chosen: Candidate[];
+  chosen: CandidateCluster[];
   scheduling: ReplicaScheduling;
-  current: Shares;
+  current: ReplicasByCluster;
   uid: string;
   isFresh: boolean;
 }
 
-function divide(division: Division): Placed {
+function divide(division: Division): ClusterPlacementResult {
   const { replicas, chosen, scheduling, current, uid, isFresh } = division;
   if (hasStaticWeights(scheduling))
     return success(withoutZeros(divideByWeight(replicas, staticWeights(chosen, scheduling), uid)));
   const names = new Set(chosen.map(({ member }) => member.name));
-  const kept: Shares = isFresh ? new Map() : new Map([...current].filter(([name]) => names.has(name)));
-  const has = sumOf(kept);
+  const kept: ReplicasByCluster = isFresh ? new Map() : new Map([...current].filter(([name]) => names.has(name)));
+  const has = totalPlacedReplicas(kept);
   if (has === replicas && has > 0) return success(withoutZeros(kept));
   const isAggregated = scheduling.replicaDivisionPreference === 'Aggregated';
   if (has > replicas) return success(withoutZeros(scaledDown(replicas, kept, { uid, isAggregated })));
-  const free = inOrder(chosen).map((one) => ({ ...one, room: one.room - (kept.get(one.member.name) ?? 0) }));
+  const free = sortCandidateClusters(chosen).map((one) => ({
+    ...one,
+    room: one.room - (kept.get(one.member.name) ?? 0),
+  }));
   return scaledUp(replicas - has, free, { kept, uid, isAggregated });
 }
 
-const withoutZeros = (shares: Shares): Shares => new Map([...shares].filter(([, count]) => count > 0));
+const withoutZeros = (shares: ReplicasByCluster): ReplicasByCluster =>
+  new Map([...shares].filter(([, count]) => count > 0));
 
 /**
  * Each cluster gets the highest weight of the rules that match it. If no rule matches any cluster, all have the same
  * weight.
  */
-function staticWeights(chosen: Candidate[], { weightPreference }: ReplicaScheduling): Weighted[] {
+function staticWeights(chosen: CandidateCluster[], { weightPreference }: ReplicaScheduling): WeightedCluster[] {
   const rules = weightPreference?.staticWeightList ?? [];
   const weights = chosen.map(({ member }) => ({
     name: member.name,
@@ -166,7 +176,7 @@ interface Dividing {
  * Scales down in proportion to each cluster's current replicas. With `Aggregated`, the clusters with the most replicas
  * keep theirs, so that fewer clusters remain.
  */
-function scaledDown(replicas: number, kept: Shares, { uid, isAggregated }: Dividing): Shares {
+function scaledDown(replicas: number, kept: ReplicasByCluster, { uid, isAggregated }: Dividing): ReplicasByCluster {
   const having = [...kept].map(([name, weight]) => ({ name, weight }));
   if (!isAggregated) return divideByWeight(replicas, having, uid);
   return divideByWeight(
@@ -180,7 +190,11 @@ function scaledDown(replicas: number, kept: Shares, { uid, isAggregated }: Divid
 }
 
 /** Running replicas stay, and only the increase is divided, by free capacity. Earlier tiers are filled first. */
-function scaledUp(more: number, free: Candidate[], options: Dividing & { kept: Shares }): Placed {
+function scaledUp(
+  more: number,
+  free: CandidateCluster[],
+  options: Dividing & { kept: ReplicasByCluster },
+): ClusterPlacementResult {
   const { kept, uid, isAggregated } = options;
   const shares = new Map(kept);
   let left = more;
@@ -200,10 +214,10 @@ function scaledUp(more: number, free: Candidate[], options: Dividing & { kept: S
   return success(withoutZeros(shares));
 }
 
-const usedFirst = (rooms: Weighted[], shares: Shares): Weighted[] =>
+const usedFirst = (rooms: WeightedCluster[], shares: ReplicasByCluster): WeightedCluster[] =>
   rooms.toSorted((a, b) => Number(shares.has(b.name)) - Number(shares.has(a.name)) || b.weight - a.weight);
 
-function shortestThatHolds(replicas: number, ordered: Weighted[]): Weighted[] {
+function shortestThatHolds(replicas: number, ordered: WeightedCluster[]): WeightedCluster[] {
   let held = 0;
   const needed = ordered.findIndex(({ weight }) => (held += weight) >= replicas);
   return needed === -1 ? ordered : ordered.slice(0, needed + 1);

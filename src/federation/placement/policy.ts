@@ -49,7 +49,7 @@ export interface ReplicaScheduling {
   };
 }
 
-export interface Placement {
+export interface PolicyPlacement {
   clusterAffinity?: ClusterAffinity;
   clusterAffinities?: AffinityGroup[];
   clusterTolerations?: ClusterToleration[];
@@ -59,7 +59,7 @@ export interface Placement {
 
 export interface PropagationSpec {
   resourceSelectors: ResourceSelector[];
-  placement?: Placement;
+  placement?: PolicyPlacement;
   priority?: number;
   preemption?: 'Always' | 'Never';
   conflictResolution?: 'Abort' | 'Overwrite';

@@ -1,19 +1,19 @@
 /** Cluster taints and their tolerations. Two taints are automatic: for an unreachable cluster and for one that is not ready. */
-import type { Taint } from './member.ts';
+import type { ClusterTaint } from './member.ts';
 import type { ClusterToleration } from './policy.ts';
 
 /** The taint of a cluster from which the federation receives no messages. */
-export const UNREACHABLE = 'cluster.karmada.io/unreachable';
+export const CLUSTER_UNREACHABLE_TAINT = 'cluster.karmada.io/unreachable';
 /** The taint of a cluster that has no ready node. */
-export const NOT_READY = 'cluster.karmada.io/not-ready';
+export const CLUSTER_NOT_READY_TAINT = 'cluster.karmada.io/not-ready';
 
-export function isTolerated(taint: Taint, tolerations: ClusterToleration[] = []): boolean {
+export function isClusterTaintTolerated(taint: ClusterTaint, tolerations: ClusterToleration[] = []): boolean {
   return tolerations.some((one) => tolerates(one, taint));
 }
 
 function tolerates(
   { key = '', operator = 'Equal', value = '', effect = '' }: ClusterToleration,
-  taint: Taint,
+  taint: ClusterTaint,
 ): boolean {
   if (effect !== '' && effect !== taint.effect) return false;
   if (key !== '' && key !== taint.key) return false;
@@ -24,14 +24,17 @@ function tolerates(
  * Whether a cluster has the NoExecute taint for being unreachable. What runs there is then unknown, so the other
  * clusters take over without waiting for it.
  */
-export const isSilent = (taints: readonly Taint[]): boolean =>
-  taints.some(({ key, effect }) => key === UNREACHABLE && effect === 'NoExecute');
+export const hasUnreachableTaint = (taints: readonly ClusterTaint[]): boolean =>
+  taints.some(({ key, effect }) => key === CLUSTER_UNREACHABLE_TAINT && effect === 'NoExecute');
 
 /**
  * The time in ms at which a placement must leave a cluster because of its NoExecute taints; undefined for never. An
  * untolerated taint applies at once, and one with `tolerationSeconds` after that time; the earliest wins.
  */
-export function mustLeaveAtMs(taints: Taint[], tolerations: ClusterToleration[] = []): number | undefined {
+export function clusterEvictionTimeMs(
+  taints: ClusterTaint[],
+  tolerations: ClusterToleration[] = [],
+): number | undefined {
   const times = taints
     .filter((taint) => taint.effect === 'NoExecute')
     .map((taint) => {

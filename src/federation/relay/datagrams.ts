@@ -29,13 +29,13 @@ const PING_MS = 2_000;
 const NO_BYTES = Buffer.alloc(0);
 
 /** A connection to another cluster's relay, which has accepted the requested Service. */
-export interface Way {
+export interface RelayConnection {
   socket: Socket;
   cluster: string;
 }
 
 interface Tunnel {
-  way: Way | undefined;
+  way: RelayConnection | undefined;
   /** The datagrams that are buffered until the connection is open. */
   waiting: Buffer[];
   flows: Set<number>;
@@ -52,7 +52,7 @@ interface Client {
 
 export interface DatagramOutletOptions {
   /** Connects to one of the exporting clusters, in round-robin order. */
-  reach: () => Promise<Way | undefined>;
+  reach: () => Promise<RelayConnection | undefined>;
   /** The clusters that currently export the Service. */
   clusters: () => readonly string[];
 }
@@ -193,7 +193,7 @@ export class DatagramOutlet {
 }
 
 /** The Service side: each client of the connection gets a socket until it is idle or the connection closes. */
-export function serveDatagrams(socket: Socket, service: { host: string; port: number }): void {
+export function serveRelayedDatagrams(socket: Socket, service: { host: string; port: number }): void {
   const flows = new Map<number, { own: Datagrams; usedMs: number }>();
   const end = (flow: number): void => {
     flows.get(flow)?.own.close();

@@ -4,9 +4,9 @@
  */
 import { connect, createSecureContext, type SecureContext, type TLSSocket } from 'node:tls';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import type { Outlet, RelayTable } from '#src/federation/services/relay-table.ts';
-import type { Way } from './datagrams.ts';
-import { ACCEPTED, type Head, headOf } from './head.ts';
+import type { RelayOutlet, RelayTable } from '#src/federation/services/relay-table.ts';
+import type { RelayConnection } from './datagrams.ts';
+import { encodeRelayHeader, RELAY_REPLY_ACCEPTED, type RelayRequestHeader } from './head.ts';
 
 const CONNECT_MS = 5_000;
 /**
@@ -25,13 +25,13 @@ interface Candidate {
   cluster: string;
 }
 
-export interface DialerOptions {
+export interface RelayDialerOptions {
   certificatePem: string;
   privateKeyPem: string;
 }
 
-export class Dialer {
-  readonly #options: DialerOptions;
+export class RelayDialer {
+  readonly #options: RelayDialerOptions;
   #turn = 0;
   readonly #avoided = new Set<string>();
   /**
@@ -41,14 +41,14 @@ export class Dialer {
   readonly #sessions = new BoundedCache<string, Buffer>({ bytesMax: 8 * MIB });
   readonly #contexts = new BoundedCache<string, SecureContext>({ bytesMax: 8 * MIB, entriesMax: CONTEXTS_MAX });
 
-  constructor(options: DialerOptions) {
+  constructor(options: RelayDialerOptions) {
     this.#options = options;
   }
 
   /** Connects to a relay for the outlet's Service. Returns undefined if no cluster accepts the connection. */
-  async reach(outlet: Outlet, peers: RelayTable['peers']): Promise<Way | undefined> {
+  async reach(outlet: RelayOutlet, peers: RelayTable['peers']): Promise<RelayConnection | undefined> {
     const { service, servicePort, protocol } = outlet;
-    const head: Head = { service, port: servicePort, ...(protocol && { protocol }) };
+    const head: RelayRequestHeader = { service, port: servicePort, ...(protocol && { protocol }) };
     const places = this.#candidates(outlet, peers);
     /** The attempts that have no result yet. */
     const open = new Set<Candidate>();
@@ -84,7 +84,7 @@ export class Dialer {
    * The relays in the order in which they are tried: one node of each cluster, then the next node of each, and last
    * those that recently failed to respond.
    */
-  #candidates({ clusters }: Outlet, peers: RelayTable['peers']): Candidate[] {
+  #candidates({ clusters }: RelayOutlet, peers: RelayTable['peers']): Candidate[] {
     this.#turn += 1;
     const turn = this.#turn;
     const found = roundRobin(clusters, turn).flatMap((cluster) => {
@@ -131,7 +131,7 @@ export class Dialer {
    */
   async #dial(
     { address, authorityPem }: Candidate,
-    head: Head,
+    head: RelayRequestHeader,
     isWanted: () => boolean,
   ): Promise<TLSSocket | undefined> {
     const colon = address.lastIndexOf(':');
@@ -153,12 +153,12 @@ export class Dialer {
       await new Promise<void>((resolve, reject) => socket.once('secureConnect', resolve).once('error', reject));
       isReached = true;
       if (!isWanted()) throw new Error('too late');
-      socket.write(headOf(head));
+      socket.write(encodeRelayHeader(head));
       const [answer] = await new Promise<Buffer>((resolve, reject) => {
         socket.once('readable', () => resolve((socket.read(1) as Buffer | null) ?? Buffer.alloc(1)));
         socket.once('error', reject);
       });
-      if (answer !== ACCEPTED[0]) throw new Error('refused');
+      if (answer !== RELAY_REPLY_ACCEPTED[0]) throw new Error('refused');
       socket.setTimeout(0);
       // Waits one event-loop turn, because data that arrived with the response is not decrypted yet, and Node drops it
       // if this side ends in the same turn.

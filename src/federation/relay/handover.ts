@@ -6,8 +6,8 @@
 import { randomUUID } from 'node:crypto';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { HOLDER_FILE } from '#src/federation/services/relay-keeper.ts';
-import type { Relay } from './relay.ts';
+import { RELAY_HOLDER_FILE } from '#src/federation/services/relay-keeper.ts';
+import type { FederationRelay } from './relay.ts';
 
 const POLL_MS = 100;
 /** How long a relay waits for its node to restart. */
@@ -17,22 +17,22 @@ const DRAIN_MS_MAX = 24 * 3_600_000;
 
 function holder(): string | undefined {
   try {
-    return readFileSync(HOLDER_FILE, 'utf8');
+    return readFileSync(RELAY_HOLDER_FILE, 'utf8');
   } catch {
     return undefined; // The node's data was removed, or there was no relay before.
   }
 }
 
-export interface Succession {
+export interface RelayHandover {
   /** Call when the node has exited. Resolves when the relay is no longer needed. */
-  outlive: (relay: Relay) => Promise<void>;
+  outlive: (relay: FederationRelay) => Promise<void>;
 }
 
 /** Takes over from an earlier relay, which has released its ports by the time this resolves. */
-export async function succeed(): Promise<Succession> {
+export async function takeOverFromEarlierRelay(): Promise<RelayHandover> {
   const self = randomUUID();
   const isFirst = holder() === undefined;
-  writeFileSync(HOLDER_FILE, self, { mode: 0o600 });
+  writeFileSync(RELAY_HOLDER_FILE, self, { mode: 0o600 });
   if (!isFirst) await sleep(2 * POLL_MS);
   return {
     async outlive(relay) {

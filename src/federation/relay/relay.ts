@@ -14,10 +14,15 @@ import { pipeline } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { createServer as createTlsServer, type TLSSocket } from 'node:tls';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { FromRelay, Outlet, RelayTable, ToRelay } from '#src/federation/services/relay-table.ts';
-import { DatagramOutlet, serveDatagrams } from './datagrams.ts';
-import { Dialer } from './dialer.ts';
-import { ACCEPTED, readHead, REFUSED } from './head.ts';
+import type {
+  MessageFromRelay,
+  MessageToRelay,
+  RelayOutlet,
+  RelayTable,
+} from '#src/federation/services/relay-table.ts';
+import { DatagramOutlet, serveRelayedDatagrams } from './datagrams.ts';
+import { RelayDialer } from './dialer.ts';
+import { readRelayHeader, RELAY_REPLY_ACCEPTED, RELAY_REPLY_REFUSED } from './head.ts';
 
 /** The maximum number of connections, from all outlets and other clusters together. */
 const CONNECTIONS_MAX = 10_000;
@@ -31,27 +36,27 @@ const LISTEN_AGAIN_MS = 1_000;
 const LISTEN_ATTEMPTS = 3;
 const ANY_PORT = 0;
 
-type Listen = Extract<ToRelay, { type: 'listen' }>;
+type Listen = Extract<MessageToRelay, { type: 'listen' }>;
 
-export class Relay {
-  readonly #sendToNode: (message: FromRelay) => void;
+export class FederationRelay {
+  readonly #sendToNode: (message: MessageFromRelay) => void;
   readonly #outlets = new Map<number, Server>();
   readonly #datagrams = new Map<number, DatagramOutlet>();
   #table: RelayTable = { peers: {}, outlets: [], exported: {} };
   #listen: Listen | undefined;
-  #dialer: Dialer | undefined;
+  #dialer: RelayDialer | undefined;
   #server: ReturnType<typeof createTlsServer> | undefined;
   #connections = 0;
   #isClosed = false;
 
-  constructor(send: (message: FromRelay) => void) {
+  constructor(send: (message: MessageFromRelay) => void) {
     this.#sendToNode = send;
   }
 
-  async take(message: Exclude<ToRelay, { type: 'end' }>): Promise<void> {
+  async take(message: Exclude<MessageToRelay, { type: 'end' }>): Promise<void> {
     if (message.type === 'listen') {
       this.#listen = message;
-      this.#dialer = new Dialer(message);
+      this.#dialer = new RelayDialer(message);
       return;
     }
     const isFirst = this.#server === undefined;
@@ -119,39 +124,39 @@ export class Relay {
   /** Serves a connection from another cluster to a Service that this cluster exports. */
   async #serve(socket: TLSSocket): Promise<void> {
     const isTaken = this.#take(socket);
-    const head = await readHead(socket);
+    const head = await readRelayHeader(socket);
     const exported = head && this.#table.exported[head.service];
     const ports = head?.protocol === 'UDP' ? exported?.udpPorts : exported?.ports;
     if (!isTaken || head === undefined || exported === undefined || ports?.includes(head.port) !== true) {
-      socket.end(REFUSED);
+      socket.end(RELAY_REPLY_REFUSED);
       return;
     }
     // The other side may have disconnected in the meantime.
     if (socket.destroyed) return;
     if (head.protocol === 'UDP') {
-      socket.write(ACCEPTED);
-      serveDatagrams(socket, { host: exported.ip, port: head.port });
+      socket.write(RELAY_REPLY_ACCEPTED);
+      serveRelayedDatagrams(socket, { host: exported.ip, port: head.port });
       return;
     }
     const service = connectTcp({ host: exported.ip, port: head.port, allowHalfOpen: true, timeout: CONNECT_MS });
     const refuse = (): void => {
-      if (!socket.writableEnded) socket.end(REFUSED);
+      if (!socket.writableEnded) socket.end(RELAY_REPLY_REFUSED);
     };
     service.once('connect', () => {
       service.setTimeout(0);
       service.off('error', refuse);
-      socket.write(ACCEPTED);
+      socket.write(RELAY_REPLY_ACCEPTED);
       join(socket, service);
     });
     service.once('timeout', () => service.destroy(new Error('timeout')));
     service.once('error', refuse);
   }
 
-  #outlet(port: number, protocol: Outlet['protocol']): Outlet | undefined {
+  #outlet(port: number, protocol: RelayOutlet['protocol']): RelayOutlet | undefined {
     return this.#table.outlets.find((one) => one.port === port && one.protocol === protocol);
   }
 
-  #wanted(protocol: Outlet['protocol']): Set<number> {
+  #wanted(protocol: RelayOutlet['protocol']): Set<number> {
     return new Set(this.#table.outlets.filter((one) => one.protocol === protocol).map(({ port }) => port));
   }
 
@@ -166,7 +171,7 @@ export class Relay {
     }
     for (const port of wanted) {
       if (this.#datagrams.has(port)) continue;
-      const find = (): Outlet | undefined => this.#outlet(port, 'UDP');
+      const find = (): RelayOutlet | undefined => this.#outlet(port, 'UDP');
       const outlet = new DatagramOutlet({
         clusters: () => find()?.clusters ?? [],
         reach: async () => {

@@ -13,8 +13,8 @@ import {
 } from '#src/base/shape.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
-import { records } from '#src/federation/workloads/records.ts';
-import { type ExportRecord, EXPORTS, type ServiceKey } from './exports.ts';
+import { readCachedRecords } from '#src/federation/workloads/records.ts';
+import { type ExportRecord, SERVICE_EXPORTS_PREFIX, type ServiceKey } from './exports.ts';
 
 const PORTS_MAX = 1_000;
 const HOSTS_MAX = 1_000;
@@ -41,12 +41,12 @@ const isExport = matchesShape({
 });
 
 /** The valid exports of each Service, keyed by namespace/name and then by cluster. */
-export function exportsIn(
+export function readValidServiceExports(
   view: StoreView,
   members: ReadonlySet<ClusterName>,
 ): Map<ServiceKey, Map<ClusterName, ExportRecord>> {
   const found = new Map<ServiceKey, Map<ClusterName, ExportRecord>>();
-  for (const [key, record] of records<ExportRecord>(view, EXPORTS)) {
+  for (const [key, record] of readCachedRecords<ExportRecord>(view, SERVICE_EXPORTS_PREFIX)) {
     const cluster = key.split('/', 1)[0]!;
     const service = key.slice(cluster.length + 1);
     if (!members.has(cluster) || !SERVICE.test(service) || !isExport(record)) continue;

@@ -8,7 +8,7 @@ import { deepEqual } from '#src/api/object.ts';
 import type { Service, ServicePort } from '#src/api/objects/service.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 
-export const EXPORTS = 'exports/';
+export const SERVICE_EXPORTS_PREFIX = 'exports/';
 
 /** The key of a Service, in the form NAMESPACE/NAME. */
 export type ServiceKey = string;
@@ -44,12 +44,12 @@ export interface ExportRecord {
 }
 
 /** The condition reason for an invalid ServiceExport; undefined if it is valid. */
-export function invalidExport(service: Service | undefined): 'NoService' | 'InvalidServiceType' | undefined {
+export function invalidExportReason(service: Service | undefined): 'NoService' | 'InvalidServiceType' | undefined {
   if (service === undefined) return 'NoService';
   return service.spec?.type === 'ExternalName' ? 'InvalidServiceType' : undefined;
 }
 
-export function exportOf(
+export function buildServiceExportRecord(
   service: Service,
   ready: number,
   created: Pick<ExportRecord, 'createdAt' | 'labels' | 'annotations' | 'endpoints'>,
@@ -122,12 +122,13 @@ export function mergeExports(exports: Map<ClusterName, ExportRecord>): MergedExp
     since,
     ports,
     clusters: [...exports.keys()].toSorted(),
-    behind: new Map(ports.map((port) => [portKey(port), clustersWith(port, exports)])),
+    behind: new Map(ports.map((port) => [importedPortKey(port), clustersWith(port, exports)])),
     conflicts: [...(isAlike ? [] : ['PortConflict']), ...differing.map(([, reason]) => reason)],
   };
 }
 
-export const portKey = ({ protocol, port }: Pick<ImportedPort, 'protocol' | 'port'>): string => `${protocol}/${port}`;
+export const importedPortKey = ({ protocol, port }: Pick<ImportedPort, 'protocol' | 'port'>): string =>
+  `${protocol}/${port}`;
 
 /**
  * The union of the exports' ports. If two have the same name, or the same protocol and number, that of the oldest
@@ -136,7 +137,7 @@ export const portKey = ({ protocol, port }: Pick<ImportedPort, 'protocol' | 'por
 function mergedPorts(lists: ImportedPort[][]): ImportedPort[] {
   const found: ImportedPort[] = [];
   for (const port of lists.flat()) {
-    const clashes = found.some((one) => one.name === port.name || portKey(one) === portKey(port));
+    const clashes = found.some((one) => one.name === port.name || importedPortKey(one) === importedPortKey(port));
     if (!clashes) found.push(port);
   }
   return found;
@@ -144,7 +145,7 @@ function mergedPorts(lists: ImportedPort[][]): ImportedPort[] {
 
 function clustersWith(port: ImportedPort, exports: Map<ClusterName, ExportRecord>): ClusterName[] {
   return [...exports]
-    .filter(([, { ready, ports }]) => ready > 0 && ports.some((one) => portKey(one) === portKey(port)))
+    .filter(([, { ready, ports }]) => ready > 0 && ports.some((one) => importedPortKey(one) === importedPortKey(port)))
     .map(([cluster]) => cluster)
     .toSorted();
 }

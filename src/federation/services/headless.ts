@@ -10,8 +10,8 @@ import {
   type ExportedEndpoints,
   type ExportRecord,
   type ImportedPort,
+  importedPortKey,
   type MergedExport,
-  portKey,
   type ServiceKey,
 } from './exports.ts';
 import type { RelayTable } from './relay-table.ts';
@@ -108,12 +108,12 @@ export function endpointExport(
   { since }: MergedExport,
   asked: ServiceKey,
 ): MergedExport {
-  const behind = new Map(ports.map((port) => [portKey(port), [cluster]]));
+  const behind = new Map(ports.map((port) => [importedPortKey(port), [cluster]]));
   return { type: 'ClusterSetIP', ports, since, clusters: [cluster], behind, conflicts: [], asked };
 }
 
 /** The cluster IP of a derived Service; undefined until the Service has been created. */
-export function addressIn(service: KubeObject | undefined): string | undefined {
+export function assignedClusterIp(service: KubeObject | undefined): string | undefined {
   const { clusterIP } = (service as Service | undefined)?.spec ?? {};
   return clusterIP === undefined || clusterIP === '' || clusterIP === 'None' ? undefined : clusterIP;
 }

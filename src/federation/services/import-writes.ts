@@ -6,17 +6,17 @@ import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { ENDPOINT_SLICES, type ResourceRef, SERVICES } from '#src/api/resources.ts';
 import { MULTICLUSTER_SERVICE_LABEL } from '#src/api/well-known.ts';
 import type { Client } from '#src/client/client.ts';
-import type { LocalObjects } from '#src/federation/workloads/local-objects.ts';
+import type { LocalObjectCache } from '#src/federation/workloads/local-objects.ts';
 import type { ObjectErrors } from '#src/federation/workloads/object-errors.ts';
 import type { ServiceKey } from './exports.ts';
 
-export const IMPORT_TYPE = 'multicluster.x-k8s.io/v1beta1/ServiceImport';
+export const SERVICE_IMPORT_TYPE = 'multicluster.x-k8s.io/v1beta1/ServiceImport';
 const MANAGER = 'kontiki-federation';
 
-export const keyOf = ({ metadata }: KubeObject): ServiceKey => `${metadata?.namespace}/${metadata?.name}`;
+export const serviceKeyOfObject = ({ metadata }: KubeObject): ServiceKey => `${metadata?.namespace}/${metadata?.name}`;
 
 /** The exported name that a Service was derived from; undefined for an ordinary Service. */
-export function derivedFrom({ metadata }: KubeObject): string | undefined {
+export function exportedNameOfService({ metadata }: KubeObject): string | undefined {
   const name = metadata?.labels?.[MULTICLUSTER_SERVICE_LABEL];
   return name !== undefined && metadata?.name === importedServiceName(name) ? name : undefined;
 }
@@ -33,14 +33,14 @@ interface Leftovers {
   slicesOf: (service: ServiceKey) => readonly EndpointSlice[];
 }
 
-export class ImportWrites {
+export class ServiceImportWriter {
   readonly #client: Client;
-  readonly #local: LocalObjects;
+  readonly #local: LocalObjectCache;
   readonly #errors: ObjectErrors;
   /** The last written text of each object, so that it is written only when it changes. */
   readonly #written = new Map<string, string>();
 
-  constructor(client: Client, local: LocalObjects, errors: ObjectErrors) {
+  constructor(client: Client, local: LocalObjectCache, errors: ObjectErrors) {
     this.#client = client;
     this.#local = local;
     this.#errors = errors;
@@ -67,9 +67,9 @@ export class ImportWrites {
   }
 
   async showImport(object: KubeObject, how: Applying): Promise<void> {
-    const resource = this.#local.resourceOf(IMPORT_TYPE);
+    const resource = this.#local.resourceOf(SERVICE_IMPORT_TYPE);
     const { status, ...fields } = object as KubeObject & { status?: object };
-    const key = `status/${keyOf(object)}`;
+    const key = `status/${serviceKeyOfObject(object)}`;
     const text = JSON.stringify(object);
     if (resource === undefined || (how.isThere && this.#written.get(key) === text)) return;
     await this.apply(resource, fields, how);
@@ -89,20 +89,20 @@ export class ImportWrites {
   /** Deletes everything derived from a name whose last export is gone. Returns true if there was nothing to do. */
   async removeImports({ wanted, services, slicesOf }: Leftovers, term: number): Promise<boolean> {
     let isAllGone = true;
-    const resource = this.#local.resourceOf(IMPORT_TYPE);
-    for (const one of this.#local.of(IMPORT_TYPE)) {
-      if (resource === undefined || wanted.has(keyOf(one))) continue;
+    const resource = this.#local.resourceOf(SERVICE_IMPORT_TYPE);
+    for (const one of this.#local.of(SERVICE_IMPORT_TYPE)) {
+      if (resource === undefined || wanted.has(serviceKeyOfObject(one))) continue;
       isAllGone = false;
-      await this.#errors.apart('import', keyOf(one), () => this.#delete(resource, one, term));
+      await this.#errors.apart('import', serviceKeyOfObject(one), () => this.#delete(resource, one, term));
     }
     // The derived Service is deleted last, because as long as it exists, the next leader can see that the cleanup is
     // unfinished.
     for (const service of services.values()) {
-      const name = derivedFrom(service);
+      const name = exportedNameOfService(service);
       if (name === undefined || wanted.has(`${service.metadata.namespace}/${name}`)) continue;
       isAllGone = false;
-      await this.#errors.apart('import', keyOf(service), async () => {
-        await this.removeSlices(slicesOf(keyOf(service)), [], term);
+      await this.#errors.apart('import', serviceKeyOfObject(service), async () => {
+        await this.removeSlices(slicesOf(serviceKeyOfObject(service)), [], term);
         await this.#delete(SERVICES, service, term);
       });
     }

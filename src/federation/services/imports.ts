@@ -7,9 +7,9 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { EndpointSlice, Service } from '#src/api/objects/service.ts';
 import { MULTICLUSTER_SERVICE_LABEL, SERVICE_NAME_LABEL } from '#src/api/well-known.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
-import { type ImportedPort, type MergedExport, portKey } from './exports.ts';
+import { type ImportedPort, importedPortKey, type MergedExport } from './exports.ts';
 import type { RemoteEndpoint } from './headless.ts';
-import type { Outlet } from './relay-table.ts';
+import type { RelayOutlet } from './relay-table.ts';
 
 const MANAGED_BY = { 'endpointslice.kubernetes.io/managed-by': 'kontiki-federation' };
 /**
@@ -24,12 +24,12 @@ const RELAYED = new Set(['TCP', 'UDP']);
 const OUTLET_PORTS = { first: 21_000, count: 2_000 };
 
 /** An address at which Pods reach a relay, with the nodes that have it. */
-export interface RelayPlace {
+export interface RelayEndpoint {
   address: string;
   nodes: string[];
 }
 
-export interface ImportInput {
+export interface ServiceImportInput {
   self: ClusterName;
   namespace: string;
   name: string;
@@ -38,30 +38,30 @@ export interface ImportInput {
   derived: Service | undefined;
   /** This cluster's own Service and its EndpointSlices, if it exports one under this name. */
   own: { service: Service; slices: readonly EndpointSlice[] } | undefined;
-  relays: readonly RelayPlace[];
+  relays: readonly RelayEndpoint[];
   /** Whether another Service already uses this outlet port. */
   isTaken: (port: number) => boolean;
   /** For a headless Service: the endpoints in other clusters, with their local addresses. */
   far?: readonly (RemoteEndpoint & { ip: string })[];
 }
 
-export interface Imported {
+export interface ServiceImportPlan {
   service: KubeObject;
   slices: EndpointSlice[];
-  outlets: Outlet[];
+  outlets: RelayOutlet[];
 }
 
-export function planImport(input: ImportInput): Imported {
+export function planServiceImport(input: ServiceImportInput): ServiceImportPlan {
   const { self, namespace, name, merged, own, relays } = input;
-  const near = merged.ports.filter((port) => merged.behind.get(portKey(port))?.includes(self) === true);
+  const near = merged.ports.filter((port) => merged.behind.get(importedPortKey(port))?.includes(self) === true);
   const nearest = own === undefined ? [] : localSlices(input, own, near);
   if (merged.type === 'Headless')
     return { service: serviceOf(input, {}), outlets: [], slices: [...nearest, ...endpointSlices(input)] };
   const numbers = outletNumbers(input);
   const far = merged.ports.filter((port) => !near.includes(port) && RELAYED.has(port.protocol));
-  const outlets = far.flatMap((port): Outlet[] => {
-    const number = numbers[portKey(port)];
-    const clusters = (merged.behind.get(portKey(port)) ?? []).filter((cluster) => cluster !== self);
+  const outlets = far.flatMap((port): RelayOutlet[] => {
+    const number = numbers[importedPortKey(port)];
+    const clusters = (merged.behind.get(importedPortKey(port)) ?? []).filter((cluster) => cluster !== self);
     if (number === undefined || clusters.length === 0) return [];
     const protocol = port.protocol === 'UDP' ? ({ protocol: 'UDP' } as const) : {};
     return [
@@ -74,12 +74,12 @@ export function planImport(input: ImportInput): Imported {
 /**
  * Assigns outlet ports. A Service port keeps its outlet for as long as it exists, since Pods may have open connections.
  */
-function outletNumbers({ merged, derived, isTaken }: ImportInput): Record<string, number> {
-  const before = numbersOf(derived);
+function outletNumbers({ merged, derived, isTaken }: ServiceImportInput): Record<string, number> {
+  const before = outletPortsOfService(derived);
   const used = new Set(Object.values(before));
   const numbers: Record<string, number> = {};
   for (const port of merged.ports) {
-    const key = portKey(port);
+    const key = importedPortKey(port);
     const free = (): number | undefined =>
       Array.from({ length: OUTLET_PORTS.count }, (_, i) => OUTLET_PORTS.first + i).find(
         (one) => !used.has(one) && !isTaken(one),
@@ -93,7 +93,7 @@ function outletNumbers({ merged, derived, isTaken }: ImportInput): Record<string
   return numbers;
 }
 
-export function numbersOf(derived: KubeObject | undefined): Record<string, number> {
+export function outletPortsOfService(derived: KubeObject | undefined): Record<string, number> {
   try {
     return JSON.parse(derived?.metadata?.annotations?.[OUTLETS_ANNOTATION] ?? '{}') as Record<string, number>;
   } catch {
@@ -105,7 +105,7 @@ export function numbersOf(derived: KubeObject | undefined): Record<string, numbe
 const namesOf = (ports: readonly ImportedPort[]): ((port: ImportedPort) => string) =>
   ports.length === 1 ? ({ name = '' }) => name : (port) => port.name ?? `${port.protocol.toLowerCase()}-${port.port}`;
 
-function serviceOf({ namespace, name, merged }: ImportInput, numbers: Record<string, number>): KubeObject {
+function serviceOf({ namespace, name, merged }: ServiceImportInput, numbers: Record<string, number>): KubeObject {
   const nameOf = namesOf(merged.ports);
   const { sessionAffinity, sessionAffinityConfig } = merged;
   const spec = {
@@ -124,7 +124,7 @@ function serviceOf({ namespace, name, merged }: ImportInput, numbers: Record<str
 }
 
 const sliceOf = (
-  input: ImportInput,
+  input: ServiceImportInput,
   suffix: string | undefined,
   fields: Pick<EndpointSlice, 'endpoints' | 'ports'>,
   source: ClusterName,
@@ -150,8 +150,8 @@ const sliceOf = (
 
 /** EndpointSlices with the ready endpoints of this cluster's own Service, under the names of the merged ports. */
 function localSlices(
-  input: ImportInput,
-  { service, slices }: NonNullable<ImportInput['own']>,
+  input: ServiceImportInput,
+  { service, slices }: NonNullable<ServiceImportInput['own']>,
   near: ImportedPort[],
 ): EndpointSlice[] {
   const nameOf = namesOf(input.merged.ports);
@@ -177,7 +177,11 @@ function localSlices(
 }
 
 /** An EndpointSlice with the relays of all nodes. Each node prefers its own relay. */
-function relaySlices(input: ImportInput, outlets: Outlet[], relays: readonly RelayPlace[]): EndpointSlice[] {
+function relaySlices(
+  input: ServiceImportInput,
+  outlets: RelayOutlet[],
+  relays: readonly RelayEndpoint[],
+): EndpointSlice[] {
   if (outlets.length === 0 || relays.length === 0) return [];
   const nameOf = namesOf(input.merged.ports);
   const ports = outlets.flatMap(({ port, servicePort, protocol = 'TCP' }) => {
@@ -193,7 +197,7 @@ function relaySlices(input: ImportInput, outlets: Outlet[], relays: readonly Rel
 }
 
 /** EndpointSlices for a headless Service's endpoints in other clusters: one slice for each cluster and set of ports. */
-function endpointSlices(input: ImportInput): EndpointSlice[] {
+function endpointSlices(input: ServiceImportInput): EndpointSlice[] {
   const alike = Map.groupBy(input.far ?? [], ({ cluster, ports }) => `${cluster} ${JSON.stringify(ports)}`);
   const numbers = new Map<ClusterName, number>();
   return [...alike.values()].map((same) => {

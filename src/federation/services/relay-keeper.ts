@@ -5,7 +5,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { FromRelay, RelayTable, ToRelay } from './relay-table.ts';
+import type { MessageFromRelay, MessageToRelay, RelayTable } from './relay-table.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { LinkCredentials } from '#src/federation/links/credentials.ts';
 
@@ -60,7 +60,7 @@ export class RelaySupervisor {
           { type: 'table', table: this.#table },
         ];
       },
-      message: (message) => this.#take(message as FromRelay, log),
+      message: (message) => this.#take(message as MessageFromRelay, log),
       ended: () => this.#announcing.stop(),
       problem: {
         part: 'federation-relay',
@@ -90,7 +90,7 @@ export class RelaySupervisor {
   use(table: RelayTable | undefined): void {
     this.#table = table;
     if (table === undefined) {
-      this.#relay.send({ type: 'end' } satisfies ToRelay);
+      this.#relay.send({ type: 'end' } satisfies MessageToRelay);
       this.stop();
     } else if (this.#relay.state === 'running') this.#relay.send({ type: 'table', table });
     else this.#relay.start();
@@ -103,7 +103,7 @@ export class RelaySupervisor {
     this.#relay.stop();
   }
 
-  #take(message: FromRelay, log: Log): void {
+  #take(message: MessageFromRelay, log: Log): void {
     if (message.type === 'log') {
       log.warn(message.message, {}, RELAY_FAILS);
       return;
@@ -119,4 +119,4 @@ export const RELAY_ANNOTATION = 'kontiki/relay';
 /** The folder of a node's relay, in the node's data directory. */
 export const RELAY_FOLDER = 'relay';
 /** The file in the relay's folder that identifies the node's newest relay. If it is missing, relays exit. */
-export const HOLDER_FILE = 'holder';
+export const RELAY_HOLDER_FILE = 'holder';

@@ -13,7 +13,7 @@ export interface RelayPeer {
 }
 
 /** A port of this node at which its Pods reach a port of an imported Service. */
-export interface Outlet {
+export interface RelayOutlet {
   port: number;
   /** The protocol; absent means TCP. */
   protocol?: 'UDP';
@@ -33,12 +33,12 @@ export interface ExportedAddress {
 
 export interface RelayTable {
   peers: Record<ClusterName, RelayPeer>;
-  outlets: Outlet[];
+  outlets: RelayOutlet[];
   /** The addresses of the Services that other clusters may reach, and of the endpoints of headless ones, with their ports. */
   exported: Record<ServiceKey, ExportedAddress>;
 }
 
-export type ToRelay =
+export type MessageToRelay =
   | {
       type: 'listen';
       host: string;
@@ -54,6 +54,6 @@ export type ToRelay =
   /** The cluster no longer needs a relay. Without this message, a relay keeps running when its node exits. */
   | { type: 'end' };
 
-export type FromRelay =
+export type MessageFromRelay =
   /** Reports the port on which the relay accepts connections from other clusters. */
   { type: 'listening'; port: number } | { type: 'log'; message: string };

@@ -13,45 +13,56 @@ import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { createEventRecorder, type EventRecorder } from '#src/client/event-recorder.ts';
 import { getClusterRecord } from '#src/cluster/record-data.ts';
-import type { Federation, FederationWork } from '#src/federation/federation.ts';
-import { type ClusterName, endOf, memberRecords } from '#src/federation/shared-records.ts';
-import { Acceptance, acceptCommand, JUDGED_BY } from '#src/federation/workloads/acceptance.ts';
-import { SILENT_MS } from '#src/federation/workloads/members.ts';
+import type { Federation, FederationComponent } from '#src/federation/federation.ts';
+import { type ClusterName, memberRecords, sharedPrefixRangeEnd } from '#src/federation/shared-records.ts';
+import { ACCEPTANCE_WATCHED_TYPES, CopyAuthorizer, formatAcceptCommand } from '#src/federation/workloads/acceptance.ts';
+import { CLUSTER_UNREACHABLE_AFTER_MS } from '#src/federation/workloads/members.ts';
 import { ObjectErrors } from '#src/federation/workloads/object-errors.ts';
-import { Pace } from '#src/federation/workloads/pace.ts';
+import { RoundScheduler } from '#src/federation/workloads/pace.ts';
 import { objectRecords, shareRecords } from '#src/federation/workloads/records.ts';
-import { LocalObjects } from '#src/federation/workloads/local-objects.ts';
+import { LocalObjectCache } from '#src/federation/workloads/local-objects.ts';
 import type { WorkloadsOptions } from '#src/federation/workloads/round.ts';
 import { SharedWrites } from '#src/federation/workloads/shared-writes.ts';
-import { exportsIn } from './checked-exports.ts';
+import { readValidServiceExports } from './checked-exports.ts';
 import {
-  exportOf,
+  buildServiceExportRecord,
   type ExportRecord,
-  EXPORTS,
-  invalidExport,
+  invalidExportReason,
   type MergedExport,
   mergeExports,
+  SERVICE_EXPORTS_PREFIX,
   type ServiceKey,
 } from './exports.ts';
 import {
-  addressIn,
+  assignedClusterIp,
   endpointExport,
   exportedEndpoints,
   remoteEndpoints,
   publishedEndpoints,
   type RemoteEndpoint,
 } from './headless.ts';
-import { derivedFrom, IMPORT_TYPE, ImportWrites, keyOf } from './import-writes.ts';
-import { numbersOf, planImport, type RelayPlace, serviceImportOf } from './imports.ts';
+import {
+  exportedNameOfService,
+  SERVICE_IMPORT_TYPE,
+  ServiceImportWriter,
+  serviceKeyOfObject,
+} from './import-writes.ts';
+import { outletPortsOfService, planServiceImport, type RelayEndpoint, serviceImportOf } from './imports.ts';
 import { RELAY_ANNOTATION } from './relay-keeper.ts';
 import type { RelayTable } from './relay-table.ts';
 
 const EXPORT_TYPE = 'multicluster.x-k8s.io/v1beta1/ServiceExport';
 /** The types that are watched only while some cluster exports a Service. */
-const OTHER_TYPES = [IMPORT_TYPE, 'v1/Service', 'discovery.k8s.io/v1/EndpointSlice', 'v1/Node', ...JUDGED_BY];
+const OTHER_TYPES = [
+  SERVICE_IMPORT_TYPE,
+  'v1/Service',
+  'discovery.k8s.io/v1/EndpointSlice',
+  'v1/Node',
+  ...ACCEPTANCE_WATCHED_TYPES,
+];
 const RELAYS = 'relays/';
 
-export interface ServicesOptions extends Omit<WorkloadsOptions, 'definitions' | 'graceMs'> {
+export interface SharedServicesOptions extends Omit<WorkloadsOptions, 'definitions' | 'graceMs'> {
   /** Distributes the table to the relays of all nodes; the table is undefined if there is nothing to relay. */
   keepTable: (table: RelayTable | undefined) => Promise<void>;
   /** The address at which Pods reach a node. */
@@ -59,7 +70,7 @@ export interface ServicesOptions extends Omit<WorkloadsOptions, 'definitions' | 
 }
 
 export const shareServices =
-  (options: ServicesOptions): FederationWork =>
+  (options: SharedServicesOptions): FederationComponent =>
   (federation) => {
     const rounds = new ServiceRounds(options, federation);
     return () => rounds.stop();
@@ -71,13 +82,13 @@ interface Export extends KubeObject {
 }
 
 class ServiceRounds {
-  readonly #options: ServicesOptions;
+  readonly #options: SharedServicesOptions;
   readonly #federation: Federation;
-  readonly #local: LocalObjects;
-  readonly #pace: Pace;
-  readonly #writes: ImportWrites;
+  readonly #local: LocalObjectCache;
+  readonly #pace: RoundScheduler;
+  readonly #writes: ServiceImportWriter;
   readonly #errors: ObjectErrors;
-  readonly #acceptance: Acceptance;
+  readonly #acceptance: CopyAuthorizer;
   readonly #recorder: EventRecorder;
   /** Whether this cluster's acceptance roles have been created. */
   #isReady = false;
@@ -94,21 +105,21 @@ class ServiceRounds {
   /** The EndpointSlices of the current round, keyed by Service. */
   #slices = new Map<ServiceKey, EndpointSlice[]>();
 
-  constructor(options: ServicesOptions, federation: Federation) {
+  constructor(options: SharedServicesOptions, federation: Federation) {
     this.#options = options;
     this.#federation = federation;
     this.#errors = new ObjectErrors(options.log, () => options.term() !== undefined);
-    this.#pace = new Pace({
+    this.#pace = new RoundScheduler({
       clock: options.clock,
       log: options.log,
       what: 'Services of the federation',
       revision: () => federation.reader.local().revision,
       round: () => this.#round(),
     });
-    this.#local = new LocalObjects(options, this.#pace.changed);
-    this.#acceptance = new Acceptance({ client: options.client, federation, local: this.#local });
+    this.#local = new LocalObjectCache(options, this.#pace.changed);
+    this.#acceptance = new CopyAuthorizer({ client: options.client, federation, local: this.#local });
     this.#recorder = createEventRecorder({ ...options, component: 'federation' });
-    this.#writes = new ImportWrites(options.client, this.#local, this.#errors);
+    this.#writes = new ServiceImportWriter(options.client, this.#local, this.#errors);
   }
 
   stop(): void {
@@ -155,14 +166,17 @@ class ServiceRounds {
     if (!(await writes.send())) this.#pace.changed();
   }
 
-  #exports(view: StoreView): ReturnType<typeof exportsIn> {
-    return exportsIn(view, new Set(this.#federation.members().map(({ name }) => name)));
+  #exports(view: StoreView): ReturnType<typeof readValidServiceExports> {
+    return readValidServiceExports(view, new Set(this.#federation.members().map(({ name }) => name)));
   }
 
   /** The exports that this cluster accepts. A namespace imports Services only if it is shared with the federation. */
-  async #accepted(view: StoreView, exports: ReturnType<typeof exportsIn>): Promise<ReturnType<typeof exportsIn>> {
+  async #accepted(
+    view: StoreView,
+    exports: ReturnType<typeof readValidServiceExports>,
+  ): Promise<ReturnType<typeof readValidServiceExports>> {
     const namespaces = new Map(this.#local.of('v1/Namespace').map((one) => [one.metadata?.name ?? '', one]));
-    const accepted: ReturnType<typeof exportsIn> = new Map();
+    const accepted: ReturnType<typeof readValidServiceExports> = new Map();
     const ours = this.#namespacesOfOurs(view);
     for (const [key, some] of exports) {
       const [name = ''] = key.split('/');
@@ -203,22 +217,22 @@ class ServiceRounds {
     if (this.#unaccepted.get(text)) return;
     this.#unaccepted.set(text, true);
     const { name = '' } = namespace.metadata ?? {};
-    const message = `${text}; it does not resolve here, since this namespace is not shared with the federation; '${acceptCommand({ namespace: name })}' changes that`;
+    const message = `${text}; it does not resolve here, since this namespace is not shared with the federation; '${formatAcceptCommand({ namespace: name })}' changes that`;
     const subject = { ...namespace, apiVersion: 'v1', kind: 'Namespace' };
     this.#recorder.record(subject, { type: 'Warning', reason: 'NotAccepted', message });
   }
 
   async #findImports(): Promise<boolean> {
     const { items } = await this.#options.client.list(SERVICES, { labelSelector: MULTICLUSTER_SERVICE_LABEL });
-    return items.some((service) => derivedFrom(service) !== undefined);
+    return items.some((service) => exportedNameOfService(service) !== undefined);
   }
 
   /** Deletes the records that removed clusters have published, which nobody reads any more. */
   #forgetRemoved(view: StoreView, members: ReadonlySet<ClusterName>, writes: SharedWrites): void {
     const term = this.#federation.leadingTerm();
     if (term === undefined) return;
-    for (const prefix of [EXPORTS, RELAYS]) {
-      for (const { key } of view.range({ from: prefix, to: endOf(prefix), ...WHOLE_RANGE }).items) {
+    for (const prefix of [SERVICE_EXPORTS_PREFIX, RELAYS]) {
+      for (const { key } of view.range({ from: prefix, to: sharedPrefixRangeEnd(prefix), ...WHOLE_RANGE }).items) {
         if (!members.has(clusterIn(key, prefix))) writes.remove(key, { type: 'entryTerm', term });
       }
     }
@@ -227,7 +241,9 @@ class ServiceRounds {
   #heard(): Set<ClusterName> {
     const members = this.#federation.members();
     return new Set(
-      members.flatMap(({ name, isSelf, lastHeardMs }) => (isSelf || lastHeardMs < SILENT_MS ? [name] : [])),
+      members.flatMap(({ name, isSelf, lastHeardMs }) =>
+        isSelf || lastHeardMs < CLUSTER_UNREACHABLE_AFTER_MS ? [name] : [],
+      ),
     );
   }
 
@@ -260,7 +276,7 @@ class ServiceRounds {
   }
 
   #services(): Map<ServiceKey, Service> {
-    return new Map(this.#local.of<Service>('v1/Service').map((service) => [keyOf(service), service]));
+    return new Map(this.#local.of<Service>('v1/Service').map((service) => [serviceKeyOfObject(service), service]));
   }
 
   /** Publishes this cluster's exports and the addresses of its relays. */
@@ -270,9 +286,9 @@ class ServiceRounds {
     const before = this.#exports(view);
     const valid = new Set<ServiceKey>();
     for (const one of this.#local.of<Export>(EXPORT_TYPE)) {
-      const key = keyOf(one);
+      const key = serviceKeyOfObject(one);
       const service = services.get(key);
-      if (service === undefined || invalidExport(service) !== undefined) continue;
+      if (service === undefined || invalidExportReason(service) !== undefined) continue;
       valid.add(key);
       const ready = this.#slicesOf(key)
         .flatMap(({ endpoints }) => endpoints ?? [])
@@ -285,11 +301,11 @@ class ServiceRounds {
         ...(labels && { labels }),
         ...(annotations && { annotations }),
       };
-      const record = exportOf(service, ready, created);
-      if (!deepEqual(record, before.get(key)?.get(self))) writes.put(`${EXPORTS}${self}/${key}`, record);
+      const record = buildServiceExportRecord(service, ready, created);
+      if (!deepEqual(record, before.get(key)?.get(self))) writes.put(`${SERVICE_EXPORTS_PREFIX}${self}/${key}`, record);
     }
     for (const [key, exports] of before)
-      if (exports.has(self) && !valid.has(key)) writes.remove(`${EXPORTS}${self}/${key}`);
+      if (exports.has(self) && !valid.has(key)) writes.remove(`${SERVICE_EXPORTS_PREFIX}${self}/${key}`);
     const addresses = this.#nodes().flatMap(({ metadata }) => metadata.annotations?.[RELAY_ANNOTATION] ?? []);
     const known = getClusterRecord<{ addresses: string[] }>(view, RELAYS + self)?.addresses;
     if (!deepEqual(addresses, known)) writes.put(RELAYS + self, { addresses });
@@ -300,8 +316,8 @@ class ServiceRounds {
     const services = this.#services();
     const resource = this.#local.resourceOf(EXPORT_TYPE);
     for (const one of this.#local.of<Export>(EXPORT_TYPE)) {
-      const why = invalidExport(services.get(keyOf(one)));
-      const conflicts = merged.get(keyOf(one))?.conflicts ?? [];
+      const why = invalidExportReason(services.get(serviceKeyOfObject(one)));
+      const conflicts = merged.get(serviceKeyOfObject(one))?.conflicts ?? [];
       const conditions = [
         this.#condition(one, 'Valid', why === undefined, why ?? 'Valid'),
         this.#condition(one, 'Ready', why === undefined, why === undefined ? 'Exported' : 'Failed'),
@@ -309,7 +325,7 @@ class ServiceRounds {
       ];
       if (resource === undefined || deepEqual(conditions, one.status?.conditions)) continue;
       const changed = { ...one, status: { conditions } } as KubeObject;
-      await this.#errors.apart('export', keyOf(one), () =>
+      await this.#errors.apart('export', serviceKeyOfObject(one), () =>
         this.#options.client.update(resource, changed, { subresource: 'status', term }),
       );
     }
@@ -350,7 +366,7 @@ class ServiceRounds {
   #remoteAddresses(key: ServiceKey, services: Map<ServiceKey, Service>): (RemoteEndpoint & { ip: string })[] {
     const [namespace = ''] = key.split('/');
     const all = (this.#remoteEndpoints.get(key) ?? []).flatMap((endpoint) => {
-      const ip = addressIn(services.get(`${namespace}/${importedServiceName(endpoint.name)}`));
+      const ip = assignedClusterIp(services.get(`${namespace}/${importedServiceName(endpoint.name)}`));
       return ip === undefined ? [] : [{ ...endpoint, ip }];
     });
     const heard = this.#heard();
@@ -364,7 +380,7 @@ class ServiceRounds {
     const relays = this.#relays();
     const table: RelayTable = { peers: this.#peers(view), outlets: [], exported: this.#exported(merged, services) };
     this.#recordOutlets(services, merged);
-    const imports = new Set(this.#local.of(IMPORT_TYPE).map(keyOf));
+    const imports = new Set(this.#local.of(SERVICE_IMPORT_TYPE).map(serviceKeyOfObject));
     for (const [key, one] of merged) {
       const [namespace = '', name = ''] = key.split('/');
       if (!namespaces.has(namespace)) continue;
@@ -374,11 +390,11 @@ class ServiceRounds {
       const isTaken = (port: number): boolean => (this.#outlets.get(port) ?? key) !== key;
       const input = { self: this.#federation.self, namespace, name, merged: one, derived, relays, isTaken, far };
       await this.#errors.apart('import', key, async () => {
-        if (derived !== undefined && derivedFrom(derived) !== name)
+        if (derived !== undefined && exportedNameOfService(derived) !== name)
           throw new Error(`the Service ${derived.metadata.name} already exists and has another owner`);
-        const plan = planImport({ ...input, own: own && { service: own, slices: this.#slicesOf(key) } });
+        const plan = planServiceImport({ ...input, own: own && { service: own, slices: this.#slicesOf(key) } });
         table.outlets.push(...plan.outlets);
-        for (const port of Object.values(numbersOf(plan.service))) this.#outlets.set(port, key);
+        for (const port of Object.values(outletPortsOfService(plan.service))) this.#outlets.set(port, key);
         const known = this.#slicesOf(`${namespace}/${importedServiceName(name)}`);
         await this.#writes.apply(SERVICES, plan.service, { term, isThere: derived !== undefined });
         for (const slice of plan.slices) {
@@ -413,13 +429,14 @@ class ServiceRounds {
   #recordOutlets(services: Map<ServiceKey, Service>, merged: Map<ServiceKey, MergedExport>): void {
     for (const [port, key] of this.#outlets) if (!merged.has(key)) this.#outlets.delete(port);
     for (const service of services.values()) {
-      const key = `${service.metadata.namespace}/${derivedFrom(service)}`;
+      const key = `${service.metadata.namespace}/${exportedNameOfService(service)}`;
       if (!merged.has(key)) continue;
-      for (const port of Object.values(numbersOf(service))) if (!this.#outlets.has(port)) this.#outlets.set(port, key);
+      for (const port of Object.values(outletPortsOfService(service)))
+        if (!this.#outlets.has(port)) this.#outlets.set(port, key);
     }
   }
 
-  #relays(): RelayPlace[] {
+  #relays(): RelayEndpoint[] {
     const places = this.#nodes().flatMap((node) => {
       const address = this.#options.addressOf(node);
       return address === undefined ? [] : [{ address, name: node.metadata.name ?? '' }];
@@ -449,7 +466,7 @@ class ServiceRounds {
         const service = services.get(key);
         if (service?.spec?.clusterIP === 'None')
           return Object.entries(exportedEndpoints(key, service, this.#slicesOf(key)));
-        const ip = addressIn(service);
+        const ip = assignedClusterIp(service);
         const of = (protocol: string): number[] =>
           (service?.spec?.ports ?? []).flatMap((one) => ((one.protocol ?? 'TCP') === protocol ? [one.port] : []));
         return ip === undefined ? [] : [[key, { ip, ports: of('TCP'), udpPorts: of('UDP') }]];

@@ -24,29 +24,40 @@ import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { groupOf, homeGroupOf, newNamespacesGroupOf, type Sender, userOf } from '#src/federation/identities.ts';
+import {
+  clusterUserName,
+  type FederatedSender,
+  federationGroupName,
+  newNamespacesGroupName,
+  ownerClusterGroupName,
+} from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import { dependenciesOf } from '../placement/dependencies.ts';
-import { CLUSTER_ROLE_BINDINGS, ROLE_BINDINGS } from './default-access.ts';
-import type { LocalObjects } from './local-objects.ts';
+import { FEDERATION_CLUSTER_BINDINGS, FEDERATION_ROLE_BINDINGS } from './default-access.ts';
+import type { LocalObjectCache } from './local-objects.ts';
 import {
+  apiVersionKindOf,
+  KeyedMemo,
   keyOfObject,
-  type ObjectKey,
   type ObjectRecord,
-  Remembered,
+  type PropagatedObjectKey,
   sameItems,
-  Steady,
+  StableValue,
   type TypeName,
-  typeOf,
 } from './records.ts';
-import { beyond, type Need, needsOf, type Surroundings } from './required-rights.ts';
+import {
+  extraPermissionsOf,
+  type ReceivingClusterContext,
+  type RequiredPermission,
+  requiredPermissionsOf,
+} from './required-rights.ts';
 
 const REVIEWS: ResourceRef = { group: 'authorization.k8s.io', version: 'v1', resource: 'subjectaccessreviews' };
 /**
  * The types that authorization depends on. Bindings grant permissions, and the objects themselves show which are copies
  * and which belong to this cluster.
  */
-export const JUDGED_BY: readonly TypeName[] = [
+export const ACCEPTANCE_WATCHED_TYPES: readonly TypeName[] = [
   'rbac.authorization.k8s.io/v1/RoleBinding',
   'rbac.authorization.k8s.io/v1/ClusterRoleBinding',
   'rbac.authorization.k8s.io/v1/Role',
@@ -54,18 +65,21 @@ export const JUDGED_BY: readonly TypeName[] = [
   'v1/Namespace',
   'v1/ServiceAccount',
 ];
-export const CONFIRM_PATH = 'workloads.confirm';
+export const OWNER_CONFIRM_PATH = 'workloads.confirm';
 const CONFIRM_MS = 3000;
 const BOOTSTRAPPING_LABEL = 'kubernetes.io/bootstrapping';
 const EVERYBODY = 'system:serviceaccounts';
 
 /** The request that asks an owner cluster to confirm that it wrote this object. */
-export interface Confirmation {
+export interface OwnerConfirmationRequest {
   object: KubeObject;
   overrides: unknown[];
 }
 
-export const confirmationOf = ({ object, overrides }: ObjectRecord): Confirmation => ({ object, overrides });
+export const buildOwnerConfirmation = ({ object, overrides }: ObjectRecord): OwnerConfirmationRequest => ({
+  object,
+  overrides,
+});
 
 interface Rights {
   namespaces: ReadonlySet<string>;
@@ -77,8 +91,8 @@ interface Rights {
   bound: ReadonlySet<string>;
 }
 
-export interface Sent {
-  key: ObjectKey;
+export interface IncomingCopy {
+  key: PropagatedObjectKey;
   record: ObjectRecord;
   /** The object without the edits that its owner cluster has not applied yet. */
   base: KubeObject;
@@ -88,7 +102,7 @@ export interface Sent {
 }
 
 /** The reason why an object is not accepted, with the command that would allow it. */
-export interface Refusal {
+export interface CopyRejection {
   message: string;
   /** Set if the object may be accepted shortly, so that an existing copy is kept. */
   isWaiting?: true;
@@ -97,16 +111,16 @@ export interface Refusal {
 interface Authorization {
   client: Client;
   federation: Federation;
-  local: LocalObjects;
+  local: LocalObjectCache;
 }
 
-export class Acceptance {
+export class CopyAuthorizer {
   readonly #client: Client;
   readonly #federation: Federation;
-  readonly #local: LocalObjects;
-  readonly #objects = new Steady<KubeObject[]>(sameItems);
+  readonly #local: LocalObjectCache;
+  readonly #objects = new StableValue<KubeObject[]>(sameItems);
   #rights: { of: KubeObject[]; rights: Rights } | undefined;
-  readonly #authorized = new Remembered<Promise<Refusal | undefined>>();
+  readonly #authorized = new KeyedMemo<Promise<CopyRejection | undefined>>();
   /** The clusters that have not responded in this round. */
   readonly #silent = new Set<ClusterName>();
   /** Cached authorization results, until this cluster's roles change. */
@@ -119,7 +133,7 @@ export class Acceptance {
   }
 
   /** Authorizes an object from another cluster. Returns the reason for rejecting it, or undefined if it is accepted. */
-  async refusal(sent: Sent): Promise<Refusal | undefined> {
+  async refusal(sent: IncomingCopy): Promise<CopyRejection | undefined> {
     const rights = this.#present();
     const { key, record, copy, stored } = sent;
     const isCopy = stored?.metadata?.labels?.[OWNER_CLUSTER_LABEL];
@@ -132,7 +146,7 @@ export class Acceptance {
 
   /** Whether the acceptance roles exist. Nothing can be decided until the first leader has created them. */
   isReady(): boolean {
-    const marker = groupOf(this.#federation.name);
+    const marker = federationGroupName(this.#federation.name);
     return this.#local
       .of('rbac.authorization.k8s.io/v1/ClusterRoleBinding')
       .some((one) => one.metadata?.name === marker);
@@ -143,9 +157,14 @@ export class Acceptance {
     this.#present();
     const sender = {
       ...this.#anybody(false, cluster),
-      user: userOf(cluster, this.#federation.certificateOf?.(cluster)),
+      user: clusterUserName(cluster, this.#federation.certificateOf?.(cluster)),
     };
-    const need: Need = { verb: 'create', group: 'multicluster.x-k8s.io', resource: 'serviceimports', namespace };
+    const need: RequiredPermission = {
+      verb: 'create',
+      group: 'multicluster.x-k8s.io',
+      resource: 'serviceimports',
+      namespace,
+    };
     return (await this.#missing([need], sender)) === undefined;
   }
 
@@ -155,7 +174,10 @@ export class Acceptance {
     this.#silent.clear();
   }
 
-  async #authorize({ key, record, base, copy, stored }: Sent, rights: Rights): Promise<Refusal | undefined> {
+  async #authorize(
+    { key, record, base, copy, stored }: IncomingCopy,
+    rights: Rights,
+  ): Promise<CopyRejection | undefined> {
     const { home } = record;
     const { self } = this.#federation;
     const what = `${copy.kind} ${copy.metadata?.name}`;
@@ -165,15 +187,15 @@ export class Acceptance {
     // A kind that this cluster does not serve is reported later, when the copy is written.
     if (kind === undefined) return undefined;
     const namespace = copy.metadata?.namespace;
-    let needs: Need[];
+    let needs: RequiredPermission[];
     try {
-      needs = needsOf(copy, kind, this.#surroundings(rights, stored, home));
+      needs = requiredPermissionsOf(copy, kind, this.#surroundings(rights, stored, home));
     } catch (error) {
       return { message: `${what} cannot be read: ${errorMessageOf(error)}` };
     }
     const isNew = namespace !== undefined && !rights.namespaces.has(namespace);
     const anybody = this.#anybody(isNew, home);
-    const waiting = (message: string): Refusal => ({ message, isWaiting: true });
+    const waiting = (message: string): CopyRejection => ({ message, isWaiting: true });
     const late = waiting(
       `a change of ${what} that was made outside of cluster ${home} counts in ${self} when ${home} has it`,
     );
@@ -182,7 +204,7 @@ export class Acceptance {
       // Any cluster may have made these edits, including one whose namespace of this name is unrelated.
       return (await this.#missing(newlyNamed(base, copy), this.#anybody(isNew))) === undefined ? undefined : late;
     }
-    const own = { ...anybody, user: userOf(home, this.#federation.certificateOf?.(home)) };
+    const own = { ...anybody, user: clusterUserName(home, this.#federation.certificateOf?.(home)) };
     const lacking = await this.#missing(needs, own);
     if (lacking !== undefined) return { message: await this.#refused(lacking, { what, home, isNew }) };
     if (record.edits !== undefined) return late;
@@ -192,7 +214,7 @@ export class Acceptance {
   }
 
   async #refused(
-    need: Need,
+    need: RequiredPermission,
     { what, home, isNew }: { what: string; home: ClusterName; isNew: boolean },
   ): Promise<string> {
     const { self } = this.#federation;
@@ -200,9 +222,9 @@ export class Acceptance {
     const isOrdinary =
       namespace !== undefined && !isNew && (await this.#missing([need], this.#anybody(true, home))) === undefined;
     if (isOrdinary)
-      return `the namespace ${namespace} of cluster ${self} is not shared with the federation; '${acceptCommand({ namespace })}' there changes that`;
+      return `the namespace ${namespace} of cluster ${self} is not shared with the federation; '${formatAcceptCommand({ namespace })}' there changes that`;
     const reason = why === undefined ? '' : `: ${why}`;
-    return `cluster ${self} does not accept ${what} from cluster ${home}${reason}; '${acceptCommand({ need, from: home })}' there allows it`;
+    return `cluster ${self} does not accept ${what} from cluster ${home}${reason}; '${formatAcceptCommand({ need, from: home })}' there allows it`;
   }
 
   /**
@@ -218,22 +240,23 @@ export class Acceptance {
     const rights = this.#present();
     // A ServiceAccount that was copied here may also have been granted permissions.
     const here = this.#surroundings(rights, undefined, this.#federation.self);
-    const known = new Set(beyond(before, namespace, here).map(({ why }) => why));
-    const update: Need = {
+    const known = new Set(extraPermissionsOf(before, namespace, here).map(({ why }) => why));
+    const update: RequiredPermission = {
       verb: 'create',
       group: kind.group,
       resource: kind.resource,
       name,
       ...(namespace && { namespace }),
     };
-    const needs: Need[] = [
+    const needs: RequiredPermission[] = [
       ...(isEditable ? [] : [update]),
-      ...beyond(after, namespace, here).filter(({ why }) => !known.has(why)),
+      ...extraPermissionsOf(after, namespace, here).filter(({ why }) => !known.has(why)),
       ...newlyNamed(before, after),
     ];
     const missing = await this.#missing(needs, this.#anybody(false));
     if (missing === undefined) return undefined;
-    const command = missing.verb === 'get' ? acceptCommand({ namespace }) : acceptCommand({ need: missing });
+    const command =
+      missing.verb === 'get' ? formatAcceptCommand({ namespace }) : formatAcceptCommand({ need: missing });
     return `this cluster does not accept it${missing.why === undefined ? '' : `: ${missing.why}`}; '${command}' allows it`;
   }
 
@@ -241,19 +264,19 @@ export class Acceptance {
    * The sender identity that any cluster of the federation has. `home` is the object's owner cluster, as the shared
    * state claims. It lacks `system:authenticated`, which contains only this cluster's own users.
    */
-  #anybody(isNew: boolean, home?: ClusterName): Sender {
+  #anybody(isNew: boolean, home?: ClusterName): FederatedSender {
     const { name } = this.#federation;
-    const own = home === undefined ? [] : [homeGroupOf(name, home, this.#federation.certificateOf?.(home))];
-    const groups = [groupOf(name), ...own, ...(isNew ? [newNamespacesGroupOf(name)] : [])];
+    const own = home === undefined ? [] : [ownerClusterGroupName(name, home, this.#federation.certificateOf?.(home))];
+    const groups = [federationGroupName(name), ...own, ...(isNew ? [newNamespacesGroupName(name)] : [])];
     return { user: 'kontiki:cluster', groups };
   }
 
   #kindOf(object: KubeObject): ApiKind | undefined {
-    return this.#client.kinds().find((one) => typeOf(one) === typeOf(object));
+    return this.#client.kinds().find((one) => apiVersionKindOf(one) === apiVersionKindOf(object));
   }
 
   #present(): Rights {
-    const of = this.#objects.of(JUDGED_BY.flatMap((type) => this.#local.of(type)));
+    const of = this.#objects.of(ACCEPTANCE_WATCHED_TYPES.flatMap((type) => this.#local.of(type)));
     if (this.#rights?.of !== of) {
       this.#rights = { of, rights: rightsIn(of) };
       this.#decisions.clear();
@@ -261,7 +284,11 @@ export class Acceptance {
     return this.#rights.rights;
   }
 
-  #surroundings({ accounts, bound }: Rights, stored: KubeObject | undefined, home: ClusterName): Surroundings {
+  #surroundings(
+    { accounts, bound }: Rights,
+    stored: KubeObject | undefined,
+    home: ClusterName,
+  ): ReceivingClusterContext {
     return {
       stored,
       home,
@@ -276,12 +303,18 @@ export class Acceptance {
   }
 
   /** The first required permission that the sender lacks. */
-  async #missing(needs: readonly Need[], sender: Sender): Promise<Need | undefined> {
+  async #missing(
+    needs: readonly RequiredPermission[],
+    sender: FederatedSender,
+  ): Promise<RequiredPermission | undefined> {
     for (const need of needs) if (!(await this.#isAllowed(need, sender))) return need;
     return undefined;
   }
 
-  #isAllowed({ why: _reported, ...resourceAttributes }: Need, { user, groups }: Sender): Promise<boolean> {
+  #isAllowed(
+    { why: _reported, ...resourceAttributes }: RequiredPermission,
+    { user, groups }: FederatedSender,
+  ): Promise<boolean> {
     const spec = { user, groups, resourceAttributes };
     const key = JSON.stringify(spec);
     let answer = this.#decisions.get(key);
@@ -299,7 +332,9 @@ export class Acceptance {
     // An unreachable owner cluster is skipped, so that it does not delay the round once for each of its objects.
     if (this.#silent.has(home)) return false;
     try {
-      const answer = await this.#federation.ask(home, CONFIRM_PATH, confirmationOf(record), { timeoutMs: CONFIRM_MS });
+      const answer = await this.#federation.ask(home, OWNER_CONFIRM_PATH, buildOwnerConfirmation(record), {
+        timeoutMs: CONFIRM_MS,
+      });
       return (answer as { isMine?: unknown }).isMine === true;
     } catch (error) {
       if (isApiError(error)) throw error;
@@ -310,7 +345,7 @@ export class Acceptance {
 }
 
 /** The permissions needed for the references that an edit adds to other objects in the same namespace. */
-function newlyNamed(before: KubeObject, after: KubeObject): Need[] {
+function newlyNamed(before: KubeObject, after: KubeObject): RequiredPermission[] {
   const namespace = after.metadata?.namespace ?? '';
   const named = new Set(dependenciesOf(before).map((one) => `${one.kind}/${one.name}`));
   return dependenciesOf(after)
@@ -355,31 +390,31 @@ function accountOf(
  * Describes what a running Pod can access beyond its containers, if anything. Anyone who can exec into the Pod gets the
  * same access.
  */
-export async function reachOf(client: Client, pod: Pod): Promise<string | undefined> {
+export async function describePodExtraAccess(client: Client, pod: Pod): Promise<string | undefined> {
   const { name = '', namespace = '' } = pod.metadata;
   const [bindings, clusterBindings] = await Promise.all([
-    client.list(ROLE_BINDINGS, { namespace }),
-    client.list(CLUSTER_ROLE_BINDINGS),
+    client.list(FEDERATION_ROLE_BINDINGS, { namespace }),
+    client.list(FEDERATION_CLUSTER_BINDINGS),
   ]);
   const typed = [
     ...bindings.items.map((one) => ({ ...one, kind: 'RoleBinding' })),
     ...clusterBindings.items.map((one) => ({ ...one, kind: 'ClusterRoleBinding' })),
   ];
   const { bound } = rightsIn(typed);
-  const hasRights: Surroundings['hasRights'] = ({ name: account }) =>
+  const hasRights: ReceivingClusterContext['hasRights'] = ({ name: account }) =>
     [`${namespace}/${account}`, `${namespace}/`, '/'].some((key) => bound.has(key));
   const { nodeName: _placed, priorityClassName: _class, ...spec } = pod.spec ?? { containers: [] };
   const plain = { kind: 'Pod', metadata: { name, namespace }, spec } as KubeObject;
-  return beyond(plain, namespace, { hasRights, stored: undefined, home: '' })[0]?.why;
+  return extraPermissionsOf(plain, namespace, { hasRights, stored: undefined, home: '' })[0]?.why;
 }
 
 /** The command with which an administrator grants a missing permission. */
-export function acceptCommand({
+export function formatAcceptCommand({
   need,
   namespace,
   from,
 }: {
-  need?: Need;
+  need?: RequiredPermission;
   namespace?: string;
   from?: ClusterName;
 }): string {
@@ -397,6 +432,6 @@ export function acceptCommand({
   ].join(' ');
 }
 
-/** Answers a `Confirmation` request: whether it matches this cluster's own record. */
-export const isConfirmed = (mine: ObjectRecord | undefined, asked: unknown): boolean =>
-  mine !== undefined && deepEqual(JSON.parse(JSON.stringify(confirmationOf(mine))), asked);
+/** Answers a `OwnerConfirmationRequest` request: whether it matches this cluster's own record. */
+export const matchesOwnerConfirmation = (mine: ObjectRecord | undefined, asked: unknown): boolean =>
+  mine !== undefined && deepEqual(JSON.parse(JSON.stringify(buildOwnerConfirmation(mine))), asked);

@@ -1,5 +1,5 @@
 /**
- * Implements `kontiki federation accept` and `refuse`, which write the roles and bindings that grant or revoke the
+ * Implements `kontiki federation accept` and `revokeFederationAccess`, which write the roles and bindings that grant or revoke the
  * permissions of other clusters. Writing them by hand has the same effect.
  */
 import { isApiError } from '#src/api/api-error.ts';
@@ -10,27 +10,27 @@ import { CLUSTER_ROLES, NAMESPACES } from '#src/api/resources.ts';
 import { FEDERATION_MANAGER } from '#src/api/well-known.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import {
-  authorOf,
-  clusterOf,
-  knownBy,
-  groupOf,
-  newNamespacesGroupOf,
-  userOf,
-  visitorOf,
-  visitorsGroupOf,
+  clusterAuthorId,
+  clusterOfRbacSubject,
+  withCertificateFingerprint,
+  federationGroupName,
+  newNamespacesGroupName,
+  clusterUserName,
+  remoteUserName,
+  remoteUsersGroupName,
 } from '#src/federation/identities.ts';
 import { Fault } from '#src/base/fault.ts';
 import {
-  beginNamespaces,
-  closeNamespace,
-  CLUSTER_ROLE_BINDINGS,
+  FEDERATION_CLUSTER_BINDINGS,
+  FEDERATION_ROLE_BINDINGS,
+  FEDERATION_WORKLOADS_ROLE,
   type LocalWriter,
-  openNamespace,
-  ROLE_BINDINGS,
-  VISITORS,
-  WORKLOADS,
+  REMOTE_USERS_ROLE,
+  setNewNamespacesAllowed,
+  shareNamespace,
+  unshareNamespace,
 } from './default-access.ts';
-import { trustAgain } from './known-clusters.ts';
+import { trustRejoinedCluster } from './known-clusters.ts';
 
 const RBAC = 'rbac.authorization.k8s.io';
 const PREFIX = 'kontiki:accepts:';
@@ -40,7 +40,7 @@ const BEYOND = new Map([
   ['services/externalips', 'Services with externalIPs'],
 ]);
 
-/** The arguments of `accept` and `refuse`. */
+/** The arguments of `grantFederationAccess` and `revokeFederationAccess`. */
 interface GrantRequest {
   /**
    * What to grant: a resource as kubectl names it, one of `BEYOND`, or `all`, `users` or `new-namespaces`. If absent, a
@@ -53,7 +53,7 @@ interface GrantRequest {
 }
 
 /** One grant in the output of `kontiki federation accepts`. */
-export interface Accepted {
+export interface FederationGrant {
   what: string;
   namespace?: string;
   /** The cluster that the grant is for; absent means all clusters of the federation. */
@@ -84,7 +84,11 @@ function parse({ client }: LocalWriter, body: unknown, federation: Federation): 
   return asked;
 }
 
-export async function accept(writer: LocalWriter, federation: Federation, body: unknown): Promise<{ message: string }> {
+export async function grantFederationAccess(
+  writer: LocalWriter,
+  federation: Federation,
+  body: unknown,
+): Promise<{ message: string }> {
   const asked = parse(writer, body, federation);
   const { what, namespace, from } = asked;
   if (namespace !== undefined) await requireNamespace(writer, namespace);
@@ -96,16 +100,16 @@ export async function accept(writer: LocalWriter, federation: Federation, body: 
     return { message: `cluster ${from} may do here what it could before it joined again` };
   }
   if (what === 'new-namespaces') {
-    await beginNamespaces(writer, federation.name, true);
+    await setNewNamespacesAllowed(writer, federation.name, true);
     return { message: `${whom} may create namespaces here` };
   }
   if (what === undefined && from === undefined) {
-    await openNamespace(writer, namespace!, federation);
+    await shareNamespace(writer, namespace!, federation);
     return { message: `the namespace ${namespace} is shared with the federation ${federation.name}` };
   }
   const { role, description } = roleFor(writer, asked);
   if (role.rules !== undefined) await apply(writer, role);
-  const resource = namespace === undefined ? CLUSTER_ROLE_BINDINGS : ROLE_BINDINGS;
+  const resource = namespace === undefined ? FEDERATION_CLUSTER_BINDINGS : FEDERATION_ROLE_BINDINGS;
   await apply(
     writer,
     {
@@ -121,23 +125,27 @@ export async function accept(writer: LocalWriter, federation: Federation, body: 
 }
 
 /** Revokes a grant. Existing copies stay; only copies that grant permissions, and webhooks, are removed at once. */
-export async function refuse(writer: LocalWriter, federation: Federation, body: unknown): Promise<{ message: string }> {
+export async function revokeFederationAccess(
+  writer: LocalWriter,
+  federation: Federation,
+  body: unknown,
+): Promise<{ message: string }> {
   const asked = parse(writer, body, federation);
   const { what, namespace, from } = asked;
   if (what === undefined && namespace === undefined) throw bad('a resource or --namespace must be given');
   if (what === 'new-namespaces') {
-    await beginNamespaces(writer, federation.name, false);
+    await setNewNamespacesAllowed(writer, federation.name, false);
     return { message: 'other clusters can no longer create namespaces here' };
   }
   if (what === undefined && from === undefined) {
-    await closeNamespace(writer, namespace!, federation.name);
+    await unshareNamespace(writer, namespace!, federation.name);
     return {
       message: `the namespace ${namespace} does not participate in the federation; objects of other clusters stay in it`,
     };
   }
   roleFor(writer, asked);
   try {
-    const resource = namespace === undefined ? CLUSTER_ROLE_BINDINGS : ROLE_BINDINGS;
+    const resource = namespace === undefined ? FEDERATION_CLUSTER_BINDINGS : FEDERATION_ROLE_BINDINGS;
     await writer.client.delete(resource, bindingName(asked), { ...(namespace && { namespace }), term: writer.term });
   } catch (error) {
     if (!isApiError(error, 'NotFound')) throw error;
@@ -156,11 +164,13 @@ async function acceptNewCertificate(
   cluster: string,
 ): Promise<void> {
   const certificate = certificateFor(federation, cluster);
-  await trustAgain({ client, term }, cluster, authorOf(cluster, certificate));
-  for (const resource of [CLUSTER_ROLE_BINDINGS, ROLE_BINDINGS]) {
+  await trustRejoinedCluster({ client, term }, cluster, clusterAuthorId(cluster, certificate));
+  for (const resource of [FEDERATION_CLUSTER_BINDINGS, FEDERATION_ROLE_BINDINGS]) {
     for (const binding of (await client.list<RoleBinding | ClusterRoleBinding>(resource)).items) {
       const subjects = binding.subjects?.map((one) =>
-        clusterOf(one.name) === cluster ? { ...one, name: knownBy(one.name, certificate) } : one,
+        clusterOfRbacSubject(one.name) === cluster
+          ? { ...one, name: withCertificateFingerprint(one.name, certificate) }
+          : one,
       );
       if (subjects === undefined || deepEqual(subjects, binding.subjects)) continue;
       await client.update<KubeObject & { subjects: Subject[] }>(
@@ -179,19 +189,20 @@ function certificateFor(federation: Federation, cluster: string): string {
 }
 
 /** Lists the grants to other clusters. It reads all bindings, including hand-written ones. */
-export async function accepts({ client }: LocalWriter, { name }: Federation): Promise<Accepted[]> {
-  const lists = [CLUSTER_ROLE_BINDINGS, ROLE_BINDINGS].map((resource) =>
+export async function listFederationGrants({ client }: LocalWriter, { name }: Federation): Promise<FederationGrant[]> {
+  const lists = [FEDERATION_CLUSTER_BINDINGS, FEDERATION_ROLE_BINDINGS].map((resource) =>
     client.list<RoleBinding | ClusterRoleBinding>(resource),
   );
   const found = (await Promise.all(lists)).flatMap(({ items }) => items);
   return found.flatMap(({ metadata, roleRef, subjects = [] }) =>
-    subjects.flatMap((subject): Accepted[] => {
-      if (roleRef.name === VISITORS) return [];
-      const from = clusterOf(subject.name);
-      const isNew = subject.name === newNamespacesGroupOf(name);
-      if (from === undefined && subject.name !== groupOf(name) && !isNew) return [];
+    subjects.flatMap((subject): FederationGrant[] => {
+      if (roleRef.name === REMOTE_USERS_ROLE) return [];
+      const from = clusterOfRbacSubject(subject.name);
+      const isNew = subject.name === newNamespacesGroupName(name);
+      if (from === undefined && subject.name !== federationGroupName(name) && !isNew) return [];
       const role = roleRef.name === 'cluster-admin' ? 'all' : roleRef.name.replace(PREFIX, '').replace(':', '/');
-      const what = roleRef.name === WORKLOADS ? `ordinary workloads${isNew ? ' in new namespaces' : ''}` : role;
+      const what =
+        roleRef.name === FEDERATION_WORKLOADS_ROLE ? `ordinary workloads${isNew ? ' in new namespaces' : ''}` : role;
       return [{ what, ...(metadata.namespace && { namespace: metadata.namespace }), ...(from && { from }) }];
     }),
   );
@@ -205,11 +216,11 @@ function subjectsOf({ what, from }: GrantRequest, federation: Federation): Subje
   const isUsers = what === 'users';
   const subject = (kind: 'User' | 'Group', called: string): Subject =>
     ({ apiGroup: RBAC, kind, name: called }) as Subject;
-  if (from === undefined) return [subject('Group', isUsers ? visitorsGroupOf(name) : groupOf(name))];
+  if (from === undefined) return [subject('Group', isUsers ? remoteUsersGroupName(name) : federationGroupName(name))];
   const certificate = certificateFor(federation, from);
-  const visitor = subject('User', visitorOf(from, certificate));
+  const visitor = subject('User', remoteUserName(from, certificate));
   if (isUsers) return [visitor];
-  return [subject('User', userOf(from, certificate)), ...(what === 'all' ? [visitor] : [])];
+  return [subject('User', clusterUserName(from, certificate)), ...(what === 'all' ? [visitor] : [])];
 }
 
 interface Role extends KubeObject {
@@ -227,7 +238,7 @@ function roleFor({ client }: LocalWriter, asked: GrantRequest): { role: Role; de
   });
   const named = name === undefined ? {} : { resourceNames: [name] };
   const own = `${PREFIX}${[what?.replaceAll('/', ':'), name].filter((one) => one !== undefined).join(':')}`;
-  if (what === undefined) return { role: role(WORKLOADS), description: 'ordinary workloads' };
+  if (what === undefined) return { role: role(FEDERATION_WORKLOADS_ROLE), description: 'ordinary workloads' };
   if (what === 'all') {
     if (from === undefined) throw bad('--from must name the cluster that may do everything');
     return { role: role('cluster-admin'), description: 'everything' };

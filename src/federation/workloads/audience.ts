@@ -8,13 +8,13 @@
  * The other eligible clusters are on standby: they get the key from a helper cluster once the Secret is placed there,
  * so failover still works while the owner cluster is down.
  */
-import type { Author } from '#src/federation/identities.ts';
+import type { ClusterAuthorId } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import { matchesCluster } from '../placement/affinity.ts';
-import type { Member } from '../placement/member.ts';
+import type { PlacementCluster } from '../placement/member.ts';
 import type { PropagationSpec } from '../placement/policy.ts';
-import { isHere } from './copies.ts';
-import type { ObjectKey, ObjectRecord, PlacementRecord } from './records.ts';
+import { isPlacedInCluster } from './copies.ts';
+import type { ObjectRecord, PlacementRecord, PropagatedObjectKey } from './records.ts';
 
 /**
  * The maximum number of helper clusters per standby cluster. Each can release a Secret's key to it; several are needed
@@ -22,24 +22,24 @@ import type { ObjectKey, ObjectRecord, PlacementRecord } from './records.ts';
  */
 const HELPERS_MAX = 4;
 
-export interface Audience {
+export interface ObjectAudience {
   /**
    * The clusters that the object's policies admit, and those that still have an earlier copy. The owner cluster is not
    * included.
    */
   sites: ClusterName[];
   /** The key holders; present only for a Secret. */
-  keys?: KeyHolders;
+  keys?: SecretKeyHolders;
 }
 
-export interface KeyHolders {
+export interface SecretKeyHolders {
   /** The clusters that can read the Secret, starting with the owner cluster. */
-  readers: Author[];
+  readers: ClusterAuthorId[];
   /**
    * The clusters that may have to take over while the owner cluster is down, each with its helpers. Such a cluster can
    * read the Secret once one of its helpers sees it placed there.
    */
-  standby: Record<Author, Author[]>;
+  standby: Record<ClusterAuthorId, ClusterAuthorId[]>;
   /**
    * True if the overrides are encrypted too. This is off if a reader runs an earlier release, which would write them
    * back unencrypted.
@@ -49,26 +49,31 @@ export interface KeyHolders {
 
 /** What the owner cluster knows about the other clusters. */
 export interface KnownMembers {
-  authorOf(cluster: ClusterName): Author | undefined;
+  authorOf(cluster: ClusterName): ClusterAuthorId | undefined;
   /** Whether the cluster uses the name of an earlier cluster that had a different certificate. */
   isStranger(cluster: ClusterName): boolean;
   isEarlier(cluster: ClusterName): boolean;
 }
 
-type Records = Pick<ReadonlyMap<ObjectKey, ObjectRecord>, 'get'>;
+type Records = Pick<ReadonlyMap<PropagatedObjectKey, ObjectRecord>, 'get'>;
 
 /**
  * Whether the policy of an object, or that of a workload of the same owner cluster that depends on it, lets it run in
  * this cluster.
  */
-export function admits(record: ObjectRecord, member: Member, isStranger: boolean, records?: Records): boolean {
+export function policyAdmitsCluster(
+  record: ObjectRecord,
+  member: PlacementCluster,
+  isStranger: boolean,
+  records?: Records,
+): boolean {
   const users = (record.neededBy ?? []).flatMap((key) => records?.get(key) ?? []);
   return [record, ...users].some(
     ({ home, policy }) => home === record.home && policy !== undefined && policyAdmits(policy.spec, member, isStranger),
   );
 }
 
-function policyAdmits({ placement = {} }: PropagationSpec, member: Member, isStranger: boolean): boolean {
+function policyAdmits({ placement = {} }: PropagationSpec, member: PlacementCluster, isStranger: boolean): boolean {
   const { clusterAffinity, clusterAffinities = [] } = placement;
   const groups = clusterAffinities.flatMap((group) => [group, ...(group.overflowAffinities ?? [])]);
   // A cluster with a changed certificate is not admitted by name, because any member can remove a cluster and admit
@@ -84,39 +89,43 @@ export interface AudienceInput {
   /** All records that the owner cluster propagates. */
   records: Records;
   /** The member clusters, excluding witnesses. */
-  members: readonly Member[];
+  members: readonly PlacementCluster[];
   hasWitness: boolean;
   placement: PlacementRecord | undefined;
   /** Whether a cluster reports that it has a copy. */
   hasCopy: (cluster: ClusterName) => boolean;
   /** The audience that the owner cluster last signed. */
-  before: Audience | undefined;
+  before: ObjectAudience | undefined;
   known: KnownMembers;
 }
 
-export function audienceOf(input: AudienceInput): Audience {
+export function computeObjectAudience(input: AudienceInput): ObjectAudience {
   const { record, records, members, before, hasCopy, known } = input;
   const others = members.filter(({ name }) => name !== record.home);
-  const admitted = others.filter((one) => admits(record, one, known.isStranger(one.name), records));
+  const admitted = others.filter((one) => policyAdmitsCluster(record, one, known.isStranger(one.name), records));
   // A cluster that the policy no longer selects stays in the audience while it has a copy, so that its edits still
   // count.
-  const isLeaving = ({ name }: Member): boolean =>
+  const isLeaving = ({ name }: PlacementCluster): boolean =>
     hasCopy(name) && !known.isStranger(name) && before?.sites.includes(name) === true;
   const sites = others.filter((one) => admitted.includes(one) || isLeaving(one)).map(({ name }) => name);
   if (record.object.kind !== 'Secret') return { sites };
   return { sites, keys: keyHoldersOf(input, others, admitted) };
 }
 
-function keyHoldersOf(input: AudienceInput, others: Member[], admitted: Member[]): KeyHolders {
+function keyHoldersOf(
+  input: AudienceInput,
+  others: PlacementCluster[],
+  admitted: PlacementCluster[],
+): SecretKeyHolders {
   const { record, placement, before, hasCopy, hasWitness, known } = input;
-  const authorsOf = (names: ClusterName[]): Author[] => names.flatMap((name) => known.authorOf(name) ?? []);
+  const authorsOf = (names: ClusterName[]): ClusterAuthorId[] => names.flatMap((name) => known.authorOf(name) ?? []);
   const readers: ClusterName[] = [];
-  const standby: KeyHolders['standby'] = {};
+  const standby: SecretKeyHolders['standby'] = {};
   for (const { name } of admitted) {
     const author = known.authorOf(name);
     if (author === undefined) continue;
     const runsIt =
-      (placement !== undefined && isHere(placement, name)) ||
+      (placement !== undefined && isPlacedInCluster(placement, name)) ||
       (hasCopy(name) && before?.keys?.readers.includes(author) === true);
     const helpers = others.map((one) => one.name).filter((one) => one !== name && !known.isEarlier(one));
     // This cluster gets the key directly, because with the owner cluster down the rest would still have a majority, but

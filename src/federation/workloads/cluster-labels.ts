@@ -9,35 +9,35 @@
 import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
-import { records } from './records.ts';
+import { readCachedRecords } from './records.ts';
 
-export const LABELS = 'labels/';
+export const CLUSTER_LABELS_PREFIX = 'labels/';
 /** The annotation on a Cluster object that records the labels that it was written with. */
 export const SHARED_LABELS_ANNOTATION = 'kontiki/labels';
 const LABELS_MAX = 100;
 
 type Labels = Record<string, string>;
-export type LabelChanges = Record<string, string | null>;
+export type ClusterLabelChanges = Record<string, string | null>;
 
-const isChanges = (value: unknown): value is LabelChanges =>
+const isChanges = (value: unknown): value is ClusterLabelChanges =>
   typeof value === 'object' &&
   value !== null &&
   Object.keys(value).length <= LABELS_MAX &&
   Object.values(value).every((one) => one === null || (typeof one === 'string' && one.length <= 63));
 
-export function labelChanges(view: StoreView): Map<ClusterName, LabelChanges> {
-  const all = [...records<{ labels?: unknown }>(view, LABELS)];
+export function readClusterLabelChanges(view: StoreView): Map<ClusterName, ClusterLabelChanges> {
+  const all = [...readCachedRecords<{ labels?: unknown }>(view, CLUSTER_LABELS_PREFIX)];
   return new Map(all.flatMap(([cluster, { labels }]) => (isChanges(labels) ? [[cluster, labels]] : [])));
 }
 
 /** A cluster's own labels with the users' changes applied. */
-export const labelled = (own: Labels, changes: LabelChanges = {}): Labels =>
+export const applyClusterLabelChanges = (own: Labels, changes: ClusterLabelChanges = {}): Labels =>
   Object.fromEntries(
     Object.entries({ ...own, ...changes }).filter((entry): entry is [string, string] => entry[1] !== null),
   );
 
 /** The labels to write to a Cluster object, and those to record in its annotation. */
-export interface ShownLabels {
+export interface ClusterObjectLabels {
   labels: Labels;
   noted: Labels;
 }
@@ -46,19 +46,19 @@ export interface ShownLabels {
  * Computes the labels of a Cluster object. `wanted` is a user's change, which must be written to the shared state
  * first.
  */
-export function labelsOf(
+export function reconcileClusterLabels(
   object: KubeObject | undefined,
   own: Labels,
-  changes: LabelChanges = {},
-): { shown: ShownLabels; wanted?: LabelChanges } {
-  const all = labelled(own, changes);
+  changes: ClusterLabelChanges = {},
+): { shown: ClusterObjectLabels; wanted?: ClusterLabelChanges } {
+  const all = applyClusterLabelChanges(own, changes);
   const shown = { labels: all, noted: all };
   if (object === undefined) return { shown };
   const now = object.metadata?.labels ?? {};
   // An earlier release wrote no annotation. In that case, labels that it did not write count as users' labels.
   const known = notedIn(object) ?? Object.fromEntries(Object.entries(now).filter(([key]) => own[key] !== undefined));
   if (deepEqual(now, known)) return { shown };
-  const next: LabelChanges = { ...changes };
+  const next: ClusterLabelChanges = { ...changes };
   for (const key of new Set([...Object.keys(known), ...Object.keys(now)])) {
     const value = now[key] ?? null;
     if (value === (known[key] ?? null)) continue;
@@ -73,7 +73,7 @@ export function labelsOf(
 function notedIn(object: KubeObject): Labels | undefined {
   try {
     const noted: unknown = JSON.parse(object.metadata?.annotations?.[SHARED_LABELS_ANNOTATION] ?? 'null');
-    return isChanges(noted) ? labelled({}, noted) : undefined;
+    return isChanges(noted) ? applyClusterLabelChanges({}, noted) : undefined;
   } catch {
     return undefined; // The annotation is malformed.
   }

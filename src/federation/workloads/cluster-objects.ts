@@ -17,18 +17,18 @@ import {
 } from '#src/api/well-known.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { SHARED_TAINTS_ANNOTATION, type ShownTaints } from './cluster-taints.ts';
-import { SHARED_LABELS_ANNOTATION, type ShownLabels } from './cluster-labels.ts';
+import { type ClusterObjectTaints, SHARED_TAINTS_ANNOTATION } from './cluster-taints.ts';
+import { type ClusterObjectLabels, SHARED_LABELS_ANNOTATION } from './cluster-labels.ts';
 import type { LocalWriter } from './default-access.ts';
-import { performStep } from './local-writes.ts';
-import { PROVIDER_LABEL, SILENT_MS } from './members.ts';
-import { typeOf } from './records.ts';
+import { performCopyStep } from './local-writes.ts';
+import { CLUSTER_PROVIDER_LABEL, CLUSTER_UNREACHABLE_AFTER_MS } from './members.ts';
+import { apiVersionKindOf } from './records.ts';
 import type { ApiKind } from '#src/api/kinds.ts';
-import { KNOWN_CLUSTERS } from './known-clusters.ts';
-import { KEYS_SECRET } from './secret-keys.ts';
-import type { ClusterView } from '#src/federation/own-records.ts';
+import { KNOWN_CLUSTERS_CONFIG_MAP } from './known-clusters.ts';
+import { LEGACY_KEYS_SECRET } from './secret-keys.ts';
+import type { FederatedClusterView } from '#src/federation/own-records.ts';
 
-export const CLUSTERS: ResourceRef = { group: 'cluster.karmada.io', version: 'v1alpha1', resource: 'clusters' };
+export const KARMADA_CLUSTERS: ResourceRef = { group: 'cluster.karmada.io', version: 'v1alpha1', resource: 'clusters' };
 const PROPERTIES: ResourceRef = { group: 'about.k8s.io', version: 'v1beta1', resource: 'clusterproperties' };
 
 interface Definition extends KubeObject {
@@ -48,9 +48,9 @@ const isOurs = ({ metadata }: KubeObject): boolean =>
 /**
  * Installs the federation's CRDs. CRDs that others installed stay unchanged; those from an earlier release are updated.
  */
-export async function installKinds({ client, term }: LocalWriter, objects: KubeObject[]): Promise<void> {
+export async function installFederationCrds({ client, term }: LocalWriter, objects: KubeObject[]): Promise<void> {
   for (const object of objects) {
-    const resource = client.kinds().find((kind) => typeOf(kind) === typeOf(object));
+    const resource = client.kinds().find((kind) => apiVersionKindOf(kind) === apiVersionKindOf(object));
     if (resource === undefined) continue;
     try {
       const known = await client.get<Definition>(resource, object.metadata?.name ?? '');
@@ -74,7 +74,7 @@ function covers(stored: unknown, sent: unknown): boolean {
 }
 
 /** Writes the ClusterProperties of KEP-2149: the id of this cluster and the name of its cluster set. */
-export async function nameCluster({ client, term }: LocalWriter, { self, name }: Federation): Promise<void> {
+export async function writeClusterProperties({ client, term }: LocalWriter, { self, name }: Federation): Promise<void> {
   const values = { 'id.k8s.io': self, 'clusterset.k8s.io': name };
   for (const [property, value] of Object.entries(values)) {
     const body = {
@@ -92,10 +92,10 @@ interface ClusterObject extends KubeObject {
   status?: { kubernetesVersion?: string | undefined; conditions?: { lastTransitionTime: string; status: string }[] };
 }
 
-export interface ClustersToShow {
-  views: ClusterView[];
-  taints: ReadonlyMap<string, ShownTaints>;
-  labels: ReadonlyMap<string, ShownLabels>;
+export interface ClusterObjectsInput {
+  views: FederatedClusterView[];
+  taints: ReadonlyMap<string, ClusterObjectTaints>;
+  labels: ReadonlyMap<string, ClusterObjectLabels>;
   /**
    * The Cluster objects as this cluster has them, keyed by name, so that concurrent changes by users are not
    * overwritten.
@@ -108,9 +108,9 @@ export interface ClustersToShow {
  * Writes the Cluster objects that `kubectl get clusters` shows. It writes only what has changed since the last call
  * with the same `shown`. Returns false if an object could not be written yet.
  */
-export async function showClusters(
+export async function syncClusterObjects(
   writer: LocalWriter,
-  { views, taints, labels, objects, nowMs }: ClustersToShow,
+  { views, taints, labels, objects, nowMs }: ClusterObjectsInput,
   shown: Map<string, ClusterObject>,
 ): Promise<boolean> {
   let isWhole = true;
@@ -122,7 +122,7 @@ export async function showClusters(
     // A Cluster object that a user deleted is recreated.
     if (deepEqual(object, before) && objects.has(view.name)) continue;
     try {
-      await showCluster(writer, object, objects.get(view.name)?.metadata?.resourceVersion);
+      await writeClusterObject(writer, object, objects.get(view.name)?.metadata?.resourceVersion);
       shown.set(view.name, object);
     } catch (error) {
       if (!isApiError(error, 'Conflict')) throw error;
@@ -133,17 +133,17 @@ export async function showClusters(
   if (!views.some(({ isSelf }) => isSelf)) return isWhole;
   const isGone = (name: string): boolean => !views.some((view) => view.name === name);
   // An earlier leader may have created the object of a cluster that has left.
-  const { items } = isFirst || [...shown.keys()].some(isGone) ? await client.list(CLUSTERS) : { items: [] };
+  const { items } = isFirst || [...shown.keys()].some(isGone) ? await client.list(KARMADA_CLUSTERS) : { items: [] };
   for (const { metadata = {} } of items) {
     const { name = '' } = metadata;
     if (!isGone(name)) continue;
-    await client.delete(CLUSTERS, name, { term });
+    await client.delete(KARMADA_CLUSTERS, name, { term });
     shown.delete(name);
   }
   return isWhole;
 }
 
-async function showCluster(
+async function writeClusterObject(
   { client, term }: LocalWriter,
   { status, ...fields }: ClusterObject,
   resourceVersion: string | undefined,
@@ -151,7 +151,7 @@ async function showCluster(
   const body = { ...fields, metadata: { ...fields.metadata, ...(resourceVersion && { resourceVersion }) } };
   const options = { term, fieldManager: MANAGER, force: true };
   const name = fields.metadata?.name ?? '';
-  let stored = await client.patch<ClusterObject>(CLUSTERS, name, { type: 'apply', body }, options);
+  let stored = await client.patch<ClusterObject>(KARMADA_CLUSTERS, name, { type: 'apply', body }, options);
   // Surplus labels are removed explicitly, because an apply keeps labels that users set here even if they were removed
   // elsewhere.
   const over = Object.keys(stored.metadata?.labels ?? {}).filter((key) => fields.metadata?.labels?.[key] === undefined);
@@ -159,26 +159,29 @@ async function showCluster(
     const labels = Object.fromEntries(over.map((key) => [key, null]));
     const change = { metadata: { resourceVersion: stored.metadata?.resourceVersion, labels } };
     stored = await client.patch<ClusterObject>(
-      CLUSTERS,
+      KARMADA_CLUSTERS,
       name,
       { type: 'merge', body: change },
       { term, fieldManager: MANAGER },
     );
   }
-  await client.update(CLUSTERS, { ...stored, ...(status && { status }) }, { subresource: 'status', term });
+  await client.update(KARMADA_CLUSTERS, { ...stored, ...(status && { status }) }, { subresource: 'status', term });
 }
 
 interface HomeStatus {
   before: ClusterObject | undefined;
-  taints: ShownTaints | undefined;
-  labels: ShownLabels | undefined;
+  taints: ClusterObjectTaints | undefined;
+  labels: ClusterObjectLabels | undefined;
   nowMs: number;
 }
 
-function clusterObject(view: ClusterView, { before, taints, labels: given, nowMs }: HomeStatus): ClusterObject {
+function clusterObject(
+  view: FederatedClusterView,
+  { before, taints, labels: given, nowMs }: HomeStatus,
+): ClusterObject {
   const { labels = view.labels, noted = view.labels } = given ?? {};
   const { name, region, zone, capacity, release, isSelf, lastHeardMs } = view;
-  const status = isSelf || lastHeardMs < SILENT_MS ? 'True' : 'Unknown';
+  const status = isSelf || lastHeardMs < CLUSTER_UNREACHABLE_AFTER_MS ? 'True' : 'Unknown';
   const old = before?.status?.conditions?.[0];
   const ready = {
     type: 'Ready',
@@ -201,7 +204,7 @@ function clusterObject(view: ClusterView, { before, taints, labels: given, nowMs
     },
     spec: {
       syncMode: 'Pull',
-      ...(labels[PROVIDER_LABEL] === undefined ? {} : { provider: labels[PROVIDER_LABEL] }),
+      ...(labels[CLUSTER_PROVIDER_LABEL] === undefined ? {} : { provider: labels[CLUSTER_PROVIDER_LABEL] }),
       ...(region === undefined ? {} : { region }),
       ...(zone === undefined ? {} : { zone, zones: [zone] }),
       ...(taints !== undefined && taints.taints.length > 0 && { taints: taints.taints }),
@@ -214,7 +217,7 @@ function clusterObject(view: ClusterView, { before, taints, labels: given, nowMs
   };
 }
 
-const summaryOf = ({ allocatable, requested }: NonNullable<ClusterView['capacity']>): object => {
+const summaryOf = ({ allocatable, requested }: NonNullable<FederatedClusterView['capacity']>): object => {
   const quantities = ({ cpuMillis, memoryBytes, pods }: typeof allocatable): object => ({
     cpu: `${cpuMillis}m`,
     memory: `${memoryBytes}`,
@@ -238,9 +241,9 @@ export async function cleanUpAfterLeaving(writer: LocalWriter): Promise<void> {
   await releaseCopies(writer);
   await unmarkObjects(writer);
   await removeImports(writer);
-  for (const cluster of await allOf(writer, CLUSTERS)) await remove(writer, CLUSTERS, cluster);
-  await remove(writer, SECRETS, { metadata: KEYS_SECRET });
-  await remove(writer, CONFIG_MAPS, { metadata: KNOWN_CLUSTERS });
+  for (const cluster of await allOf(writer, KARMADA_CLUSTERS)) await remove(writer, KARMADA_CLUSTERS, cluster);
+  await remove(writer, SECRETS, { metadata: LEGACY_KEYS_SECRET });
+  await remove(writer, CONFIG_MAPS, { metadata: KNOWN_CLUSTERS_CONFIG_MAP });
   await remove(writer, PROPERTIES, { metadata: { name: 'clusterset.k8s.io' } });
 }
 
@@ -250,7 +253,7 @@ async function releaseCopies(writer: LocalWriter): Promise<void> {
     if (seen.has(kind.storagePrefix) || !kind.verbs.includes('list') || !kind.verbs.includes('patch')) continue;
     seen.add(kind.storagePrefix);
     for (const copy of await allOf(writer, kind, OWNER_CLUSTER_LABEL))
-      await unlessRefused(() => performStep(writer, kind, { type: 'release', key: '', copy }));
+      await unlessRefused(() => performCopyStep(writer, kind, { type: 'release', key: '', copy }));
   }
 }
 
@@ -264,7 +267,7 @@ async function unmarkObjects(writer: LocalWriter): Promise<void> {
     const type = { group: 'work.karmada.io', version: 'v1alpha2', resource };
     for (const binding of await allOf<Binding>(writer, type)) {
       const { apiVersion, kind, name, namespace } = binding.spec.resource;
-      const found = client.kinds().find((one) => typeOf(one) === `${apiVersion}/${kind}`);
+      const found = client.kinds().find((one) => apiVersionKindOf(one) === `${apiVersion}/${kind}`);
       if (found !== undefined)
         await unlessRefused(() => unmark(writer, found, { name, ...(namespace && { namespace }) }));
       await remove(writer, type, binding);
@@ -275,7 +278,7 @@ async function unmarkObjects(writer: LocalWriter): Promise<void> {
     for (const { metadata } of await allOf(writer, kind)) {
       if (metadata?.annotations?.[LOCAL_SHARE_ANNOTATION] === undefined) continue;
       await unlessRefused(() =>
-        performStep(writer, kind, { type: 'mark', key: '', object: { metadata }, here: undefined }),
+        performCopyStep(writer, kind, { type: 'mark', key: '', object: { metadata }, here: undefined }),
       );
     }
   }
@@ -289,7 +292,7 @@ async function unmark(
   const { name, ...place } = metadata;
   const { metadata: { annotations = {} } = {} } = await writer.client.get<KubeObject>(kind, name, place);
   if (annotations[LOCAL_SHARE_ANNOTATION] === undefined && annotations[LOCAL_STATUS_ANNOTATION] === undefined) return;
-  await performStep(writer, kind, { type: 'mark', key: '', object: { metadata }, here: undefined });
+  await performCopyStep(writer, kind, { type: 'mark', key: '', object: { metadata }, here: undefined });
 }
 
 async function removeImports(writer: LocalWriter): Promise<void> {

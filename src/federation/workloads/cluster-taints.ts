@@ -9,10 +9,10 @@ import { deepEqual, formatTime, type KubeObject } from '#src/api/object.ts';
 import { isListOf, isText, matchesShape, oneOfCheck, optionalCheck } from '#src/base/shape.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
-import type { Taint } from '../placement/member.ts';
-import { records } from './records.ts';
+import type { ClusterTaint } from '../placement/member.ts';
+import { readCachedRecords } from './records.ts';
 
-export const TAINTS = 'taints/';
+export const CLUSTER_TAINTS_PREFIX = 'taints/';
 /**
  * The annotation on a Cluster object that records its taints in the shared state at the time when the object was
  * written.
@@ -21,14 +21,14 @@ export const SHARED_TAINTS_ANNOTATION = 'kontiki/taints';
 const TAINTS_MAX = 100;
 
 /** The taints to write to a Cluster object, and those to record in its annotation. */
-export interface ShownTaints {
-  taints: Taint[];
+export interface ClusterObjectTaints {
+  taints: ClusterTaint[];
   /** The taints in the federation's shared state. */
-  shared: Taint[];
+  shared: ClusterTaint[];
 }
 
 interface TaintedObject extends KubeObject {
-  spec?: { taints?: Taint[] };
+  spec?: { taints?: ClusterTaint[] };
 }
 
 const isTaints = matchesShape({
@@ -43,17 +43,17 @@ const isTaints = matchesShape({
   ),
 });
 
-export function sharedTaints(view: StoreView): Map<ClusterName, Taint[]> {
-  const all = [...records<{ taints: Taint[] }>(view, TAINTS)];
+export function readSharedClusterTaints(view: StoreView): Map<ClusterName, ClusterTaint[]> {
+  const all = [...readCachedRecords<{ taints: ClusterTaint[] }>(view, CLUSTER_TAINTS_PREFIX)];
   return new Map(all.flatMap(([cluster, record]) => (isTaints(record) ? [[cluster, record.taints]] : [])));
 }
 
 /** The taints that a Cluster object should show. `wanted` is a user's change, which must be written to the shared state first. */
-export function taintsOf(
+export function reconcileClusterTaints(
   object: KubeObject | undefined,
-  shared: Taint[],
+  shared: ClusterTaint[],
   nowMs: number,
-): { shown: ShownTaints; wanted?: Taint[] } {
+): { shown: ClusterObjectTaints; wanted?: ClusterTaint[] } {
   const known = taintsNotedIn(object);
   const now = (object as TaintedObject | undefined)?.spec?.taints ?? [];
   if (deepEqual(now, known)) return { shown: { taints: shared, shared } };
@@ -62,19 +62,22 @@ export function taintsOf(
   return { shown: { taints: now, shared: known }, wanted };
 }
 
-function taintsNotedIn(object: KubeObject | undefined): Taint[] {
+function taintsNotedIn(object: KubeObject | undefined): ClusterTaint[] {
   try {
     const taints: unknown = JSON.parse(object?.metadata?.annotations?.[SHARED_TAINTS_ANNOTATION] ?? '[]');
-    return isTaints({ taints }) ? (taints as Taint[]) : [];
+    return isTaints({ taints }) ? (taints as ClusterTaint[]) : [];
   } catch {
     return [];
   }
 }
 
-const nameOf = ({ key, effect }: Taint): string => `${key}:${effect}`;
+const nameOf = ({ key, effect }: ClusterTaint): string => `${key}:${effect}`;
 
 /** The shared taints, merged with those that users added, changed or removed in this cluster. */
-function merged({ known, now, shared }: Record<'known' | 'now' | 'shared', Taint[]>, nowMs: number): Taint[] {
+function merged(
+  { known, now, shared }: Record<'known' | 'now' | 'shared', ClusterTaint[]>,
+  nowMs: number,
+): ClusterTaint[] {
   const here = new Map(now.map((taint) => [nameOf(taint), taint]));
   const before = new Map(known.map((taint) => [nameOf(taint), taint]));
   const result = new Map(shared.map((taint) => [nameOf(taint), taint]));

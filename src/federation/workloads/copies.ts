@@ -7,26 +7,26 @@ import type { KubeObject } from '#src/api/object.ts';
 import { computeMergePatch } from '#src/api/patch/merge-patch.ts';
 import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
-import type { Member } from '../placement/member.ts';
-import { overridden } from '../placement/overrides.ts';
-import type { ObjectRecord, PlacementRecord, Share } from './records.ts';
-import { replicasOf, shareOfSpec } from './replicas.ts';
-import { asSent } from './sent-form.ts';
+import type { PlacementCluster } from '../placement/member.ts';
+import { applyOverridePolicies } from '../placement/overrides.ts';
+import type { ClusterShare, ObjectRecord, PlacementRecord } from './records.ts';
+import { desiredWorkloadReplicas, specChangesForShare } from './replicas.ts';
+import { toPropagatedForm } from './sent-form.ts';
 
 /** The annotation that marks a copy to be kept when the original object is deleted. */
-export const KEEP_ANNOTATION = 'kontiki/keep';
+export const KEEP_COPY_ANNOTATION = 'kontiki/keep';
 
 /** The desired object in this cluster, without the federation's labels and annotations. Faults: FEDERATION_OVERRIDE. */
-function formFor(record: ObjectRecord, placement: PlacementRecord, member: Member): KubeObject {
+function formFor(record: ObjectRecord, placement: PlacementRecord, member: PlacementCluster): KubeObject {
   const share = placement.shares[member.name] ?? placement.lost?.[member.name] ?? keptIn(placement, member.name);
   const { object, overrides } = record;
   if (share === undefined) return withSpec(object, idleSpecPatch(object));
   const total = Object.values(placement.shares).reduce((sum, { replicas }) => sum + replicas, 0);
   // The share is capped, because the federation's leader writes the placement and must not be able to assign more
   // replicas than the owner cluster asks for.
-  const replicas = Math.min(share.replicas, replicasOf(object) ?? Infinity);
-  const changes = shareOfSpec(object, { replicas }, total, placement.ordinals?.[member.name]);
-  return overridden(withSpec(object, changes), overrides, member);
+  const replicas = Math.min(share.replicas, desiredWorkloadReplicas(object) ?? Infinity);
+  const changes = specChangesForShare(object, { replicas }, total, placement.ordinals?.[member.name]);
+  return applyOverridePolicies(withSpec(object, changes), overrides, member);
 }
 
 function withSpec(object: KubeObject, changes: Record<string, unknown>): KubeObject {
@@ -35,11 +35,15 @@ function withSpec(object: KubeObject, changes: Record<string, unknown>): KubeObj
 }
 
 /** The desired copy of an object in a cluster other than its owner cluster. */
-export function copyFor(record: ObjectRecord, placement: PlacementRecord, member: Member): KubeObject {
+export function buildCopyForCluster(
+  record: ObjectRecord,
+  placement: PlacementRecord,
+  member: PlacementCluster,
+): KubeObject {
   const form = withoutTtl(formFor(record, placement, member));
   // The sender may run another release or be compromised, so this cluster sets the federation's metadata and the owners
   // itself.
-  const { metadata = {} } = asSent(form);
+  const { metadata = {} } = toPropagatedForm(form);
   const { labels, annotations, ...place } = metadata;
   const isKept = record.policy?.spec.preserveResourcesOnDeletion === true;
   return {
@@ -47,7 +51,9 @@ export function copyFor(record: ObjectRecord, placement: PlacementRecord, member
     metadata: {
       ...place,
       labels: { ...labels, ...preservedOf(record, placement), [OWNER_CLUSTER_LABEL]: record.home },
-      ...(isKept ? { annotations: { ...annotations, [KEEP_ANNOTATION]: 'true' } } : annotations && { annotations }),
+      ...(isKept
+        ? { annotations: { ...annotations, [KEEP_COPY_ANNOTATION]: 'true' } }
+        : annotations && { annotations }),
     },
   };
 }
@@ -63,10 +69,10 @@ function preservedOf({ policy }: ObjectRecord, { preserved = {} }: PlacementReco
 /**
  * The merge patch from the object as users wrote it to its effective form in the owner cluster; `{}` if they are equal.
  */
-export function hereFor(
+export function ownerClusterPatch(
   record: ObjectRecord,
   placement: PlacementRecord,
-  member: Member,
+  member: PlacementCluster,
   { isFinished = false }: { isFinished?: boolean } = {},
 ): object {
   const form = formFor(record, placement, member);
@@ -84,13 +90,13 @@ function withoutTtl(form: KubeObject): KubeObject {
   return { ...form, spec: rest } as KubeObject;
 }
 
-export const isHere = (placement: PlacementRecord, cluster: ClusterName): boolean =>
+export const isPlacedInCluster = (placement: PlacementRecord, cluster: ClusterName): boolean =>
   placement.shares[cluster] !== undefined ||
   placement.lost?.[cluster] !== undefined ||
   keptIn(placement, cluster) !== undefined;
 
 /** The share of a failed copy that is kept running for a while. */
-function keptIn({ failed }: PlacementRecord, cluster: ClusterName): Share | undefined {
+function keptIn({ failed }: PlacementRecord, cluster: ClusterName): ClusterShare | undefined {
   const failure = failed?.[cluster];
   return failure?.isKept === true ? { replicas: failure.replicas } : undefined;
 }

@@ -8,65 +8,65 @@ import { idleSpecPatch, localClusterView } from '#src/api/local-share.ts';
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import { COPY_EDITS_ANNOTATION, LOCAL_SHARE_ANNOTATION, OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import { isFault } from '#src/base/fault.ts';
-import type { Author } from '#src/federation/identities.ts';
+import type { ClusterAuthorId } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
-import { healthOf } from '../placement/health.ts';
-import type { Member } from '../placement/member.ts';
-import type { Refusal } from './acceptance.ts';
-import { copyFor, hereFor, isHere, KEEP_ANNOTATION } from './copies.ts';
-import { editOfChanges, unreported } from './edit-log.ts';
-import { type Edit, FORM_ANNOTATION, type Step } from './edits.ts';
-import { hasSummedStatus } from './home-status.ts';
+import { propagatedCopyHealth } from '../placement/health.ts';
+import type { PlacementCluster } from '../placement/member.ts';
+import type { CopyRejection } from './acceptance.ts';
+import { buildCopyForCluster, isPlacedInCluster, KEEP_COPY_ANNOTATION, ownerClusterPatch } from './copies.ts';
+import { editOfChanges, unreportedCopyChanges } from './edit-log.ts';
+import { COPY_FORM_ANNOTATION, type CopyEdit, type CopyStep } from './edits.ts';
+import { hasAggregatedStatus } from './home-status.ts';
 import {
+  apiVersionKindOf,
+  type KeyedMemo,
   keyOfObject,
-  type ObjectKey,
   type ObjectRecord,
   type PlacementRecord,
-  type Remembered,
+  type PropagatedObjectKey,
   type ShareRecord,
-  typeOf,
 } from './records.ts';
-import { keptReplicas, replicasOf } from './replicas.ts';
+import { desiredWorkloadReplicas, keptReplicas } from './replicas.ts';
 import { FORMER_HOME_ANNOTATION } from './sent-form.ts';
 
 export interface CopyPlanInput {
-  self: Member;
-  author: Author;
+  self: PlacementCluster;
+  author: ClusterAuthorId;
   /** All clusters of the federation. */
   members: ReadonlySet<ClusterName>;
-  objects: Map<ObjectKey, KubeObject>;
-  records: Map<ObjectKey, ObjectRecord>;
+  objects: Map<PropagatedObjectKey, KubeObject>;
+  records: Map<PropagatedObjectKey, ObjectRecord>;
   /** The records whose author could not be verified. Their existing copies stay unchanged. */
-  unproven?: { has(key: ObjectKey): boolean };
-  placements: Map<ObjectKey, PlacementRecord>;
+  unproven?: { has(key: PropagatedObjectKey): boolean };
+  placements: Map<PropagatedObjectKey, PlacementRecord>;
   nowMs: number;
   /** The status that this cluster last reported for each of its shares. */
-  reported: ReadonlyMap<ObjectKey, ShareRecord>;
+  reported: ReadonlyMap<PropagatedObjectKey, ShareRecord>;
   /** This cluster's objects that have no placement yet, and so run no Pods. */
-  awaiting: ReadonlySet<ObjectKey>;
+  awaiting: ReadonlySet<PropagatedObjectKey>;
   /** The records of the objects that this cluster propagates, computed from its own store. */
-  own?: ReadonlyMap<ObjectKey, ObjectRecord>;
+  own?: ReadonlyMap<PropagatedObjectKey, ObjectRecord>;
   /** The objects that this cluster does not accept, with the reason. */
-  unaccepted?: ReadonlyMap<ObjectKey, Refusal>;
+  unaccepted?: ReadonlyMap<PropagatedObjectKey, CopyRejection>;
   /** Returns the change that users made to a copy with this desired form, if any. */
-  edited: (key: ObjectKey, form: KubeObject, stored: KubeObject) => object | undefined;
-  remembered: Remembered<Result>;
+  edited: (key: PropagatedObjectKey, form: KubeObject, stored: KubeObject) => object | undefined;
+  remembered: KeyedMemo<CopyPlanResult>;
   /** Returns a short hash of a desired form. */
   digest: (form: string) => string;
 }
 
 export interface CopyPlan {
-  steps: Step[];
+  steps: CopyStep[];
   /** The changes made to local copies that must be propagated to all clusters. */
-  edits: Map<ObjectKey, Edit>;
-  reported: Map<ObjectKey, ShareRecord>;
+  edits: Map<PropagatedObjectKey, CopyEdit>;
+  reported: Map<PropagatedObjectKey, ShareRecord>;
 }
 
 /** Plans the copies of all objects, and yields after each object. */
 export function* planCopies(input: CopyPlanInput): Generator<undefined, CopyPlan> {
-  const steps: Step[] = [];
-  const reported = new Map<ObjectKey, ShareRecord>();
-  const edits = new Map<ObjectKey, Edit>();
+  const steps: CopyStep[] = [];
+  const reported = new Map<PropagatedObjectKey, ShareRecord>();
+  const edits = new Map<PropagatedObjectKey, CopyEdit>();
   for (const [key, placement] of input.placements) {
     const record = input.records.get(key);
     if (record === undefined) continue;
@@ -85,19 +85,19 @@ export function* planCopies(input: CopyPlanInput): Generator<undefined, CopyPlan
   return { steps, reported, edits };
 }
 
-export interface Result {
-  edit?: Edit | undefined;
-  step?: Step | undefined;
+export interface CopyPlanResult {
+  edit?: CopyEdit | undefined;
+  step?: CopyStep | undefined;
   share?: ShareRecord;
 }
 
 /** Plans one copy, with a cache. A plan that has nothing to do is reused while its inputs are unchanged. */
 function cachedCopyPlan(
-  key: ObjectKey,
+  key: PropagatedObjectKey,
   record: ObjectRecord,
   placement: PlacementRecord,
   input: CopyPlanInput,
-): Result {
+): CopyPlanResult {
   const inputs = [
     input.objects.get(key),
     record,
@@ -111,20 +111,25 @@ function cachedCopyPlan(
   return result;
 }
 
-function planCopy(key: ObjectKey, record: ObjectRecord, planned: PlacementRecord, input: CopyPlanInput): Result {
+function planCopy(
+  key: PropagatedObjectKey,
+  record: ObjectRecord,
+  planned: PlacementRecord,
+  input: CopyPlanInput,
+): CopyPlanResult {
   const { self, objects } = input;
   const object = objects.get(key);
   const placement = withKept(record, planned, self, object);
   const isHome = record.home === self.name;
   const why = input.unaccepted?.get(key);
-  if (!isHome && !isHere(placement, self.name)) {
+  if (!isHome && !isPlacedInCluster(placement, self.name)) {
     // The rejection is reported for as long as it lasts, so that other clusters keep running the replicas.
     const isCopy = object?.metadata?.labels?.[OWNER_CLUSTER_LABEL] === record.home;
     if (why !== undefined && why.isWaiting !== true && !isCopy)
-      return { share: { ...refusedShare(record, why.message), isRefused: true } };
+      return { share: { ...failedShareRecord(record, why.message), isRefused: true } };
     return { edit: lastEdit(key, record, placement, input) };
   }
-  const refusal = (message: string): Result => ({ share: refusedShare(record, message) });
+  const refusal = (message: string): CopyPlanResult => ({ share: failedShareRecord(record, message) });
   try {
     if (isHome) {
       if (object === undefined) return {};
@@ -156,13 +161,13 @@ function planCopy(key: ObjectKey, record: ObjectRecord, planned: PlacementRecord
       // it is reverted.
       const isInForm = (): boolean =>
         last === undefined &&
-        object.metadata?.annotations?.[FORM_ANNOTATION] === form &&
+        object.metadata?.annotations?.[COPY_FORM_ANNOTATION] === form &&
         input.edited(key, copy, object) === undefined;
       if (edit !== undefined || isInForm()) return { ...shareOf(object, record, placement, input), edit };
     }
     const annotations = {
       ...copy.metadata?.annotations,
-      [FORM_ANNOTATION]: form,
+      [COPY_FORM_ANNOTATION]: form,
       ...(last === undefined ? {} : { [COPY_EDITS_ANNOTATION]: last.id }),
     };
     const wanted = { ...copy, metadata: { ...copy.metadata, annotations } };
@@ -192,17 +197,17 @@ const GRANTS_PERMISSIONS = new Set([
  * Other copies stay unchanged, whether they are from an earlier release or from before the grant was revoked.
  */
 function unaccepted(
-  key: ObjectKey,
-  { message, isWaiting }: Refusal,
+  key: PropagatedObjectKey,
+  { message, isWaiting }: CopyRejection,
   { record, placement, object }: { record: ObjectRecord; placement: PlacementRecord; object: KubeObject | undefined },
   input: CopyPlanInput,
-): Result {
-  const refused = refusedShare(record, message);
+): CopyPlanResult {
+  const refused = failedShareRecord(record, message);
   if (object?.metadata?.labels?.[OWNER_CLUSTER_LABEL] !== record.home)
     return { share: isWaiting === true ? refused : { ...refused, isRefused: true } };
   const share = shareOf(object, record, placement, input);
   // A copy that is already up to date needs no write, and so no confirmation.
-  const isAsWanted = object.metadata.annotations?.[FORM_ANNOTATION] === formOf(record, placement, input).form;
+  const isAsWanted = object.metadata.annotations?.[COPY_FORM_ANNOTATION] === formOf(record, placement, input).form;
   if (isWaiting === true && isAsWanted) return share;
   if (isWaiting !== true && GRANTS_PERMISSIONS.has(object.kind ?? ''))
     return { step: { type: 'delete', key, copy: object }, share: refused };
@@ -213,12 +218,12 @@ function unaccepted(
 function withKept(
   record: ObjectRecord,
   placement: PlacementRecord,
-  { name }: Member,
+  { name }: PlacementCluster,
   object: KubeObject | undefined,
 ): PlacementRecord {
   const share = placement.shares[name];
   if (object === undefined || share === undefined) return placement;
-  const replicas = keptReplicas(record, placement, name, replicasOf(localClusterView(object)) ?? 0);
+  const replicas = keptReplicas(record, placement, name, desiredWorkloadReplicas(localClusterView(object)) ?? 0);
   return replicas === share.replicas
     ? placement
     : { ...placement, shares: { ...placement.shares, [name]: { replicas } } };
@@ -238,15 +243,15 @@ function formOf(record: ObjectRecord, placement: PlacementRecord, { self, digest
   const place = JSON.stringify([self.name, self.labels, self.region, self.provider, self.zones]);
   const known = forms.get(record);
   if (known?.placement === placement && known.place === place) return known;
-  const copy = copyFor(record, placement, self);
+  const copy = buildCopyForCluster(record, placement, self);
   const made = { placement, place, copy, form: digest(JSON.stringify(copy)) };
   forms.set(record, made);
   return made;
 }
 
 /** The status to report for an object that could not be written here. */
-export const refusedShare = (record: ObjectRecord, message: string): ShareRecord => ({
-  type: typeOf(record.object),
+export const failedShareRecord = (record: ObjectRecord, message: string): ShareRecord => ({
+  type: apiVersionKindOf(record.object),
   uid: record.uid,
   generation: record.generation,
   applied: false,
@@ -267,16 +272,16 @@ const runsNothing = (object: KubeObject): boolean =>
   object.metadata?.annotations?.[LOCAL_SHARE_ANNOTATION] === JSON.stringify({ spec: idleSpecPatch(object) });
 
 function marking(
-  key: ObjectKey,
+  key: PropagatedObjectKey,
   object: KubeObject,
   record: ObjectRecord,
   placement: PlacementRecord,
-  self: Member,
-): Step | undefined {
+  self: PlacementCluster,
+): CopyStep | undefined {
   const isFinished = isFinishedJob(object);
-  const patch = hereFor(record, placement, self, { isFinished });
+  const patch = ownerClusterPatch(record, placement, self, { isFinished });
   // If the status is not aggregated, an object that is unchanged here needs no annotation.
-  const here = hasSummedStatus(object) || Object.keys(patch).length > 0 ? JSON.stringify(patch) : undefined;
+  const here = hasAggregatedStatus(object) || Object.keys(patch).length > 0 ? JSON.stringify(patch) : undefined;
   return object.metadata?.annotations?.[LOCAL_SHARE_ANNOTATION] === here
     ? undefined
     : { type: 'mark', key, object, here };
@@ -300,18 +305,18 @@ function shareOf(
   record: ObjectRecord,
   placement: PlacementRecord,
   { self, nowMs, reported }: CopyPlanInput,
-): Pick<Result, 'share'> {
-  if (!isHere(placement, self.name)) return {};
+): Pick<CopyPlanResult, 'share'> {
+  if (!isPlacedInCluster(placement, self.name)) return {};
   const { status } = localClusterView(object);
   const replicas = placement.shares[self.name]?.replicas;
   const seen = { ...object, status, ...(replicas === undefined ? {} : { spec: { ...object.spec, replicas } }) };
-  const health = healthOf(seen);
+  const health = propagatedCopyHealth(seen);
   const before = reported.get(keyOfObject(record.object));
   const since = (before?.uid === record.uid ? before.unhealthySince : undefined) ?? formatTime(nowMs);
   const available = status?.['availableReplicas'] ?? status?.['active'] ?? 0;
   return {
     share: {
-      type: typeOf(record.object),
+      type: apiVersionKindOf(record.object),
       uid: record.uid,
       generation: record.generation,
       applied: true,
@@ -332,7 +337,7 @@ function shareOf(
  * cluster would delete its workloads in all the others. A copy is also released if its policy preserves it on deletion,
  * or if failover has released it.
  */
-function leftOver(key: ObjectKey, object: KubeObject, input: CopyPlanInput): Step | undefined {
+function leftOver(key: PropagatedObjectKey, object: KubeObject, input: CopyPlanInput): CopyStep | undefined {
   const { self, members, records, placements } = input;
   const { labels, annotations, deletionTimestamp } = object.metadata ?? {};
   const record = records.get(key);
@@ -347,14 +352,14 @@ function leftOver(key: ObjectKey, object: KubeObject, input: CopyPlanInput): Ste
   if (home === self.name) return undefined;
   const placement = placements.get(key);
   // An object whose placement is not known yet must not be treated as deleted.
-  if (record !== undefined && (placement === undefined || isHere(placement, self.name))) return undefined;
+  if (record !== undefined && (placement === undefined || isPlacedInCluster(placement, self.name))) return undefined;
   const isReleased = placement?.failed?.[self.name]?.isReleased === true;
-  const isKept = annotations?.[KEEP_ANNOTATION] === 'true' || isReleased || !members.has(home);
+  const isKept = annotations?.[KEEP_COPY_ANNOTATION] === 'true' || isReleased || !members.has(home);
   return { type: isKept ? 'release' : 'delete', key, copy: object };
 }
 
 interface Noted {
-  key: ObjectKey;
+  key: PropagatedObjectKey;
   copy: KubeObject;
   object: KubeObject;
 }
@@ -363,8 +368,8 @@ interface Noted {
  * The changes recorded on a copy that have not been reported to the other clusters yet. They are reported even if the
  * copy is about to be deleted.
  */
-function reportOf(record: ObjectRecord, { key, copy, object }: Noted, input: CopyPlanInput): Edit | undefined {
-  const changes = unreported(object, record, input.author);
+function reportOf(record: ObjectRecord, { key, copy, object }: Noted, input: CopyPlanInput): CopyEdit | undefined {
+  const changes = unreportedCopyChanges(object, record, input.author);
   const last = changes.at(-1);
   if (last === undefined) return undefined;
   const isWhole = changes.some(({ patch }) => patch === undefined);
@@ -372,25 +377,25 @@ function reportOf(record: ObjectRecord, { key, copy, object }: Noted, input: Cop
 }
 
 /** Whether a Secret was changed here, and this cluster cannot report the change until it gets the key. */
-const isWaitingForKey = (copy: KubeObject, record: ObjectRecord | undefined, self: Author): boolean =>
-  record?.sealed !== undefined && record.isWithheld !== true && unreported(copy, record, self).length > 0;
+const isWaitingForKey = (copy: KubeObject, record: ObjectRecord | undefined, self: ClusterAuthorId): boolean =>
+  record?.sealed !== undefined && record.isWithheld !== true && unreportedCopyChanges(copy, record, self).length > 0;
 
 /**
  * The edit that a copy still has to report before it is deleted. The copy is kept until the other clusters have the
  * edit.
  */
 function lastEdit(
-  key: ObjectKey,
+  key: PropagatedObjectKey,
   record: ObjectRecord,
   placement: PlacementRecord,
   input: CopyPlanInput,
-): Edit | undefined {
+): CopyEdit | undefined {
   const { self, objects } = input;
   const object = objects.get(key);
   if (object?.metadata?.labels?.[OWNER_CLUSTER_LABEL] !== record.home || record.sealed !== undefined) return undefined;
   if (recordedCopyEdits(object).length === 0) return undefined;
   // The copy is compared with its current number of replicas, so that losing its share does not count as an edit.
-  const shares = { ...placement.shares, [self.name]: { replicas: replicasOf(object) ?? 0 } };
-  const copy = copyFor(record, { ...placement, shares }, self);
+  const shares = { ...placement.shares, [self.name]: { replicas: desiredWorkloadReplicas(object) ?? 0 } };
+  const copy = buildCopyForCluster(record, { ...placement, shares }, self);
   return reportOf(record, { key, copy, object }, input);
 }

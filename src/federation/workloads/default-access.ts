@@ -23,12 +23,12 @@ import { FEDERATION_MANAGER, MULTICLUSTER_SERVICE_LABEL, OWNER_CLUSTER_LABEL } f
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import {
-  anyVisitorOf,
-  groupOf,
-  homeGroupOf,
-  newNamespacesGroupOf,
-  visitorOf,
-  visitorsGroupOf,
+  anyRemoteUserGroupName,
+  federationGroupName,
+  newNamespacesGroupName,
+  ownerClusterGroupName,
+  remoteUserName,
+  remoteUsersGroupName,
 } from '#src/federation/identities.ts';
 import { objectRecords, shareRecords } from './records.ts';
 import type { Client } from '#src/client/client.ts';
@@ -36,8 +36,8 @@ import type { ClusterName } from '#src/federation/shared-records.ts';
 
 const RBAC = 'rbac.authorization.k8s.io';
 const access = (resource: string): ResourceRef => ({ group: RBAC, version: 'v1', resource });
-export const ROLE_BINDINGS = access('rolebindings');
-export const CLUSTER_ROLE_BINDINGS = access('clusterrolebindings');
+export const FEDERATION_ROLE_BINDINGS = access('rolebindings');
+export const FEDERATION_CLUSTER_BINDINGS = access('clusterrolebindings');
 
 const WRITE = ['create', 'delete', 'deletecollection', 'patch', 'update'];
 const READ = ['get', 'list', 'watch'];
@@ -49,8 +49,8 @@ const rule = (group: string, resources: string[], verbs = [...READ, ...WRITE]): 
 
 /** The binding by which earlier releases let all clusters read everything here except Secrets. */
 const FORMER_BINDING = 'kontiki:federation';
-export const WORKLOADS = 'kontiki:federation:workloads';
-export const VISITORS = 'kontiki:federation:visitors';
+export const FEDERATION_WORKLOADS_ROLE = 'kontiki:federation:workloads';
+export const REMOTE_USERS_ROLE = 'kontiki:federation:visitors';
 /**
  * The kinds of ordinary workloads, which grant no permissions. The `edit` role has more: through tokens it grants the
  * permissions of ServiceAccounts.
@@ -89,12 +89,12 @@ const roleOf = (name: string, rules: PolicyRule[], labels?: Record<string, strin
 const POLICIES = ['overridepolicies', 'propagationpolicies'];
 
 /** The roles that a cluster gets when it joins a federation. */
-export const ROLES: readonly KubeObject[] = [
+export const FEDERATION_ROLES: readonly KubeObject[] = [
   roleOf(
-    WORKLOADS,
+    FEDERATION_WORKLOADS_ROLE,
     Object.entries(CONTAINED).map(([group, resources]) => rule(group, resources)),
   ),
-  roleOf(VISITORS, [
+  roleOf(REMOTE_USERS_ROLE, [
     ...Object.entries(CONTAINED).map(([group, resources]) =>
       rule(
         group,
@@ -147,7 +147,7 @@ export type FederationIdentity = Pick<Federation, 'name' | 'certificateOf'>;
  * Shares a namespace with the federation. With `homes`, it is shared only with those owner clusters, since the others
  * may have an unrelated namespace of this name; earlier grants are then kept.
  */
-export async function openNamespace(
+export async function shareNamespace(
   { client, term }: LocalWriter,
   namespace: string,
   federation: FederationIdentity,
@@ -155,28 +155,37 @@ export async function openNamespace(
 ): Promise<void> {
   const { name } = federation;
   const certificateOf = (home: ClusterName): string | undefined => federation.certificateOf?.(home);
-  const senders = homes?.map((home) => group(homeGroupOf(name, home, certificateOf(home)))) ?? [group(groupOf(name))];
-  const visitors = homes?.map((home) => group(visitorOf(home, certificateOf(home)))) ?? [group(visitorsGroupOf(name))];
+  const senders = homes?.map((home) => group(ownerClusterGroupName(name, home, certificateOf(home)))) ?? [
+    group(federationGroupName(name)),
+  ];
+  const visitors = homes?.map((home) => group(remoteUserName(home, certificateOf(home)))) ?? [
+    group(remoteUsersGroupName(name)),
+  ];
   for (const binding of [
-    bindingOf('RoleBinding', groupOf(name), WORKLOADS, senders),
-    bindingOf('RoleBinding', visitorsGroupOf(name), VISITORS, visitors),
+    bindingOf('RoleBinding', federationGroupName(name), FEDERATION_WORKLOADS_ROLE, senders),
+    bindingOf('RoleBinding', remoteUsersGroupName(name), REMOTE_USERS_ROLE, visitors),
   ]) {
     const options = { namespace, term, fieldManager: FEDERATION_MANAGER };
-    await ignoreExisting(client.create(ROLE_BINDINGS, binding, options));
+    await ignoreExisting(client.create(FEDERATION_ROLE_BINDINGS, binding, options));
     const { subjects } = binding as RoleBinding;
     if (homes === undefined)
-      await client.patch(ROLE_BINDINGS, binding.metadata?.name ?? '', { type: 'merge', body: { subjects } }, options);
+      await client.patch(
+        FEDERATION_ROLE_BINDINGS,
+        binding.metadata?.name ?? '',
+        { type: 'merge', body: { subjects } },
+        options,
+      );
   }
 }
 
 /** Stops sharing the namespace. Existing objects stay. */
-export async function closeNamespace(
+export async function unshareNamespace(
   { client, term }: LocalWriter,
   namespace: string,
   federation: string,
 ): Promise<void> {
-  for (const name of [groupOf(federation), visitorsGroupOf(federation)])
-    await ignoreNotFound(client.delete(ROLE_BINDINGS, name, { namespace, term }));
+  for (const name of [federationGroupName(federation), remoteUsersGroupName(federation)])
+    await ignoreNotFound(client.delete(FEDERATION_ROLE_BINDINGS, name, { namespace, term }));
 }
 
 async function ignoreNotFound(deleted: Promise<unknown>): Promise<void> {
@@ -199,17 +208,17 @@ async function ignoreExisting(created: Promise<unknown>): Promise<void> {
  * The one-time setup of a federation's default access. It shares the namespaces in which other clusters have run
  * workloads since an earlier release, and `default` if this cluster has nothing in it. Returns these namespaces.
  */
-export async function openAtFirst(
+export async function setUpDefaultAccess(
   writer: LocalWriter,
   federation: FederationIdentity & { self: ClusterName },
   shared: StoreView,
 ): Promise<string[]> {
   const { client, term } = writer;
   const { name, self } = federation;
-  const marker = groupOf(name);
-  await ignoreNotFound(client.delete(CLUSTER_ROLE_BINDINGS, FORMER_BINDING, { term }));
+  const marker = federationGroupName(name);
+  await ignoreNotFound(client.delete(FEDERATION_CLUSTER_BINDINGS, FORMER_BINDING, { term }));
   try {
-    await client.get(CLUSTER_ROLE_BINDINGS, marker);
+    await client.get(FEDERATION_CLUSTER_BINDINGS, marker);
     return [];
   } catch (error) {
     if (!isApiError(error, 'NotFound')) throw error;
@@ -225,39 +234,49 @@ export async function openAtFirst(
   }
   // `default` may already be open, because an earlier leader may have stopped between the two bindings.
   if ((await isUnused(writer, 'default')) || (await isOpenToAll(writer, 'default', name)))
-    await openNamespace(writer, 'default', federation);
+    await shareNamespace(writer, 'default', federation);
   const { items } = await client.list(NAMESPACES);
   const opened = items.flatMap(({ metadata }) => (used.has(metadata?.name ?? '') ? [metadata?.name ?? ''] : []));
-  for (const namespace of opened) await openNamespace(writer, namespace, federation, [...used.get(namespace)!]);
+  for (const namespace of opened) await shareNamespace(writer, namespace, federation, [...used.get(namespace)!]);
   const imported = await client.list(SERVICES, { labelSelector: MULTICLUSTER_SERVICE_LABEL, isLean: true });
   for (const namespace of new Set(imported.items.map(({ metadata }) => metadata?.namespace ?? ''))) {
     const binding = bindingOf('RoleBinding', `${marker}:imports`, IMPORTS, [group(marker)]);
-    if (!used.has(namespace)) await ignoreExisting(client.create(ROLE_BINDINGS, binding, { namespace, term }));
+    if (!used.has(namespace))
+      await ignoreExisting(client.create(FEDERATION_ROLE_BINDINGS, binding, { namespace, term }));
   }
   // Remote users need their own discovery binding, because they are not in this cluster's `system:authenticated` group.
-  const discovery = bindingOf('ClusterRoleBinding', visitorsGroupOf(name), 'system:discovery', [
-    group(anyVisitorOf(name)),
+  const discovery = bindingOf('ClusterRoleBinding', remoteUsersGroupName(name), 'system:discovery', [
+    group(anyRemoteUserGroupName(name)),
   ]);
-  await ignoreExisting(client.create(CLUSTER_ROLE_BINDINGS, discovery, { term, fieldManager: FEDERATION_MANAGER }));
+  await ignoreExisting(
+    client.create(FEDERATION_CLUSTER_BINDINGS, discovery, { term, fieldManager: FEDERATION_MANAGER }),
+  );
   const everybody = bindingOf('ClusterRoleBinding', CLUSTER_NAMES, CLUSTER_NAMES, [group('system:authenticated')]);
-  await ignoreExisting(client.create(CLUSTER_ROLE_BINDINGS, everybody, { term, fieldManager: FEDERATION_MANAGER }));
+  await ignoreExisting(
+    client.create(FEDERATION_CLUSTER_BINDINGS, everybody, { term, fieldManager: FEDERATION_MANAGER }),
+  );
   // The last write marks the setup as complete.
-  await beginNamespaces(writer, name, true);
+  await setNewNamespacesAllowed(writer, name, true);
   return opened;
 }
 
 /** Sets whether other clusters may create namespaces here. */
-export async function beginNamespaces(
+export async function setNewNamespacesAllowed(
   { client, term }: LocalWriter,
   federation: string,
   isAccepted: boolean,
 ): Promise<void> {
-  const subjects = isAccepted ? [group(newNamespacesGroupOf(federation))] : [];
-  const body = bindingOf('ClusterRoleBinding', groupOf(federation), WORKLOADS, subjects) as ClusterRoleBinding;
+  const subjects = isAccepted ? [group(newNamespacesGroupName(federation))] : [];
+  const body = bindingOf(
+    'ClusterRoleBinding',
+    federationGroupName(federation),
+    FEDERATION_WORKLOADS_ROLE,
+    subjects,
+  ) as ClusterRoleBinding;
   const { name = '' } = body.metadata;
-  await ignoreExisting(client.create(CLUSTER_ROLE_BINDINGS, body, { term, fieldManager: FEDERATION_MANAGER }));
+  await ignoreExisting(client.create(FEDERATION_CLUSTER_BINDINGS, body, { term, fieldManager: FEDERATION_MANAGER }));
   const patch = { type: 'merge', body: { subjects: body.subjects } } as const;
-  await client.patch(CLUSTER_ROLE_BINDINGS, name, patch, { term, fieldManager: FEDERATION_MANAGER });
+  await client.patch(FEDERATION_CLUSTER_BINDINGS, name, patch, { term, fieldManager: FEDERATION_MANAGER });
 }
 
 /** The objects that exist in every namespace, or in `default` of every cluster, and so do not count as use. */
@@ -266,7 +285,7 @@ const GIVEN = new Set(['kube-root-ca.crt', 'kubernetes']);
 const HOLDING = [SERVICES, SECRETS, CONFIG_MAPS, VOLUME_CLAIMS];
 
 async function isUnused({ client }: LocalWriter, namespace: string): Promise<boolean> {
-  for (const resource of [PODS, ...HOLDING, ROLE_BINDINGS]) {
+  for (const resource of [PODS, ...HOLDING, FEDERATION_ROLE_BINDINGS]) {
     const { items } = await client.list(resource, { namespace, limit: GIVEN.size + 1, isLean: true });
     if (items.some(({ metadata }) => !GIVEN.has(metadata?.name ?? ''))) return false;
   }
@@ -274,8 +293,11 @@ async function isUnused({ client }: LocalWriter, namespace: string): Promise<boo
 }
 
 async function isOpenToAll({ client }: LocalWriter, namespace: string, federation: string): Promise<boolean> {
-  const all = groupOf(federation);
-  const { items } = await client.list<RoleBinding>(ROLE_BINDINGS, { namespace, fieldSelector: `metadata.name=${all}` });
+  const all = federationGroupName(federation);
+  const { items } = await client.list<RoleBinding>(FEDERATION_ROLE_BINDINGS, {
+    namespace,
+    fieldSelector: `metadata.name=${all}`,
+  });
   return items.some(({ subjects = [] }) => subjects.some(({ kind, name }) => kind === 'Group' && name === all));
 }
 

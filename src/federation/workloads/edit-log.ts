@@ -20,13 +20,13 @@ import { computeStrategicMergePatch } from '#src/api/patch/strategic-difference.
 import { applyStrategicMerge } from '#src/api/patch/strategic-merge.ts';
 import { ACCEPTED_EDITS_ANNOTATION } from '#src/api/well-known.ts';
 import { isRecord } from '#src/base/is-record.ts';
-import { clusterOfAuthor, type Author } from '#src/federation/identities.ts';
+import { clusterOfAuthor, type ClusterAuthorId } from '#src/federation/identities.ts';
 import type { ObjectRecord } from './records.ts';
-import { asSent } from './sent-form.ts';
+import { toPropagatedForm } from './sent-form.ts';
 
 /** The author and id of an edit. Edits from earlier releases have no stamp. */
-export interface Stamp {
-  author: Author;
+export interface EditStamp {
+  author: ClusterAuthorId;
   /** The id of the last recorded change that is part of the edit. */
   id: string;
   signature?: string;
@@ -38,12 +38,12 @@ export interface Stamp {
  */
 const STAMP = '$edit ';
 
-export const stamped = (patch: object, { author, id, signature = '' }: Stamp): object => ({
+export const withEditStamp = (patch: object, { author, id, signature = '' }: EditStamp): object => ({
   ...patch,
   [`${STAMP}${author} ${id} ${signature}`]: null,
 });
 
-export function stampOf(edit: object): Stamp | undefined {
+export function readEditStamp(edit: object): EditStamp | undefined {
   const text = Object.keys(edit).find((key) => key.startsWith(STAMP));
   if (text === undefined) return undefined;
   const [author = '', id = '', signature = ''] = text.slice(STAMP.length).split(' ');
@@ -51,7 +51,7 @@ export function stampOf(edit: object): Stamp | undefined {
 }
 
 /** The edit without its stamp. */
-export const patchOf = (edit: object): object =>
+export const withoutEditStamp = (edit: object): object =>
   Object.fromEntries(Object.entries(edit).filter(([key]) => !key.startsWith(STAMP)));
 
 // ── report ──────────────────────────────────────────────────────────────────
@@ -61,7 +61,11 @@ export const patchOf = (edit: object): object =>
  * equality, because a former leader of the cluster may see a copy that is older than the record. Earlier releases write
  * only the `heard` entry under the cluster's name.
  */
-export function unreported(copy: KubeObject, { heard = {} }: ObjectRecord, self: Author): PropagatedCopyEdit[] {
+export function unreportedCopyChanges(
+  copy: KubeObject,
+  { heard = {} }: ObjectRecord,
+  self: ClusterAuthorId,
+): PropagatedCopyEdit[] {
   const last = Number(heard[self] ?? -1);
   return copyEditsAfter(recordedCopyEdits(copy), heard[clusterOfAuthor(self)]).filter(({ id }) => Number(id) > last);
 }
@@ -70,11 +74,15 @@ export function unreported(copy: KubeObject, { heard = {} }: ObjectRecord, self:
  * Adds a cluster's report to a record. Without `edit`, the recorded changes had no effect; their id is still written,
  * since the record that was read may be out of date.
  */
-export function withReport(record: ObjectRecord, { author, id }: Stamp, edit: object | undefined): ObjectRecord {
+export function withReportedEdit(
+  record: ObjectRecord,
+  { author, id }: EditStamp,
+  edit: object | undefined,
+): ObjectRecord {
   const cluster = clusterOfAuthor(author);
   const others = Object.entries(record.heard ?? {}).filter(([one]) => clusterOfAuthor(one) !== cluster);
   const heard = { ...Object.fromEntries(others), [cluster]: id, [author]: id };
-  return { ...record, heard, ...(edit && { edits: withEdit(record.edits, edit) }) };
+  return { ...record, heard, ...(edit && { edits: appendEdit(record.edits, edit) }) };
 }
 
 /**
@@ -85,10 +93,10 @@ export function withReport(record: ObjectRecord, { author, id }: Stamp, edit: ob
 const EDITS_KEPT = 16;
 
 /** Appends an edit. Repeated changes of the same field, as by an autoscaler, collapse into one edit. */
-export function withEdit(edits: readonly object[] = [], edit: object): object[] {
-  const later = patchOf(edit);
+export function appendEdit(edits: readonly object[] = [], edit: object): object[] {
+  const later = withoutEditStamp(edit);
   const isDropped = (one: object, at: number): boolean => {
-    const earlier = patchOf(one);
+    const earlier = withoutEditStamp(one);
     return isReplaced(earlier, later) && (at >= EDITS_KEPT || isReplaced(later, withoutLists(earlier)));
   };
   return [...edits.filter((one, at) => !isDropped(one, at)), edit];
@@ -105,7 +113,7 @@ function isReplaced(earlier: unknown, later: unknown): boolean {
  * The record with its pending edits applied to the object. These are the edits that the owner cluster has not published
  * yet.
  */
-export function inForce(record: ObjectRecord): ObjectRecord {
+export function withPendingEditsApplied(record: ObjectRecord): ObjectRecord {
   if (record.edits === undefined) return record;
   return { ...record, object: record.edits.reduce<unknown>(applyMergePatch, record.object) as KubeObject };
 }
@@ -123,19 +131,19 @@ export function editOfChanges(object: KubeObject, changes: PropagatedCopyEdit[])
 
 // ── take ────────────────────────────────────────────────────────────────────
 
-export interface Untaken {
+export interface UnappliedEdit {
   edit: object;
   /** The effective object at the time when the edit was made. */
   before: KubeObject;
 }
 
 /** The edits of a record that the owner cluster has not applied yet, in order. */
-export function untaken({ object, edits = [] }: ObjectRecord, atHome: KubeObject): Untaken[] {
+export function findUnappliedEdits({ object, edits = [] }: ObjectRecord, atHome: KubeObject): UnappliedEdit[] {
   const taken = takenBy(atHome);
-  const found: Untaken[] = [];
+  const found: UnappliedEdit[] = [];
   let before = object;
   for (const edit of edits) {
-    const stamp = stampOf(edit);
+    const stamp = readEditStamp(edit);
     if (stamp === undefined || Number(stamp.id) > Number(taken[stamp.author] ?? -1)) found.push({ edit, before });
     // Edits are applied in order, so all edits before an applied one were applied or rejected too.
     else found.length = 0;
@@ -149,16 +157,16 @@ export function untaken({ object, edits = [] }: ObjectRecord, atHome: KubeObject
  * items are merged, so that concurrent changes in the owner cluster are kept. Other fields are set even if `before` has
  * the same value, because the owner cluster may have applied an edit that this one replaced.
  */
-export function changeAtHome({ edit, before }: Untaken, atHome: KubeObject): object | undefined {
+export function editPatchForOwner({ edit, before }: UnappliedEdit, atHome: KubeObject): object | undefined {
   const type = typeNameFor(before);
-  const sent = asSent(atHome);
+  const sent = toPropagatedForm(atHome);
   const change = computeStrategicMergePatch(
     { ...before },
     applyMergePatch(before, edit) as Record<string, unknown>,
     type,
   );
   const merged = change === undefined ? sent : applyStrategicMerge(sent, change, type);
-  const wanted = applyMergePatch(merged, withoutLists(patchOf(edit)) ?? {});
+  const wanted = applyMergePatch(merged, withoutLists(withoutEditStamp(edit)) ?? {});
   return computeMergePatch(restoreEmptyCollections(sent, wanted), wanted) as object | undefined;
 }
 
@@ -176,9 +184,9 @@ function withoutLists(patch: unknown): unknown {
  * The patch that applies an edit in the owner cluster, containing both the change and its receipt. Undefined if there
  * is nothing to write.
  */
-export function takingOf(one: Untaken, atHome: KubeObject): object | undefined {
-  const change: KubeObject | undefined = changeAtHome(one, atHome);
-  const stamp = stampOf(one.edit);
+export function editPatchWithReceipt(one: UnappliedEdit, atHome: KubeObject): object | undefined {
+  const change: KubeObject | undefined = editPatchForOwner(one, atHome);
+  const stamp = readEditStamp(one.edit);
   if (stamp === undefined) return change;
   const cluster = clusterOfAuthor(stamp.author);
   const others = Object.entries(takenBy(atHome)).filter(([author]) => clusterOfAuthor(author) !== cluster);
@@ -188,7 +196,7 @@ export function takingOf(one: Untaken, atHome: KubeObject): object | undefined {
 }
 
 /** For each author, the id of the last edit that was applied to the object. */
-function takenBy({ metadata }: KubeObject): Record<Author, unknown> {
+function takenBy({ metadata }: KubeObject): Record<ClusterAuthorId, unknown> {
   try {
     const taken: unknown = JSON.parse(metadata?.annotations?.[ACCEPTED_EDITS_ANNOTATION] ?? '{}');
     return isRecord(taken) ? taken : {};

@@ -6,14 +6,14 @@ import type { ApiKind } from '#src/api/kinds.ts';
 import { deepCopy, type KubeObject } from '#src/api/object.ts';
 import { applyMergePatch, computeMergePatch } from '#src/api/patch/merge-patch.ts';
 import { OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
-import type { ObjectKey } from './records.ts';
-import { asSent } from './sent-form.ts';
+import type { PropagatedObjectKey } from './records.ts';
+import { toPropagatedForm } from './sent-form.ts';
 
 /**
  * The changes that users made to a copy since it was written in this form, as a merge patch; undefined if there are
  * none.
  */
-export function editOf(kind: ApiKind, form: KubeObject, stored: KubeObject): object | undefined {
+export function userEditOfCopy(kind: ApiKind, form: KubeObject, stored: KubeObject): object | undefined {
   if (!EDITABLE_COPY_KINDS.has(kind.kind)) return undefined;
   const given = deepCopy(form);
   applyDefaults(kind, given);
@@ -24,11 +24,11 @@ export function editOf(kind: ApiKind, form: KubeObject, stored: KubeObject): obj
  * The annotation on a copy that holds what its cluster adds by itself, for example through a webhook, as a merge patch.
  * These additions are not propagated.
  */
-export const ADDED_ANNOTATION = 'kontiki/added';
+export const LOCAL_ADDITIONS_ANNOTATION = 'kontiki/added';
 
 /** The desired form together with what this cluster adds to it. */
-export function withAdded(form: KubeObject, stored: KubeObject): KubeObject {
-  const text = stored.metadata?.annotations?.[ADDED_ANNOTATION];
+export function withLocalAdditions(form: KubeObject, stored: KubeObject): KubeObject {
+  const text = stored.metadata?.annotations?.[LOCAL_ADDITIONS_ANNOTATION];
   if (text === undefined) return form;
   try {
     return applyMergePatch(form, JSON.parse(text)) as KubeObject;
@@ -38,7 +38,7 @@ export function withAdded(form: KubeObject, stored: KubeObject): KubeObject {
 }
 
 /** The merge patch that reduces a copy to its desired form; undefined if the copy has nothing extra. */
-export function excessOf(kind: ApiKind, form: KubeObject, stored: KubeObject): object | undefined {
+export function excessFieldsPatch(kind: ApiKind, form: KubeObject, stored: KubeObject): object | undefined {
   if (!EDITABLE_COPY_KINDS.has(kind.kind)) return undefined;
   const given = deepCopy(form);
   applyDefaults(kind, given);
@@ -50,7 +50,12 @@ export function excessOf(kind: ApiKind, form: KubeObject, stored: KubeObject): o
  * only one cluster.
  */
 function comparable({ typeName }: ApiKind, object: KubeObject): object {
-  const { metadata = {}, apiVersion: _version, kind: _kind, ...fields } = asSent(withImpliedValues(typeName, object));
+  const {
+    metadata = {},
+    apiVersion: _version,
+    kind: _kind,
+    ...fields
+  } = toPropagatedForm(withImpliedValues(typeName, object));
   const { [OWNER_CLUSTER_LABEL]: _home, ...labels } = metadata.labels ?? {};
   return { ...fields, metadata: { labels } };
 }
@@ -59,25 +64,25 @@ function comparable({ typeName }: ApiKind, object: KubeObject): object {
  * The annotation on a copy that identifies the desired form it was last written with, so that it is rewritten only when
  * that changes.
  */
-export const FORM_ANNOTATION = 'kontiki/form';
+export const COPY_FORM_ANNOTATION = 'kontiki/form';
 
-export type Step =
+export type CopyStep =
   /**
    * Creates or updates a copy. `takesOver` is true if it replaces an existing local object; `over` is the copy as the
    * plan saw it.
    */
-  | { type: 'apply'; key: ObjectKey; copy: KubeObject; takesOver: boolean; over?: KubeObject | undefined }
-  | { type: 'delete'; key: ObjectKey; copy: KubeObject }
+  | { type: 'apply'; key: PropagatedObjectKey; copy: KubeObject; takesOver: boolean; over?: KubeObject | undefined }
+  | { type: 'delete'; key: PropagatedObjectKey; copy: KubeObject }
   /** Turns the copy into an ordinary object of this cluster. */
-  | { type: 'release'; key: ObjectKey; copy: KubeObject }
+  | { type: 'release'; key: PropagatedObjectKey; copy: KubeObject }
   /**
    * Annotates the original object with how it differs in its owner cluster. `here` is undefined if it is no longer
    * propagated.
    */
-  | { type: 'mark'; key: ObjectKey; object: KubeObject; here: string | undefined };
+  | { type: 'mark'; key: PropagatedObjectKey; object: KubeObject; here: string | undefined };
 
 /** A change that a copy has to report to the other clusters. */
-export interface Edit {
+export interface CopyEdit {
   /** A merge patch for the effective object; undefined if that already has the changes. */
   change: object | undefined;
   /** The id of the last change that is recorded on the copy. */

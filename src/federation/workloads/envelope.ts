@@ -5,7 +5,7 @@
  *
  * The federation's leader can write any record, so each cluster verifies this for itself, against the certificates that
  * it has pinned. Otherwise a compromised leader could forge an object in another cluster's name and have it run
- * everywhere. A record that fails verification is not the same as a deleted one: it is reported as `Unproven`, and
+ * everywhere. A record that fails verification is not the same as a deleted one: it is reported as `UnverifiedRecord`, and
  * existing copies stay unchanged, so that a damaged record cannot take a workload down.
  * Read next: audience.ts (which clusters may have an object), sealed-secrets.ts, known-clusters.ts (clusters that do
  * not sign yet).
@@ -19,68 +19,79 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { TimeSlicer } from '#src/base/slices.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { clusterOfAuthor, type Author } from '#src/federation/identities.ts';
+import { clusterOfAuthor, type ClusterAuthorId } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
-import type { Member } from '../placement/member.ts';
-import { admits, type KnownMembers, type Audience } from './audience.ts';
-import { isHere } from './copies.ts';
+import type { PlacementCluster } from '../placement/member.ts';
+import { policyAdmitsCluster, type KnownMembers, type ObjectAudience } from './audience.ts';
+import { isPlacedInCluster } from './copies.ts';
 import type { LocalWriter } from './default-access.ts';
-import { patchOf, stamped, stampOf, withReport } from './edit-log.ts';
-import type { Edit } from './edits.ts';
-import { KeyExchange } from './key-exchange.ts';
+import { readEditStamp, withEditStamp, withoutEditStamp, withReportedEdit } from './edit-log.ts';
+import type { CopyEdit } from './edits.ts';
+import { SecretKeyExchange } from './key-exchange.ts';
 import { KnownClusters } from './known-clusters.ts';
-import { keyOfObject, type ObjectKey, type ObjectRecord, type PlacementRecord, type StoredRecord } from './records.ts';
-import { holdersIn, SealedSecrets, shellOf, type SecretKey } from './sealed-secrets.ts';
-import { EarlierKeys } from './secret-keys.ts';
-import { Signatures, type Statement } from './signatures.ts';
+import {
+  keyOfObject,
+  type ObjectRecord,
+  type PlacementRecord,
+  type PropagatedObjectKey,
+  type StoredRecord,
+} from './records.ts';
+import {
+  keyHoldersOfAccess,
+  SecretRecordCipher,
+  secretIdentityOnly,
+  type SecretEncryptionKey,
+} from './sealed-secrets.ts';
+import { LegacySecretKeys } from './secret-keys.ts';
+import { ClusterSignatures, type SignedStatement } from './signatures.ts';
 
 /** The number of records that are verified concurrently. Some of them have to wait for another cluster. */
 const BATCH_RECORDS = 8;
 
 /** A record that failed verification. It is treated as absent, except that nothing is deleted because of it. */
-export interface Unproven {
+export interface UnverifiedRecord {
   /** The owner cluster that the record claims. */
   home: ClusterName;
   why: string;
 }
 
-export interface Opened {
-  records: Map<ObjectKey, ObjectRecord>;
-  unproven: Map<ObjectKey, Unproven>;
+export interface VerifiedRecords {
+  records: Map<PropagatedObjectKey, ObjectRecord>;
+  unproven: Map<PropagatedObjectKey, UnverifiedRecord>;
 }
 
-export interface Stored {
-  records: ReadonlyMap<ObjectKey, StoredRecord>;
-  placements: ReadonlyMap<ObjectKey, PlacementRecord>;
-  members: readonly Member[];
+export interface RawSharedRecords {
+  records: ReadonlyMap<PropagatedObjectKey, StoredRecord>;
+  placements: ReadonlyMap<PropagatedObjectKey, PlacementRecord>;
+  members: readonly PlacementCluster[];
 }
 
 /** The results of verifying a record, apart from its content. */
-export interface Origin {
+export interface RecordVerification {
   /** The signed audience; undefined if an earlier release wrote the record. */
-  audience: Audience | undefined;
+  audience: ObjectAudience | undefined;
   /** The reasons why edits were rejected. */
   rejected: string[];
   /** True if an edit names an author whose certificate is not known yet. */
   isUndecided: boolean;
 }
 
-interface Reading extends Origin {
+interface Reading extends RecordVerification {
   stored: StoredRecord;
   record: ObjectRecord;
   /** The record including its rejected edits, which the owner cluster may still be able to verify. */
   whole: ObjectRecord;
-  key?: SecretKey;
+  key?: SecretEncryptionKey;
 }
 
-export class Envelope {
+export class RecordEnvelope {
   readonly known: KnownMembers;
   readonly #federation: Federation;
-  readonly #signatures: Signatures;
+  readonly #signatures: ClusterSignatures;
   readonly #clusters: KnownClusters;
-  readonly #secrets: SealedSecrets;
-  readonly #earlier = new EarlierKeys();
-  readonly #exchange: KeyExchange;
+  readonly #secrets: SecretRecordCipher;
+  readonly #earlier = new LegacySecretKeys();
+  readonly #exchange: SecretKeyExchange;
   /** Records with a verified author, still encrypted and with all edits. */
   readonly #verified = new WeakMap<StoredRecord, ObjectRecord>();
   /** Cached results that can no longer change. */
@@ -89,13 +100,13 @@ export class Envelope {
 
   constructor(options: { crypto: Crypto; clock: Clock; random: Random }, federation: Federation) {
     const { crypto, clock } = options;
-    const signatures = new Signatures(crypto, federation);
+    const signatures = new ClusterSignatures(crypto, federation);
     const clusters = new KnownClusters(clock, federation, signatures);
     this.#federation = federation;
     this.#signatures = signatures;
     this.#clusters = clusters;
-    this.#secrets = new SealedSecrets(options, signatures);
-    this.#exchange = new KeyExchange({
+    this.#secrets = new SecretRecordCipher(options, signatures);
+    this.#exchange = new SecretKeyExchange({
       clock,
       federation,
       signatures,
@@ -116,7 +127,7 @@ export class Envelope {
     return hasUnsigned === undefined ? undefined : !hasUnsigned;
   }
 
-  get author(): Author {
+  get author(): ClusterAuthorId {
     return this.#signatures.authorOf(this.#federation.self) ?? '';
   }
 
@@ -134,12 +145,13 @@ export class Envelope {
   }
 
   /** Completes this cluster's upgrade, and returns true, if none of its records is unsigned. The records must be current. */
-  async finishUpgrade({ records }: Opened, writer: LocalWriter): Promise<boolean> {
+  async finishUpgrade({ records }: VerifiedRecords, writer: LocalWriter): Promise<boolean> {
     if (this.signs !== false) return false;
     const { self } = this.#federation;
     for (const record of records.values()) {
       if (record.home === self && this.originOf(record).audience === undefined) return false;
-      if (record.heard?.[self] !== undefined && record.edits?.some((one) => stampOf(one) === undefined)) return false;
+      if (record.heard?.[self] !== undefined && record.edits?.some((one) => readEditStamp(one) === undefined))
+        return false;
     }
     await this.#earlier.retire(writer);
     return true;
@@ -147,10 +159,10 @@ export class Envelope {
 
   // ── in ────────────────────────────────────────────────────────────────────
 
-  async open(state: Stored, slices: TimeSlicer): Promise<Opened> {
+  async open(state: RawSharedRecords, slices: TimeSlicer): Promise<VerifiedRecords> {
     this.#signatures.refresh();
     this.#exchange.keep(state.records);
-    const found = new Map<ObjectKey, Reading | string>();
+    const found = new Map<PropagatedObjectKey, Reading | string>();
     const due = [...state.records].filter(([, stored]) => !this.#final.has(stored));
     for (let at = 0; at < due.length; at += BATCH_RECORDS) {
       const lot = due.slice(at, at + BATCH_RECORDS).map(async ([key, stored]) => {
@@ -160,7 +172,7 @@ export class Envelope {
       await Promise.all(lot);
       if (slices.isOver(lot.length)) await slices.next();
     }
-    const opened: Opened = { records: new Map(), unproven: new Map() };
+    const opened: VerifiedRecords = { records: new Map(), unproven: new Map() };
     for (const [key, stored] of state.records) {
       const reading = found.get(key) ?? this.#final.get(stored)!;
       if (typeof reading === 'string') opened.unproven.set(key, { home: stored.home, why: reading });
@@ -170,21 +182,25 @@ export class Envelope {
   }
 
   /** The verification results of a record that `open` has returned. */
-  originOf(record: ObjectRecord): Origin {
+  originOf(record: ObjectRecord): RecordVerification {
     return this.#readings.get(record)!;
   }
 
   /** Verifies and decrypts one record. Returns a string with the reason if the record is rejected. */
-  async #read(objectKey: ObjectKey, stored: StoredRecord, state: Stored): Promise<Reading | string> {
+  async #read(
+    objectKey: PropagatedObjectKey,
+    stored: StoredRecord,
+    state: RawSharedRecords,
+  ): Promise<Reading | string> {
     const proven = this.#verified.get(stored) ?? (await this.#verify(objectKey, stored));
     if (typeof proven === 'string') return proven;
     const audience = audienceIn(stored);
     let whole = proven;
-    let key: SecretKey | undefined;
+    let key: SecretEncryptionKey | undefined;
     if (stored.sealed !== undefined) {
       const placement = state.placements.get(objectKey);
       key = await this.#exchange.keyFor(objectKey, stored, {
-        isPlacedHere: placement !== undefined && isHere(placement, this.#federation.self),
+        isPlacedHere: placement !== undefined && isPlacedInCluster(placement, this.#federation.self),
         fits: (one) => this.#decrypt(objectKey, stored, one) !== undefined,
       });
       whole = (key && this.#decrypt(objectKey, stored, key)) ?? proven;
@@ -199,7 +215,7 @@ export class Envelope {
     return reading;
   }
 
-  async #verify(key: ObjectKey, stored: StoredRecord): Promise<ObjectRecord | string> {
+  async #verify(key: PropagatedObjectKey, stored: StoredRecord): Promise<ObjectRecord | string> {
     const { signature, sites, access, isWithheld: _local, ...record } = stored;
     const { home, sealed } = record;
     if (!isWellFormed(stored)) return 'it is damaged';
@@ -214,14 +230,14 @@ export class Envelope {
         ? record
         : {
             ...outside,
-            object: shellOf(record.object),
+            object: secretIdentityOnly(record.object),
             ...(this.#exchange.isWithheld(stored) && { isWithheld: true }),
           };
     this.#verified.set(stored, proven);
     return proven;
   }
 
-  async #isSigned(key: ObjectKey, stored: StoredRecord): Promise<boolean> {
+  async #isSigned(key: PropagatedObjectKey, stored: StoredRecord): Promise<boolean> {
     // A Secret's name is signed only as part of its record key, so the two must match.
     if (stored.sealed !== undefined && (stored.access === undefined || keyOfObject(stored.object) !== key))
       return false;
@@ -236,7 +252,7 @@ export class Envelope {
    * Decrypts a Secret's record. Returns undefined if the key does not fit, or if the content is not what the owner
    * cluster signed; the owner cluster then writes the record again.
    */
-  #decrypt(objectKey: ObjectKey, stored: StoredRecord, key: SecretKey): ObjectRecord | undefined {
+  #decrypt(objectKey: PropagatedObjectKey, stored: StoredRecord, key: SecretEncryptionKey): ObjectRecord | undefined {
     try {
       const record = this.#secrets.open(objectKey, this.#verified.get(stored)!, key);
       const isIntact = stored.access === undefined || this.#secrets.digestOf(record, key) === stored.access.digest;
@@ -247,20 +263,22 @@ export class Envelope {
   }
 
   async #verifyEdits(
-    key: ObjectKey,
+    key: PropagatedObjectKey,
     record: ObjectRecord,
-    { audience, members }: { audience: Audience | undefined; members: readonly Member[] },
-  ): Promise<Pick<Origin, 'rejected' | 'isUndecided'> & { edits: object[] }> {
+    { audience, members }: { audience: ObjectAudience | undefined; members: readonly PlacementCluster[] },
+  ): Promise<Pick<RecordVerification, 'rejected' | 'isUndecided'> & { edits: object[] }> {
     const { edits = [] } = record;
     const verdict = { edits: [] as object[], rejected: [] as string[], isUndecided: false };
     // An owner cluster that runs an earlier release applies edits from any cluster.
     if (audience === undefined || edits.length === 0) return { ...verdict, edits };
     const editors = members
-      .filter((one) => audience.sites.includes(one.name) || admits(record, one, this.known.isStranger(one.name)))
+      .filter(
+        (one) => audience.sites.includes(one.name) || policyAdmitsCluster(record, one, this.known.isStranger(one.name)),
+      )
       .map(({ name }) => name)
       .filter((name) => name !== record.home);
     for (const edit of edits) {
-      const stamp = stampOf(edit);
+      const stamp = readEditStamp(edit);
       verdict.isUndecided ||= stamp !== undefined && this.#signatures.isArriving(clusterOfAuthor(stamp.author));
       const why = await this.#whyRejected(key, record, edit, editors);
       if (why === undefined) verdict.edits.push(edit);
@@ -270,18 +288,18 @@ export class Envelope {
   }
 
   async #whyRejected(
-    key: ObjectKey,
+    key: PropagatedObjectKey,
     record: ObjectRecord,
     edit: object,
     editors: ClusterName[],
   ): Promise<string | undefined> {
-    const stamp = stampOf(edit);
+    const stamp = readEditStamp(edit);
     if (stamp === undefined) {
       const may = await Promise.all(editors.map((name) => this.#mayBeUnsigned(name)));
       return may.includes(true) ? undefined : 'no cluster has signed it';
     }
     const cluster = clusterOfAuthor(stamp.author);
-    const statement = editStatement(key, record, patchOf(edit), stamp);
+    const statement = editStatement(key, record, withoutEditStamp(edit), stamp);
     const isAuthor = this.#signatures.authorOf(cluster) === stamp.author;
     if (!isAuthor || !(await this.#signatures.verify(cluster, statement, stamp.signature)))
       return 'its signature is not that of a cluster of the federation';
@@ -291,7 +309,7 @@ export class Envelope {
   // ── out ───────────────────────────────────────────────────────────────────
 
   /** Signs a record of this cluster for the shared state, and encrypts it if it is a Secret. */
-  async close(key: ObjectKey, record: ObjectRecord, { sites, keys }: Audience): Promise<StoredRecord> {
+  async close(key: PropagatedObjectKey, record: ObjectRecord, { sites, keys }: ObjectAudience): Promise<StoredRecord> {
     const stored = { ...(keys === undefined ? record : this.#secrets.sealAnew(key, record, keys)), sites };
     return { ...stored, signature: await this.#signatures.sign(recordStatement(key, stored)) };
   }
@@ -300,11 +318,11 @@ export class Envelope {
    * Adds this cluster's signed edit to another cluster's record, and returns its stored form. `record` is a decrypted
    * record that `open` has returned.
    */
-  async report(objectKey: ObjectKey, record: ObjectRecord, { change, id }: Edit): Promise<StoredRecord> {
+  async report(objectKey: PropagatedObjectKey, record: ObjectRecord, { change, id }: CopyEdit): Promise<StoredRecord> {
     const { stored, whole, key } = this.#readings.get(record)!;
     const stamp = { author: this.author, id };
     const signature = change && (await this.#signatures.sign(editStatement(objectKey, record, change, stamp)));
-    const next = withReport(whole, stamp, change && stamped(change, { ...stamp, signature: signature! }));
+    const next = withReportedEdit(whole, stamp, change && withEditStamp(change, { ...stamp, signature: signature! }));
     const { heard = {}, edits } = next;
     if (key === undefined) return { ...stored, heard, ...(edits && { edits }) };
     const { sealed } = this.#secrets.seal(objectKey, next, key, stored.access?.hidesOverrides === true);
@@ -312,8 +330,8 @@ export class Envelope {
   }
 }
 
-const audienceIn = ({ sites, access }: StoredRecord): Audience | undefined =>
-  sites && { sites, ...(access && { keys: holdersIn(access) }) };
+const audienceIn = ({ sites, access }: StoredRecord): ObjectAudience | undefined =>
+  sites && { sites, ...(access && { keys: keyHoldersOfAccess(access) }) };
 
 /**
  * The fields that the owner's signature does not cover: other clusters write `edits` and `heard`, and the store writes
@@ -323,18 +341,18 @@ const UNSIGNED = ['edits', 'heard', 'signature', 'revision'];
 /** For a Secret the content is not signed directly either; `access.digest` covers it. */
 const UNSIGNED_OF_SECRETS = [...UNSIGNED, 'sealed', 'object', 'overrides'];
 
-export function recordStatement(key: ObjectKey, stored: StoredRecord): Statement {
+export function recordStatement(key: PropagatedObjectKey, stored: StoredRecord): SignedStatement {
   const unsigned = stored.sealed === undefined ? UNSIGNED : UNSIGNED_OF_SECRETS;
   const fields = Object.entries(stored).filter(([name, value]) => value !== undefined && !unsigned.includes(name));
   return ['object', key, stored.sealed?.key ?? null, fields.toSorted(([a], [b]) => (a < b ? -1 : 1))];
 }
 
 export const editStatement = (
-  key: ObjectKey,
+  key: PropagatedObjectKey,
   { uid }: ObjectRecord,
   patch: object,
-  { author, id }: { author: Author; id: string },
-): Statement => ['edit', key, uid, author, id, patch];
+  { author, id }: { author: ClusterAuthorId; id: string },
+): SignedStatement => ['edit', key, uid, author, id, patch];
 
 function isWellFormed({ home, object, overrides, edits = [], heard = {}, sealed }: ObjectRecord): boolean {
   const { apiVersion, kind, metadata } = (isRecord(object) ? object : {}) as KubeObject;

@@ -6,15 +6,15 @@
 import { formatTime, type KubeObject } from '#src/api/object.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
-import type { Shares } from '../placement/division.ts';
+import type { ReplicasByCluster } from '../placement/division.ts';
 import type { ApplicationFailover } from '../placement/policy.ts';
-import type { Failure, ObjectRecord, PlacementRecord, ShareRecord } from './records.ts';
+import type { ApplicationFailure, ObjectRecord, PlacementRecord, ShareRecord } from './records.ts';
 
 const TOLERATION_SECONDS = 300;
 const GRACE_PERIOD_SECONDS = 600;
 const DIGEST_DIGITS = 16;
 
-export type Failures = Record<ClusterName, Failure>;
+export type FailuresByCluster = Record<ClusterName, ApplicationFailure>;
 
 interface FailoverInput {
   record: ObjectRecord;
@@ -32,14 +32,14 @@ function formOf({ object }: ObjectRecord): string {
 }
 
 /** The clusters in which the object has failed before, and which it must still avoid. */
-export function knownFailures({ record, previous }: FailoverInput): Failures {
+export function knownApplicationFailures({ record, previous }: FailoverInput): FailuresByCluster {
   if (previous?.failed === undefined || previous.uid !== record.uid || rulesOf(record) === undefined) return {};
   const form = formOf(record);
   return Object.fromEntries(Object.entries(previous.failed).filter(([, failure]) => failure.form === form));
 }
 
 /** The clusters in which the object has now been unhealthy for too long. */
-export function newFailures(input: FailoverInput, known: Failures): Failures {
+export function newApplicationFailures(input: FailoverInput, known: FailuresByCluster): FailuresByCluster {
   const { record, previous, reported, nowMs } = input;
   const rules = rulesOf(record);
   if (rules === undefined || previous?.uid !== record.uid) return {};
@@ -55,19 +55,23 @@ export function newFailures(input: FailoverInput, known: Failures): Failures {
 }
 
 /** Whether another cluster takes over the replicas; otherwise leaving the failed cluster is pointless. */
-export const isTakenOver = (wanted: Shares, previous: PlacementRecord | undefined): boolean =>
+export const isTakenOver = (wanted: ReplicasByCluster, previous: PlacementRecord | undefined): boolean =>
   [...wanted].some(
     ([name, replicas]) => previous?.shares[name] === undefined || replicas > previous.shares[name].replicas,
   );
 
 /** Decides when each old copy is deleted, according to its policy. */
-export function afterwards(failures: Failures, wanted: Shares, { record, reported, nowMs }: FailoverInput): Failures {
+export function applyPurgeMode(
+  failures: FailuresByCluster,
+  wanted: ReplicasByCluster,
+  { record, reported, nowMs }: FailoverInput,
+): FailuresByCluster {
   const { purgeMode = 'Gracefully', gracePeriodSeconds = GRACE_PERIOD_SECONDS } = rulesOf(record) ?? {};
   const isReplaced = [...wanted.keys()].every((name) => {
     const share = reported.get(name);
     return share?.health === 'Healthy' && share.uid === record.uid && share.available >= (wanted.get(name) ?? 0);
   });
-  const isKept = ({ at, isKept: wasKept }: Failure): boolean => {
+  const isKept = ({ at, isKept: wasKept }: ApplicationFailure): boolean => {
     if (!wasKept || purgeMode === 'Directly' || purgeMode === 'Immediately') return false;
     return purgeMode !== 'Never' && !isReplaced && nowMs - Date.parse(at) < gracePeriodSeconds * 1000;
   };
@@ -81,14 +85,17 @@ export function afterwards(failures: Failures, wanted: Shares, { record, reporte
  * Whether the replacement must wait. With `purgeMode: Directly`, nothing starts elsewhere until the old copy is
  * deleted.
  */
-export function mustWait(failures: Failures, { record, reported }: FailoverInput): boolean {
+export function mustWaitForPurge(failures: FailuresByCluster, { record, reported }: FailoverInput): boolean {
   const mode = rulesOf(record)?.purgeMode;
   if (mode !== 'Directly' && mode !== 'Immediately') return false;
   return Object.keys(failures).some((name) => reported.has(name));
 }
 
 /** The labels for the copies that take over, with values from the status of the failed copy. */
-export function preservedLabels(failures: Failures, { record, reported }: FailoverInput): Record<string, string> {
+export function preservedLabels(
+  failures: FailuresByCluster,
+  { record, reported }: FailoverInput,
+): Record<string, string> {
   const rules = rulesOf(record)?.statePreservation?.rules ?? [];
   const [name] = Object.keys(failures);
   const status = name === undefined ? undefined : reported.get(name)?.status;

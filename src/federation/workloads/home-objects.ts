@@ -7,18 +7,18 @@ import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import { LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
 import { Fault } from '#src/base/fault.ts';
 import { runInTimeSlices } from '#src/base/slices.ts';
-import { type ClusterName, OBJECTS } from '#src/federation/shared-records.ts';
-import { CONFIRM_PATH, isConfirmed } from './acceptance.ts';
-import { type Audience, audienceOf } from './audience.ts';
+import { type ClusterName, SHARED_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
+import { matchesOwnerConfirmation, OWNER_CONFIRM_PATH } from './acceptance.ts';
+import { computeObjectAudience, type ObjectAudience } from './audience.ts';
 import type { LocalWriter } from './default-access.ts';
-import { changeAtHome, patchOf, takingOf, type Untaken } from './edit-log.ts';
-import { CLUSTER_TYPE } from './local-objects.ts';
-import { performStep, writeEdit } from './local-writes.ts';
-import { mayRunAlone } from './placements.ts';
-import { type Behind, planPublication, type Publication } from './publication.ts';
-import { keyOfObject, type ObjectKey, type ObjectRecord, typeOf } from './records.ts';
-import { type RoundContext, type Shared, slicesOf } from './round.ts';
-import { asSent, FORMER_HOME_ANNOTATION } from './sent-form.ts';
+import { editPatchForOwner, editPatchWithReceipt, type UnappliedEdit, withoutEditStamp } from './edit-log.ts';
+import { KARMADA_CLUSTER_TYPE } from './local-objects.ts';
+import { performCopyStep, writeEditToOriginal } from './local-writes.ts';
+import { mayRunWithoutPlacement } from './placements.ts';
+import { type ObjectWithPendingEdits, planPublication, type PublicationPlan } from './publication.ts';
+import { apiVersionKindOf, keyOfObject, type ObjectRecord, type PropagatedObjectKey } from './records.ts';
+import { createRoundSlices, type RoundContext, type SharedRoundState } from './round.ts';
+import { FORMER_HOME_ANNOTATION, toPropagatedForm } from './sent-form.ts';
 import type { SharedWrites } from './shared-writes.ts';
 
 /**
@@ -29,25 +29,28 @@ export const PLACEMENT_WAIT_MS = 15_000;
 /** The HTTP statuses (400, 403, 422) for which a retry would be rejected again. */
 const REFUSALS = new Set([400, 403, 422]);
 
-export class Publisher {
+export class ObjectPublisher {
   readonly #context: RoundContext;
   /** The objects that another cluster already propagates, remembered so that each is reported only once. */
-  #taken: ReadonlyMap<ObjectKey, ClusterName> = new Map();
+  #taken: ReadonlyMap<PropagatedObjectKey, ClusterName> = new Map();
   /**
    * For each object that waits for its placement, keyed by uid: the monotonic time at which it began to wait, and
    * whether the delay was reported.
    */
   #waiting = new Map<string, { sinceMs: number; isReported: boolean }>();
-  #selected: Publication['selected'] = new Map();
+  #selected: PublicationPlan['selected'] = new Map();
   /** The clusters that may read each selected Secret. */
-  #readers: ReadonlyMap<ObjectKey, readonly string[]> = new Map();
+  #readers: ReadonlyMap<PropagatedObjectKey, readonly string[]> = new Map();
 
   /** The keys of former copies that are not propagated, joined into one string. */
   #former = { keys: '', sinceMs: 0, isReported: false };
 
   constructor(context: RoundContext) {
     this.#context = context;
-    context.federation.onAsk(CONFIRM_PATH, async (from, asked) => await Promise.resolve(this.#confirm(from, asked)));
+    context.federation.onAsk(
+      OWNER_CONFIRM_PATH,
+      async (from, asked) => await Promise.resolve(this.#confirm(from, asked)),
+    );
   }
 
   #confirm(from: ClusterName, asked: unknown): { isMine: boolean; signs: boolean } {
@@ -57,26 +60,30 @@ export class Publisher {
     const key = object === undefined ? '' : keyOfObject(object);
     // A Secret is confirmed only to its readers, because other clusters could use the response to guess passwords.
     const mayKnow = object?.kind !== 'Secret' || this.#readers.get(key)?.includes(known.authorOf(from) ?? '') === true;
-    return { isMine: mayKnow && isConfirmed(this.#selected.get(key), asked), signs };
+    return { isMine: mayKnow && matchesOwnerConfirmation(this.#selected.get(key), asked), signs };
   }
 
   /** The records of the objects that this cluster propagates, computed from its own store. */
-  get selected(): ReadonlyMap<ObjectKey, ObjectRecord> {
+  get selected(): ReadonlyMap<PropagatedObjectKey, ObjectRecord> {
     return this.#selected;
   }
 
   /** Publishes this cluster's objects. Returns those that must not run until they are placed. */
-  async publish(shared: Shared, writer: LocalWriter, writes: SharedWrites): Promise<Set<ObjectKey>> {
+  async publish(
+    shared: SharedRoundState,
+    writer: LocalWriter,
+    writes: SharedWrites,
+  ): Promise<Set<PropagatedObjectKey>> {
     const { records, unproven, placements, members } = shared;
     const { local, federation, errors } = this.#context;
     const { self } = federation;
     const objects = local.objects();
     const input = { self, objects, policies: local.policies(), overrides: local.overrides(), records, unproven };
     const names = new Set(members.map(({ name }) => name));
-    const plan = await runInTimeSlices(planPublication({ ...input, members: names }), slicesOf(this.#context));
+    const plan = await runInTimeSlices(planPublication({ ...input, members: names }), createRoundSlices(this.#context));
     this.#selected = plan.selected;
     await this.#putRecords({ plan, shared }, writer, writes);
-    for (const key of plan.remove) writes.remove(OBJECTS + key);
+    for (const key of plan.remove) writes.remove(SHARED_OBJECTS_PREFIX + key);
     this.#warnTaken(plan, objects);
     this.#warnFormer(plan.former);
     const awaiting = new Set([...plan.selected.keys(), ...plan.held].filter((key) => !placements.has(key)));
@@ -95,7 +102,7 @@ export class Publisher {
         record !== undefined &&
         own !== undefined &&
         !isPropagationSuspended(record.policy?.spec ?? {}, self) &&
-        mayRunAlone(record, own);
+        mayRunWithoutPlacement(record, own);
       if (!wait.isReported) this.#warnLate(object, record, isAllowed);
       wait.isReported = true;
       if (isAllowed) await errors.apart('placement', key, () => this.#begin(writer, key, object));
@@ -105,21 +112,21 @@ export class Publisher {
   }
 
   async #putRecords(
-    { plan, shared }: { plan: Publication; shared: Shared },
+    { plan, shared }: { plan: PublicationPlan; shared: SharedRoundState },
     writer: LocalWriter,
     writes: SharedWrites,
   ): Promise<void> {
     const { envelope, federation, errors } = this.#context;
-    const slices = slicesOf(this.#context);
+    const slices = createRoundSlices(this.#context);
     const hasWitness = federation.members().some(({ isWitness }) => isWitness);
-    const readers = new Map<ObjectKey, readonly string[]>();
+    const readers = new Map<PropagatedObjectKey, readonly string[]>();
     /** A record from an earlier release has no audience, and counts as open to all clusters. */
     const everybody = { sites: shared.members.map(({ name }) => name) };
     for (const [key, record] of plan.selected) {
       if (slices.isOver(1)) await slices.next();
       const known = shared.records.get(key);
       const origin = known && envelope.originOf(known);
-      const audience: Audience = audienceOf({
+      const audience: ObjectAudience = computeObjectAudience({
         record,
         records: plan.selected,
         members: shared.members,
@@ -137,7 +144,7 @@ export class Publisher {
         const next = behind === undefined ? record : await this.#applyEdits(writer, behind);
         // The object has just changed; the next round handles it.
         if (next === undefined) return this.#context.again();
-        writes.put(OBJECTS + key, await envelope.close(key, next, audience));
+        writes.put(SHARED_OBJECTS_PREFIX + key, await envelope.close(key, next, audience));
         for (const why of origin?.rejected ?? []) this.#warnRefused(this.#context.local.objects().get(key), why);
       });
     }
@@ -157,7 +164,7 @@ export class Publisher {
    * Applies the edits of an object's copies to the original, and returns its record; undefined after a write conflict.
    * An edit that is invalid for the original is invalid for its copies too.
    */
-  async #applyEdits(writer: LocalWriter, one: Behind): Promise<ObjectRecord | undefined> {
+  async #applyEdits(writer: LocalWriter, one: ObjectWithPendingEdits): Promise<ObjectRecord | undefined> {
     let { object } = one;
     const refused: object[] = [];
     for (const edit of one.edits) {
@@ -165,21 +172,21 @@ export class Publisher {
       if (taken === 'conflict') return undefined;
       object = taken.object;
       if (taken.refusal === undefined) continue;
-      refused.push(patchOf(edit.edit));
+      refused.push(withoutEditStamp(edit.edit));
       this.#warnRefused(object, taken.refusal);
     }
     const generation = object.metadata?.generation ?? 0;
-    return { ...one.without, object: asSent(object), generation, ...(refused.length > 0 && { refused }) };
+    return { ...one.without, object: toPropagatedForm(object), generation, ...(refused.length > 0 && { refused }) };
   }
 
   async #take(
     writer: LocalWriter,
     object: KubeObject,
-    edit: Untaken,
+    edit: UnappliedEdit,
   ): Promise<{ object: KubeObject; refusal?: string } | 'conflict'> {
     const { local, acceptance } = this.#context;
-    const resource = local.resourceOf(typeOf(object));
-    const change = takingOf(edit, object);
+    const resource = local.resourceOf(apiVersionKindOf(object));
+    const change = editPatchWithReceipt(edit, object);
     if (resource === undefined) return 'conflict';
     if (change === undefined) return { object };
     const changed = applyMergePatch(object, change) as KubeObject;
@@ -187,8 +194,12 @@ export class Publisher {
     if (refusal !== undefined) return { object, refusal };
     try {
       const { apiVersion, kind } = object;
-      const written = { apiVersion, kind, ...(await writeEdit(writer, resource, object, change)) } as KubeObject;
-      const isSetBack = changeAtHome(edit, written) !== undefined;
+      const written = {
+        apiVersion,
+        kind,
+        ...(await writeEditToOriginal(writer, resource, object, change)),
+      } as KubeObject;
+      const isSetBack = editPatchForOwner(edit, written) !== undefined;
       return { object: written, ...(isSetBack && { refusal: 'something in its home cluster reverts it' }) };
     } catch (error) {
       if (isApiError(error, 'Conflict')) return 'conflict';
@@ -197,7 +208,7 @@ export class Publisher {
     }
   }
 
-  #warnTaken({ taken }: Publication, objects: Map<ObjectKey, KubeObject>): void {
+  #warnTaken({ taken }: PublicationPlan, objects: Map<PropagatedObjectKey, KubeObject>): void {
     const reported = this.#taken;
     this.#taken = taken;
     for (const [key, home] of taken) {
@@ -208,7 +219,7 @@ export class Publisher {
   }
 
   /** Reports the former copies in one Event, after their owner cluster has had time to publish them. */
-  #warnFormer(former: Publication['former']): void {
+  #warnFormer(former: PublicationPlan['former']): void {
     const { options, local, federation } = this.#context;
     const keys = [...former.keys()].toSorted().join(', ');
     const nowMs = options.clock.monotonicMs();
@@ -217,7 +228,7 @@ export class Publisher {
     this.#former.isReported = true;
     const homes = [...new Set(former.values())].join(', ');
     const message = `earlier copies that are not propagated, since their home (${homes}) no longer has them: ${keys}; delete them, or remove their annotation ${FORMER_HOME_ANNOTATION} to keep them as objects of this cluster`;
-    const self = local.of(CLUSTER_TYPE).find(({ metadata }) => metadata?.name === federation.self);
+    const self = local.of(KARMADA_CLUSTER_TYPE).find(({ metadata }) => metadata?.name === federation.self);
     this.#context.note(self, 'Warning', 'FormerCopies', message);
   }
 
@@ -246,8 +257,8 @@ export class Publisher {
     return `its policy ${policy?.metadata?.name} waits for overrides that are not there: ${missing.join(', ')}`;
   }
 
-  async #begin(writer: LocalWriter, key: ObjectKey, object: KubeObject): Promise<void> {
-    const resource = this.#context.local.resourceOf(typeOf(object));
-    if (resource !== undefined) await performStep(writer, resource, { type: 'mark', key, object, here: undefined });
+  async #begin(writer: LocalWriter, key: PropagatedObjectKey, object: KubeObject): Promise<void> {
+    const resource = this.#context.local.resourceOf(apiVersionKindOf(object));
+    if (resource !== undefined) await performCopyStep(writer, resource, { type: 'mark', key, object, here: undefined });
   }
 }

@@ -8,21 +8,27 @@ import { deepEqual, type KubeObject } from '#src/api/object.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import { untilExpiredMs, watchClockJumps, type ClockReading } from '#src/base/stored-time.ts';
 import type { LocalWriter } from './default-access.ts';
-import { performStep, writeBinding, writeStatus } from './local-writes.ts';
-import { type ObjectKey, type ObjectRecord, type PlacementRecord, type ShareRecord, typeOf } from './records.ts';
-import { replicasOf } from './replicas.ts';
-import { type RoundContext, type Shared, slicesOf, reportedSharesOf } from './round.ts';
-import { summedStatus } from './status-summary.ts';
+import { performCopyStep, writeAggregatedStatus, writeResourceBinding } from './local-writes.ts';
+import {
+  apiVersionKindOf,
+  type ObjectRecord,
+  type PlacementRecord,
+  type PropagatedObjectKey,
+  type ShareRecord,
+} from './records.ts';
+import { desiredWorkloadReplicas } from './replicas.ts';
+import { type RoundContext, type SharedRoundState, createRoundSlices, reportedSharesOf } from './round.ts';
+import { aggregateCopyStatuses } from './status-summary.ts';
 
-export class HomeStatus {
+export class OwnerStatusWriter {
   readonly #context: RoundContext;
   /** The last written text of each binding, so that it is written only when it changes. */
-  readonly #bindings = new Map<ObjectKey, string>();
+  readonly #bindings = new Map<PropagatedObjectKey, string>();
   /** The inputs of the last write; nothing is compared again while they are unchanged. */
-  readonly #done = new Map<ObjectKey, readonly unknown[]>();
+  readonly #done = new Map<PropagatedObjectKey, readonly unknown[]>();
 
   /** The warnings from other clusters that have already been reported. */
-  readonly #warned = new Map<ObjectKey, ReadonlySet<string>>();
+  readonly #warned = new Map<PropagatedObjectKey, ReadonlySet<string>>();
 
   readonly #readClock: () => ClockReading;
 
@@ -31,9 +37,9 @@ export class HomeStatus {
     this.#readClock = watchClockJumps(context.options.clock);
   }
 
-  async show(shared: Shared, writer: LocalWriter): Promise<void> {
+  async show(shared: SharedRoundState, writer: LocalWriter): Promise<void> {
     const { federation, local, errors } = this.#context;
-    const slices = slicesOf(this.#context);
+    const slices = createRoundSlices(this.#context);
     const objects = local.objects();
     for (const [key, record] of shared.current) {
       if (slices.isOver(1)) await slices.next();
@@ -58,13 +64,13 @@ export class HomeStatus {
     for (const key of this.#done.keys()) if (!shared.current.has(key)) this.#done.delete(key);
   }
 
-  async #remove(writer: LocalWriter, key: ObjectKey, object: KubeObject): Promise<void> {
-    const resource = this.#context.local.resourceOf(typeOf(object));
-    if (resource !== undefined) await performStep(writer, resource, { type: 'delete', key, copy: object });
+  async #remove(writer: LocalWriter, key: PropagatedObjectKey, object: KubeObject): Promise<void> {
+    const resource = this.#context.local.resourceOf(apiVersionKindOf(object));
+    if (resource !== undefined) await performCopyStep(writer, resource, { type: 'delete', key, copy: object });
   }
 
   /** Records the warnings from other clusters as Events of the original object, once for each text. */
-  #recordWarnings(key: ObjectKey, object: KubeObject, { reported }: PropagatedObject): void {
+  #recordWarnings(key: PropagatedObjectKey, object: KubeObject, { reported }: PropagatedObject): void {
     const before = this.#warned.get(key) ?? new Set<string>();
     const now = new Set<string>();
     for (const [cluster, { warnings = [], applied, message: why }] of reported) {
@@ -81,20 +87,20 @@ export class HomeStatus {
 
   async #showOne(
     writer: LocalWriter,
-    key: ObjectKey,
+    key: PropagatedObjectKey,
     object: KubeObject & { status?: unknown },
     spread: PropagatedObject,
   ): Promise<void> {
     this.#recordWarnings(key, object, spread);
-    const resource = this.#context.local.resourceOf(typeOf(object));
-    const status = statusAtHome(spread) ?? (localClusterView(object).status as object | undefined);
+    const resource = this.#context.local.resourceOf(apiVersionKindOf(object));
+    const status = aggregatedOwnerStatus(spread) ?? (localClusterView(object).status as object | undefined);
     if (resource !== undefined && status !== undefined && !deepEqual(status, object.status ?? {})) {
-      await writeStatus(writer, resource, object, status);
+      await writeAggregatedStatus(writer, resource, object, status);
     }
-    const binding = bindingOf(spread);
+    const binding = buildResourceBinding(spread);
     const text = JSON.stringify(binding);
     if (this.#bindings.get(key) === text) return;
-    await writeBinding(writer, binding);
+    await writeResourceBinding(writer, binding);
     this.#bindings.set(key, text);
     const { reason, message = '', shares } = spread.placement;
     if (reason === 'Success') {
@@ -133,11 +139,15 @@ export interface PropagatedObject {
  * status of other kinds describes a single cluster.
  */
 const SUMMED = new Set(['Deployment', 'ReplicaSet', 'StatefulSet', 'DaemonSet', 'Job', 'CronJob']);
-export const hasSummedStatus = ({ kind = '' }: KubeObject): boolean => SUMMED.has(kind);
+export const hasAggregatedStatus = ({ kind = '' }: KubeObject): boolean => SUMMED.has(kind);
 
 /** The aggregated status of the original object; undefined if the federation does not write it. */
-export function statusAtHome({ record, reported, placement }: PropagatedObject): Record<string, unknown> | undefined {
-  if (!hasSummedStatus(record.object)) return undefined;
+export function aggregatedOwnerStatus({
+  record,
+  reported,
+  placement,
+}: PropagatedObject): Record<string, unknown> | undefined {
+  if (!hasAggregatedStatus(record.object)) return undefined;
   const copies = Object.keys(placement.shares).map((cluster) => {
     const share = reported.get(cluster);
     return {
@@ -146,14 +156,14 @@ export function statusAtHome({ record, reported, placement }: PropagatedObject):
       isObserved: share?.uid === record.uid && share.generation >= record.generation,
     };
   });
-  return summedStatus(record.object.kind ?? '', copies, record.generation);
+  return aggregateCopyStatuses(record.object.kind ?? '', copies, record.generation);
 }
 
-export function bindingOf({ record, placement, reported }: PropagatedObject): KubeObject {
+export function buildResourceBinding({ record, placement, reported }: PropagatedObject): KubeObject {
   const { apiVersion = '', kind = '', metadata = {} } = record.object;
   const { name = '', namespace } = metadata;
   const inNamespace = namespace === undefined ? {} : { namespace };
-  const replicas = replicasOf(record.object);
+  const replicas = desiredWorkloadReplicas(record.object);
   const clusters = Object.entries(placement.shares).map(([cluster, share]) => ({
     name: cluster,
     ...(replicas === undefined ? {} : { replicas: share.replicas }),

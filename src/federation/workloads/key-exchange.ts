@@ -10,14 +10,14 @@
 import type { Clock } from '#src/base/ports/clock.ts';
 import { getClusterRecord } from '#src/cluster/record-data.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { clusterOfAuthor, type Author } from '#src/federation/identities.ts';
-import { type ClusterName, OBJECTS, PLACEMENTS } from '#src/federation/shared-records.ts';
-import { isHere } from './copies.ts';
+import { clusterOfAuthor, type ClusterAuthorId } from '#src/federation/identities.ts';
+import { type ClusterName, SHARED_OBJECTS_PREFIX, SHARED_PLACEMENTS_PREFIX } from '#src/federation/shared-records.ts';
+import { isPlacedInCluster } from './copies.ts';
 import type { LocalWriter } from './default-access.ts';
-import type { ObjectKey, PlacementRecord, StoredRecord } from './records.ts';
-import { bytesOf, objectOfKeyId, type SealedSecrets, type SecretKey } from './sealed-secrets.ts';
-import type { EarlierKeys } from './secret-keys.ts';
-import type { Signatures } from './signatures.ts';
+import type { PlacementRecord, PropagatedObjectKey, StoredRecord } from './records.ts';
+import { decodeKeyBytes, objectOfKeyId, type SecretEncryptionKey, type SecretRecordCipher } from './sealed-secrets.ts';
+import type { LegacySecretKeys } from './secret-keys.ts';
+import type { ClusterSignatures } from './signatures.ts';
 
 const PATH = 'workloads.secret-key';
 const ASK_TIMEOUT_MS = 3_000;
@@ -34,27 +34,27 @@ interface Answer {
   help?: unknown;
 }
 
-export interface KeyExchangeParts {
+export interface KeyExchangeDependencies {
   clock: Clock;
   federation: Federation;
-  signatures: Signatures;
-  secrets: SealedSecrets;
-  earlier: EarlierKeys;
+  signatures: ClusterSignatures;
+  secrets: SecretRecordCipher;
+  earlier: LegacySecretKeys;
   /** Checks that the owner cluster has signed this record. */
-  isSigned: (key: ObjectKey, stored: StoredRecord) => Promise<boolean>;
+  isSigned: (key: PropagatedObjectKey, stored: StoredRecord) => Promise<boolean>;
 }
 
-export class KeyExchange {
-  readonly #parts: KeyExchangeParts;
+export class SecretKeyExchange {
+  readonly #parts: KeyExchangeDependencies;
   /** The keys that were released to this cluster as a standby. */
-  readonly #released = new Map<ObjectKey, SecretKey>();
+  readonly #released = new Map<PropagatedObjectKey, SecretEncryptionKey>();
   /** The time of the last request for each key, keyed by key id. */
   readonly #askedMs = new Map<string, number>();
   readonly #silentMs = new Map<ClusterName, number>();
   /** The ids of missing keys from earlier releases that records need, each with its owner cluster. */
   readonly #missing = new Map<string, ClusterName>();
 
-  constructor(parts: KeyExchangeParts) {
+  constructor(parts: KeyExchangeDependencies) {
     this.#parts = parts;
     parts.federation.onAsk(PATH, async (from, body) => {
       const { id } = (body ?? {}) as { id?: unknown };
@@ -67,13 +67,13 @@ export class KeyExchange {
     const objectKey = objectOfKeyId(id);
     if (objectKey === undefined) return { key: earlier.find(id)?.bytes.toBase64() };
     const view = federation.reader.local();
-    const stored = getClusterRecord<StoredRecord>(view, OBJECTS + objectKey);
-    const placement = getClusterRecord<PlacementRecord>(view, PLACEMENTS + objectKey);
+    const stored = getClusterRecord<StoredRecord>(view, SHARED_OBJECTS_PREFIX + objectKey);
+    const placement = getClusterRecord<PlacementRecord>(view, SHARED_PLACEMENTS_PREFIX + objectKey);
     const asker = signatures.authorOf(from);
     if (asker === undefined || stored?.access === undefined || stored.sealed?.key !== id) return {};
     if (!(await isSigned(objectKey, stored))) return {};
     const { readers, standby } = stored.access;
-    const takesOver = Object.hasOwn(standby, asker) && placement !== undefined && isHere(placement, from);
+    const takesOver = Object.hasOwn(standby, asker) && placement !== undefined && isPlacedInCluster(placement, from);
     // Readers are served too, because a reader has to ask for the key while a node of an earlier release leads it.
     if (!takesOver && !Object.hasOwn(readers, asker)) return {};
     const key = this.#ownKey(objectKey, stored);
@@ -81,11 +81,11 @@ export class KeyExchange {
     return takesOver ? { help: secrets.helpFor(stored.home, id, asker) } : {};
   }
 
-  #self(): Author {
+  #self(): ClusterAuthorId {
     return this.#parts.signatures.authorOf(this.#parts.federation.self) ?? '';
   }
 
-  #ownKey(objectKey: ObjectKey, { home, sealed, access }: StoredRecord): SecretKey | undefined {
+  #ownKey(objectKey: PropagatedObjectKey, { home, sealed, access }: StoredRecord): SecretEncryptionKey | undefined {
     const released = this.#released.get(objectKey);
     if (released?.id === sealed!.key) return released;
     return this.#parts.secrets.keyOfReader(home, sealed!.key, access!.readers[this.#self()]);
@@ -98,10 +98,10 @@ export class KeyExchange {
 
   /** The key of an encrypted record with a verified origin. `fits` checks whether a key from another cluster decrypts it. */
   async keyFor(
-    objectKey: ObjectKey,
+    objectKey: PropagatedObjectKey,
     stored: StoredRecord,
-    { isPlacedHere, fits }: { isPlacedHere: boolean; fits: (key: SecretKey) => boolean },
-  ): Promise<SecretKey | undefined> {
+    { isPlacedHere, fits }: { isPlacedHere: boolean; fits: (key: SecretEncryptionKey) => boolean },
+  ): Promise<SecretEncryptionKey | undefined> {
     const { secrets, earlier } = this.#parts;
     const { home, access } = stored;
     const id = stored.sealed!.key;
@@ -116,7 +116,7 @@ export class KeyExchange {
     if (own !== undefined || entries === undefined || !isPlacedHere || !this.#isDue(id)) return own;
     for (const [helper, entry] of Object.entries(entries)) {
       const { key, help } = await this.#ask(clusterOfAuthor(helper), id);
-      const bytes = bytesOf(key);
+      const bytes = decodeKeyBytes(key);
       const found = bytes === undefined ? secrets.keyOfStandby(home, id, { entry, help }) : { id, bytes };
       if (found === undefined || !fits(found)) continue;
       this.#released.set(objectKey, found);
@@ -130,11 +130,11 @@ export class KeyExchange {
     const { federation, earlier } = this.#parts;
     const wanted = [...this.#missing].filter(([id]) => this.#isDue(id));
     this.#missing.clear();
-    const found: SecretKey[] = [];
+    const found: SecretEncryptionKey[] = [];
     for (const [id, home] of wanted) {
       const others = federation.members().flatMap(({ name, isSelf, isWitness }) => (isSelf || isWitness ? [] : [name]));
       for (const name of others.toSorted((a, b) => Number(b === home) - Number(a === home))) {
-        const bytes = bytesOf((await this.#ask(name, id)).key);
+        const bytes = decodeKeyBytes((await this.#ask(name, id)).key);
         if (bytes === undefined) continue;
         found.push({ id, bytes });
         break;
@@ -145,7 +145,7 @@ export class KeyExchange {
   }
 
   /** Drops the cached state of all objects except the given ones. */
-  keep(keys: { has(key: ObjectKey): boolean }): void {
+  keep(keys: { has(key: PropagatedObjectKey): boolean }): void {
     const nowMs = this.#parts.clock.monotonicMs();
     for (const key of this.#released.keys()) if (!keys.has(key)) this.#released.delete(key);
     for (const [id, atMs] of this.#askedMs) if (nowMs - atMs >= ASK_AGAIN_MS) this.#askedMs.delete(id);

@@ -16,13 +16,13 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { getClusterRecord } from '#src/cluster/record-data.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import type { Author } from '#src/federation/identities.ts';
+import type { ClusterAuthorId } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
-import { CONFIRM_PATH } from './acceptance.ts';
+import { OWNER_CONFIRM_PATH } from './acceptance.ts';
 import type { LocalWriter } from './default-access.ts';
-import type { Signatures } from './signatures.ts';
+import type { ClusterSignatures } from './signatures.ts';
 
-export const KNOWN_CLUSTERS = { name: 'kontiki-federation-clusters', namespace: 'kube-system' };
+export const KNOWN_CLUSTERS_CONFIG_MAP = { name: 'kontiki-federation-clusters', namespace: 'kube-system' };
 /**
  * The prefix of the records `openers/CLUSTER`, which state the format version in which a cluster reads and writes
  * records. Version 1 does not sign.
@@ -39,7 +39,7 @@ const ENTRIES_MAX = 4_000;
 
 interface Opener {
   version: number;
-  author?: Author;
+  author?: ClusterAuthorId;
   signature?: string;
 }
 
@@ -51,7 +51,7 @@ type Entries = Record<string, string>;
 
 export class KnownClusters {
   readonly #federation: Federation;
-  readonly #signatures: Signatures;
+  readonly #signatures: ClusterSignatures;
   readonly #clock: Clock;
   #stored: Entries | undefined;
   /** The stored entries plus what has been learned since they were stored. */
@@ -61,7 +61,7 @@ export class KnownClusters {
   readonly #answers = new Map<ClusterName, Promise<boolean>>();
   readonly #silentMs = new Map<ClusterName, number>();
 
-  constructor(clock: Clock, federation: Federation, signatures: Signatures) {
+  constructor(clock: Clock, federation: Federation, signatures: ClusterSignatures) {
     this.#clock = clock;
     this.#federation = federation;
     this.#signatures = signatures;
@@ -94,7 +94,7 @@ export class KnownClusters {
   async #load({ client }: LocalWriter): Promise<void> {
     let data: Entries = {};
     try {
-      const { name, namespace } = KNOWN_CLUSTERS;
+      const { name, namespace } = KNOWN_CLUSTERS_CONFIG_MAP;
       data = (await client.get<KubeObject & { data?: Entries }>(CONFIG_MAPS, name, { namespace })).data ?? {};
     } catch (error) {
       if (!isApiError(error, 'NotFound')) throw error;
@@ -143,7 +143,7 @@ export class KnownClusters {
     if (this.#signatures.authorOf(cluster) === undefined) return false;
     if (this.#clock.monotonicMs() - (this.#silentMs.get(cluster) ?? -Infinity) < SILENT_MS) return !this.signs(cluster);
     try {
-      const answer = await this.#federation.ask(cluster, CONFIRM_PATH, {}, { timeoutMs: ASK_TIMEOUT_MS });
+      const answer = await this.#federation.ask(cluster, OWNER_CONFIRM_PATH, {}, { timeoutMs: ASK_TIMEOUT_MS });
       if ((answer as { signs?: unknown }).signs !== true) return true;
       this.#noteSigner(cluster);
     } catch {
@@ -161,8 +161,12 @@ export class KnownClusters {
 }
 
 /** Records the administrator's confirmation that this author is the cluster that had its name before. */
-export async function trustAgain({ client, term }: LocalWriter, cluster: ClusterName, author: Author): Promise<void> {
-  const { name, namespace } = KNOWN_CLUSTERS;
+export async function trustRejoinedCluster(
+  { client, term }: LocalWriter,
+  cluster: ClusterName,
+  author: ClusterAuthorId,
+): Promise<void> {
+  const { name, namespace } = KNOWN_CLUSTERS_CONFIG_MAP;
   const body = { data: { [`first.${cluster}`]: author } };
   try {
     await client.patch(
@@ -178,8 +182,8 @@ export async function trustAgain({ client, term }: LocalWriter, cluster: Cluster
 }
 
 async function writeEntries({ client, term }: LocalWriter, data: Entries): Promise<void> {
-  const { name, namespace } = KNOWN_CLUSTERS;
-  const body = { apiVersion: 'v1', kind: 'ConfigMap', metadata: KNOWN_CLUSTERS, data };
+  const { name, namespace } = KNOWN_CLUSTERS_CONFIG_MAP;
+  const body = { apiVersion: 'v1', kind: 'ConfigMap', metadata: KNOWN_CLUSTERS_CONFIG_MAP, data };
   const options = { namespace, term, fieldManager: FEDERATION_MANAGER, force: true };
   await client.patch(CONFIG_MAPS, name, { type: 'apply', body }, options);
 }

@@ -5,28 +5,35 @@ import { type CacheSetup, createCache, type ServerCache } from '#src/client/cach
 import type { Informer } from '#src/client/informer.ts';
 import type { OverridePolicy } from '../placement/overrides.ts';
 import type { PropagationPolicy } from '../placement/policy.ts';
-import { keyOfObject, type ObjectKey, sameItems, Steady, type TypeName, typeOf } from './records.ts';
+import {
+  apiVersionKindOf,
+  keyOfObject,
+  type PropagatedObjectKey,
+  sameItems,
+  StableValue,
+  type TypeName,
+} from './records.ts';
 
-export const POLICY_GROUP = 'policy.karmada.io/v1alpha1';
+export const KARMADA_POLICY_GROUP = 'policy.karmada.io/v1alpha1';
 const POLICIES = ['PropagationPolicy', 'ClusterPropagationPolicy'];
 const OVERRIDES = ['OverridePolicy', 'ClusterOverridePolicy'];
-export const CLUSTER_TYPE = 'cluster.karmada.io/v1alpha1/Cluster';
-export const POLICY_TYPES = [...POLICIES, ...OVERRIDES].map((kind) => `${POLICY_GROUP}/${kind}`);
+export const KARMADA_CLUSTER_TYPE = 'cluster.karmada.io/v1alpha1/Cluster';
+export const POLICY_TYPES = [...POLICIES, ...OVERRIDES].map((kind) => `${KARMADA_POLICY_GROUP}/${kind}`);
 /** The maximum number of kinds that a federation propagates; each needs a cache in memory. */
 const KINDS_MAX = 100;
 
 /** The timeout for a watch to catch up. */
 const CATCH_UP_MS = 5_000;
 
-const typesOf = (kinds: readonly string[]): TypeName[] => kinds.map((kind) => `${POLICY_GROUP}/${kind}`);
+const typesOf = (kinds: readonly string[]): TypeName[] => kinds.map((kind) => `${KARMADA_POLICY_GROUP}/${kind}`);
 
-export class LocalObjects {
+export class LocalObjectCache {
   readonly #setup: CacheSetup;
   readonly #cache: ServerCache;
   readonly #changed: () => void;
   readonly #informers = new Map<TypeName, Informer<KubeObject>>();
-  readonly #policies = new Steady<KubeObject[]>(sameItems);
-  readonly #overrides = new Steady<KubeObject[]>(sameItems);
+  readonly #policies = new StableValue<KubeObject[]>(sameItems);
+  readonly #overrides = new StableValue<KubeObject[]>(sameItems);
   /** Caches the objects that lacked apiVersion and kind when they were listed, with these fields added. */
   readonly #typed = new WeakMap<KubeObject, KubeObject>();
 
@@ -40,7 +47,7 @@ export class LocalObjects {
   /** Watches these types from now on, and no others. Returns true when all of them have been listed. */
   use(types: Iterable<TypeName>): boolean {
     const wanted = new Set([...types].slice(0, KINDS_MAX));
-    const served = new Map(this.#setup.client.kinds().map((kind) => [typeOf(kind), kind]));
+    const served = new Map(this.#setup.client.kinds().map((kind) => [apiVersionKindOf(kind), kind]));
     for (const [type, informer] of this.#informers) {
       if (wanted.has(type) && served.has(type)) continue;
       informer.stop();
@@ -98,8 +105,10 @@ export class LocalObjects {
     return this.#overrides.of(this.#all(typesOf(OVERRIDES))) as OverridePolicy[];
   }
 
-  objects(): Map<ObjectKey, KubeObject> {
-    const types = [...this.#informers.keys()].filter((type) => type !== CLUSTER_TYPE && !type.startsWith(POLICY_GROUP));
+  objects(): Map<PropagatedObjectKey, KubeObject> {
+    const types = [...this.#informers.keys()].filter(
+      (type) => type !== KARMADA_CLUSTER_TYPE && !type.startsWith(KARMADA_POLICY_GROUP),
+    );
     return new Map(this.#all(types).map((object) => [keyOfObject(object), object]));
   }
 

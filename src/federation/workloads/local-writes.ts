@@ -11,9 +11,15 @@ import {
   OWNER_CLUSTER_LABEL,
 } from '#src/api/well-known.ts';
 import type { Client } from '#src/client/client.ts';
-import { KEEP_ANNOTATION } from './copies.ts';
-import { hasOwnObjects, type LocalWriter, openNamespace } from './default-access.ts';
-import { ADDED_ANNOTATION, editOf, excessOf, FORM_ANNOTATION, type Step } from './edits.ts';
+import { KEEP_COPY_ANNOTATION } from './copies.ts';
+import { hasOwnObjects, type LocalWriter, shareNamespace } from './default-access.ts';
+import {
+  COPY_FORM_ANNOTATION,
+  type CopyStep,
+  excessFieldsPatch,
+  LOCAL_ADDITIONS_ANNOTATION,
+  userEditOfCopy,
+} from './edits.ts';
 import { FORMER_HOME_ANNOTATION } from './sent-form.ts';
 
 /** How often the write of a copy is tried while others keep changing its status or annotations. */
@@ -23,10 +29,10 @@ const TRIES_MAX = 8;
  * Executes one step, and returns the written copy. Throws the API's errors, except that an object that is already
  * deleted is no failure.
  */
-export async function performStep(
+export async function performCopyStep(
   writer: LocalWriter,
   resource: ResourceRef,
-  step: Step,
+  step: CopyStep,
 ): Promise<KubeObject | undefined> {
   const { client, term } = writer;
   const {
@@ -55,7 +61,7 @@ export async function performStep(
     if (step.type === 'delete') {
       // Deleting a Namespace would delete everything in it, including this cluster's own objects.
       if (step.copy.kind === 'Namespace' && (await hasOwnObjects(writer, name)))
-        return await performStep(writer, resource, { ...step, type: 'release' });
+        return await performCopyStep(writer, resource, { ...step, type: 'release' });
       // The deletion has preconditions, because a user may have just changed the copy, and that edit must be reported
       // first.
       const preconditions = { ...(uid && { uid }), ...(resourceVersion && { resourceVersion }) };
@@ -64,11 +70,11 @@ export async function performStep(
       await change({
         labels: { [OWNER_CLUSTER_LABEL]: null },
         annotations: {
-          [FORM_ANNOTATION]: null,
-          [KEEP_ANNOTATION]: null,
-          [ADDED_ANNOTATION]: null,
+          [COPY_FORM_ANNOTATION]: null,
+          [KEEP_COPY_ANNOTATION]: null,
+          [LOCAL_ADDITIONS_ANNOTATION]: null,
           [COPY_EDITS_ANNOTATION]: null,
-          ...(annotations?.[KEEP_ANNOTATION] === 'true'
+          ...(annotations?.[KEEP_COPY_ANNOTATION] === 'true'
             ? {}
             : { [FORMER_HOME_ANNOTATION]: labels?.[OWNER_CLUSTER_LABEL] }),
         },
@@ -122,7 +128,7 @@ async function applyCopy(writer: LocalWriter, resource: ResourceRef, copy: KubeO
   const { client, term, federation } = writer;
   const open = async (name: string): Promise<void> => {
     const home = copy.metadata?.labels?.[OWNER_CLUSTER_LABEL];
-    if (federation !== undefined && home !== undefined) await openNamespace(writer, name, federation, [home]);
+    if (federation !== undefined && home !== undefined) await shareNamespace(writer, name, federation, [home]);
   };
   const { name = '', namespace } = copy.metadata ?? {};
   const options = { ...(namespace === undefined ? {} : { namespace }), term, fieldManager: MANAGER, force: true };
@@ -163,7 +169,7 @@ async function found(
  * or a user's change that has since been reverted. What the cluster then adds again is recorded, so that the next
  * leader does not mistake it for an edit to propagate.
  */
-export async function makeExact(
+export async function removeExcessFields(
   { client, term }: LocalWriter,
   kind: ApiKind,
   { form, written }: { form: KubeObject; written: KubeObject },
@@ -173,7 +179,7 @@ export async function makeExact(
   const change = async (body: KubeObject): Promise<KubeObject> =>
     await client.patch(kind, name, { type: 'merge', body: { ...body, metadata: { uid, ...body.metadata } } }, options);
   let stored = written;
-  const excess = excessOf(kind, form, written);
+  const excess = excessFieldsPatch(kind, form, written);
   try {
     const exact = excess && (await unlessEdited(client, kind, { seen: written, body: excess }, change));
     if (excess !== undefined && exact === undefined) return written;
@@ -182,14 +188,16 @@ export async function makeExact(
     // Some fields are immutable and cannot be removed.
     if (!isApiError(error, 'Invalid')) throw error;
   }
-  const added = editOf(kind, form, stored);
+  const added = userEditOfCopy(kind, form, stored);
   const note = added === undefined ? undefined : JSON.stringify(added);
-  if (stored.metadata?.annotations?.[ADDED_ANNOTATION] === note) return stored;
-  return await change({ metadata: { annotations: { [ADDED_ANNOTATION]: note ?? null } } } as unknown as KubeObject);
+  if (stored.metadata?.annotations?.[LOCAL_ADDITIONS_ANNOTATION] === note) return stored;
+  return await change({
+    metadata: { annotations: { [LOCAL_ADDITIONS_ANNOTATION]: note ?? null } },
+  } as unknown as KubeObject);
 }
 
 /** Writes the aggregated status of an object in its owner cluster. */
-export async function writeStatus(
+export async function writeAggregatedStatus(
   writer: LocalWriter,
   resource: ResourceRef,
   object: KubeObject,
@@ -207,7 +215,7 @@ const bindingResource = (binding: KubeObject): ResourceRef => ({
   resource: binding.kind === 'ResourceBinding' ? 'resourcebindings' : 'clusterresourcebindings',
 });
 
-export async function writeBinding({ client, term }: LocalWriter, binding: KubeObject): Promise<void> {
+export async function writeResourceBinding({ client, term }: LocalWriter, binding: KubeObject): Promise<void> {
   const { name = '', namespace } = binding.metadata ?? {};
   const options = { ...(namespace === undefined ? {} : { namespace }), term, fieldManager: MANAGER, force: true };
   const { status, ...fields } = binding as KubeObject & { status?: object };
@@ -220,7 +228,7 @@ export async function writeBinding({ client, term }: LocalWriter, binding: KubeO
  * Applies the edits of an object's copies to the original, and returns it. The patch was computed for exactly this
  * version of the object.
  */
-export async function writeEdit(
+export async function writeEditToOriginal(
   { client, term }: LocalWriter,
   resource: ResourceRef,
   object: KubeObject,

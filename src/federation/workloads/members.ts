@@ -1,17 +1,17 @@
 /** Converts the federation's clusters to the form that the placement planner uses. */
 import { formatTime } from '#src/api/object.ts';
-import type { ClusterView } from '#src/federation/own-records.ts';
-import type { Capacity, ClusterName } from '#src/federation/shared-records.ts';
-import type { Amounts, Member, Taint } from '../placement/member.ts';
-import { NOT_READY, UNREACHABLE } from '../placement/taints.ts';
+import type { FederatedClusterView } from '#src/federation/own-records.ts';
+import type { ClusterCapacity, ClusterName } from '#src/federation/shared-records.ts';
+import type { ClusterTaint, FreeNodeResources, PlacementCluster } from '../placement/member.ts';
+import { CLUSTER_NOT_READY_TAINT, CLUSTER_UNREACHABLE_TAINT } from '../placement/taints.ts';
 
 /** A cluster that is unreachable for this long gets no new placements. */
-export const SILENT_MS = 15_000;
+export const CLUSTER_UNREACHABLE_AFTER_MS = 15_000;
 
 /** The label that names a cluster's infrastructure provider, shown as `spec.provider` of the Cluster. */
-export const PROVIDER_LABEL = 'provider';
+export const CLUSTER_PROVIDER_LABEL = 'provider';
 
-export interface Hearing {
+export interface ClusterLivenessTimes {
   nowMs: number;
   /** The time since which this cluster leads the federation. No cluster counts as unreachable for longer than that. */
   leadingSinceMs: number;
@@ -20,11 +20,11 @@ export interface Hearing {
 }
 
 /** The member clusters for the planner. `given` holds the taints that users have set. */
-export function plannedMembers(
-  views: ClusterView[],
-  hearing: Hearing,
-  given: ReadonlyMap<ClusterName, Taint[]>,
-): Member[] {
+export function toPlacementClusters(
+  views: FederatedClusterView[],
+  hearing: ClusterLivenessTimes,
+  given: ReadonlyMap<ClusterName, ClusterTaint[]>,
+): PlacementCluster[] {
   return views
     .filter(({ isWitness }) => !isWitness)
     .map((view) => {
@@ -33,13 +33,13 @@ export function plannedMembers(
     });
 }
 
-function memberOf(view: ClusterView, hearing: Hearing): Member {
+function memberOf(view: FederatedClusterView, hearing: ClusterLivenessTimes): PlacementCluster {
   const { name, region, zone, labels, capacity } = view;
   return {
     name,
     labels,
     ...(region === undefined ? {} : { region }),
-    ...(labels[PROVIDER_LABEL] === undefined ? {} : { provider: labels[PROVIDER_LABEL] }),
+    ...(labels[CLUSTER_PROVIDER_LABEL] === undefined ? {} : { provider: labels[CLUSTER_PROVIDER_LABEL] }),
     zones: zone === undefined ? [] : [zone],
     taints: [...silence(view, hearing), ...emptiness(capacity)],
     isLeaving: false,
@@ -47,21 +47,28 @@ function memberOf(view: ClusterView, hearing: Hearing): Member {
   };
 }
 
-function silence({ isSelf, lastHeardMs }: ClusterView, { nowMs, leadingSinceMs, graceMs }: Hearing): Taint[] {
+function silence(
+  { isSelf, lastHeardMs }: FederatedClusterView,
+  { nowMs, leadingSinceMs, graceMs }: ClusterLivenessTimes,
+): ClusterTaint[] {
   const silentMs = isSelf ? 0 : Math.min(lastHeardMs, nowMs - leadingSinceMs);
   const lostAtMs = nowMs - silentMs + graceMs;
   return [
-    ...(silentMs > Math.min(SILENT_MS, graceMs) ? [{ key: UNREACHABLE, effect: 'NoSchedule' } as const] : []),
+    ...(silentMs > Math.min(CLUSTER_UNREACHABLE_AFTER_MS, graceMs)
+      ? [{ key: CLUSTER_UNREACHABLE_TAINT, effect: 'NoSchedule' } as const]
+      : []),
     ...(silentMs > graceMs
-      ? [{ key: UNREACHABLE, effect: 'NoExecute', timeAdded: formatTime(lostAtMs) } as const]
+      ? [{ key: CLUSTER_UNREACHABLE_TAINT, effect: 'NoExecute', timeAdded: formatTime(lostAtMs) } as const]
       : []),
   ];
 }
 
-const emptiness = (capacity: Capacity | undefined): Taint[] =>
-  capacity !== undefined && capacity.allocatable.pods === 0 ? [{ key: NOT_READY, effect: 'NoSchedule' }] : [];
+const emptiness = (capacity: ClusterCapacity | undefined): ClusterTaint[] =>
+  capacity !== undefined && capacity.allocatable.pods === 0
+    ? [{ key: CLUSTER_NOT_READY_TAINT, effect: 'NoSchedule' }]
+    : [];
 
-const freeOf = ({ allocatable, requested }: Capacity): Amounts => ({
+const freeOf = ({ allocatable, requested }: ClusterCapacity): FreeNodeResources => ({
   cpu: allocatable.cpuMillis - requested.cpuMillis,
   memory: allocatable.memoryBytes - requested.memoryBytes,
   pods: allocatable.pods - requested.pods,

@@ -11,7 +11,7 @@ const IDLE_ROUND_MS = 5_000;
 /** A failed round is repeated after this time, even without a change. */
 const RETRY_ROUND_MS = 1_000;
 
-export interface PaceOptions {
+export interface RoundSchedulerOptions {
   clock: Clock;
   log: Log;
   /** Returns a number that changes whenever the shared state does. */
@@ -21,14 +21,14 @@ export interface PaceOptions {
   what: string;
 }
 
-export class Pace {
-  readonly #options: PaceOptions;
+export class RoundScheduler {
+  readonly #options: RoundSchedulerOptions;
   readonly #loop: PeriodicLoop;
   #isChanged = true;
   #seen = -1;
   #dueMs = 0;
 
-  constructor(options: PaceOptions) {
+  constructor(options: RoundSchedulerOptions) {
     this.#options = options;
     const { clock, log, what } = options;
     this.#loop = createLoop({

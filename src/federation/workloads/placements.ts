@@ -1,48 +1,48 @@
 /** Plans where objects run: what their policies ask for, and how to get there without ever having too few replicas. */
 import { deepEqual, formatTime } from '#src/api/object.ts';
-import { type ClusterName, OBJECTS, PLACEMENTS } from '#src/federation/shared-records.ts';
-import type { Shares } from '../placement/division.ts';
-import type { Member } from '../placement/member.ts';
-import { place } from '../placement/place.ts';
+import { type ClusterName, SHARED_OBJECTS_PREFIX, SHARED_PLACEMENTS_PREFIX } from '#src/federation/shared-records.ts';
+import type { ReplicasByCluster } from '../placement/division.ts';
+import type { PlacementCluster } from '../placement/member.ts';
+import { placeOnClusters } from '../placement/place.ts';
 import type { PropagationSpec } from '../placement/policy.ts';
-import { isSilent, mustLeaveAtMs } from '../placement/taints.ts';
+import { clusterEvictionTimeMs, hasUnreachableTaint } from '../placement/taints.ts';
 import {
-  afterwards,
-  type Failures,
+  applyPurgeMode,
+  type FailuresByCluster,
   isTakenOver,
-  knownFailures,
-  mustWait,
-  newFailures,
+  knownApplicationFailures,
+  mustWaitForPurge,
+  newApplicationFailures,
   preservedLabels,
 } from './failover.ts';
 import {
-  type ObjectKey,
+  type ClusterShare,
+  KeyedMemo,
   type ObjectRecord,
   type PlacementRecord,
-  Remembered,
-  type Share,
+  type PropagatedObjectKey,
   type ShareRecord,
 } from './records.ts';
-import { isDivided, keptReplicas, replicasOf, requestOf } from './replicas.ts';
-import { type RoundContext, type Shared, slicesOf, reportedSharesOf } from './round.ts';
+import { desiredWorkloadReplicas, hasDividedReplicas, keptReplicas, replicaResourceRequests } from './replicas.ts';
+import { type RoundContext, type SharedRoundState, createRoundSlices, reportedSharesOf } from './round.ts';
 import type { SharedWrites } from './shared-writes.ts';
 
 /**
  * Decides where objects run. It runs on the cluster that leads the federation, and its writes are fenced by that
  * leader's term.
  */
-export class Planner {
+export class PlacementPlanner {
   readonly #context: RoundContext;
-  readonly #planned = new Remembered<PlacementRecord | undefined>();
+  readonly #planned = new KeyedMemo<PlacementRecord | undefined>();
 
   constructor(context: RoundContext) {
     this.#context = context;
   }
 
-  async place(shared: Shared, term: number, writes: SharedWrites): Promise<void> {
+  async place(shared: SharedRoundState, term: number, writes: SharedWrites): Promise<void> {
     const { current: records, unproven, placements, members } = shared;
     const fence = { type: 'entryTerm', term } as const;
-    const slices = slicesOf(this.#context);
+    const slices = createRoundSlices(this.#context);
     const names = new Set(members.map(({ name }) => name));
     // Dependencies are planned last, so that they follow the objects that have just been placed.
     const ordered = [...records].toSorted(([, a], [, b]) => (a.neededBy?.length ?? 0) - (b.neededBy?.length ?? 0));
@@ -52,24 +52,24 @@ export class Planner {
       if (!names.has(record.home)) {
         // The owner cluster has left, so nobody could change or delete the object any more. Its records are removed,
         // and each cluster keeps its copy.
-        writes.remove(OBJECTS + key, fence);
-        if (placements.has(key)) writes.remove(PLACEMENTS + key, fence);
+        writes.remove(SHARED_OBJECTS_PREFIX + key, fence);
+        if (placements.has(key)) writes.remove(SHARED_PLACEMENTS_PREFIX + key, fence);
         continue;
       }
       await this.#context.errors.apart('placement', key, () => {
         const next = this.#plan(key, record, { ...shared, placements: now });
         if (next === undefined) return;
         now.set(key, next);
-        writes.put(PLACEMENTS + key, next, fence);
+        writes.put(SHARED_PLACEMENTS_PREFIX + key, next, fence);
       });
     }
-    for (const [key, { home }] of unproven) if (!names.has(home)) writes.remove(OBJECTS + key, fence);
+    for (const [key, { home }] of unproven) if (!names.has(home)) writes.remove(SHARED_OBJECTS_PREFIX + key, fence);
     for (const key of placements.keys())
-      if (!records.has(key) && !unproven.has(key)) writes.remove(PLACEMENTS + key, fence);
+      if (!records.has(key) && !unproven.has(key)) writes.remove(SHARED_PLACEMENTS_PREFIX + key, fence);
     this.#planned.keep(records);
   }
 
-  #plan(key: ObjectKey, record: ObjectRecord, shared: Shared): PlacementRecord | undefined {
+  #plan(key: PropagatedObjectKey, record: ObjectRecord, shared: SharedRoundState): PlacementRecord | undefined {
     const { placements, members } = shared;
     const previous = placements.get(key);
     const reported = reportedSharesOf(shared, key);
@@ -93,9 +93,9 @@ export class Planner {
 /** The distance between a StatefulSet's ordinal ranges in different clusters. */
 const ORDINALS_EACH = 1000;
 
-export interface PlanInput {
+export interface PlacementPlanInput {
   record: ObjectRecord;
-  members: Member[];
+  members: PlacementCluster[];
   previous: PlacementRecord | undefined;
   /** The clusters in which other objects depend on this one. */
   needed?: ReadonlySet<ClusterName>;
@@ -105,13 +105,17 @@ export interface PlanInput {
 }
 
 /** Plans an object's placement. Returns the record to write, or undefined if the previous one is still valid. */
-export function planPlacement(input: PlanInput): PlacementRecord | undefined {
+export function planPlacement(input: PlacementPlanInput): PlacementRecord | undefined {
   const { record, members, previous, needed = new Set<ClusterName>(), nowMs } = input;
   const { lost, emptied } = leftClusters(members, record.policy?.spec, nowMs);
   const refused = refusing(input);
   const { placed, failed, preserved } = withoutFailed(input, new Set([...lost, ...emptied, ...refused]));
-  const shares = settled(placed.shares, input, new Set([...lost, ...Object.keys(failed), ...refused]));
-  for (const name of needed) if (!shares.has(name)) shares.set(name, replicasOf(record.object) ?? 0);
+  const shares = keepReplicasUntilReplaced(
+    placed.shares,
+    input,
+    new Set([...lost, ...Object.keys(failed), ...refused]),
+  );
+  for (const name of needed) if (!shares.has(name)) shares.set(name, desiredWorkloadReplicas(record.object) ?? 0);
   const missing = Object.entries({ ...previous?.lost, ...previous?.shares }).filter(([name]) => lost.has(name));
   const next: PlacementRecord = {
     uid: record.uid,
@@ -134,25 +138,25 @@ export function planPlacement(input: PlanInput): PlacementRecord | undefined {
  * The clusters that reject a divided object. An undivided object is simply missing in such a cluster, since no other
  * cluster can make up for it.
  */
-const refusing = ({ record, reported }: PlanInput): ClusterName[] =>
+const refusing = ({ record, reported }: PlacementPlanInput): ClusterName[] =>
   [...reported]
     .flatMap(([name, { uid, isRefused }]) =>
-      isRefused === true && uid === record.uid && isDivided(record) ? [name] : [],
+      isRefused === true && uid === record.uid && hasDividedReplicas(record) ? [name] : [],
     )
     .toSorted();
 
 interface Moved {
   placed: Wanted;
-  failed: Failures;
+  failed: FailuresByCluster;
   preserved: Record<string, string>;
 }
 
 /** The placement that the policy asks for, excluding the clusters in which the object has failed. */
-function withoutFailed(input: PlanInput, lost: ReadonlySet<ClusterName>): Moved {
+function withoutFailed(input: PlacementPlanInput, lost: ReadonlySet<ClusterName>): Moved {
   const { previous } = input;
-  const known = knownFailures(input);
+  const known = knownApplicationFailures(input);
   const kept = previous?.uid === input.record.uid ? (previous.preserved ?? {}) : {};
-  const found = newFailures(input, known);
+  const found = newApplicationFailures(input, known);
   if (Object.keys(found).length > 0) {
     const failed = { ...known, ...found };
     const placed = placedBy(input, new Set([...lost, ...Object.keys(failed)]));
@@ -167,9 +171,9 @@ function withoutFailed(input: PlanInput, lost: ReadonlySet<ClusterName>): Moved 
   return begun({ placed, failed: known, preserved: kept }, input);
 }
 
-function begun({ placed, failed, preserved }: Moved, input: PlanInput): Moved {
-  const next = { placed, preserved, failed: afterwards(failed, placed.shares, input) };
-  if (!mustWait(failed, input)) return next;
+function begun({ placed, failed, preserved }: Moved, input: PlacementPlanInput): Moved {
+  const next = { placed, preserved, failed: applyPurgeMode(failed, placed.shares, input) };
+  if (!mustWaitForPurge(failed, input)) return next;
   const before = [...placed.shares].flatMap(([name, replicas]): [ClusterName, number][] => {
     const had = input.previous?.shares[name]?.replicas;
     return had === undefined ? [] : [[name, Math.min(had, replicas)]];
@@ -178,25 +182,25 @@ function begun({ placed, failed, preserved }: Moved, input: PlanInput): Moved {
 }
 
 /** Whether an object's policy lets it run in this cluster while no placement can be decided. */
-export function mayRunAlone(record: ObjectRecord, self: Member): boolean {
+export function mayRunWithoutPlacement(record: ObjectRecord, self: PlacementCluster): boolean {
   const input = { record, members: [self], previous: undefined, reported: new Map(), nowMs: 0 };
   return placedBy(input, new Set()).reason !== 'NoClusterFit';
 }
 
 interface Wanted extends Pick<PlacementRecord, 'reason' | 'message' | 'affinityName'> {
-  shares: Shares;
+  shares: ReplicasByCluster;
 }
 
 /** The placement that the policy asks for. If the clusters lack capacity, the current one stays. */
-function placedBy({ record, members, previous }: PlanInput, lost: ReadonlySet<ClusterName>): Wanted {
+function placedBy({ record, members, previous }: PlacementPlanInput, lost: ReadonlySet<ClusterName>): Wanted {
   if (record.policy === undefined) return { reason: 'Success', shares: new Map() };
   const before = standing(previous, lost);
-  const placed = place({
+  const placed = placeOnClusters({
     workload: {
       uid: record.uid,
       type: `${record.object.apiVersion}/${record.object.kind}`,
-      replicas: replicasOf(record.object),
-      request: requestOf(record.object),
+      replicas: desiredWorkloadReplicas(record.object),
+      request: replicaResourceRequests(record.object),
     },
     placement: record.policy.spec.placement,
     members,
@@ -215,15 +219,15 @@ interface Left {
   emptied: Set<ClusterName>;
 }
 
-function leftClusters(members: Member[], spec: PropagationSpec | undefined, nowMs: number): Left {
-  const mustLeave = ({ taints }: Member): boolean => {
-    const at = mustLeaveAtMs(taints, spec?.placement?.clusterTolerations);
+function leftClusters(members: PlacementCluster[], spec: PropagationSpec | undefined, nowMs: number): Left {
+  const mustLeave = ({ taints }: PlacementCluster): boolean => {
+    const at = clusterEvictionTimeMs(taints, spec?.placement?.clusterTolerations);
     return at !== undefined && at <= nowMs;
   };
   const { lost = [], emptied = [] } = Object.groupBy(members.filter(mustLeave), ({ taints }) =>
-    isSilent(taints) ? 'lost' : 'emptied',
+    hasUnreachableTaint(taints) ? 'lost' : 'emptied',
   );
-  const names = (some: Member[]): Set<ClusterName> => new Set(some.map(({ name }) => name));
+  const names = (some: PlacementCluster[]): Set<ClusterName> => new Set(some.map(({ name }) => name));
   return { lost: names(lost), emptied: names(emptied) };
 }
 
@@ -231,13 +235,13 @@ function leftClusters(members: Member[], spec: PropagationSpec | undefined, nowM
  * The current placement as the planner should see it. A lost cluster that is reachable again still has its replicas, so
  * they return to it and their replacements are removed.
  */
-function standing(previous: PlacementRecord | undefined, lost: ReadonlySet<ClusterName>): Shares {
+function standing(previous: PlacementRecord | undefined, lost: ReadonlySet<ClusterName>): ReplicasByCluster {
   const returned = Object.entries(previous?.lost ?? {}).filter(([name]) => !lost.has(name));
   const held = Object.entries(previous?.shares ?? {}).filter(([name]) => !lost.has(name));
   return new Map([...held, ...returned].map(([name, { replicas }]) => [name, replicas]));
 }
 
-const sharesOf = (shares: Shares): Record<ClusterName, Share> =>
+const sharesOf = (shares: ReplicasByCluster): Record<ClusterName, ClusterShare> =>
   Object.fromEntries(
     [...shares].toSorted(([a], [b]) => (a < b ? -1 : 1)).map(([name, replicas]) => [name, { replicas }]),
   );
@@ -249,16 +253,20 @@ const sharesOf = (shares: Shares): Record<ClusterName, Share> =>
  * would stop the old Pods while the new ones are still starting, or can never start, and cause an outage. Replicas that
  * are not available, including those in lost clusters, are not kept, since they serve nothing.
  */
-function settled(wanted: Shares, input: PlanInput, lost: ReadonlySet<ClusterName>): Shares {
+function keepReplicasUntilReplaced(
+  wanted: ReplicasByCluster,
+  input: PlacementPlanInput,
+  lost: ReadonlySet<ClusterName>,
+): ReplicasByCluster {
   const { record } = input;
   const { reported } = input;
   const previous = input.previous ?? atHome(record);
-  const total = replicasOf(record.object);
+  const total = desiredWorkloadReplicas(record.object);
   if (total === undefined || previous?.uid !== record.uid) return new Map(wanted);
   // The owner cluster reports on its share only once it has one, so until then the record's `began` count is used.
   const began = (name: ClusterName): number => (name === record.home ? (record.began ?? 0) : 0);
   const answering = (name: ClusterName): number => reported.get(name)?.available ?? began(name);
-  if (!isDivided(record)) {
+  if (!hasDividedReplicas(record)) {
     const isReady = [...wanted].every(([name, replicas]) => answering(name) >= replicas);
     const left = Object.entries(previous.shares).filter(
       ([name]) => !isReady && !wanted.has(name) && !lost.has(name) && answering(name) > 0,
@@ -281,12 +289,14 @@ function settled(wanted: Shares, input: PlanInput, lost: ReadonlySet<ClusterName
 
 /** The implied previous placement of an object that ran only in its owner cluster before a policy selected it. */
 function atHome({ home, uid, began, object }: ObjectRecord): Pick<PlacementRecord, 'uid' | 'shares'> | undefined {
-  return began === undefined ? undefined : { uid, shares: { [home]: { replicas: replicasOf(object) ?? 0 } } };
+  return began === undefined
+    ? undefined
+    : { uid, shares: { [home]: { replicas: desiredWorkloadReplicas(object) ?? 0 } } };
 }
 
 function ordinalsFor(
   { object, home }: ObjectRecord,
-  shares: Shares,
+  shares: ReplicasByCluster,
   previous: PlacementRecord | undefined,
 ): Pick<PlacementRecord, 'ordinals'> {
   if (object.kind !== 'StatefulSet') return {};

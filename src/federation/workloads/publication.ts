@@ -6,55 +6,55 @@ import type { ClusterName } from '#src/federation/shared-records.ts';
 import { dependenciesOf } from '../placement/dependencies.ts';
 import type { OverridePolicy } from '../placement/overrides.ts';
 import type { PropagationPolicy } from '../placement/policy.ts';
-import { type Untaken, untaken } from './edit-log.ts';
-import { keyOfObject, type ObjectKey, type ObjectRecord } from './records.ts';
-import { asSent, FORMER_HOME_ANNOTATION } from './sent-form.ts';
+import { findUnappliedEdits, type UnappliedEdit } from './edit-log.ts';
+import { keyOfObject, type ObjectRecord, type PropagatedObjectKey } from './records.ts';
+import { FORMER_HOME_ANNOTATION, toPropagatedForm } from './sent-form.ts';
 
 interface Published {
   self: ClusterName;
   /** All objects of the kinds that policies and records name, by their keys. */
-  objects: Map<ObjectKey, KubeObject>;
+  objects: Map<PropagatedObjectKey, KubeObject>;
   policies: PropagationPolicy[];
   overrides: OverridePolicy[];
-  records: Map<ObjectKey, ObjectRecord>;
+  records: Map<PropagatedObjectKey, ObjectRecord>;
   /** The records whose author could not be verified. Those in this cluster's name are replaced or removed. */
-  unproven: ReadonlyMap<ObjectKey, { home: ClusterName }>;
+  unproven: ReadonlyMap<PropagatedObjectKey, { home: ClusterName }>;
   /** All clusters of the federation. */
   members?: ReadonlySet<ClusterName>;
 }
 
-export interface Behind {
+export interface ObjectWithPendingEdits {
   object: KubeObject;
-  edits: Untaken[];
+  edits: UnappliedEdit[];
   /** The object's record without these edits. */
   without: ObjectRecord;
 }
 
-export interface Publication {
-  put: Map<ObjectKey, ObjectRecord>;
-  remove: ObjectKey[];
+export interface PublicationPlan {
+  put: Map<PropagatedObjectKey, ObjectRecord>;
+  remove: PropagatedObjectKey[];
   /** The objects that still lack changes that were made to their copies. */
-  behind: Map<ObjectKey, Behind>;
+  behind: Map<PropagatedObjectKey, ObjectWithPendingEdits>;
   /** The objects that another cluster already propagates, each with that cluster's name. */
-  taken: Map<ObjectKey, ClusterName>;
+  taken: Map<PropagatedObjectKey, ClusterName>;
   /** The records of all objects that this cluster propagates or is about to propagate. */
-  selected: Map<ObjectKey, ObjectRecord>;
+  selected: Map<PropagatedObjectKey, ObjectRecord>;
   /**
    * The selected objects that were copies before this cluster was restored or rejoined, each with its owner cluster.
    * The owner cluster no longer has them, so they were deleted and must not be propagated again.
    */
-  former: Map<ObjectKey, ClusterName>;
+  former: Map<PropagatedObjectKey, ClusterName>;
   /** The objects whose policy waits for an override that does not exist yet. */
-  held: Set<ObjectKey>;
+  held: Set<PropagatedObjectKey>;
 }
 
 /** Plans the publication of all objects, and yields after each object. */
-export function* planPublication(input: Published): Generator<undefined, Publication> {
+export function* planPublication(input: Published): Generator<undefined, PublicationPlan> {
   const { self, records } = input;
-  const wanted = new Map<ObjectKey, ObjectRecord>();
-  const taken = new Map<ObjectKey, ClusterName>();
-  const held = new Set<ObjectKey>();
-  const former = new Map<ObjectKey, ClusterName>();
+  const wanted = new Map<PropagatedObjectKey, ObjectRecord>();
+  const taken = new Map<PropagatedObjectKey, ClusterName>();
+  const held = new Set<PropagatedObjectKey>();
+  const former = new Map<PropagatedObjectKey, ClusterName>();
   for (const [key, object] of input.objects) {
     const known = records.get(key);
     yield;
@@ -84,16 +84,16 @@ export function* planPublication(input: Published): Generator<undefined, Publica
 }
 
 function lackingEdits(
-  own: [ObjectKey, ObjectRecord][],
+  own: [PropagatedObjectKey, ObjectRecord][],
   objects: Published['objects'],
-  wanted: Map<ObjectKey, ObjectRecord>,
-): Publication['behind'] {
-  const behind: Publication['behind'] = new Map();
+  wanted: Map<PropagatedObjectKey, ObjectRecord>,
+): PublicationPlan['behind'] {
+  const behind: PublicationPlan['behind'] = new Map();
   for (const [key, record] of own) {
     const object = record.edits === undefined ? undefined : objects.get(key);
     const without = wanted.get(key);
     if (object === undefined || without?.uid !== record.uid) continue;
-    const edits = untaken(record, object);
+    const edits = findUnappliedEdits(record, object);
     if (edits.length > 0) behind.set(key, { object, edits, without });
   }
   return behind;
@@ -171,7 +171,7 @@ const recordOf = (object: KubeObject, { self, overrides }: Published, own: Objec
   home: self,
   ...(own?.heard && { heard: own.heard }),
   ...beganOf(object, own),
-  object: asSent(object),
+  object: toPropagatedForm(object),
   uid: object.metadata?.uid ?? '',
   generation: object.metadata?.generation ?? 0,
   overrides: overrides.filter((one) => concerns(one, object)).map(overrideOf),
@@ -195,7 +195,12 @@ function overrideOf({ metadata = {}, spec }: OverridePolicy): OverridePolicy {
  * Adds the dependencies of an object, which follow its placement. A dependency that a policy selects directly keeps
  * that policy, and follows the object too.
  */
-function addNeeds(key: ObjectKey, record: ObjectRecord, input: Published, wanted: Map<ObjectKey, ObjectRecord>): void {
+function addNeeds(
+  key: PropagatedObjectKey,
+  record: ObjectRecord,
+  input: Published,
+  wanted: Map<PropagatedObjectKey, ObjectRecord>,
+): void {
   const { namespace = '' } = record.object.metadata ?? {};
   for (const { kind, name } of dependenciesOf(record.object)) {
     const needed = keyOfObject({ apiVersion: 'v1', kind, metadata: { namespace, name } });

@@ -10,16 +10,22 @@
 import type { KubeObject } from '#src/api/object.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { getClusterRecord } from '#src/cluster/record-data.ts';
-import type { Health } from '../placement/health.ts';
+import type { PropagatedCopyHealth } from '../placement/health.ts';
 import type { OverridePolicy } from '../placement/overrides.ts';
 import type { PropagationSpec } from '../placement/policy.ts';
-import type { Author } from '#src/federation/identities.ts';
-import { type ClusterName, endOf, OBJECTS, PLACEMENTS, SHARES } from '#src/federation/shared-records.ts';
+import type { ClusterAuthorId } from '#src/federation/identities.ts';
+import {
+  type ClusterName,
+  SHARED_OBJECTS_PREFIX,
+  SHARED_PLACEMENTS_PREFIX,
+  SHARED_SHARES_PREFIX,
+  sharedPrefixRangeEnd,
+} from '#src/federation/shared-records.ts';
 
-export type ObjectKey = string;
+export type PropagatedObjectKey = string;
 /** A type in the form `apiVersion/kind`. */
 export type TypeName = string;
-export const typeOf = ({ apiVersion = '', kind = '' }: KubeObject): TypeName => `${apiVersion}/${kind}`;
+export const apiVersionKindOf = ({ apiVersion = '', kind = '' }: KubeObject): TypeName => `${apiVersion}/${kind}`;
 
 export interface ObjectRecord {
   home: ClusterName;
@@ -47,7 +53,7 @@ export interface ObjectRecord {
   /** Set if the owner cluster gives this cluster no key for `sealed`. Never stored. */
   isWithheld?: true;
   /** The objects that depend on this one, and whose placements it follows. */
-  neededBy?: ObjectKey[];
+  neededBy?: PropagatedObjectKey[];
 }
 
 /**
@@ -57,22 +63,22 @@ export interface ObjectRecord {
 export interface StoredRecord extends ObjectRecord {
   /** The other clusters that may run and change the object. */
   sites?: ClusterName[];
-  access?: Access;
+  access?: SecretKeyAccess;
   /** The owner cluster's signature. */
   signature?: string;
 }
 
 /** The key of a Secret, masked for each cluster that may have it (sealed-secrets.ts). */
-export interface Access {
-  readers: Record<Author, string>;
+export interface SecretKeyAccess {
+  readers: Record<ClusterAuthorId, string>;
   /** The masked keys for standby clusters, keyed by the standby cluster and then by its helper. */
-  standby: Record<Author, Record<Author, string>>;
+  standby: Record<ClusterAuthorId, Record<ClusterAuthorId, string>>;
   hidesOverrides: boolean;
   /** The digest of the Secret's content. */
   digest: string;
 }
 
-export interface Share {
+export interface ClusterShare {
   replicas: number;
 }
 
@@ -80,14 +86,14 @@ export interface PlacementRecord {
   /** The `uid` and `generation` of the object that this placement was planned for. */
   uid: string;
   generation: number;
-  shares: Record<ClusterName, Share>;
+  shares: Record<ClusterName, ClusterShare>;
   /**
    * The clusters that were unreachable for too long, with the replicas that they had. Their copies are not deleted;
    * that is decided when they are reachable again.
    */
-  lost?: Record<ClusterName, Share>;
+  lost?: Record<ClusterName, ClusterShare>;
   /** The clusters that the object has left because it failed there. */
-  failed?: Record<ClusterName, Failure>;
+  failed?: Record<ClusterName, ApplicationFailure>;
   /** The clusters that reject the object, whose replicas other clusters run instead. */
   refused?: ClusterName[];
   /** Labels for the copies, taken from the status of a failed copy. */
@@ -104,7 +110,7 @@ export interface PlacementRecord {
   plannedAt: string;
 }
 
-export interface Failure {
+export interface ApplicationFailure {
   /** When the failure was detected, in RFC 3339. */
   at: string;
   replicas: number;
@@ -126,7 +132,7 @@ export interface ShareRecord {
   message?: string;
   /** Set if the cluster rejects the object and has no copy of it. */
   isRefused?: true;
-  health: Health;
+  health: PropagatedCopyHealth;
   /** Since when the copy has been `Unhealthy`, in RFC 3339; absent otherwise. */
   unhealthySince?: string;
   /** The number of replicas that are available now. */
@@ -142,7 +148,7 @@ export interface ShareWarning {
   message: string;
 }
 
-export function keyOfObject({ apiVersion = '', kind = '', metadata = {} }: KubeObject): ObjectKey {
+export function keyOfObject({ apiVersion = '', kind = '', metadata = {} }: KubeObject): PropagatedObjectKey {
   const slash = apiVersion.indexOf('/');
   const group = slash === -1 ? '' : apiVersion.slice(0, slash);
   return `${kind}.${group}/${metadata.namespace ?? '-'}/${metadata.name}`;
@@ -155,9 +161,9 @@ const decoded = new WeakMap<Uint8Array, object>();
  * Reads all records with a key prefix. The returned objects are cached and shared by all readers, so they must never be
  * modified.
  */
-export function records<T extends object>(view: StoreView, prefix: string): Map<string, T> {
+export function readCachedRecords<T extends object>(view: StoreView, prefix: string): Map<string, T> {
   const found = new Map<string, T>();
-  for (const { key, value } of view.range({ from: prefix, to: endOf(prefix), ...WHOLE_RANGE }).items) {
+  for (const { key, value } of view.range({ from: prefix, to: sharedPrefixRangeEnd(prefix), ...WHOLE_RANGE }).items) {
     let record = decoded.get(value.bytes) as T | undefined;
     if (record === undefined) {
       // The `revision` field, which the store adds to each record, is removed.
@@ -171,13 +177,15 @@ export function records<T extends object>(view: StoreView, prefix: string): Map<
 }
 
 /** Reads all object records without verifying them; `Envelope.open` does that. */
-export const objectRecords = (view: StoreView): Map<ObjectKey, StoredRecord> => records(view, OBJECTS);
-export const placementRecords = (view: StoreView): Map<ObjectKey, PlacementRecord> => records(view, PLACEMENTS);
-export const shareRecords = (view: StoreView, cluster: ClusterName): Map<ObjectKey, ShareRecord> =>
-  records(view, `${SHARES}${cluster}/`);
+export const objectRecords = (view: StoreView): Map<PropagatedObjectKey, StoredRecord> =>
+  readCachedRecords(view, SHARED_OBJECTS_PREFIX);
+export const placementRecords = (view: StoreView): Map<PropagatedObjectKey, PlacementRecord> =>
+  readCachedRecords(view, SHARED_PLACEMENTS_PREFIX);
+export const shareRecords = (view: StoreView, cluster: ClusterName): Map<PropagatedObjectKey, ShareRecord> =>
+  readCachedRecords(view, `${SHARED_SHARES_PREFIX}${cluster}/`);
 
 /** Memoizes results by object key. A round recomputes one only if an input has changed. */
-export class Remembered<T> {
+export class KeyedMemo<T> {
   readonly #cache = new Map<string, { inputs: readonly unknown[]; result: T }>();
 
   /**
@@ -204,7 +212,7 @@ export class Remembered<T> {
 }
 
 /** Keeps the previous value while the new one is equal, so that it can be compared by identity. */
-export class Steady<T> {
+export class StableValue<T> {
   #value: T | undefined;
   readonly #isSame: (a: T, b: T) => boolean;
 

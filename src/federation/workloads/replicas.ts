@@ -2,8 +2,8 @@
 import type { KubeObject } from '#src/api/object.ts';
 import { parseQuantity, quantityMilliValue, quantityWholeValue } from '#src/api/quantity.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
-import type { Amounts } from '../placement/member.ts';
-import type { ObjectRecord, PlacementRecord, Share } from './records.ts';
+import type { FreeNodeResources } from '../placement/member.ts';
+import type { ClusterShare, ObjectRecord, PlacementRecord } from './records.ts';
 
 interface Workload extends KubeObject {
   spec?: {
@@ -21,7 +21,7 @@ interface PodSpec {
 /**
  * The desired replicas of an object. Undefined for kinds without replicas, of which each cluster gets the whole object.
  */
-export function replicasOf(object: KubeObject): number | undefined {
+export function desiredWorkloadReplicas(object: KubeObject): number | undefined {
   const { kind, spec = {} } = object as Workload;
   if (kind === 'Deployment' || kind === 'ReplicaSet' || kind === 'StatefulSet') return spec.replicas ?? 1;
   if (kind !== 'Job') return undefined;
@@ -30,7 +30,12 @@ export function replicasOf(object: KubeObject): number | undefined {
 }
 
 /** The spec changes that reduce an object to one cluster's share. `total` is the number of replicas in all clusters. */
-export function shareOfSpec(object: KubeObject, share: Share, total: number, ordinal = 0): Record<string, unknown> {
+export function specChangesForShare(
+  object: KubeObject,
+  share: ClusterShare,
+  total: number,
+  ordinal = 0,
+): Record<string, unknown> {
   const { kind, spec = {} } = object as Workload;
   const { replicas } = share;
   if (kind === 'StatefulSet') return ordinal === 0 ? { replicas } : { replicas, ordinals: { start: ordinal } };
@@ -42,7 +47,7 @@ export function shareOfSpec(object: KubeObject, share: Share, total: number, ord
 }
 
 /** Whether the replicas are divided among the clusters, instead of duplicated in each. */
-export function isDivided({ policy }: ObjectRecord): boolean {
+export function hasDividedReplicas({ policy }: ObjectRecord): boolean {
   const scheduling = policy?.spec.placement?.replicaScheduling;
   return scheduling !== undefined && scheduling.replicaSchedulingType !== 'Duplicated';
 }
@@ -54,10 +59,10 @@ export function isDivided({ policy }: ObjectRecord): boolean {
  */
 export function keptReplicas(record: ObjectRecord, placement: Placed, cluster: ClusterName, has: number): number {
   const share = placement.shares[cluster]?.replicas ?? 0;
-  const wanted = replicasOf(record.object);
+  const wanted = desiredWorkloadReplicas(record.object);
   // Jobs are excluded, because each copy has its own completions, which would change too.
   if (wanted === undefined || record.object.kind === 'Job' || placement.reason !== 'Success') return share;
-  const placed = isDivided(record)
+  const placed = hasDividedReplicas(record)
     ? Object.values(placement.shares).reduce((sum, { replicas }) => sum + replicas, 0)
     : share;
   return Math.max(share, Math.min(has, share + wanted - placed));
@@ -66,8 +71,8 @@ export function keptReplicas(record: ObjectRecord, placement: Placed, cluster: C
 type Placed = Pick<PlacementRecord, 'shares' | 'reason'>;
 
 /** The resource requests of one replica, with `cpu` in millicores. */
-export function requestOf(object: KubeObject): Amounts {
-  const amounts: Amounts = {};
+export function replicaResourceRequests(object: KubeObject): FreeNodeResources {
+  const amounts: FreeNodeResources = {};
   for (const { resources } of (object as Workload).spec?.template?.spec?.containers ?? []) {
     for (const [name, text] of Object.entries(resources?.requests ?? {})) {
       const quantity = parseQuantity(text);

@@ -14,7 +14,7 @@ import { podSecurityViolations } from '#src/api/pod-security.ts';
 import { NAMESPACE_NAME_LABEL, OWNER_CLUSTER_LABEL } from '#src/api/well-known.ts';
 import { podTemplateOf } from '../placement/dependencies.ts';
 
-export interface Need {
+export interface RequiredPermission {
   verb: string;
   group: string;
   resource: string;
@@ -26,7 +26,7 @@ export interface Need {
 }
 
 /** The context of an object in the receiving cluster. */
-export interface Surroundings {
+export interface ReceivingClusterContext {
   /** Whether this cluster's roles grant anything to a ServiceAccount that did not come from the sending cluster. */
   hasRights(account: { namespace: string; name: string }): boolean;
   /** The existing object with this name, if any. */
@@ -36,17 +36,25 @@ export interface Surroundings {
 
 type Placed = Pick<ApiKind, 'group' | 'resource'>;
 
-export function needsOf(object: KubeObject, { group, resource }: Placed, here: Surroundings): Need[] {
+export function requiredPermissionsOf(
+  object: KubeObject,
+  { group, resource }: Placed,
+  here: ReceivingClusterContext,
+): RequiredPermission[] {
   const { name = '', namespace } = object.metadata ?? {};
   const place = namespace === undefined ? {} : { namespace };
   if (object.kind === 'Namespace' && isPlain(object, here)) return [];
-  const write: Need = { verb: 'create', group, resource, name, ...place };
-  return [write, ...beyond(object, namespace ?? '', here)];
+  const write: RequiredPermission = { verb: 'create', group, resource, name, ...place };
+  return [write, ...extraPermissionsOf(object, namespace ?? '', here)];
 }
 
 /** The permissions needed for what the object does, apart from writing it. */
-export function beyond(object: KubeObject, namespace: string, here: Surroundings): Need[] {
-  const needs: Need[] = [];
+export function extraPermissionsOf(
+  object: KubeObject,
+  namespace: string,
+  here: ReceivingClusterContext,
+): RequiredPermission[] {
+  const needs: RequiredPermission[] = [];
   const add = (resource: string, subresource: string, why: string, name = object.metadata?.name ?? ''): void =>
     void needs.push({ verb: 'create', group: '', resource, subresource, namespace, name, why });
   const template = podTemplateOf(object);
@@ -69,7 +77,7 @@ export function beyond(object: KubeObject, namespace: string, here: Surroundings
  * Whether a Namespace needs no permission of its own. It must have no labels, because those grant privileges through
  * Pod Security, NetworkPolicies and webhooks.
  */
-function isPlain({ metadata = {} }: KubeObject, { stored, home }: Surroundings): boolean {
+function isPlain({ metadata = {} }: KubeObject, { stored, home }: ReceivingClusterContext): boolean {
   const labels = Object.keys(metadata.labels ?? {}).filter(
     (one) => one !== OWNER_CLUSTER_LABEL && one !== NAMESPACE_NAME_LABEL,
   );

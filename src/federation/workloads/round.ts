@@ -5,26 +5,26 @@ import { TimeSlicer } from '#src/base/slices.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import type { CacheSetup } from '#src/client/cache.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import type { ClusterView } from '#src/federation/own-records.ts';
+import type { FederatedClusterView } from '#src/federation/own-records.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
-import type { Member } from '../placement/member.ts';
-import type { Acceptance } from './acceptance.ts';
-import { labelChanges, labelled } from './cluster-labels.ts';
-import { sharedTaints } from './cluster-taints.ts';
-import { inForce } from './edit-log.ts';
-import type { Envelope, Opened } from './envelope.ts';
-import type { LocalObjects } from './local-objects.ts';
-import { type Hearing, plannedMembers } from './members.ts';
+import type { PlacementCluster } from '../placement/member.ts';
+import type { CopyAuthorizer } from './acceptance.ts';
+import { applyClusterLabelChanges, readClusterLabelChanges } from './cluster-labels.ts';
+import { readSharedClusterTaints } from './cluster-taints.ts';
+import { withPendingEditsApplied } from './edit-log.ts';
+import type { RecordEnvelope, VerifiedRecords } from './envelope.ts';
+import type { LocalObjectCache } from './local-objects.ts';
+import { type ClusterLivenessTimes, toPlacementClusters } from './members.ts';
 import type { ObjectErrors } from './object-errors.ts';
 import {
-  type ObjectKey,
   type ObjectRecord,
   objectRecords,
   type PlacementRecord,
   placementRecords,
+  type PropagatedObjectKey,
   type ShareRecord,
   shareRecords,
-  Steady,
+  StableValue,
 } from './records.ts';
 
 /** The maximum number of objects that are processed in one turn of the event loop. */
@@ -44,44 +44,45 @@ export interface WorkloadsOptions extends CacheSetup {
 export interface RoundContext {
   options: WorkloadsOptions;
   federation: Federation;
-  local: LocalObjects;
+  local: LocalObjectCache;
   errors: ObjectErrors;
-  envelope: Envelope;
-  acceptance: Acceptance;
+  envelope: RecordEnvelope;
+  acceptance: CopyAuthorizer;
   /** Records an Event on the object. */
   note(object: KubeObject | undefined, type: 'Normal' | 'Warning', reason: string, message: string): void;
   /** Requests another round soon, because there is more to do. */
   again: () => void;
 }
 
-export const slicesOf = ({ options }: RoundContext): TimeSlicer => new TimeSlicer(options.clock, TURN_OBJECTS_MAX);
+export const createRoundSlices = ({ options }: RoundContext): TimeSlicer =>
+  new TimeSlicer(options.clock, TURN_OBJECTS_MAX);
 
-export interface Shared extends Opened {
+export interface SharedRoundState extends VerifiedRecords {
   view: StoreView;
   /** The records with their pending edits applied, which their owner clusters have not applied yet. */
-  current: Map<ObjectKey, ObjectRecord>;
-  placements: Map<ObjectKey, PlacementRecord>;
-  members: Member[];
+  current: Map<PropagatedObjectKey, ObjectRecord>;
+  placements: Map<PropagatedObjectKey, PlacementRecord>;
+  members: PlacementCluster[];
   /** The status that each cluster reports for its shares. */
-  reported: Map<ClusterName, Map<ObjectKey, ShareRecord>>;
+  reported: Map<ClusterName, Map<PropagatedObjectKey, ShareRecord>>;
 }
 
-export class SharedReader {
+export class SharedStateReader {
   readonly #context: RoundContext;
-  readonly #members = new Steady<Member[]>(deepEqual);
+  readonly #members = new StableValue<PlacementCluster[]>(deepEqual);
   readonly #current = new WeakMap<ObjectRecord, ObjectRecord>();
 
   constructor(context: RoundContext) {
     this.#context = context;
   }
 
-  async read(view: StoreView, hearing: Hearing): Promise<Shared> {
-    const slices = slicesOf(this.#context);
+  async read(view: StoreView, hearing: ClusterLivenessTimes): Promise<SharedRoundState> {
+    const slices = createRoundSlices(this.#context);
     const { envelope } = this.#context;
     const stored = objectRecords(view);
     const placements = placementRecords(view);
-    const members = this.#members.of(plannedMembers(this.#clusters(view), hearing, sharedTaints(view)));
-    const reported: Shared['reported'] = new Map();
+    const members = this.#members.of(toPlacementClusters(this.#clusters(view), hearing, readSharedClusterTaints(view)));
+    const reported: SharedRoundState['reported'] = new Map();
     for (const { name } of members) {
       const shares = shareRecords(view, name);
       reported.set(name, shares);
@@ -93,22 +94,25 @@ export class SharedReader {
   }
 
   /** The member clusters, including the labels that users have given them. */
-  #clusters(view: StoreView): ClusterView[] {
-    const changes = labelChanges(view);
+  #clusters(view: StoreView): FederatedClusterView[] {
+    const changes = readClusterLabelChanges(view);
     return this.#context.federation
       .members()
-      .map((one) => ({ ...one, labels: labelled(one.labels, changes.get(one.name)) }));
+      .map((one) => ({ ...one, labels: applyClusterLabelChanges(one.labels, changes.get(one.name)) }));
   }
 
   #inForce(record: ObjectRecord): ObjectRecord {
     if (record.edits === undefined) return record;
     let current = this.#current.get(record);
-    if (current === undefined) this.#current.set(record, (current = inForce(record)));
+    if (current === undefined) this.#current.set(record, (current = withPendingEditsApplied(record)));
     return current;
   }
 }
 
-export function reportedSharesOf({ reported }: Shared, key: ObjectKey): Map<ClusterName, ShareRecord> {
+export function reportedSharesOf(
+  { reported }: SharedRoundState,
+  key: PropagatedObjectKey,
+): Map<ClusterName, ShareRecord> {
   const found = new Map<ClusterName, ShareRecord>();
   for (const [cluster, shares] of reported) {
     const share = shares.get(key);

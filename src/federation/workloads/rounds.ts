@@ -12,31 +12,60 @@ import type { StoreView } from '#src/base/store/view.ts';
 import { createEventRecorder, type EventRecorder } from '#src/client/event-recorder.ts';
 import { CLUSTER_RECORD_DEADLINE_MS } from '#src/cluster/record-data.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { groupOf } from '#src/federation/identities.ts';
-import { OBJECTS, SHARES } from '#src/federation/shared-records.ts';
-import type { Member } from '../placement/member.ts';
-import { Acceptance, JUDGED_BY, type Refusal } from './acceptance.ts';
-import { admits } from './audience.ts';
-import { labelChanges, LABELS, labelsOf, type ShownLabels } from './cluster-labels.ts';
-import { installKinds, nameCluster, showClusters } from './cluster-objects.ts';
-import { sharedTaints, type ShownTaints, TAINTS, taintsOf } from './cluster-taints.ts';
-import { copyFor, isHere } from './copies.ts';
-import { type CopyPlan, planCopies, refusedShare, type Result } from './copy-plan.ts';
-import { beginNamespaces, CLUSTER_ROLE_BINDINGS, type LocalWriter, openAtFirst, ROLES } from './default-access.ts';
-import { unreported } from './edit-log.ts';
-import { editOf, type Step, withAdded } from './edits.ts';
-import { Envelope } from './envelope.ts';
-import { Publisher } from './home-objects.ts';
-import { HomeStatus } from './home-status.ts';
-import { CLUSTER_TYPE, LocalObjects, POLICY_TYPES } from './local-objects.ts';
-import { makeExact, performStep } from './local-writes.ts';
+import { federationGroupName } from '#src/federation/identities.ts';
+import { SHARED_OBJECTS_PREFIX, SHARED_SHARES_PREFIX } from '#src/federation/shared-records.ts';
+import type { PlacementCluster } from '../placement/member.ts';
+import { ACCEPTANCE_WATCHED_TYPES, CopyAuthorizer, type CopyRejection } from './acceptance.ts';
+import { policyAdmitsCluster } from './audience.ts';
+import {
+  CLUSTER_LABELS_PREFIX,
+  type ClusterObjectLabels,
+  readClusterLabelChanges,
+  reconcileClusterLabels,
+} from './cluster-labels.ts';
+import { installFederationCrds, syncClusterObjects, writeClusterProperties } from './cluster-objects.ts';
+import {
+  CLUSTER_TAINTS_PREFIX,
+  type ClusterObjectTaints,
+  readSharedClusterTaints,
+  reconcileClusterTaints,
+} from './cluster-taints.ts';
+import { buildCopyForCluster, isPlacedInCluster } from './copies.ts';
+import { type CopyPlan, type CopyPlanResult, failedShareRecord, planCopies } from './copy-plan.ts';
+import {
+  FEDERATION_CLUSTER_BINDINGS,
+  FEDERATION_ROLES,
+  type LocalWriter,
+  setNewNamespacesAllowed,
+  setUpDefaultAccess,
+} from './default-access.ts';
+import { unreportedCopyChanges } from './edit-log.ts';
+import { type CopyStep, userEditOfCopy, withLocalAdditions } from './edits.ts';
+import { RecordEnvelope } from './envelope.ts';
+import { ObjectPublisher } from './home-objects.ts';
+import { OwnerStatusWriter } from './home-status.ts';
+import { KARMADA_CLUSTER_TYPE, LocalObjectCache, POLICY_TYPES } from './local-objects.ts';
+import { performCopyStep, removeExcessFields } from './local-writes.ts';
 import { ObjectErrors } from './object-errors.ts';
-import { Pace } from './pace.ts';
-import { Planner } from './placements.ts';
-import { type ObjectKey, type ObjectRecord, Remembered, type ShareRecord, type TypeName, typeOf } from './records.ts';
-import { type RoundContext, type Shared, SharedReader, slicesOf, type WorkloadsOptions } from './round.ts';
+import { RoundScheduler } from './pace.ts';
+import { PlacementPlanner } from './placements.ts';
+import {
+  apiVersionKindOf,
+  KeyedMemo,
+  type ObjectRecord,
+  type PropagatedObjectKey,
+  type ShareRecord,
+  type TypeName,
+} from './records.ts';
+import {
+  createRoundSlices,
+  type RoundContext,
+  type SharedRoundState,
+  SharedStateReader,
+  type WorkloadsOptions,
+} from './round.ts';
 import { SharedWrites } from './shared-writes.ts';
-import { Warnings } from './warnings.ts';
+import { CopyWarningCollector } from './warnings.ts';
 
 /** The kinds that are propagated as dependencies of a workload. */
 const NEEDED_TYPES = ['v1/ConfigMap', 'v1/Secret', 'v1/PersistentVolumeClaim', 'v1/ServiceAccount'];
@@ -53,51 +82,51 @@ const DIGEST_DIGITS = 16;
 
 const digest = (form: string): string => toHex(sha256(new TextEncoder().encode(form))).slice(0, DIGEST_DIGITS);
 
-export class Rounds {
+export class PropagationRounds {
   readonly #options: WorkloadsOptions;
   readonly #federation: Federation;
-  readonly #local: LocalObjects;
+  readonly #local: LocalObjectCache;
   readonly #recorder: EventRecorder;
   readonly #unfollow: () => void;
   /** The version of each copy when this process last wrote it. While it is unchanged, nobody has edited the copy. */
-  readonly #written = new Map<ObjectKey, string>();
-  readonly #copyPlans = new Remembered<Result>();
-  readonly #copies = new Remembered<KubeObject | undefined>();
+  readonly #written = new Map<PropagatedObjectKey, string>();
+  readonly #copyPlans = new KeyedMemo<CopyPlanResult>();
+  readonly #copies = new KeyedMemo<KubeObject | undefined>();
   /** The shares that are known to equal their published record, each with that record. */
   readonly #reported = new WeakMap<ShareRecord, ShareRecord>();
-  readonly #warnings: Warnings;
+  readonly #warnings: CopyWarningCollector;
   /** The Cluster objects as they were last written. */
-  readonly #clusters: Parameters<typeof showClusters>[2] = new Map();
+  readonly #clusters: Parameters<typeof syncClusterObjects>[2] = new Map();
   #hasKinds = false;
   /** True once the local shared state is at least as new as any that an earlier leader of this cluster has acted on. */
   #isCurrent = false;
   readonly #errors: ObjectErrors;
   /** The term in which this cluster leads the federation, and since when; undefined if it does not lead. */
   #leading: { term: number; sinceMs: number } | undefined;
-  readonly #pace: Pace;
-  readonly #acceptance: Acceptance;
+  readonly #pace: RoundScheduler;
+  readonly #acceptance: CopyAuthorizer;
   /** The objects that were rejected, remembered so that each is reported only once. */
-  #unaccepted: ReadonlyMap<ObjectKey, Refusal> = new Map();
+  #unaccepted: ReadonlyMap<PropagatedObjectKey, CopyRejection> = new Map();
   readonly #context: RoundContext;
-  readonly #reader: SharedReader;
-  readonly #publisher: Publisher;
-  readonly #planner: Planner;
-  readonly #homeStatus: HomeStatus;
+  readonly #reader: SharedStateReader;
+  readonly #publisher: ObjectPublisher;
+  readonly #planner: PlacementPlanner;
+  readonly #homeStatus: OwnerStatusWriter;
 
   constructor(options: WorkloadsOptions, federation: Federation) {
     this.#options = options;
     this.#federation = federation;
     this.#errors = new ObjectErrors(options.log, () => options.term() !== undefined);
-    this.#pace = new Pace({
+    this.#pace = new RoundScheduler({
       clock: options.clock,
       log: options.log,
       what: 'objects of the federation',
       revision: () => federation.reader.local().revision,
       round: () => this.#round(),
     });
-    this.#local = new LocalObjects(options, this.#pace.changed);
+    this.#local = new LocalObjectCache(options, this.#pace.changed);
     this.#recorder = createEventRecorder({ ...options, component: 'federation' });
-    this.#acceptance = new Acceptance({ client: options.client, federation, local: this.#local });
+    this.#acceptance = new CopyAuthorizer({ client: options.client, federation, local: this.#local });
     this.#context = {
       acceptance: this.#acceptance,
       options,
@@ -105,14 +134,14 @@ export class Rounds {
       local: this.#local,
       errors: this.#errors,
       again: this.#pace.changed,
-      envelope: new Envelope(options, federation),
+      envelope: new RecordEnvelope(options, federation),
       note: (...event) => this.#note(...event),
     };
-    this.#warnings = new Warnings(options);
-    this.#reader = new SharedReader(this.#context);
-    this.#publisher = new Publisher(this.#context);
-    this.#planner = new Planner(this.#context);
-    this.#homeStatus = new HomeStatus(this.#context);
+    this.#warnings = new CopyWarningCollector(options);
+    this.#reader = new SharedStateReader(this.#context);
+    this.#publisher = new ObjectPublisher(this.#context);
+    this.#planner = new PlacementPlanner(this.#context);
+    this.#homeStatus = new OwnerStatusWriter(this.#context);
     this.#unfollow = federation.onLeadership((term) => {
       this.#leading = term === undefined ? undefined : { term, sinceMs: options.clock.wallMs() };
       this.#pace.changed();
@@ -176,9 +205,9 @@ export class Rounds {
 
   async #give(writer: LocalWriter): Promise<void> {
     if (!this.#hasKinds) {
-      await installKinds(writer, [...(await this.#options.definitions()), ...ROLES]);
-      await nameCluster(writer, this.#federation);
-      for (const name of await openAtFirst(writer, this.#federation, this.#federation.reader.local())) {
+      await installFederationCrds(writer, [...(await this.#options.definitions()), ...FEDERATION_ROLES]);
+      await writeClusterProperties(writer, this.#federation);
+      for (const name of await setUpDefaultAccess(writer, this.#federation, this.#federation.reader.local())) {
         const message = `is shared with the federation, since other clusters run something in it; 'kontiki federation refuse --namespace ${name}' ends that`;
         this.#note({ apiVersion: 'v1', kind: 'Namespace', metadata: { name } }, 'Normal', 'TakesPart', message);
       }
@@ -186,7 +215,7 @@ export class Rounds {
     }
     // An administrator who removed the new-namespaces binding wants no new namespaces. It is recreated as closed, so
     // that the next leader does not mistake its absence for the first setup.
-    if (this.#local.has(JUDGED_BY[1]!) && !this.#acceptance.isReady()) await this.#keepClosed(writer);
+    if (this.#local.has(ACCEPTANCE_WATCHED_TYPES[1]!) && !this.#acceptance.isReady()) await this.#keepClosed(writer);
   }
 
   /**
@@ -195,10 +224,10 @@ export class Rounds {
    */
   async #keepClosed(writer: LocalWriter): Promise<void> {
     try {
-      await writer.client.get(CLUSTER_ROLE_BINDINGS, groupOf(this.#federation.name));
+      await writer.client.get(FEDERATION_CLUSTER_BINDINGS, federationGroupName(this.#federation.name));
     } catch (error) {
       if (!isApiError(error, 'NotFound')) throw error;
-      await beginNamespaces(writer, this.#federation.name, false);
+      await setNewNamespacesAllowed(writer, this.#federation.name, false);
     }
   }
 
@@ -206,28 +235,34 @@ export class Rounds {
   async #showClusters(view: StoreView, writer: LocalWriter, writes: SharedWrites): Promise<void> {
     const nowMs = this.#options.clock.wallMs();
     const views = this.#federation.members();
-    const shared = sharedTaints(view);
-    const objects = new Map(this.#local.of(CLUSTER_TYPE).map((object) => [object.metadata?.name ?? '', object]));
-    const taints = new Map<string, ShownTaints>();
-    const labels = new Map<string, ShownLabels>();
-    const changes = labelChanges(view);
+    const shared = readSharedClusterTaints(view);
+    const objects = new Map(
+      this.#local.of(KARMADA_CLUSTER_TYPE).map((object) => [object.metadata?.name ?? '', object]),
+    );
+    const taints = new Map<string, ClusterObjectTaints>();
+    const labels = new Map<string, ClusterObjectLabels>();
+    const changes = readClusterLabelChanges(view);
     for (const { name, labels: own } of views) {
-      const labelling = labelsOf(objects.get(name), own, changes.get(name));
+      const labelling = reconcileClusterLabels(objects.get(name), own, changes.get(name));
       labels.set(name, labelling.shown);
-      if (labelling.wanted !== undefined) writes.put(LABELS + name, { labels: labelling.wanted });
-      const { shown, wanted } = taintsOf(objects.get(name), shared.get(name) ?? [], nowMs);
+      if (labelling.wanted !== undefined) writes.put(CLUSTER_LABELS_PREFIX + name, { labels: labelling.wanted });
+      const { shown, wanted } = reconcileClusterTaints(objects.get(name), shared.get(name) ?? [], nowMs);
       taints.set(name, shown);
-      if (wanted?.length === 0) writes.remove(TAINTS + name);
-      else if (wanted !== undefined) writes.put(TAINTS + name, { taints: wanted });
+      if (wanted?.length === 0) writes.remove(CLUSTER_TAINTS_PREFIX + name);
+      else if (wanted !== undefined) writes.put(CLUSTER_TAINTS_PREFIX + name, { taints: wanted });
     }
     // The entries of a removed cluster are deleted, because they would apply to the next cluster with its name.
     if (this.#leading !== undefined && views.some(({ isSelf }) => isSelf))
-      for (const [prefix, names] of [[TAINTS, shared] as const, [LABELS, changes] as const])
+      for (const [prefix, names] of [
+        [CLUSTER_TAINTS_PREFIX, shared] as const,
+        [CLUSTER_LABELS_PREFIX, changes] as const,
+      ])
         for (const name of names.keys()) if (!taints.has(name)) writes.remove(prefix + name);
-    if (!(await showClusters(writer, { views, taints, labels, objects, nowMs }, this.#clusters))) this.#pace.changed();
+    if (!(await syncClusterObjects(writer, { views, taints, labels, objects, nowMs }, this.#clusters)))
+      this.#pace.changed();
   }
 
-  async #read(view: StoreView): Promise<Shared> {
+  async #read(view: StoreView): Promise<SharedRoundState> {
     const { clock, graceMs } = this.#options;
     const nowMs = clock.wallMs();
     const hearing = { nowMs, leadingSinceMs: this.#leading?.sinceMs ?? nowMs, graceMs: graceMs() };
@@ -237,21 +272,21 @@ export class Rounds {
   /**
    * The types to watch: those that policies select, those that are propagated, and those of which there may be a copy.
    */
-  #types({ records, reported }: Shared): Set<TypeName> {
+  #types({ records, reported }: SharedRoundState): Set<TypeName> {
     const isSharing = records.size > 0;
-    const types = new Set([...POLICY_TYPES, CLUSTER_TYPE]);
-    for (const { object } of records.values()) types.add(typeOf(object));
+    const types = new Set([...POLICY_TYPES, KARMADA_CLUSTER_TYPE]);
+    for (const { object } of records.values()) types.add(apiVersionKindOf(object));
     for (const { spec } of this.#local.policies()) {
-      for (const selector of spec.resourceSelectors) types.add(typeOf(selector));
+      for (const selector of spec.resourceSelectors) types.add(apiVersionKindOf(selector));
       if (spec.propagateDeps === true) for (const type of NEEDED_TYPES) types.add(type);
     }
     for (const { type } of reported.get(this.#federation.self)?.values() ?? []) types.add(type);
-    if (isSharing) for (const type of JUDGED_BY) types.add(type);
+    if (isSharing) for (const type of ACCEPTANCE_WATCHED_TYPES) types.add(type);
     return types;
   }
 
   async #applyPlan(
-    { shared, awaiting }: { shared: Shared; awaiting: ReadonlySet<ObjectKey> },
+    { shared, awaiting }: { shared: SharedRoundState; awaiting: ReadonlySet<PropagatedObjectKey> },
     writer: LocalWriter,
     writes: SharedWrites,
   ): Promise<void> {
@@ -259,17 +294,17 @@ export class Rounds {
     await this.#authorize(shared);
     const planned = await this.#planCopies(shared, awaiting);
     /** The reason why each failed copy could not be written. */
-    const refused = new Map<ObjectKey, string>();
-    const isApply = ({ type }: Step): boolean => type === 'apply';
+    const refused = new Map<PropagatedObjectKey, string>();
+    const isApply = ({ type }: CopyStep): boolean => type === 'apply';
     for (const [key, edit] of planned.edits)
-      writes.put(OBJECTS + key, await this.#context.envelope.report(key, shared.records.get(key)!, edit));
+      writes.put(SHARED_OBJECTS_PREFIX + key, await this.#context.envelope.report(key, shared.records.get(key)!, edit));
     const awaitedKeys = this.#awaitedKeys(shared);
     const present = awaitedKeys.length === 0 ? undefined : this.#local.objects();
     const absent = awaitedKeys.filter((key) => present?.has(key) !== true);
     const waiting = new Set(absent.flatMap((key) => shared.records.get(key)?.neededBy ?? []));
     this.#reportUnreadable(shared, awaitedKeys);
     // Dependencies are applied first, so that a Pod finds its Secret at once and does not fail first.
-    const isNeeded = ({ key }: Step): boolean => shared.records.get(key)?.neededBy !== undefined;
+    const isNeeded = ({ key }: CopyStep): boolean => shared.records.get(key)?.neededBy !== undefined;
     const applied = planned.steps.filter(isApply).toSorted((a, b) => Number(isNeeded(b)) - Number(isNeeded(a)));
     for (const step of applied) if (!waiting.has(step.key)) await this.#perform(writer, step, refused);
     if (!planned.steps.every(isApply)) {
@@ -291,20 +326,20 @@ export class Rounds {
     const reported = new Map(planned.reported);
     for (const [key, message] of refused) {
       const record = shared.records.get(key);
-      if (record !== undefined) reported.set(key, refusedShare(record, message));
+      if (record !== undefined) reported.set(key, failedShareRecord(record, message));
     }
     const objects = this.#local.objects();
-    const isSick = ([key, share]: [ObjectKey, ShareRecord]): boolean =>
+    const isSick = ([key, share]: [PropagatedObjectKey, ShareRecord]): boolean =>
       share.health === 'Unhealthy' && shared.records.get(key)?.home !== self && objects.has(key);
     const sick = new Map([...reported].filter(isSick).map(([key]) => [key, objects.get(key)!]));
     for (const [key, warnings] of await this.#warnings.about(sick))
       reported.set(key, { ...reported.get(key)!, warnings });
-    const before = shared.reported.get(self) ?? new Map<ObjectKey, ShareRecord>();
+    const before = shared.reported.get(self) ?? new Map<PropagatedObjectKey, ShareRecord>();
     for (const [key, share] of reported) {
       const known = before.get(key);
       if (known !== undefined && this.#reported.get(share) === known) continue;
       if (deepEqual(share, known)) this.#reported.set(share, known!);
-      else writes.put(`${SHARES}${self}/${key}`, share);
+      else writes.put(`${SHARED_SHARES_PREFIX}${self}/${key}`, share);
     }
     // A share record is removed only once its copy is gone, because until then its type must be watched.
     for (const key of before.keys()) {
@@ -313,24 +348,24 @@ export class Rounds {
       const isGone =
         placement === undefined
           ? !isMarked(object)
-          : !isHere(placement, self) && !reported.has(key) && runsNothing(object, shared.records.get(key));
-      if (isGone) writes.remove(`${SHARES}${self}/${key}`);
+          : !isPlacedInCluster(placement, self) && !reported.has(key) && runsNothing(object, shared.records.get(key));
+      if (isGone) writes.remove(`${SHARED_SHARES_PREFIX}${self}/${key}`);
     }
     this.#copyPlans.keep(shared.records);
     for (const key of this.#written.keys()) if (!shared.records.has(key)) this.#written.delete(key);
   }
 
   /** The Secrets that are placed in this cluster, but whose keys have not arrived yet. */
-  #awaitedKeys({ records, placements }: Shared): ObjectKey[] {
+  #awaitedKeys({ records, placements }: SharedRoundState): PropagatedObjectKey[] {
     const { self } = this.#federation;
     return [...records].flatMap(([key, { home, sealed, isWithheld }]) => {
       if (sealed === undefined || isWithheld === true || home === self) return [];
       const placement = placements.get(key);
-      return placement !== undefined && isHere(placement, self) ? [key] : [];
+      return placement !== undefined && isPlacedInCluster(placement, self) ? [key] : [];
     });
   }
 
-  #reportUnreadable({ unproven, records }: Shared, awaitedKeys: ObjectKey[]): void {
+  #reportUnreadable({ unproven, records }: SharedRoundState, awaitedKeys: PropagatedObjectKey[]): void {
     const { problems } = this.#options.log;
     for (const [key, { why }] of unproven) problems.failed(UNREADABLE, `its record is ignored: ${why}`, key);
     for (const key of awaitedKeys)
@@ -340,32 +375,37 @@ export class Rounds {
   /**
    * Warns about a lost change: a cluster that may no longer read a Secret cannot report what was changed in its copy.
    */
-  #warnUnreported(step: Step, record: ObjectRecord | undefined): void {
+  #warnUnreported(step: CopyStep, record: ObjectRecord | undefined): void {
     if (step.type !== 'delete' || record?.isWithheld !== true) return;
-    if (unreported(step.copy, record, this.#context.envelope.author).length === 0) return;
+    if (unreportedCopyChanges(step.copy, record, this.#context.envelope.author).length === 0) return;
     const message = `a change that was made here is lost: cluster ${record.home} has taken this Secret away from this cluster`;
     this.#note(step.copy, 'Warning', 'ChangeRefused', message);
   }
 
   /** Rejects a placement in this cluster that the object's policy does not allow. */
-  #misplaced(record: ObjectRecord, self: Member, records: Shared['records']): Refusal | undefined {
+  #misplaced(
+    record: ObjectRecord,
+    self: PlacementCluster,
+    records: SharedRoundState['records'],
+  ): CopyRejection | undefined {
     const sites = this.#context.envelope.originOf(record).audience?.sites;
-    if (sites === undefined || sites.includes(self.name) || admits(record, self, false, records)) return undefined;
+    if (sites === undefined || sites.includes(self.name) || policyAdmitsCluster(record, self, false, records))
+      return undefined;
     return { message: `it is placed in cluster ${self.name}, where its policy does not let it run`, isWaiting: true };
   }
 
   /**
    * Authorizes everything that other clusters want to run here, including existing copies, before any of it is applied.
    */
-  async #authorize({ records: bases, current: records, placements, members }: Shared): Promise<void> {
+  async #authorize({ records: bases, current: records, placements, members }: SharedRoundState): Promise<void> {
     const self = members.find(({ name }) => name === this.#federation.self);
     if (self === undefined) return;
-    const slices = slicesOf(this.#context);
+    const slices = createRoundSlices(this.#context);
     const objects = this.#local.objects();
-    const unaccepted = new Map<ObjectKey, Refusal>();
+    const unaccepted = new Map<PropagatedObjectKey, CopyRejection>();
     for (const [key, placement] of placements) {
       const record = records.get(key);
-      const isAsked = isHere(placement, self.name) || placement.refused?.includes(self.name) === true;
+      const isAsked = isPlacedInCluster(placement, self.name) || placement.refused?.includes(self.name) === true;
       if (record === undefined || record.home === self.name || record.sealed !== undefined || !isAsked) continue;
       if (slices.isOver(1)) await slices.next();
       const copy = this.#copies.of(key, [record, placement, self], () => copyOrNone(record, placement, self));
@@ -373,14 +413,14 @@ export class Rounds {
       // An override that cannot be applied is reported later, when the copy is written.
       const base = bases.get(key)!;
       const why =
-        (isHere(placement, self.name) ? this.#misplaced(base, self, bases) : undefined) ??
+        (isPlacedInCluster(placement, self.name) ? this.#misplaced(base, self, bases) : undefined) ??
         (copy && (await this.#acceptance.refusal({ key, record, base: base.object, copy, stored })));
       if (why === undefined) continue;
       const before = this.#unaccepted.get(key);
       const isKnown = deepEqual(before, why);
       unaccepted.set(key, isKnown ? before! : why);
       if (isKnown || why.isWaiting === true) continue;
-      const sender = this.#local.of(CLUSTER_TYPE).find(({ metadata }) => metadata?.name === record.home);
+      const sender = this.#local.of(KARMADA_CLUSTER_TYPE).find(({ metadata }) => metadata?.name === record.home);
       this.#note(
         stored?.metadata?.labels?.[OWNER_CLUSTER_LABEL] === record.home ? stored : sender,
         'Warning',
@@ -394,8 +434,8 @@ export class Rounds {
   }
 
   async #planCopies(
-    { current: records, unproven, placements, members, reported }: Shared,
-    awaiting: ReadonlySet<ObjectKey>,
+    { current: records, unproven, placements, members, reported }: SharedRoundState,
+    awaiting: ReadonlySet<PropagatedObjectKey>,
   ): Promise<CopyPlan> {
     const self = members.find(({ name }) => name === this.#federation.self);
     if (self === undefined) return { steps: [], reported: new Map(), edits: new Map() };
@@ -416,34 +456,34 @@ export class Rounds {
       reported: reported.get(self.name) ?? new Map(),
       edited: (key, form, stored) => this.#edited(key, form, stored),
     });
-    return await runInTimeSlices(work, slicesOf(this.#context));
+    return await runInTimeSlices(work, createRoundSlices(this.#context));
   }
 
-  #edited(key: ObjectKey, form: KubeObject, stored: KubeObject): object | undefined {
+  #edited(key: PropagatedObjectKey, form: KubeObject, stored: KubeObject): object | undefined {
     if (this.#written.get(key) === versionOf(stored)) return undefined;
     const kind = this.#kindOf(stored);
-    const edit = kind && editOf(kind, withAdded(form, stored), stored);
+    const edit = kind && userEditOfCopy(kind, withLocalAdditions(form, stored), stored);
     // An unedited copy is not compared again until it changes.
     if (edit === undefined) this.#written.set(key, versionOf(stored));
     return edit;
   }
 
   #kindOf(object: KubeObject): ApiKind | undefined {
-    return this.#options.client.kinds().find((one) => typeOf(one) === typeOf(object));
+    return this.#options.client.kinds().find((one) => apiVersionKindOf(one) === apiVersionKindOf(object));
   }
 
-  async #perform(writer: LocalWriter, step: Step, refused: Map<ObjectKey, string>): Promise<void> {
+  async #perform(writer: LocalWriter, step: CopyStep, refused: Map<PropagatedObjectKey, string>): Promise<void> {
     const object = step.type === 'mark' ? step.object : step.copy;
-    const resource = this.#local.resourceOf(typeOf(object));
+    const resource = this.#local.resourceOf(apiVersionKindOf(object));
     if (resource === undefined) {
-      refused.set(step.key, `this cluster does not serve ${typeOf(object)}`);
+      refused.set(step.key, `this cluster does not serve ${apiVersionKindOf(object)}`);
       return;
     }
     try {
-      const written = await this.#errors.attempt(() => performStep(writer, resource, step));
+      const written = await this.#errors.attempt(() => performCopyStep(writer, resource, step));
       const kind = this.#kindOf(object);
       if (written === undefined || kind === undefined) return;
-      const exact = await makeExact(writer, kind, { form: object, written });
+      const exact = await removeExcessFields(writer, kind, { form: object, written });
       this.#written.set(step.key, versionOf(exact));
     } catch (error) {
       if (!this.#errors.isOfOne(error)) throw error;
@@ -459,9 +499,9 @@ export class Rounds {
   }
 }
 
-function copyOrNone(...[record, placement, self]: Parameters<typeof copyFor>): KubeObject | undefined {
+function copyOrNone(...[record, placement, self]: Parameters<typeof buildCopyForCluster>): KubeObject | undefined {
   try {
-    return copyFor(record, placement, self);
+    return buildCopyForCluster(record, placement, self);
   } catch (error) {
     if (isFault(error, 'FEDERATION_OVERRIDE')) return undefined;
     throw error;

@@ -14,25 +14,25 @@
 import type { KubeObject } from '#src/api/object.ts';
 import type { Random } from '#src/base/ports/random.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
-import { clusterOfAuthor, type Author } from '#src/federation/identities.ts';
+import { clusterOfAuthor, type ClusterAuthorId } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
-import type { KeyHolders } from './audience.ts';
-import type { Access, ObjectKey, ObjectRecord } from './records.ts';
-import type { Signatures, Statement } from './signatures.ts';
+import type { SecretKeyHolders } from './audience.ts';
+import type { ObjectRecord, PropagatedObjectKey, SecretKeyAccess } from './records.ts';
+import type { ClusterSignatures, SignedStatement } from './signatures.ts';
 
 const KEY_BYTES = 32;
 const ID_BYTES = 16;
 const ID = /^object:[0-9a-f]+:(?<key>.*)$/su;
 
-export interface SecretKey {
+export interface SecretEncryptionKey {
   id: string;
   bytes: Uint8Array;
 }
 
 /** The object that a key id belongs to; undefined for the cluster-wide key of an earlier release. */
-export const objectOfKeyId = (id: string): ObjectKey | undefined => ID.exec(id)?.groups?.['key'];
+export const objectOfKeyId = (id: string): PropagatedObjectKey | undefined => ID.exec(id)?.groups?.['key'];
 
-export const holdersIn = ({ readers, standby, hidesOverrides }: Access): KeyHolders => ({
+export const keyHoldersOfAccess = ({ readers, standby, hidesOverrides }: SecretKeyAccess): SecretKeyHolders => ({
   readers: Object.keys(readers),
   standby: Object.fromEntries(Object.entries(standby).map(([author, helpers]) => [author, Object.keys(helpers)])),
   hidesOverrides,
@@ -40,27 +40,31 @@ export const holdersIn = ({ readers, standby, hidesOverrides }: Access): KeyHold
 
 type Confidential = Pick<ObjectRecord, 'object' | 'edits' | 'refused'> & Partial<Pick<ObjectRecord, 'overrides'>>;
 
-export class SealedSecrets {
+export class SecretRecordCipher {
   readonly #crypto: Crypto;
   readonly #random: Random;
-  readonly #signatures: Signatures;
+  readonly #signatures: ClusterSignatures;
 
-  constructor({ crypto, random }: { crypto: Crypto; random: Random }, signatures: Signatures) {
+  constructor({ crypto, random }: { crypto: Crypto; random: Random }, signatures: ClusterSignatures) {
     this.#crypto = crypto;
     this.#random = random;
     this.#signatures = signatures;
   }
 
   /** Encrypts a record with a new key. Runs in the owner cluster. */
-  sealAnew(objectKey: ObjectKey, record: ObjectRecord, holders: KeyHolders): ObjectRecord & { access: Access } {
+  sealAnew(
+    objectKey: PropagatedObjectKey,
+    record: ObjectRecord,
+    holders: SecretKeyHolders,
+  ): ObjectRecord & { access: SecretKeyAccess } {
     const id = `object:${this.#random.bytes(ID_BYTES).toHex()}:${objectKey}`;
     const key = { id, bytes: this.#random.bytes(KEY_BYTES) };
-    const padOf = (author: Author, statement: Statement): Uint8Array | undefined =>
+    const padOf = (author: ClusterAuthorId, statement: SignedStatement): Uint8Array | undefined =>
       this.#signatures.padWith(clusterOfAuthor(author), statement);
-    const each = <T>(authors: Author[], entry: (author: Author) => T): Record<Author, T> =>
+    const each = <T>(authors: ClusterAuthorId[], entry: (author: ClusterAuthorId) => T): Record<ClusterAuthorId, T> =>
       Object.fromEntries(authors.map((author) => [author, entry(author)]));
     const masked = (...pads: (Uint8Array | undefined)[]): string => xor(key.bytes, ...pads)?.toBase64() ?? '';
-    const access: Access = {
+    const access: SecretKeyAccess = {
       readers: each(holders.readers, (reader) => masked(padOf(reader, ['reader', id]))),
       standby: each(Object.keys(holders.standby), (standby) =>
         each(holders.standby[standby]!, (helper) =>
@@ -73,16 +77,21 @@ export class SealedSecrets {
     return { ...this.seal(objectKey, record, key, holders.hidesOverrides), access };
   }
 
-  seal(objectKey: ObjectKey, record: ObjectRecord, key: SecretKey, hidesOverrides: boolean): ObjectRecord {
+  seal(
+    objectKey: PropagatedObjectKey,
+    record: ObjectRecord,
+    key: SecretEncryptionKey,
+    hidesOverrides: boolean,
+  ): ObjectRecord {
     const { object, edits, refused, overrides, ...open } = record;
     const hidden = JSON.stringify({ object, edits, refused, ...(hidesOverrides && { overrides }) });
     const text = this.#crypto.sealNow(key.bytes, new TextEncoder().encode(hidden), contextOf(objectKey)).toBase64();
     const sealed = { key: key.id, text };
-    return { ...open, overrides: hidesOverrides ? [] : overrides, object: shellOf(object), sealed };
+    return { ...open, overrides: hidesOverrides ? [] : overrides, object: secretIdentityOnly(object), sealed };
   }
 
   /** Decrypts a record. Throws if the key does not fit or the ciphertext is damaged. */
-  open(objectKey: ObjectKey, record: ObjectRecord, key: SecretKey): ObjectRecord {
+  open(objectKey: PropagatedObjectKey, record: ObjectRecord, key: SecretEncryptionKey): ObjectRecord {
     const { sealed, edits: _edits, refused: _refused, ...open } = record;
     const bytes = this.#crypto.openNow(key.bytes, Uint8Array.fromBase64(sealed!.text), contextOf(objectKey));
     // Only these fields are taken from the plaintext, because every reader can write this part.
@@ -94,19 +103,19 @@ export class SealedSecrets {
    * The digest that the owner cluster signs instead of the content. It includes the key, so that nobody can guess
    * passwords from it.
    */
-  digestOf({ object, overrides }: ObjectRecord, key: SecretKey): string {
+  digestOf({ object, overrides }: ObjectRecord, key: SecretEncryptionKey): string {
     const text = JSON.stringify([key.bytes.toBase64(), object, overrides]);
     return this.#crypto.sha256(new TextEncoder().encode(text)).toBase64();
   }
 
   /** Unmasks a reader's key; undefined if this cluster is not a reader. */
-  keyOfReader(home: ClusterName, id: string, entry: unknown): SecretKey | undefined {
-    const bytes = xor(bytesOf(entry), this.#signatures.padWith(home, ['reader', id]));
+  keyOfReader(home: ClusterName, id: string, entry: unknown): SecretEncryptionKey | undefined {
+    const bytes = xor(decodeKeyBytes(entry), this.#signatures.padWith(home, ['reader', id]));
     return bytes && { id, bytes };
   }
 
   /** The pad that this cluster, as a helper, gives to a standby cluster. */
-  helpFor(home: ClusterName, id: string, standby: Author): string | undefined {
+  helpFor(home: ClusterName, id: string, standby: ClusterAuthorId): string | undefined {
     return this.#signatures.padWith(home, ['helper', id, standby])?.toBase64();
   }
 
@@ -114,14 +123,14 @@ export class SealedSecrets {
     home: ClusterName,
     id: string,
     { entry, help }: { entry: unknown; help: unknown },
-  ): SecretKey | undefined {
-    const bytes = xor(bytesOf(entry), bytesOf(help), this.#signatures.padWith(home, ['standby', id]));
+  ): SecretEncryptionKey | undefined {
+    const bytes = xor(decodeKeyBytes(entry), decodeKeyBytes(help), this.#signatures.padWith(home, ['standby', id]));
     return bytes && { id, bytes };
   }
 }
 
 /** Decodes a key or pad; undefined if the text is not 32 bytes in base64. */
-export const bytesOf = (text: unknown): Uint8Array | undefined =>
+export const decodeKeyBytes = (text: unknown): Uint8Array | undefined =>
   typeof text === 'string' && /^[A-Za-z\d+/]{43}=$/u.test(text) ? Uint8Array.fromBase64(text) : undefined;
 
 function xor(...parts: (Uint8Array | undefined)[]): Uint8Array | undefined {
@@ -129,10 +138,10 @@ function xor(...parts: (Uint8Array | undefined)[]): Uint8Array | undefined {
   return (parts as Uint8Array[]).reduce((sum, part) => sum.map((byte, at) => byte ^ part[at]!));
 }
 
-const contextOf = (key: ObjectKey): string => `federation/${key}`;
+const contextOf = (key: PropagatedObjectKey): string => `federation/${key}`;
 
 /** The unencrypted part of a Secret (type, namespace and name), which every cluster needs in order to place it. */
-export const shellOf = ({ apiVersion, kind, metadata = {} }: KubeObject): KubeObject => {
+export const secretIdentityOnly = ({ apiVersion, kind, metadata = {} }: KubeObject): KubeObject => {
   const { name, namespace } = metadata;
   return { apiVersion, kind, metadata: { name, ...(namespace === undefined ? {} : { namespace }) } } as KubeObject;
 };

@@ -9,9 +9,9 @@ import { SECRETS } from '#src/api/resources.ts';
 import { FEDERATION_MANAGER } from '#src/api/well-known.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 import type { LocalWriter } from './default-access.ts';
-import { bytesOf, objectOfKeyId, type SecretKey } from './sealed-secrets.ts';
+import { decodeKeyBytes, objectOfKeyId, type SecretEncryptionKey } from './sealed-secrets.ts';
 
-export const KEYS_SECRET = { name: 'kontiki-federation', namespace: 'kube-system' };
+export const LEGACY_KEYS_SECRET = { name: 'kontiki-federation', namespace: 'kube-system' };
 /** The maximum number of stored keys. The oldest are dropped first, and requested again when needed. */
 const KEYS_MAX = 500;
 
@@ -24,7 +24,7 @@ interface Stored {
   keys: Record<string, string>;
 }
 
-export class EarlierKeys {
+export class LegacySecretKeys {
   #stored: Stored | undefined;
 
   /** Loads the keys that earlier leaders stored. */
@@ -32,7 +32,7 @@ export class EarlierKeys {
     if (this.#stored !== undefined) return;
     let text: string | undefined;
     try {
-      const { name, namespace } = KEYS_SECRET;
+      const { name, namespace } = LEGACY_KEYS_SECRET;
       text = (await client.get<KubeObject & { data?: { keys?: string } }>(SECRETS, name, { namespace })).data?.keys;
     } catch (error) {
       if (!isApiError(error, 'NotFound')) throw error;
@@ -57,12 +57,12 @@ export class EarlierKeys {
     await this.#keep(writer, { givenTo: [], keys: this.#stored!.keys });
   }
 
-  find(id: string): SecretKey | undefined {
-    const bytes = bytesOf(this.#stored?.keys[id]);
+  find(id: string): SecretEncryptionKey | undefined {
+    const bytes = decodeKeyBytes(this.#stored?.keys[id]);
     return bytes && { id, bytes };
   }
 
-  async add(writer: LocalWriter, found: SecretKey[]): Promise<void> {
+  async add(writer: LocalWriter, found: SecretEncryptionKey[]): Promise<void> {
     const stored = this.#stored!;
     const keys = Object.fromEntries(found.map(({ id, bytes }) => [id, bytes.toBase64()]));
     await this.#keep(writer, { ...stored, keys: { ...stored.keys, ...keys } });
@@ -77,12 +77,12 @@ export class EarlierKeys {
     const body = {
       apiVersion: 'v1',
       kind: 'Secret',
-      metadata: KEYS_SECRET,
+      metadata: LEGACY_KEYS_SECRET,
       type: 'kontiki/federation-keys',
       data: { keys },
     };
-    const options = { namespace: KEYS_SECRET.namespace, term, fieldManager: FEDERATION_MANAGER, force: true };
-    await client.patch(SECRETS, KEYS_SECRET.name, { type: 'apply', body }, options);
+    const options = { namespace: LEGACY_KEYS_SECRET.namespace, term, fieldManager: FEDERATION_MANAGER, force: true };
+    await client.patch(SECRETS, LEGACY_KEYS_SECRET.name, { type: 'apply', body }, options);
     this.#stored = kept;
   }
 }

@@ -79,7 +79,7 @@ const CLEAN: Record<string, Clean> = {
   ServiceAccount: ({ secrets: _own, ...object }) => object,
 };
 
-export function asSent(object: KubeObject): KubeObject {
+export function toPropagatedForm(object: KubeObject): KubeObject {
   const { status: _own, ...fields } = object as Fields;
   const { name, namespace, labels, annotations } = object.metadata ?? {};
   const kept = Object.entries(annotations ?? {}).filter(([key]) => !OWN_ANNOTATIONS.has(key));

@@ -5,24 +5,24 @@
 import { assert, isFault } from '#src/base/fault.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { authorOf, type Author } from '#src/federation/identities.ts';
+import { clusterAuthorId, type ClusterAuthorId } from '#src/federation/identities.ts';
 import type { ClusterName } from '#src/federation/shared-records.ts';
 
 /**
  * A list of JSON values to sign. The first names the kind of statement, so that one kind can never be mistaken for
  * another.
  */
-export type Statement = readonly [kind: string, ...content: unknown[]];
+export type SignedStatement = readonly [kind: string, ...content: unknown[]];
 
 type Signer = Pick<Federation, 'id' | 'members' | 'certificateOf' | 'privateKeyPem'>;
 
 interface Pinned {
   certificatePem: string;
-  author: Author;
+  author: ClusterAuthorId;
   shared?: Uint8Array;
 }
 
-export class Signatures {
+export class ClusterSignatures {
   readonly #crypto: Crypto;
   readonly #federation: Signer;
   readonly #privateKeyPem: string;
@@ -43,13 +43,13 @@ export class Signatures {
       const known = this.#pinned.get(name);
       return known?.certificatePem === certificatePem
         ? known
-        : { certificatePem, author: authorOf(name, certificatePem) };
+        : { certificatePem, author: clusterAuthorId(name, certificatePem) };
     };
     this.#pinned = new Map(this.#federation.members().map(({ name }) => [name, pinned(name)]));
   }
 
   /** The author id of a cluster; undefined if it is not a member, or has only just joined. */
-  authorOf(cluster: ClusterName): Author | undefined {
+  authorOf(cluster: ClusterName): ClusterAuthorId | undefined {
     return this.#pinned.get(cluster)?.author;
   }
 
@@ -58,11 +58,11 @@ export class Signatures {
     return this.#pinned.has(cluster) && this.#pinned.get(cluster) === undefined;
   }
 
-  async sign(statement: Statement): Promise<string> {
+  async sign(statement: SignedStatement): Promise<string> {
     return (await this.#crypto.sign(this.#privateKeyPem, this.#bytesOf(statement))).toBase64();
   }
 
-  async verify(cluster: ClusterName, statement: Statement, signature: unknown): Promise<boolean> {
+  async verify(cluster: ClusterName, statement: SignedStatement, signature: unknown): Promise<boolean> {
     const pinned = this.#pinned.get(cluster);
     if (pinned === undefined || typeof signature !== 'string' || !/^[A-Za-z\d+/]{86}==$/u.test(signature)) return false;
     const bytes = Uint8Array.fromBase64(signature);
@@ -73,7 +73,7 @@ export class Signatures {
    * Derives a 32-byte pad for this statement that only this cluster and the other one can compute. Undefined if the
    * other has no usable certificate.
    */
-  padWith(cluster: ClusterName, statement: Statement): Uint8Array | undefined {
+  padWith(cluster: ClusterName, statement: SignedStatement): Uint8Array | undefined {
     const pinned = this.#pinned.get(cluster);
     if (pinned === undefined) return undefined;
     try {
@@ -90,7 +90,7 @@ export class Signatures {
    * and a statement never does, so neither signature can pass for the other. The federation's id is included, so that a
    * statement is valid in one federation only.
    */
-  #bytesOf(statement: Statement): Uint8Array {
+  #bytesOf(statement: SignedStatement): Uint8Array {
     return new TextEncoder().encode(JSON.stringify(['kontiki federation', this.#federation.id, ...statement]));
   }
 }

@@ -109,7 +109,7 @@ function last(copies: CopyStatus[], field: string): Status {
 }
 
 /** The aggregated status of an object's copies; undefined for kinds whose status has no meaning across clusters. */
-export function summedStatus(kind: string, copies: CopyStatus[], generation: number): Status | undefined {
+export function aggregateCopyStatuses(kind: string, copies: CopyStatus[], generation: number): Status | undefined {
   const summary = SUMMARIES[kind];
   if (summary === undefined) return undefined;
   const observed = copies.length > 0 && copies.every((one) => one.isObserved) ? { observedGeneration: generation } : {};

@@ -8,7 +8,7 @@ import { EVENTS, PODS } from '#src/api/resources.ts';
 import { formatLabelSelector } from '#src/api/selectors.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
-import type { ObjectKey, ShareWarning } from './records.ts';
+import type { PropagatedObjectKey, ShareWarning } from './records.ts';
 
 /** How often the Events of an unhealthy copy are read. */
 const CHECK_MS = 10_000;
@@ -24,10 +24,10 @@ interface Check {
 
 type Selecting = KubeObject & { spec?: { selector?: LabelSelector } };
 
-export class Warnings {
+export class CopyWarningCollector {
   readonly #client: Client;
   readonly #clock: Clock;
-  readonly #checks = new Map<ObjectKey, Check>();
+  readonly #checks = new Map<PropagatedObjectKey, Check>();
 
   constructor({ client, clock }: { client: Client; clock: Clock }) {
     this.#client = client;
@@ -35,7 +35,7 @@ export class Warnings {
   }
 
   /** Returns the warnings of each copy that has any. `copies` are the copies that are currently unhealthy. */
-  async about(copies: Map<ObjectKey, KubeObject>): Promise<Map<ObjectKey, ShareWarning[]>> {
+  async about(copies: Map<PropagatedObjectKey, KubeObject>): Promise<Map<PropagatedObjectKey, ShareWarning[]>> {
     const nowMs = this.#clock.monotonicMs();
     for (const key of this.#checks.keys()) if (!copies.has(key)) this.#checks.delete(key);
     const due = [...copies].filter(([key]) => nowMs - (this.#checks.get(key)?.atMs ?? -Infinity) >= CHECK_MS);

@@ -9,13 +9,13 @@
  * Imports: std, ports, api, the Client, and the records of the federation. Never: consensus, links.
  * Read next: records.ts, envelope.ts, edit-log.ts, home-objects.ts, placements.ts, copy-plan.ts, home-status.ts.
  */
-import type { FederationWork } from '#src/federation/federation.ts';
-import { Rounds } from './rounds.ts';
+import type { FederationComponent } from '#src/federation/federation.ts';
+import { PropagationRounds } from './rounds.ts';
 import type { WorkloadsOptions } from './round.ts';
 
 export const propagateWorkloads =
-  (options: WorkloadsOptions): FederationWork =>
+  (options: WorkloadsOptions): FederationComponent =>
   (federation) => {
-    const rounds = new Rounds(options, federation);
+    const rounds = new PropagationRounds(options, federation);
     return () => rounds.stop();
   };

@@ -1,7 +1,7 @@
 import test from 'ava';
 
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
-import { openClusterDisk, removalOf, type ClusterDisk } from '#src/federation/disk/cluster-disk.ts';
+import { openClusterDisk, clusterDiskRemovalOps, type ClusterDisk } from '#src/federation/disk/cluster-disk.ts';
 import { diskContract } from '#test/base/ports/contracts/disk.ts';
 import { memoryReplica, type MemoryReplica } from '#test/support/memory-replica.ts';
 
@@ -159,7 +159,7 @@ test('removing a file or the whole cluster disk leaves no keys of it in the stor
   await file.write(0, [text('nameless')]);
   await file.sync();
   t.deepEqual(keys(), [`${PREFIX}owner`], 'a handle outlives the name, and is kept nowhere');
-  cluster.apply([{ conditions: [], operations: removalOf(cluster.store, PREFIX) }]);
+  cluster.apply([{ conditions: [], operations: clusterDiskRemovalOps(cluster.store, PREFIX) }]);
   t.deepEqual(keys(), []);
 });
 

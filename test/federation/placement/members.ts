@@ -1,8 +1,8 @@
 /** Clusters for the tests of placements. */
-import type { Member } from '#src/federation/placement/member.ts';
+import type { PlacementCluster } from '#src/federation/placement/member.ts';
 
 /** Builds a member cluster. `pods` is its capacity for Pods without resource requests. */
-export const member = (name: string, more: Partial<Member> & { pods?: number } = {}): Member => {
+export const member = (name: string, more: Partial<PlacementCluster> & { pods?: number } = {}): PlacementCluster => {
   const { pods = 100, ...rest } = more;
   return { name, labels: {}, zones: [], taints: [], isLeaving: false, free: [{ pods, cpu: 64_000 }], ...rest };
 };

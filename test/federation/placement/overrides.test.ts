@@ -1,8 +1,8 @@
 /** Tests of override policies, which make the copies of a propagated object differ between clusters. */
 import test from 'ava';
-import { type ImageOverrider, imageWith } from '#src/federation/placement/image-overrider.ts';
+import { applyImageOverride, type ImageOverrider } from '#src/federation/placement/image-overrider.ts';
 import type { Overriders } from '#src/federation/placement/overriders.ts';
-import { overridden, type OverridePolicy } from '#src/federation/placement/overrides.ts';
+import { applyOverridePolicies, type OverridePolicy } from '#src/federation/placement/overrides.ts';
 import { isFault } from '#src/base/fault.ts';
 import { member } from './members.ts';
 
@@ -30,12 +30,12 @@ const IMAGES: [image: string, change: ImageOverrider, want: string][] = [
 ];
 for (const [image, change, want] of IMAGES) {
   test(`${image}: ${change.operator} ${change.component} ${change.value ?? ''}`, (t) =>
-    t.is(imageWith(image, change), want));
+    t.is(applyImageOverride(image, change), want));
 }
 
 test("each kind of overrider changes the cluster's copy and leaves the original object unchanged", (t) => {
   const before = structuredClone(web);
-  const copy = overridden(
+  const copy = applyOverridePolicies(
     web,
     [
       policy('all', {
@@ -67,7 +67,11 @@ test('a fieldOverrider changes one field inside a YAML string in a ConfigMap', (
     data: { 'a.yaml': 'x: 1\ny: 2\n' },
   };
   const yaml = [{ subPath: '/x', operator: 'replace', value: 7 } as const];
-  const copy = overridden(map, [policy('p', { fieldOverrider: [{ fieldPath: '/data/a.yaml', yaml }] })], member('a'));
+  const copy = applyOverridePolicies(
+    map,
+    [policy('p', { fieldOverrider: [{ fieldPath: '/data/a.yaml', yaml }] })],
+    member('a'),
+  );
   t.is(copy.data['a.yaml'], 'x: 7\ny: 2\n');
 });
 
@@ -76,7 +80,11 @@ test('a fieldOverrider preserves the meaning of the other YAML fields for kubect
     'mode: 0400\ncountry: "no"\non: off\n"y": 1.10\nid: 12345678901234567890\nlist:\n  - -1\n  - null\n  - a\n';
   const map = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'm', namespace: 'shop' }, data: { a: kept } };
   const yaml = [{ subPath: '/new', operator: 'add', value: { n: 'yes', b: true, c: null, d: '1', e: 1.5 } } as const];
-  const copy = overridden(map, [policy('p', { fieldOverrider: [{ fieldPath: '/data/a', yaml }] })], member('a'));
+  const copy = applyOverridePolicies(
+    map,
+    [policy('p', { fieldOverrider: [{ fieldPath: '/data/a', yaml }] })],
+    member('a'),
+  );
   t.is(copy.data.a, `${kept}new:\n  "n": "yes"\n  b: true\n  c: null\n  d: "1"\n  e: 1.5\n`);
 });
 
@@ -92,13 +100,13 @@ test('the most specific OverridePolicy of the namespace wins, but only in its ta
     policy('everywhere', replicas(5), {}, ''),
     policy('o', replicas(6), {}, 'other'),
   ];
-  t.is(overridden(web, policies, member('a')).spec.replicas, 3);
-  t.is(overridden(web, policies, member('b')).spec.replicas, 4);
+  t.is(applyOverridePolicies(web, policies, member('a')).spec.replicas, 3);
+  t.is(applyOverridePolicies(web, policies, member('b')).spec.replicas, 4);
 });
 
 test('an override that cannot be applied fails with an error that names the policy, the overrider and the object', (t) => {
   const wrong = policy('p', { plaintext: [{ path: '/spec/none/x', operator: 'replace', value: 1 }] });
-  const error = t.throws(() => overridden(web, [wrong], member('a')));
+  const error = t.throws(() => applyOverridePolicies(web, [wrong], member('a')));
   t.true(isFault(error) && error.code === 'FEDERATION_OVERRIDE');
   t.regex(error.message, /^OverridePolicy shop\/p, plaintext, cannot change Deployment web: /);
 });

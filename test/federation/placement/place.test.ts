@@ -4,19 +4,32 @@
  */
 import test from 'ava';
 import { divideByWeight } from '#src/federation/placement/division.ts';
-import { place, type Placed, type PlaceInput } from '#src/federation/placement/place.ts';
-import type { Placement } from '#src/federation/placement/policy.ts';
+import {
+  type ClusterPlacementInput,
+  type ClusterPlacementResult,
+  placeOnClusters,
+} from '#src/federation/placement/place.ts';
+import type { PolicyPlacement } from '#src/federation/placement/policy.ts';
 import { member } from './members.ts';
 
 const workload = { uid: 'u', type: 'apps/v1/Deployment', replicas: 6, request: {} };
 const THREE = [member('a'), member('b'), member('c')];
 
-function placed(placement: Placement | undefined, more: Partial<PlaceInput> & { replicas?: number } = {}): Placed {
+function placed(
+  placement: PolicyPlacement | undefined,
+  more: Partial<ClusterPlacementInput> & { replicas?: number } = {},
+): ClusterPlacementResult {
   const { replicas = 6, ...input } = more;
-  return place({ workload: { ...workload, replicas }, placement, members: THREE, current: new Map(), ...input });
+  return placeOnClusters({
+    workload: { ...workload, replicas },
+    placement,
+    members: THREE,
+    current: new Map(),
+    ...input,
+  });
 }
 
-const sharesOf = (result: Placed): Record<string, number> | string =>
+const sharesOf = (result: ClusterPlacementResult): Record<string, number> | string =>
   result.reason === 'Success' ? Object.fromEntries(result.shares) : result.message;
 
 const DIVISIONS: [replicas: number, weights: number[], want: number[]][] = [
@@ -46,7 +59,7 @@ test('without replicaScheduling, every selected cluster runs all replicas', (t) 
   t.deepEqual(sharesOf(placed({ clusterAffinity: { clusterNames: ['a', 'c'], exclude: ['c'] } })), { a: 6 });
 });
 
-const weighted = (list: [string, number][]): Placement => ({
+const weighted = (list: [string, number][]): PolicyPlacement => ({
   replicaScheduling: {
     replicaSchedulingType: 'Divided',
     replicaDivisionPreference: 'Weighted',
@@ -73,11 +86,11 @@ test('static weights give no replicas to an unlisted cluster and ignore free cap
   t.deepEqual(sharesOf(placed(weighted([]), { members })), { a: 2, b: 2, c: 2 });
 });
 
-const dynamic = (more: Placement = {}): Placement => ({
+const dynamic = (more: PolicyPlacement = {}): PolicyPlacement => ({
   replicaScheduling: { weightPreference: { dynamicWeight: 'AvailableReplicas' } },
   ...more,
 });
-const aggregated: Placement = { replicaScheduling: { replicaDivisionPreference: 'Aggregated' } };
+const aggregated: PolicyPlacement = { replicaScheduling: { replicaDivisionPreference: 'Aggregated' } };
 
 test('dynamic weights leave running replicas in place and divide only the difference by free capacity', (t) => {
   const members = [member('a', { pods: 10 }), member('b', { pods: 20 })];
@@ -129,7 +142,7 @@ test('placement counts free capacity per node, so a replica that fits no single 
     members: [halves],
     current: new Map(),
   };
-  t.is(place({ ...input, placement: dynamic() }).reason, 'Unschedulable');
+  t.is(placeOnClusters({ ...input, placement: dynamic() }).reason, 'Unschedulable');
 });
 
 test('a NoSchedule cluster taint blocks new placements unless tolerated, and keeps replicas that already run', (t) => {
@@ -205,5 +218,5 @@ test('a spread constraint with maxGroups picks clusters that have capacity for a
 
 test('an object of a kind without replicas is placed in every cluster', (t) => {
   const input = { workload: { ...workload, replicas: undefined, type: 'v1/ConfigMap' }, placement: dynamic() };
-  t.deepEqual(sharesOf(place({ ...input, members: THREE, current: new Map() })), { a: 0, b: 0, c: 0 });
+  t.deepEqual(sharesOf(placeOnClusters({ ...input, members: THREE, current: new Map() })), { a: 0, b: 0, c: 0 });
 });

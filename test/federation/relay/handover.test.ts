@@ -8,9 +8,9 @@ import test from 'ava';
 import { createHelperProcesses } from '#src/drivers/companions.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createLinkAuthority, issueLinkCredentials } from '#src/federation/links/credentials.ts';
-import { HOLDER_FILE, RELAY_FOLDER } from '#src/federation/services/relay-keeper.ts';
+import { RELAY_FOLDER, RELAY_HOLDER_FILE } from '#src/federation/services/relay-keeper.ts';
 import type { HelperProcess } from '#src/base/ports/companions.ts';
-import type { FromRelay, RelayTable, ToRelay } from '#src/federation/services/relay-table.ts';
+import type { MessageFromRelay, MessageToRelay, RelayTable } from '#src/federation/services/relay-table.ts';
 import { eventually } from '#test/support/lab.ts';
 
 const host = '127.0.0.1';
@@ -61,18 +61,25 @@ test('a relay keeps serving after its node exits, hands its port to the next rel
     const bound = Promise.withResolvers<number>();
     const on = {
       message: (message: unknown) =>
-        (message as FromRelay).type === 'listening' && bound.resolve((message as { port: number }).port),
+        (message as MessageFromRelay).type === 'listening' && bound.resolve((message as { port: number }).port),
       ended: (why: string) => bound.reject(new Error(why)),
     };
     const relay = companions.start('federation-relay', on, { folder: RELAY_FOLDER });
-    relay.send({ type: 'listen', host, port, podSide: host, datagramSide: host, ...credentials } satisfies ToRelay);
-    relay.send({ type: 'table', table } satisfies ToRelay);
+    relay.send({
+      type: 'listen',
+      host,
+      port,
+      podSide: host,
+      datagramSide: host,
+      ...credentials,
+    } satisfies MessageToRelay);
+    relay.send({ type: 'table', table } satisfies MessageToRelay);
     return { relay, port: await bound.promise };
   };
 
   const first = await start();
   const old = await eventually('the first connection', 20_000, () => open(outlet));
-  const holder = join(directory, RELAY_FOLDER, HOLDER_FILE);
+  const holder = join(directory, RELAY_FOLDER, RELAY_HOLDER_FILE);
   const before = readFileSync(holder, 'utf8');
   first.relay.end();
   t.is(await say(old, 'still there'), 'still there', 'the node has ended');

@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { connect, createServer, type AddressInfo, type Socket } from 'node:net';
 import test from 'ava';
 import { createLinkAuthority, issueLinkCredentials } from '#src/federation/links/credentials.ts';
-import { Relay } from '#src/federation/relay/relay.ts';
+import { FederationRelay } from '#src/federation/relay/relay.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import type { RelayTable } from '#src/federation/services/relay-table.ts';
 import { eventually } from '#test/support/lab.ts';
@@ -18,7 +18,7 @@ async function cluster() {
   const crypto = createCrypto();
   const authority = await createLinkAuthority(crypto, KEY);
   const { promise: port, resolve } = Promise.withResolvers<number>();
-  const relay = new Relay((message) => message.type === 'listening' && resolve(message.port));
+  const relay = new FederationRelay((message) => message.type === 'listening' && resolve(message.port));
   await relay.take({
     type: 'listen',
     host,

@@ -5,12 +5,12 @@
 import test from 'ava';
 import type { Service } from '#src/api/objects/service.ts';
 import { putClusterRecord } from '#src/cluster/record-data.ts';
-import { exportsIn } from '#src/federation/services/checked-exports.ts';
+import { readValidServiceExports } from '#src/federation/services/checked-exports.ts';
 import {
-  exportOf,
+  buildServiceExportRecord,
   type ExportRecord,
   type ImportedPort,
-  invalidExport,
+  invalidExportReason,
   mergeExports,
 } from '#src/federation/services/exports.ts';
 import { memoryReplica } from '#test/support/memory-replica.ts';
@@ -52,11 +52,11 @@ test('mergeExports takes conflicting type, session affinity and labels from the 
 
 test('invalidExport rejects a missing or ExternalName Service, and exportOf omits target and node ports', (t) => {
   const service = (spec: object): Service => ({ metadata: { name: 'web' }, spec }) as Service;
-  t.is(invalidExport(undefined), 'NoService');
-  t.is(invalidExport(service({ type: 'ExternalName' })), 'InvalidServiceType');
+  t.is(invalidExportReason(undefined), 'NoService');
+  t.is(invalidExportReason(service({ type: 'ExternalName' })), 'InvalidServiceType');
   const createdAt = '2026-01-01T00:00:00Z';
   const ports = [{ port: 80, targetPort: 8080, nodePort: 30_080 }];
-  t.deepEqual(exportOf(service({ clusterIP: 'None', ports }), 3, { createdAt }), {
+  t.deepEqual(buildServiceExportRecord(service({ clusterIP: 'None', ports }), 3, { createdAt }), {
     createdAt,
     type: 'Headless',
     ready: 3,
@@ -77,7 +77,7 @@ test('exportsIn skips malformed export records and those of unknown clusters, an
   ];
   const operations = told.map(([key, record]) => putClusterRecord(`exports/${key}`, record));
   await proposer.propose([{ conditions: [], operations }], { deadlineMs: 1 });
-  const found = exportsIn(reader.local(), new Set(['a', 'b']));
+  const found = readValidServiceExports(reader.local(), new Set(['a', 'b']));
   t.deepEqual(
     [...found].map(([service, by]) => `${service} of ${[...by.keys()].join()}`),
     ['shop/web of a'],

@@ -6,8 +6,12 @@ import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { RoleBinding } from '#src/api/objects/access.ts';
 import { CONFIG_MAPS, DEPLOYMENTS, NAMESPACES, PODS, SECRETS } from '#src/api/resources.ts';
-import { homeGroupOf, userOf } from '#src/federation/identities.ts';
-import { accept, accepts, refuse } from '#src/federation/workloads/accepts.ts';
+import { clusterUserName, ownerClusterGroupName } from '#src/federation/identities.ts';
+import {
+  grantFederationAccess,
+  listFederationGrants,
+  revokeFederationAccess,
+} from '#src/federation/workloads/accepts.ts';
 import { keyOfObject, type StoredRecord } from '#src/federation/workloads/records.ts';
 import { clusters, shareEdit, shareSigned, type Cluster, type Clusters } from './clusters.ts';
 
@@ -263,23 +267,23 @@ test('an existing namespace receives propagated objects only after its cluster a
 
   const federation = b.federation;
   const writer = { client: b.admin, term: 1 };
-  await b.run(accept(writer, federation, { namespace }));
+  await b.run(grantFederationAccess(writer, federation, { namespace }));
   await c.pass(5_000);
   t.is(await password(), 'of a', 'the namespace has one owner now');
   t.false((await bindings()).includes('dora'), 'and rights are another matter');
 
-  await b.run(accept(writer, federation, { what: 'rolebindings', namespace, from: 'a' }));
+  await b.run(grantFederationAccess(writer, federation, { what: 'rolebindings', namespace, from: 'a' }));
   await c.pass(8_000);
   t.true((await bindings()).includes('dora'));
   t.deepEqual(
-    (await b.run(accepts(writer, federation))).filter((one) => one.namespace === namespace),
+    (await b.run(listFederationGrants(writer, federation))).filter((one) => one.namespace === namespace),
     [
       { what: `rolebindings.${RBAC}`, namespace, from: 'a' },
       { what: 'ordinary workloads', namespace },
     ],
   );
-  await b.run(refuse(writer, federation, { what: 'rolebindings', namespace, from: 'a' }));
-  await b.run(refuse(writer, federation, { namespace }));
+  await b.run(revokeFederationAccess(writer, federation, { what: 'rolebindings', namespace, from: 'a' }));
+  await b.run(revokeFederationAccess(writer, federation, { namespace }));
   await c.pass(8_000);
   t.deepEqual(await bindings(), [], 'rights end at once');
   t.is(await password(), 'of a', 'the rest stays as it is');
@@ -290,7 +294,7 @@ test("a kind accepted from one cluster is rejected when another cluster sends it
   const a = c.by['a']!;
   const b = c.by['b']!;
   const writer = { client: a.admin, term: 1 };
-  await a.run(accept(writer, a.federation, { what: 'priorityclasses', from: 'b' }));
+  await a.run(grantFederationAccess(writer, a.federation, { what: 'priorityclasses', from: 'b' }));
   const priority = (name: string): Fields => ({
     apiVersion: 'scheduling.k8s.io/v1',
     kind: 'PriorityClass',
@@ -326,7 +330,7 @@ test("a kind accepted from one cluster is rejected when another cluster sends it
   t.like(told(c, priority('real')), { applied: true });
 
   // A cluster that removes `b` and rejoins under its name has another certificate, and so another user name.
-  t.not(userOf('b', 'the certificate of b'), userOf('b', 'another'));
+  t.not(clusterUserName('b', 'the certificate of b'), clusterUserName('b', 'another'));
 });
 
 test('an edit from another cluster reaches the owner cluster unless it adds privileges, Secrets or host paths', async (t) => {
@@ -450,7 +454,7 @@ test('replicas that a cluster has not accepted run in the other clusters, and ar
     a.admin.get<KubeObject & { status: object }>(BINDINGS, 'web-deployment', { namespace }),
   );
   t.regex(JSON.stringify(status), /"clusterName":"b","applied":false.*accept --namespace shop/);
-  await b.run(accept({ client: b.admin, term: 1 }, b.federation, { namespace }));
+  await b.run(grantFederationAccess({ client: b.admin, term: 1 }, b.federation, { namespace }));
   await c.pass(12_000);
   t.deepEqual(await pods(), [2, 2, 2]);
 });
@@ -475,12 +479,12 @@ test("a namespace propagated from one cluster rejects objects from another clust
   // Simulate that cluster `a` was removed and has rejoined with another certificate.
   const writer = { client: third.admin, term: 1 };
   const certificateOf = (name: string): string => `another certificate of ${name}`;
-  await third.run(accept(writer, { ...third.federation, certificateOf }, { from: 'a' }));
+  await third.run(grantFederationAccess(writer, { ...third.federation, certificateOf }, { from: 'a' }));
   await c.pass(1_000);
   const [binding] = (await third.run(third.admin.list<RoleBinding>(rbac('rolebindings'), { namespace }))).items;
-  t.is(binding?.subjects?.[0]?.name, homeGroupOf('f', 'a', certificateOf('a')));
+  t.is(binding?.subjects?.[0]?.name, ownerClusterGroupName('f', 'a', certificateOf('a')));
 
-  await third.run(accept(writer, third.federation, { namespace }));
+  await third.run(grantFederationAccess(writer, third.federation, { namespace }));
   await c.pass(5_000);
   t.deepEqual(await names(), ['of-a', 'of-b']);
 });

@@ -4,7 +4,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import type { Deployment } from '#src/api/objects/workloads.ts';
 import { CONFIG_MAPS, DEPLOYMENTS, NAMESPACES, type ResourceRef } from '#src/api/resources.ts';
 import { LOCAL_SHARE_ANNOTATION } from '#src/api/well-known.ts';
-import { CLUSTERS } from '#src/federation/workloads/cluster-objects.ts';
+import { KARMADA_CLUSTERS } from '#src/federation/workloads/cluster-objects.ts';
 import { clusters, createPolicy, createWeb, NAMESPACE, type Cluster } from './clusters.ts';
 
 const namespace = NAMESPACE;
@@ -113,7 +113,7 @@ test('a cluster that leaves the federation runs its objects as ordinary ones, an
   const web = await c.deployment('b');
   t.is(web.metadata.annotations?.[LOCAL_SHARE_ANNOTATION], undefined);
   t.is(web.status?.readyReplicas, 3);
-  t.deepEqual((await b.run(b.admin.list(CLUSTERS))).items, []);
+  t.deepEqual((await b.run(b.admin.list(KARMADA_CLUSTERS))).items, []);
   c.joinAgain('b');
   await c.pass(10_000);
   t.deepEqual(await c.pods(), { a: 1, b: 1, c: 1 });

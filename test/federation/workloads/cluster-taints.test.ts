@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
-import { CLUSTERS } from '#src/federation/workloads/cluster-objects.ts';
+import { KARMADA_CLUSTERS } from '#src/federation/workloads/cluster-objects.ts';
 import { clusters, createPolicy, createWeb, type Cluster } from './clusters.ts';
 
 interface Tainted extends KubeObject {
@@ -20,9 +20,9 @@ const DIVIDED = {
 };
 const sum = (pods: Record<string, number>): number => Object.values(pods).reduce((all, one) => all + one, 0);
 const taint = async ({ run, admin }: Cluster, name: string, taints: object[]): Promise<unknown> =>
-  await run(admin.patch(CLUSTERS, name, { type: 'merge', body: { spec: { taints } } }));
+  await run(admin.patch(KARMADA_CLUSTERS, name, { type: 'merge', body: { spec: { taints } } }));
 const taintsIn = async ({ run, admin }: Cluster, name: string): Promise<Tainted['spec']['taints']> =>
-  (await run(admin.get<Tainted>(CLUSTERS, name))).spec.taints;
+  (await run(admin.get<Tainted>(KARMADA_CLUSTERS, name))).spec.taints;
 
 test('a NoExecute taint set from another cluster drains a cluster, which gets replicas again once the taint is removed', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
@@ -42,7 +42,7 @@ test('a NoExecute taint set from another cluster drains a cluster, which gets re
   t.like(seen, { key: 'maintenance', effect: 'NoExecute' });
   t.regex(seen?.timeAdded ?? '', /^\d{4}-/, 'tolerations with seconds count from it');
 
-  await a.run(a.admin.delete(CLUSTERS, 'c'));
+  await a.run(a.admin.delete(KARMADA_CLUSTERS, 'c'));
   await c.pass(2_000);
   t.is((await taintsIn(a, 'c'))?.length, 1, 'an object that somebody deletes comes back whole');
 
@@ -83,7 +83,7 @@ test('a label set on a Cluster from any member cluster is matched by policies un
   const c = await clusters(t, ['a', 'b']);
   const { a, b } = c.by as Record<'a' | 'b', Cluster>;
   const label = async ({ run, admin }: Cluster, tier: string | null): Promise<unknown> =>
-    await run(admin.patch(CLUSTERS, 'b', { type: 'merge', body: { metadata: { labels: { tier } } } }));
+    await run(admin.patch(KARMADA_CLUSTERS, 'b', { type: 'merge', body: { metadata: { labels: { tier } } } }));
   await createPolicy(a, { clusterAffinity: { labelSelector: { matchLabels: { tier: 'gold' } } } });
   await createWeb(a, 2);
   await c.pass(5_000);
@@ -93,6 +93,6 @@ test('a label set on a Cluster from any member cluster is matched by policies un
   t.deepEqual(await c.pods(), { a: 0, b: 2 });
   await label(b, null);
   await c.pass(5_000);
-  t.is((await a.run(a.admin.get(CLUSTERS, 'b'))).metadata?.labels?.['tier'], undefined);
+  t.is((await a.run(a.admin.get(KARMADA_CLUSTERS, 'b'))).metadata?.labels?.['tier'], undefined);
   t.deepEqual(await c.pods(), { a: 0, b: 0 });
 });

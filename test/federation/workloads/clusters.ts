@@ -7,15 +7,15 @@ import type { CertificateAuthority } from '#src/base/ports/crypto.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import { getClusterRecord, putClusterRecord } from '#src/cluster/record-data.ts';
-import type { Federation, FederationWork } from '#src/federation/federation.ts';
+import type { Federation, FederationComponent } from '#src/federation/federation.ts';
 import type { RelayTable } from '#src/federation/services/relay-table.ts';
 import { shareServices } from '#src/federation/services/service-rounds.ts';
-import { installKinds, cleanUpAfterLeaving } from '#src/federation/workloads/cluster-objects.ts';
-import { ROLES } from '#src/federation/workloads/default-access.ts';
-import { stamped } from '#src/federation/workloads/edit-log.ts';
+import { installFederationCrds, cleanUpAfterLeaving } from '#src/federation/workloads/cluster-objects.ts';
+import { FEDERATION_ROLES } from '#src/federation/workloads/default-access.ts';
+import { withEditStamp } from '#src/federation/workloads/edit-log.ts';
 import { editStatement, recordStatement } from '#src/federation/workloads/envelope.ts';
 import { keyOfObject, type StoredRecord } from '#src/federation/workloads/records.ts';
-import { Signatures } from '#src/federation/workloads/signatures.ts';
+import { ClusterSignatures } from '#src/federation/workloads/signatures.ts';
 import { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
@@ -27,7 +27,7 @@ import { ADMIN } from '#test/support/api-fixture.ts';
 import { controlPlane, type ControlPlane } from '#test/support/control-plane.ts';
 import { memoryReplica, type MemoryReplica } from '#test/support/memory-replica.ts';
 import { settle } from '#test/support/virtual.ts';
-import type { ClusterView } from '#src/federation/own-records.ts';
+import type { FederatedClusterView } from '#src/federation/own-records.ts';
 
 export const NAMESPACE = 'default';
 const STEP_MS = 250;
@@ -74,7 +74,7 @@ export interface Clusters {
    * Returns the cluster's signing and verification functions, for forging records that its own controller would not
    * write.
    */
-  signaturesOf(cluster: string): Signatures;
+  signaturesOf(cluster: string): ClusterSignatures;
   stop(): void;
 }
 
@@ -104,7 +104,10 @@ async function writeKinds(): Promise<Transaction[]> {
     },
     config: { serviceCidr: '10.96.0.0/16' },
   });
-  await settle(world, installKinds({ client: registry.clientFor(ADMIN), term: 1 }, [...definitions(), ...ROLES]));
+  await settle(
+    world,
+    installFederationCrds({ client: registry.clientFor(ADMIN), term: 1 }, [...definitions(), ...FEDERATION_ROLES]),
+  );
   return written;
 }
 
@@ -143,7 +146,7 @@ export async function clusters(
     plane.replica.apply(await (kindsWritten ??= writeKinds()));
     plane.controllers.start(1);
     const nowMs = (): number => clock.wallMs();
-    const views = (): ClusterView[] =>
+    const views = (): FederatedClusterView[] =>
       names
         .filter((one) => !removed.has(one))
         .map((one) => ({
@@ -209,7 +212,7 @@ export async function clusters(
     const keepTable = async (table: RelayTable | undefined): Promise<void> =>
       void (await Promise.resolve(tables.push(table)));
     const kinds = async (): Promise<KubeObject[]> => await Promise.resolve(definitions());
-    const works = (spread = propagateWorkloads): FederationWork[] => [
+    const works = (spread = propagateWorkloads): FederationComponent[] => [
       shareServices({ ...services, keepTable }),
       spread({
         client: admin,
@@ -275,7 +278,7 @@ export async function clusters(
     },
     renew,
     signaturesOf(cluster) {
-      const signatures = new Signatures(issuer, by[cluster]!.federation);
+      const signatures = new ClusterSignatures(issuer, by[cluster]!.federation);
       signatures.refresh();
       return signatures;
     },
@@ -317,7 +320,10 @@ export async function shareEdit(
   const signatures = c.signaturesOf(by.signer);
   const stamp = { author: signatures.authorOf(by.author ?? by.signer)!, id: String((editId += 1)) };
   const signature = await signatures.sign(editStatement(key, record, patch, stamp));
-  c.share(`objects/${key}`, { ...record, edits: [...(record.edits ?? []), stamped(patch, { ...stamp, signature })] });
+  c.share(`objects/${key}`, {
+    ...record,
+    edits: [...(record.edits ?? []), withEditStamp(patch, { ...stamp, signature })],
+  });
 }
 
 export async function createWeb({ run, admin }: Cluster, replicas: number, container: object = {}): Promise<void> {

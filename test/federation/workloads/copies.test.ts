@@ -1,6 +1,6 @@
 /** Tests of how a propagated object is rendered in each of its clusters. */
 import test from 'ava';
-import { copyFor, hereFor } from '#src/federation/workloads/copies.ts';
+import { buildCopyForCluster, ownerClusterPatch } from '#src/federation/workloads/copies.ts';
 import type { ObjectRecord, PlacementRecord } from '#src/federation/workloads/records.ts';
 import { member } from '../placement/members.ts';
 
@@ -15,7 +15,7 @@ test("a Job's ttlSecondsAfterFinished applies only in the owner cluster, and onl
     plannedAt: '',
     shares: { a: { replicas: 2 }, b: { replicas: 2 } },
   };
-  t.deepEqual((copyFor(record, placement, member('b')) as { spec?: unknown }).spec, { parallelism: 2 });
-  t.deepEqual(hereFor(record, placement, member('a')), { spec: { ttlSecondsAfterFinished: null } });
-  t.deepEqual(hereFor(record, placement, member('a'), { isFinished: true }), {});
+  t.deepEqual((buildCopyForCluster(record, placement, member('b')) as { spec?: unknown }).spec, { parallelism: 2 });
+  t.deepEqual(ownerClusterPatch(record, placement, member('a')), { spec: { ttlSecondsAfterFinished: null } });
+  t.deepEqual(ownerClusterPatch(record, placement, member('a'), { isFinished: true }), {});
 });

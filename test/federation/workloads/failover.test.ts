@@ -3,14 +3,14 @@
  * old copy.
  */
 import test from 'ava';
-import type { ApplicationFailover, Placement } from '#src/federation/placement/policy.ts';
+import type { ApplicationFailover, PolicyPlacement } from '#src/federation/placement/policy.ts';
 import { planPlacement } from '#src/federation/workloads/placements.ts';
 import type { ObjectRecord, PlacementRecord, ShareRecord } from '#src/federation/workloads/records.ts';
 import { member } from '../placement/members.ts';
 import { clusters, createPolicy, createWeb } from './clusters.ts';
 
 const START = Date.parse('2026-01-01T00:00:00Z');
-const ONE_CLUSTER: Placement = { spreadConstraints: [{ spreadByField: 'cluster', minGroups: 1, maxGroups: 1 }] };
+const ONE_CLUSTER: PolicyPlacement = { spreadConstraints: [{ spreadByField: 'cluster', minGroups: 1, maxGroups: 1 }] };
 
 function recordWith(application: ApplicationFailover, image = 'one'): ObjectRecord {
   const spec = { replicas: 2, template: { spec: { containers: [{ name: 'c', image }] } } };

@@ -3,8 +3,8 @@
  * slowly.
  */
 import test from 'ava';
-import type { Member } from '#src/federation/placement/member.ts';
-import { UNREACHABLE } from '#src/federation/placement/taints.ts';
+import type { PlacementCluster } from '#src/federation/placement/member.ts';
+import { CLUSTER_UNREACHABLE_TAINT } from '#src/federation/placement/taints.ts';
 import { planPlacement } from '#src/federation/workloads/placements.ts';
 import type { ObjectRecord, PlacementRecord, ShareRecord } from '#src/federation/workloads/records.ts';
 import { keptReplicas } from '#src/federation/workloads/replicas.ts';
@@ -44,8 +44,8 @@ class World {
   readonly running = new Map(NAMES.map((name) => [name, 0]));
   readonly lost = new Set<string>();
 
-  members(): Member[] {
-    const taint = { key: UNREACHABLE, effect: 'NoExecute', timeAdded: '1970-01-01T00:00:00Z' } as const;
+  members(): PlacementCluster[] {
+    const taint = { key: CLUSTER_UNREACHABLE_TAINT, effect: 'NoExecute', timeAdded: '1970-01-01T00:00:00Z' } as const;
     return NAMES.map((name) =>
       member(name, { pods: 20 - (this.running.get(name) ?? 0), taints: this.lost.has(name) ? [taint] : [] }),
     );

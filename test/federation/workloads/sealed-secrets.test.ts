@@ -2,9 +2,13 @@
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { SECRETS } from '#src/api/resources.ts';
-import { CONFIRM_PATH } from '#src/federation/workloads/acceptance.ts';
-import { accept } from '#src/federation/workloads/accepts.ts';
-import { bytesOf, SealedSecrets, type SecretKey } from '#src/federation/workloads/sealed-secrets.ts';
+import { OWNER_CONFIRM_PATH } from '#src/federation/workloads/acceptance.ts';
+import { grantFederationAccess } from '#src/federation/workloads/accepts.ts';
+import {
+  decodeKeyBytes,
+  type SecretEncryptionKey,
+  SecretRecordCipher,
+} from '#src/federation/workloads/sealed-secrets.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import {
@@ -54,15 +58,15 @@ async function place({ run, admin }: Cluster, placement: object): Promise<void> 
 async function canRead(c: Clusters, name: string, stored = storedRecord(c, LOGIN)): Promise<boolean> {
   const prng = createPrng(1);
   const ports = { crypto: createSimCrypto({ clock: { wallMs: () => 0 }, prng }), random: createSimRandom(prng) };
-  const secrets = new SealedSecrets(ports, c.signaturesOf(name));
+  const secrets = new SecretRecordCipher(ports, c.signaturesOf(name));
   const { home, access } = stored;
   const id = stored.sealed!.key;
   const entries = [access!.readers, ...Object.values(access!.standby)].flatMap((of) => Object.values(of));
-  const keys: (SecretKey | undefined)[] = entries.map((entry) => secrets.keyOfReader(home, id, entry));
+  const keys: (SecretEncryptionKey | undefined)[] = entries.map((entry) => secrets.keyOfReader(home, id, entry));
   for (const other of Object.keys(c.by).filter((one) => one !== name)) {
     const asked = c.by[name]!.federation.ask(other, 'workloads.secret-key', { id });
     const { key, help } = (await asked.catch(() => ({}))) as { key?: string; help?: string };
-    const bytes = bytesOf(key);
+    const bytes = decodeKeyBytes(key);
     keys.push(bytes && { id, bytes }, ...entries.map((entry) => secrets.keyOfStandby(home, id, { entry, help })));
   }
   return keys.some((key) => {
@@ -118,8 +122,8 @@ test("an unauthorized cluster cannot test guesses of a Secret's content through 
   const metadata = { name: 'login', namespace };
   const data = { password: base64('first-password') };
   const guess = { object: { apiVersion: 'v1', kind: 'Secret', metadata, data, type: 'Opaque' }, overrides: [] };
-  t.like(await c.by['c']!.federation.ask('b', CONFIRM_PATH, guess), { isMine: true });
-  t.like(await c.by['a']!.federation.ask('b', CONFIRM_PATH, guess), { isMine: false });
+  t.like(await c.by['c']!.federation.ask('b', OWNER_CONFIRM_PATH, guess), { isMine: true });
+  t.like(await c.by['a']!.federation.ask('b', OWNER_CONFIRM_PATH, guess), { isMine: false });
 });
 
 test('a fallback cluster cannot decrypt a Secret until it is placed there, and then gets it even if the owner cluster is down', async (t) => {
@@ -181,7 +185,7 @@ test("a cluster that joins under a removed cluster's name cannot decrypt its Sec
   await c.pass(4_000);
   t.deepEqual([await canRead(c, 'c'), await passwordIn(third)], [false, undefined]);
   t.regex(JSON.stringify(c.record(`shares/c/${LOGIN}`)), /'kontiki federation accept --from c' in b/);
-  await b.run(accept({ client: b.admin, term: 1 }, b.federation, { from: 'c' }));
+  await b.run(grantFederationAccess({ client: b.admin, term: 1 }, b.federation, { from: 'c' }));
   await c.pass(8_000);
   t.is(await passwordIn(third), 'first-password');
 });

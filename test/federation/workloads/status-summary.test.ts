@@ -1,8 +1,8 @@
 /** Tests of which dependencies are propagated with an object, and of how the statuses of its copies are aggregated. */
 import test from 'ava';
 import { dependenciesOf } from '#src/federation/placement/dependencies.ts';
-import { healthOf } from '#src/federation/placement/health.ts';
-import { summedStatus } from '#src/federation/workloads/status-summary.ts';
+import { propagatedCopyHealth } from '#src/federation/placement/health.ts';
+import { aggregateCopyStatuses } from '#src/federation/workloads/status-summary.ts';
 
 test('the objects that a Pod template or an Ingress refers to are listed as dependencies to propagate', (t) => {
   const spec = {
@@ -39,9 +39,9 @@ test("summedStatus adds up a Deployment's replica counts over all clusters", (t)
     copy('b', { replicas: 3, readyReplicas: 3 }),
   ];
   const want = { observedGeneration: 4, replicas: 5, readyReplicas: 4, unavailableReplicas: 1 };
-  t.deepEqual(summedStatus('Deployment', copies, 4), want);
-  t.is(summedStatus('Deployment', [...copies, copy('c', {}, false)], 4)?.['observedGeneration'], undefined);
-  t.is(summedStatus('ConfigMap', copies, 4), undefined);
+  t.deepEqual(aggregateCopyStatuses('Deployment', copies, 4), want);
+  t.is(aggregateCopyStatuses('Deployment', [...copies, copy('c', {}, false)], 4)?.['observedGeneration'], undefined);
+  t.is(aggregateCopyStatuses('ConfigMap', copies, 4), undefined);
 });
 
 test('a propagated Job is Complete when all its copies are complete, and Failed when one has failed', (t) => {
@@ -53,7 +53,7 @@ test('a propagated Job is Complete when all its copies are complete, and Failed 
   });
   const types = (...parts: Record<string, unknown>[]): string[] => {
     const copies = parts.map((one, i) => copy(`m${i}`, one));
-    const conditions = summedStatus('Job', copies, 1)?.['conditions'] as { type: string }[] | undefined;
+    const conditions = aggregateCopyStatuses('Job', copies, 1)?.['conditions'] as { type: string }[] | undefined;
     return (conditions ?? []).map(({ type }) => type);
   };
   t.deepEqual(types(part('Complete', '2026-01-01T00:01:00Z'), part('Complete', '2026-01-01T00:02:00Z')), ['Complete']);
@@ -64,7 +64,7 @@ test('a propagated Job is Complete when all its copies are complete, and Failed 
 test('healthOf reports a Deployment as Healthy only when its latest generation is rolled out', (t) => {
   const status = { observedGeneration: 2, updatedReplicas: 2, availableReplicas: 2 };
   const deployment = { kind: 'Deployment', metadata: { generation: 2 }, spec: { replicas: 2 }, status };
-  t.is(healthOf(deployment), 'Healthy');
-  t.is(healthOf({ ...deployment, metadata: { generation: 3 } }), 'Unhealthy');
-  t.is(healthOf({ kind: 'ConfigMap' }), 'Unknown');
+  t.is(propagatedCopyHealth(deployment), 'Healthy');
+  t.is(propagatedCopyHealth({ ...deployment, metadata: { generation: 3 } }), 'Unhealthy');
+  t.is(propagatedCopyHealth({ kind: 'ConfigMap' }), 'Unknown');
 });

@@ -6,9 +6,9 @@ import { readFileSync } from 'node:fs';
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { DEPLOYMENTS, SECRETS } from '#src/api/resources.ts';
-import { CONFIRM_PATH } from '#src/federation/workloads/acceptance.ts';
+import { OWNER_CONFIRM_PATH } from '#src/federation/workloads/acceptance.ts';
 import type { StoredRecord } from '#src/federation/workloads/records.ts';
-import { KEYS_SECRET } from '#src/federation/workloads/secret-keys.ts';
+import { LEGACY_KEYS_SECRET } from '#src/federation/workloads/secret-keys.ts';
 import type { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
 import { clusters, createPolicy, createWeb, NAMESPACE, storedRecord, type Cluster } from './clusters.ts';
 
@@ -23,7 +23,7 @@ const PASSWORD = { data: { password: btoa('first-password') } };
 
 /** Stands in for the earlier release: it responds to requests as that release does, and the test writes its records. */
 const earlier: typeof propagateWorkloads = () => (federation) => {
-  federation.onAsk(CONFIRM_PATH, async () => await Promise.resolve({ isMine: false }));
+  federation.onAsk(OWNER_CONFIRM_PATH, async () => await Promise.resolve({ isMine: false }));
   federation.onAsk(
     KEY_PATH,
     async (_from, body) => await Promise.resolve({ key: keys.keys[(body as { id: string }).id] }),
@@ -49,7 +49,11 @@ test('objects propagated by a cluster of the earlier release run in the other cl
 test('an upgraded owner cluster signs its propagated objects, even those without a policy, and rotates its keys', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c'], { b: earlier });
   const b = c.by['b']!;
-  const stored = { metadata: KEYS_SECRET, type: 'kontiki/federation-keys', stringData: { keys: JSON.stringify(keys) } };
+  const stored = {
+    metadata: LEGACY_KEYS_SECRET,
+    type: 'kontiki/federation-keys',
+    stringData: { keys: JSON.stringify(keys) },
+  };
   await b.run(b.admin.create(SECRETS, stored as KubeObject));
   await b.run(b.admin.create(SECRETS, { metadata: { name: 'login', namespace }, ...PASSWORD } as KubeObject));
   const { metadata } = await b.run(b.admin.create(DEPLOYMENTS, records[WEB]!.object));

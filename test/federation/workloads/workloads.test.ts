@@ -5,7 +5,7 @@
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import { CONFIG_MAPS, DEPLOYMENTS } from '#src/api/resources.ts';
-import { CLUSTERS } from '#src/federation/workloads/cluster-objects.ts';
+import { KARMADA_CLUSTERS } from '#src/federation/workloads/cluster-objects.ts';
 import { clusters, createPolicy, createWeb, GRACE_MS, NAMESPACE } from './clusters.ts';
 
 const namespace = NAMESPACE;
@@ -22,7 +22,7 @@ const sum = (pods: Record<string, number>): number => Object.values(pods).reduce
 test('a divided Deployment keeps its Pods spread through scaling and the loss and return of a cluster, and is deleted everywhere', async (t) => {
   const c = await clusters(t, ['a', 'b', 'c']);
   const b = c.by['b']!;
-  const { items } = await b.run(b.admin.list(CLUSTERS));
+  const { items } = await b.run(b.admin.list(KARMADA_CLUSTERS));
   t.deepEqual(
     items.map(({ metadata }) => metadata?.name),
     ['a', 'b', 'c'],

@@ -10,7 +10,7 @@ import type { CertificateAuthority } from '#src/base/ports/crypto.ts';
 import type { Proposer } from '#src/base/store/command.ts';
 import { runAsyncSimulation } from '#src/cli/sim/event-loop.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import type { ClusterView } from '#src/federation/own-records.ts';
+import type { FederatedClusterView } from '#src/federation/own-records.ts';
 import { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
 import { examine, type Verdict } from '#src/lab/controllers/controllers.ts';
 import { excusesOf } from '#src/lab/controllers/excuses.ts';
@@ -86,7 +86,7 @@ class World {
   #federation(self: Site, gate: Gate | undefined): Federation {
     const { store } = this.shared;
     const term = self === HOME ? this.shared.term : undefined;
-    const members = SITES.map((name): ClusterView => ({
+    const members = SITES.map((name): FederatedClusterView => ({
       name,
       labels: {},
       isSelf: name === self,

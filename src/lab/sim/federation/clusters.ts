@@ -6,8 +6,8 @@
 import type { Peers } from '#src/base/ports/peers.ts';
 import { ClusterMember } from '#src/federation/cluster-member.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import { addressOf, type Member } from '#src/federation/member.ts';
-import type { Membership } from '#src/federation/own-records.ts';
+import { type FederationMember, placeholderMemberAddress } from '#src/federation/member.ts';
+import type { FederationMembership } from '#src/federation/own-records.ts';
 import { GroupChecks } from '../consensus/checks.ts';
 import type { GroupNode, GroupState, RunningNode } from '../consensus/group-state.ts';
 import { SimGroup } from '../consensus/group.ts';
@@ -18,7 +18,7 @@ import { HostedStage, type SimHost } from '../engine.ts';
 import type { Violation } from '../history.ts';
 import { createPrng, createSimRandom, type Prng } from '../random.ts';
 import { createTrace, type Trace } from '../state-checks.ts';
-import { FEDERATION_TIMES, replicaSettings } from '#src/federation/settings.ts';
+import { FEDERATION_TIMES, federationReplicaSettings } from '#src/federation/settings.ts';
 
 const NODES = 3;
 /** The links between clusters are slow. */
@@ -62,7 +62,7 @@ export class SimFederation extends HostedStage implements GroupState {
     this.wide = new WideLinks(network('wide'), this.network);
     this.wide.network.quality = WIDE;
     const knobs = drawKnobs({ seed, profile: 'calm', nodes: NODES });
-    this.knobs = { ...knobs, liar: undefined, replica: replicaSettings(FEDERATION_TIMES) };
+    this.knobs = { ...knobs, liar: undefined, replica: federationReplicaSettings(FEDERATION_TIMES) };
     this.checks = new GroupChecks(this, () => undefined);
     this.clusters = names.map((name, at) => {
       const group = new SimGroup({ seed: seed * 10 + at, knobs, host, world: this.world, powerCuts: false });
@@ -153,12 +153,12 @@ export class SimFederation extends HostedStage implements GroupState {
     replica.members.onLeadership((term) => attached.member.lead(term));
   }
 
-  #bondOf(cluster: string): Membership {
+  #bondOf(cluster: string): FederationMembership {
     const isFounder = this.clusters[0]?.name === cluster;
     return { federationId: 'sim', federationName: 'sim', cluster, member: cluster, isFounder };
   }
 
-  #opened(cluster: string, member: Member, attached: Attached): () => void {
+  #opened(cluster: string, member: FederationMember, attached: Attached): () => void {
     const node = this.nodes.get(cluster)!;
     const { replica, federation } = member;
     this.opened += 1;
@@ -178,7 +178,7 @@ export class SimFederation extends HostedStage implements GroupState {
   async join(cluster: string): Promise<void> {
     const founder = [...this.running()].find(({ process }) => process.replica.raft.role === 'leader');
     const { members } = founder!.process.replica;
-    await members.addLearner(cluster, addressOf(cluster));
+    await members.addLearner(cluster, placeholderMemberAddress(cluster));
     await members.promote(cluster, { deadlineMs: 60_000 });
   }
 }

@@ -2,7 +2,7 @@
  * Planted bugs that the federation checks must detect. Each writes what a faulty planner or policy would have written,
  * and the clusters then act on it with the real code.
  */
-import { OBJECTS, PLACEMENTS } from '#src/federation/shared-records.ts';
+import { SHARED_OBJECTS_PREFIX, SHARED_PLACEMENTS_PREFIX } from '#src/federation/shared-records.ts';
 import type { ObjectRecord, PlacementRecord } from '#src/federation/workloads/records.ts';
 import type { Violation } from '../history.ts';
 import { ifStill, sharedRecord, writeOf } from './shared-records.ts';
@@ -32,14 +32,14 @@ export const FOUND_AS: Record<SiteMistake, Violation['kind']> = {
 export function makeMistake(mistake: SiteMistake, { sites, shop }: { sites: Sites; shop: Shop }): () => void {
   switch (mistake) {
     case 'lost-placement':
-      return rewrite<PlacementRecord>(sites, PLACEMENTS + sharedKeyOf('web'), () => 'removed');
+      return rewrite<PlacementRecord>(sites, SHARED_PLACEMENTS_PREFIX + sharedKeyOf('web'), () => 'removed');
     case 'one-too-few':
       // Clusters keep replicas that a successful placement omits, so the bug also marks the placement as unschedulable.
-      return rewrite<PlacementRecord>(sites, PLACEMENTS + sharedKeyOf('web'), (placement) =>
+      return rewrite<PlacementRecord>(sites, SHARED_PLACEMENTS_PREFIX + sharedKeyOf('web'), (placement) =>
         sumOf(placement) < shop.wanted.web ? placement : { ...withOneLess(placement), reason: 'Unschedulable' },
       );
     case 'dropped-edits':
-      return rewrite<ObjectRecord>(sites, OBJECTS + sharedKeyOf('web'), ({ edits, ...record }) =>
+      return rewrite<ObjectRecord>(sites, SHARED_OBJECTS_PREFIX + sharedKeyOf('web'), ({ edits, ...record }) =>
         edits === undefined ? undefined : record,
       );
     case 'same-ordinals':

@@ -6,7 +6,7 @@
  *   return change nothing.
  * - A placement remains until its object is deleted, and the ordinals that it has assigned stay with their clusters.
  */
-import { OBJECTS, PLACEMENTS, recordsIn } from '#src/federation/shared-records.ts';
+import { readSharedRecords, SHARED_OBJECTS_PREFIX, SHARED_PLACEMENTS_PREFIX } from '#src/federation/shared-records.ts';
 import type { PlacementRecord } from '#src/federation/workloads/records.ts';
 import type { SimRuntimeHost } from '../runtime-host.ts';
 import { sharedKeyOf, type Shop, type Workload, WORKLOADS } from './shop.ts';
@@ -147,10 +147,10 @@ export class SiteRules {
     const { shared } = this.#sites;
     if (shared.revision === this.#revision) return;
     this.#revision = shared.revision;
-    const placements = recordsIn<PlacementRecord>(shared, PLACEMENTS);
+    const placements = readSharedRecords<PlacementRecord>(shared, SHARED_PLACEMENTS_PREFIX);
     for (const [key, before] of this.#placements) {
       const now = placements.get(key);
-      if (now === undefined && shared.get(OBJECTS + key) === undefined) this.#placements.delete(key);
+      if (now === undefined && shared.get(SHARED_OBJECTS_PREFIX + key) === undefined) this.#placements.delete(key);
       else if (now === undefined)
         this.#sites.report({
           kind: 'lost',

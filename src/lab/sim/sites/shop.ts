@@ -6,7 +6,7 @@
  */
 import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { OBJECTS } from '#src/federation/shared-records.ts';
+import { SHARED_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
 import type { ObjectRecord } from '#src/federation/workloads/records.ts';
 import { ApiClient } from '../api-client.ts';
 import { newestView } from '../node.ts';
@@ -250,7 +250,7 @@ export class Shop {
    */
   #knowsNumber(site: Site, name: Workload): boolean {
     const { sites, home } = this.#options;
-    const { edits } = sharedRecord<ObjectRecord>(sites.shared, OBJECTS + sharedKeyOf(name)) ?? {};
+    const { edits } = sharedRecord<ObjectRecord>(sites.shared, SHARED_OBJECTS_PREFIX + sharedKeyOf(name)) ?? {};
     return !sites.lost.has(site) && (site !== home || edits === undefined);
   }
 
@@ -294,7 +294,7 @@ export class Shop {
 
 /** Returns the shared replica count, including the edits that the owner cluster has not applied yet. */
 function replicasIn(shared: StoreView, name: Workload): number | undefined {
-  const record = sharedRecord<ObjectRecord>(shared, OBJECTS + sharedKeyOf(name));
+  const record = sharedRecord<ObjectRecord>(shared, SHARED_OBJECTS_PREFIX + sharedKeyOf(name));
   if (record === undefined) return undefined;
   const object = (record.edits ?? []).reduce<unknown>(applyMergePatch, record.object);
   return (object as { spec?: { replicas?: number } }).spec?.replicas;

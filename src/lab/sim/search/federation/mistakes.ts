@@ -8,8 +8,8 @@ import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import { ACCEPTED_EDITS_ANNOTATION, COPY_EDITS_ANNOTATION } from '#src/api/well-known.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import type { Transaction } from '#src/base/store/command.ts';
-import { OBJECTS } from '#src/federation/shared-records.ts';
-import { patchOf } from '#src/federation/workloads/edit-log.ts';
+import { SHARED_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
+import { withoutEditStamp } from '#src/federation/workloads/edit-log.ts';
 import type { StoredRecord } from '#src/federation/workloads/records.ts';
 import { writeOf } from '../../sites/shared-records.ts';
 
@@ -64,13 +64,13 @@ const withMetadata = (body: KubeObject, metadata: object): KubeObject =>
 /** Returns true if both edits set the same fields. */
 function isAlike(a: object, b: object): boolean {
   const shape = (edit: object): string =>
-    JSON.stringify(patchOf(edit), (_key, one: unknown) => (isRecord(one) ? one : 0));
+    JSON.stringify(withoutEditStamp(edit), (_key, one: unknown) => (isRecord(one) ? one : 0));
   return shape(a) === shape(b);
 }
 
 function withRecord(transaction: Transaction, change: (record: StoredRecord) => StoredRecord): Transaction {
   const operations = transaction.operations.map((one) => {
-    if (one.type !== 'put' || !one.key.startsWith(OBJECTS)) return one;
+    if (one.type !== 'put' || !one.key.startsWith(SHARED_OBJECTS_PREFIX)) return one;
     const { revision: _own, ...record } = JSON.parse(`${new TextDecoder().decode(one.head)}0}`) as StoredRecord & {
       revision: number;
     };

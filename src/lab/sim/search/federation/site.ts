@@ -12,8 +12,8 @@ import type { Transaction, TransactionResult } from '#src/base/store/command.ts'
 import type { StoreReader } from '#src/base/store/view.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Federation } from '#src/federation/federation.ts';
-import type { ClusterView } from '#src/federation/own-records.ts';
-import { OBJECTS } from '#src/federation/shared-records.ts';
+import type { FederatedClusterView } from '#src/federation/own-records.ts';
+import { SHARED_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
 import { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
 import { createBareApi } from '#src/node/bare-api.ts';
 import { createWorld, type NodeClock } from '../../clock.ts';
@@ -212,7 +212,7 @@ export class Site {
     const { shared, mistake, mark } = this.#ground;
     const transactions = proposed.map((one) => mistake.proposed?.(one) ?? one);
     const isOfObject = ({ operations: [first] }: Transaction): boolean =>
-      first?.type === 'put' && first.key.startsWith(OBJECTS);
+      first?.type === 'put' && first.key.startsWith(SHARED_OBJECTS_PREFIX);
     this.#requireLink();
     if (transactions.some(isOfObject)) await this.#gate(transactions);
     const results = shared.commit(transactions);
@@ -239,7 +239,7 @@ export class Site {
         return await Promise.resolve(view.store);
       },
     };
-    const members = [...authorities.keys()].map((name): ClusterView => ({
+    const members = [...authorities.keys()].map((name): FederatedClusterView => ({
       name,
       labels: {},
       isSelf: name === self,

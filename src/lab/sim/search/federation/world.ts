@@ -10,8 +10,8 @@ import type { KubeObject } from '#src/api/object.ts';
 import { NAMESPACES } from '#src/api/resources.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { CertificateAuthority } from '#src/base/ports/crypto.ts';
-import { OBJECTS } from '#src/federation/shared-records.ts';
-import { installKinds } from '#src/federation/workloads/cluster-objects.ts';
+import { SHARED_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
+import { installFederationCrds } from '#src/federation/workloads/cluster-objects.ts';
 import { keyOfObject, type StoredRecord } from '#src/federation/workloads/records.ts';
 import { createSimCrypto } from '../../crypto.ts';
 import type { SimHost } from '../../engine.ts';
@@ -141,7 +141,7 @@ async function form({ kind, home }: FederationSetup, { createHost }: FederationC
       ground.sites.set(site.name, site);
       for (const name of [namespace, 'kube-system'])
         site.answerOf(site.client.create(NAMESPACES, { metadata: { name } }));
-      site.answerOf(installKinds({ client: site.client, term: 1 }, [POLICY_DEFINITION]));
+      site.answerOf(installFederationCrds({ client: site.client, term: 1 }, [POLICY_DEFINITION]));
     }
     everybody();
     const site = ground.sites.get(home)!;
@@ -407,6 +407,9 @@ class FederationRun implements Run<FederationStep> {
   }
 
   #record(): StoredRecord | undefined {
-    return sharedRecord<StoredRecord>(this.#ground.shared.store, OBJECTS + keyOfObject(this.#subject.object));
+    return sharedRecord<StoredRecord>(
+      this.#ground.shared.store,
+      SHARED_OBJECTS_PREFIX + keyOfObject(this.#subject.object),
+    );
   }
 }
