@@ -19,7 +19,7 @@ import {
 import { join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { parseArgs } from 'node:util';
-import { commitOf } from '../src/host/commit.ts';
+import { findProgramCommit } from '../src/host/commit.ts';
 import { BUNDLE_CACHE_DIRECTORY, FULL_BUNDLE_FILE, RELEASE_BUNDLE_FOLDER } from '../src/cli/joined.ts';
 import { SERVER_V8_FLAGS } from '../src/cli/local/processes.ts';
 import { COMPILE_AHEAD_FLAGS } from './compile-ahead.ts';
@@ -46,7 +46,7 @@ const UNREAD_FILES = [
 ];
 
 const { version } = JSON.parse(readFileSync(join(ROOT, 'package.json'), 'utf8')) as { version: string };
-const commit = (commitOf() ?? 'unknown').slice(0, 8);
+const commit = (findProgramCommit() ?? 'unknown').slice(0, 8);
 
 /** Assembles the `bin`, `lib` and `app` folders of a release in a staging folder, and returns its path. */
 async function stageRelease(architecture: Architecture): Promise<string> {

@@ -5,7 +5,7 @@
 import { writeFileSync } from 'node:fs';
 import { setFlagsFromString } from 'node:v8';
 import type { Program } from '../src/main.ts';
-import { broughtCode, runCompiled } from '../src/host/compiled.ts';
+import { runWithCodeCache, shippedCodeCachePath } from '../src/host/compiled.ts';
 
 /**
  * V8 flags that make the code cache reproducible. Without them V8 orders its hash tables by a random seed, and discards
@@ -15,11 +15,11 @@ export const COMPILE_AHEAD_FLAGS = ['--hash-seed=1', '--no-flush-bytecode'];
 
 const file = process.argv[2];
 if (import.meta.main && file !== undefined) {
-  const { exports, keepCode } = runCompiled<Program>(file);
+  const { exports, keepCode } = runWithCodeCache<Program>(file);
   // This loads all modules of the server, which then rejects the unknown flag.
   await exports.main(['server', '--none']);
   // V8 accepts a code cache only if it was produced with the same flags, so switch to those of a server.
   setFlagsFromString('--hash-seed=0');
   setFlagsFromString('--initial-old-space-size=0'); // src/main.ts sets the same flag.
-  await keepCode(async (_, code) => writeFileSync(broughtCode(file), code));
+  await keepCode(async (_, code) => writeFileSync(shippedCodeCachePath(file), code));
 }

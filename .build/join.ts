@@ -39,14 +39,14 @@ async function keepJoined(): Promise<void> {
 
 /** Caches the default manifests of every cluster as JSON lines, which the first node parses much faster than YAML. */
 async function keepManifests(): Promise<void> {
-  const { linesFileOf, linesOf } = await import('../src/host/manifests.ts');
+  const { manifestCachePath, manifestToJsonLines } = await import('../src/host/manifests.ts');
   const folder = join(PROGRAM_ROOT, 'cluster-config/manifests');
   for (const name of readdirSync(folder).filter((one) => one.endsWith('.yaml'))) {
     const yaml = readFileSync(join(folder, name), 'utf8');
-    const path = linesFileOf(yaml);
+    const path = manifestCachePath(yaml);
     mkdirSync(dirname(path), { recursive: true });
     // Write and rename, so that a node that starts meanwhile never reads a partial file.
-    writeFileSync(`${path}.${process.pid}`, linesOf(yaml));
+    writeFileSync(`${path}.${process.pid}`, manifestToJsonLines(yaml));
     renameSync(`${path}.${process.pid}`, path);
   }
 }

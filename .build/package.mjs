@@ -14,8 +14,8 @@ import {
   RELEASE_BUNDLE_FOLDER,
   TEST_CLUSTER_COMMAND,
 } from '../src/cli/joined.ts';
-import { commitOf } from '../src/host/commit.ts';
-import { linesOf } from '../src/host/manifests.ts';
+import { findProgramCommit } from '../src/host/commit.ts';
+import { manifestToJsonLines } from '../src/host/manifests.ts';
 import { bundleQuickCommands } from './joining.ts';
 
 const TARGET = 'dist';
@@ -44,7 +44,8 @@ for (const folder of ['src', 'actors', 'cluster-config']) {
     const source = join(entry.parentPath, entry.name);
     const target = join(TARGET, source);
     mkdirSync(dirname(target), { recursive: true });
-    if (MANIFEST.test(source)) writeFileSync(target.replace(/yaml$/, 'jsonl'), linesOf(readFileSync(source, 'utf8')));
+    if (MANIFEST.test(source))
+      writeFileSync(target.replace(/yaml$/, 'jsonl'), manifestToJsonLines(readFileSync(source, 'utf8')));
     else if (EXPERIMENT.test(source))
       writeFileSync(target, readFileSync(source, 'utf8').replaceAll(/(?<=\[node, \w+)\.ts/g, '.js'));
     else if (!source.endsWith('.ts')) cpSync(source, target);
@@ -54,7 +55,7 @@ for (const folder of ['src', 'actors', 'cluster-config']) {
     }
   }
 }
-writeFileSync(join(TARGET, 'src/commit.txt'), `${commitOf() ?? ''}\n`);
+writeFileSync(join(TARGET, 'src/commit.txt'), `${findProgramCommit() ?? ''}\n`);
 // Ship a libatomic for machines that lack one (src/kontiki.js).
 for (const [file, folder] of [
   ['.build/atomic.b64', '.cache/lib'],
@@ -82,7 +83,7 @@ writeFileSync(MADE_OF, state);
 
 /** Returns a hash of the commit and of the contents of these files and folders. */
 function stateOf(paths) {
-  const hash = createHash('sha256').update(`${commitOf()}\n`);
+  const hash = createHash('sha256').update(`${findProgramCommit()}\n`);
   for (const path of paths.filter((one) => existsSync(one))) {
     const files = statSync(path).isDirectory()
       ? readdirSync(path, { recursive: true, withFileTypes: true })

@@ -4,7 +4,7 @@
  */
 import { createRequire, enableCompileCache } from 'node:module';
 import type { main as Main } from './cli/cli.ts';
-import type { KeepCode } from './host/compiled.ts';
+import type { SaveCodeCache } from './host/compiled.ts';
 
 // V8 accepts cached compiled code only under the flags with which it was compiled, including the cache that Node ships
 // for its own modules. This flag has already had its effect at process start and does not affect generated code, so it
@@ -31,7 +31,7 @@ process.exitCode = await main(args, keepCode);
 export interface Program {
   main: typeof Main;
   /** Saves the compiled code to a cache. It is used for a node that has been leader, and for a throw-away cluster. */
-  keepCode?: KeepCode;
+  keepCode?: SaveCodeCache;
 }
 
 async function loadProgram(command = ''): Promise<Program> {
@@ -57,7 +57,7 @@ async function loadProgram(command = ''): Promise<Program> {
 
 async function loadCompiled(file: string): Promise<Program> {
   // Imported lazily, because few commands need this module and the parts of Node that it loads.
-  const { runCompiled } = await import('./host/compiled.ts');
-  const { exports, keepCode } = runCompiled<Program>(file);
+  const { runWithCodeCache } = await import('./host/compiled.ts');
+  const { exports, keepCode } = runWithCodeCache<Program>(file);
   return { main: exports.main, keepCode };
 }

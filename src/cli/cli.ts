@@ -6,7 +6,7 @@
  * Read next: usage.ts (flags), examples.ts, local/layout.ts, src/host/host.ts (runs a node).
  */
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
-import type { KeepCode } from '#src/host/compiled.ts';
+import type { SaveCodeCache } from '#src/host/compiled.ts';
 import { containerClusterOf } from './container/routing.ts';
 import { type CommandGroup, commandHelp, commandList, type CommandUsageForm, usageLine } from './help.ts';
 import { UsageError } from './usage.ts';
@@ -20,7 +20,7 @@ interface Command {
   summary: string;
   /** The command's usage forms, each with the flags that it accepts. */
   forms: readonly CommandUsageForm[] | (() => Promise<readonly CommandUsageForm[]>);
-  run: (args: string[], keepCode?: KeepCode) => Promise<number>;
+  run: (args: string[], keepCode?: SaveCodeCache) => Promise<number>;
   /** The command is read-only, so it can exit as soon as its output is closed (`| head`). */
   looks?: true;
 }
@@ -474,7 +474,7 @@ function outliveReaders({ looks }: Command): void {
  * Runs one command line and returns the exit code. With `keepCode`, a node that has been leader saves the program's
  * compiled code.
  */
-export async function main(args: string[], keepCode?: KeepCode): Promise<number> {
+export async function main(args: string[], keepCode?: SaveCodeCache): Promise<number> {
   const [typed, ...rest] = args;
   const name = typed === undefined ? undefined : (OTHER_NAMES[typed] ?? typed);
   if (name === undefined || name === 'help') {

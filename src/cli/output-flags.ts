@@ -1,6 +1,6 @@
 /** Flags that name a command's output files. Each file is checked for writability before the work starts. */
 import { errorMessageOf } from '#src/base/fault.ts';
-import { outputTo } from '#src/host/output-file.ts';
+import { prepareOutputFile } from '#src/host/output-file.ts';
 import { type ParsedFlags, textFlag, UsageError } from './usage.ts';
 
 /** A file that a flag names, or the standard output. */
@@ -24,7 +24,7 @@ export async function outputFlags(flags: ParsedFlags, names: readonly string[]):
       found.push({ flag, isStdout: true, write: async (text) => void process.stdout.write(text) });
       continue;
     }
-    const file = await outputTo(path).catch((error: unknown) => {
+    const file = await prepareOutputFile(path).catch((error: unknown) => {
       throw new UsageError(`--${flag} ${errorMessageOf(error)}`);
     });
     const other = file.isPlain ? places.get(file.path) : undefined;

@@ -12,23 +12,23 @@ import { createAgent, type AgentNode } from '#src/node/agent/agent.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { writeClusterFile } from './cluster-files.ts';
-import { AGENT_STATUS, noteAddresses } from './last-addresses.ts';
-import { spareMemory } from './spare-memory.ts';
-import { runToEnd } from './running.ts';
-import { createWithin } from './in-process-telemetry.ts';
+import { AGENT_STATUS_FILE, saveNodeAddresses } from './last-addresses.ts';
+import { startIdleGc } from './spare-memory.ts';
+import { runNodeUntilExit } from './running.ts';
+import { createInProcessTelemetry } from './in-process-telemetry.ts';
 import { announceSuccessor } from './waiting-proxy.ts';
-import { worldOf, writerOf, type HostOptions } from './world.ts';
+import { createHostDrivers, logWriterOptions, type NodeProcessOptions } from './world.ts';
 import { keepProblemsFile } from './problems-file.ts';
 
 const STATUS_MS = 1000;
 
-export async function runAgent(options: HostOptions): Promise<never> {
+export async function runAgent(options: NodeProcessOptions): Promise<never> {
   const { data, config, logFile } = options;
-  const log = createLog({ level: config.logLevel, ...writerOf(logFile) }, config.name);
-  return await runToEnd(log, async (onFatal) => {
+  const log = createLog({ level: config.logLevel, ...logWriterOptions(logFile) }, config.name);
+  return await runNodeUntilExit(log, async (onFatal) => {
     await announceSuccessor(data);
-    const { ports, host } = await worldOf(options, log);
-    const telemetry = createWithin(resolve(data));
+    const { ports, host } = await createHostDrivers(options, log);
+    const telemetry = createInProcessTelemetry(resolve(data));
     const node = createAgent({
       ports: {
         ...ports,
@@ -47,9 +47,9 @@ export async function runAgent(options: HostOptions): Promise<never> {
       async started() {
         keepProblemsFile(data, log);
         await options.joined?.(log);
-        await noteAddresses(data, config, log);
+        await saveNodeAddresses(data, config, log);
         keepStatus(data, node, log);
-        spareMemory();
+        startIdleGc();
       },
     };
   });
@@ -63,7 +63,7 @@ function keepStatus(data: string, node: AgentNode, log: Log): void {
     pauseMs: STATUS_MS,
     async look() {
       const text = JSON.stringify({ ...node.status(), pid: process.pid });
-      if (text !== written) await writeClusterFile(join(data, AGENT_STATUS), `${text}\n`);
+      if (text !== written) await writeClusterFile(join(data, AGENT_STATUS_FILE), `${text}\n`);
       written = text;
     },
     failed: (error) => log.warn('failed to save the status of this agent', { error: errorMessageOf(error) }),

@@ -7,17 +7,17 @@ import { stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import type { HostFacts } from '#src/node/options.ts';
 
-export const placeOf =
+export const createBackupDiskInspector =
   (data: string): NonNullable<HostFacts['placeOf']> =>
   async (path) => {
-    const unmounted = unmountedIn(textOf('/etc/fstab'), textOf('/proc/self/mounts'), path);
+    const unmounted = findUnmountedFstabEntry(textOf('/etc/fstab'), textOf('/proc/self/mounts'), path);
     const own = await stat(data);
     const its = await stat(await nearestOf(path));
     return { isOnDataDisk: own.dev === its.dev, ...(unmounted === undefined ? {} : { unmounted }) };
   };
 
 /** Finds a mount point from /etc/fstab, at or above the path, on which nothing is mounted now. */
-export function unmountedIn(fstab: string, mounts: string, path: string): string | undefined {
+export function findUnmountedFstabEntry(fstab: string, mounts: string, path: string): string | undefined {
   const pointsIn = (text: string): string[] =>
     text
       .split('\n')

@@ -7,10 +7,10 @@ import { basename, dirname } from 'node:path';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { TEMP_FILE_SUFFIX, writeFileAtomic } from '#src/base/ports/whole-file.ts';
 import { createDisk, mkdirDurably } from '#src/drivers/disk/disk.ts';
-import { ignoreDirectory } from './git-ignore.ts';
+import { gitIgnoreDirectory } from './git-ignore.ts';
 
 /** Returns true if the file exists and has content. */
-export function isWritten(path: string): boolean {
+export function isNonEmptyFile(path: string): boolean {
   return (statSync(path, { throwIfNoEntry: false })?.size ?? 0) > 0;
 }
 
@@ -18,7 +18,7 @@ export function isWritten(path: string): boolean {
  * Like existsSync, but throws for a path that this user may not access, instead of reporting it as absent. Faults:
  * CLI_FORBIDDEN.
  */
-export function isThere(path: string): boolean {
+export function pathExistsOrThrow(path: string): boolean {
   try {
     statSync(path);
     return true;
@@ -58,5 +58,5 @@ export async function writeNewClusterFile(path: string, text: string): Promise<b
 /** Creates a data directory that git ignores. */
 export async function makeClusterDirectory(path: string): Promise<void> {
   await mkdirDurably(path);
-  ignoreDirectory(path);
+  gitIgnoreDirectory(path);
 }

@@ -18,12 +18,12 @@ const ROOT = fileURLToPath(new URL('../../', import.meta.url));
  * The full commit hash; undefined if it cannot be found. The result reflects the files as they are now, so a process
  * should call this once, at startup.
  */
-export function commitOf(root = ROOT): string | undefined {
+export function findProgramCommit(root = ROOT): string | undefined {
   return [textOf(join(root, FILE)), headOf(join(root, '.git'))].find((text) => text !== undefined && COMMIT.test(text));
 }
 
 /** An id that differs between releases, even if one replaces another in the same folder. */
-export const programId = (): string => `${ROOT} ${commitOf() ?? ''}`;
+export const programId = (): string => `${ROOT} ${findProgramCommit() ?? ''}`;
 
 /** The commit that HEAD points to, read from the files described in gitrepository-layout(5). */
 function headOf(dotGit: string): string | undefined {

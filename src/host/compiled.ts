@@ -19,20 +19,20 @@ const CHECKSUM_BYTES = 4;
  * Makes V8 keep the bytecode of functions that have not been called for a long time, because a follower that becomes
  * leader needs it at once. If set from the start, this flag would make Node recompile its own modules too.
  */
-export const keepUnusedCode = (): void => setFlagsFromString('--no-flush-bytecode');
+export const disableBytecodeFlushing = (): void => setFlagsFromString('--no-flush-bytecode');
 
 /**
  * The path of the code cache that a release ships for its first start. It covers the functions that a server calls
  * while loading, and works on any CPU, since it is bytecode.
  */
-export const broughtCode = (file: string): string => `${file}.code`;
+export const shippedCodeCachePath = (file: string): string => `${file}.code`;
 
 /** Saves the code cache for later nodes, unless it is already saved. */
-export type KeepCode = (write: (path: string, content: Uint8Array) => Promise<void>) => Promise<void>;
+export type SaveCodeCache = (write: (path: string, content: Uint8Array) => Promise<void>) => Promise<void>;
 
-export interface Compiled<Exports> {
+export interface CachedScript<Exports> {
   exports: Exports;
-  keepCode: KeepCode;
+  keepCode: SaveCodeCache;
 }
 
 /**
@@ -40,11 +40,11 @@ export interface Compiled<Exports> {
  * module (.build/join.ts). Its content must never change, because V8 would run the cached code for any other text of
  * the same length.
  */
-export function runCompiled<Exports extends object>(file: string): Compiled<Exports> {
+export function runWithCodeCache<Exports extends object>(file: string): CachedScript<Exports> {
   // V8 accepts only code that was cached by the same version with the same flags.
   const codeFile = `${file}.${cachedDataVersionTag().toString(16)}.code`;
   const kept = readCode(codeFile);
-  const cachedData = kept ?? readCode(broughtCode(file));
+  const cachedData = kept ?? readCode(shippedCodeCachePath(file));
   const script = new Script(readFileSync(file, 'latin1'), {
     filename: file,
     ...(cachedData === undefined ? {} : { cachedData }),

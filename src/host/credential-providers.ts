@@ -38,7 +38,7 @@ interface Provider {
 }
 
 /** The ServiceAccount of the Pod for which a provider is run. */
-interface Asking {
+interface ProviderAccount {
   /** The key under which responses are cached. */
   key: string;
   holder: CredentialHolder;
@@ -53,7 +53,7 @@ interface Answer {
 }
 
 /** Parses a Go duration such as `1h30m0s`. 0 means that a response is not cached. */
-export function durationMs(given: string): number {
+export function parseCacheDurationMs(given: string): number {
   const units: Record<string, number> = { h: 3_600_000, m: 60_000, s: 1000, ms: 1 };
   return [...given.matchAll(/([\d.]+)(h|ms|m|s)/g)].reduce(
     (sum, [, n, unit = '']) => sum + Number(n) * (units[unit] ?? 0),
@@ -69,7 +69,11 @@ export function createCredentialProviders(data: string): RegistryLogins {
   const file = join(data, 'credential-providers.yaml');
   const kept = new BoundedCache<string, { untilMs: number; answer: Answer }>({ bytesMax: 8 * MIB });
 
-  async function ask(provider: Provider, image: string, asking: Asking | undefined): Promise<Answer> {
+  async function queryProvider(
+    provider: Provider,
+    image: string,
+    asking: ProviderAccount | undefined,
+  ): Promise<Answer> {
     const { registry } = parseImageReference(image);
     const keyOf = (what: string): string => JSON.stringify([provider.name, asking?.key, what]);
     for (const what of [image, registry, '']) {
@@ -77,7 +81,7 @@ export function createCredentialProviders(data: string): RegistryLogins {
       if (found && found.untilMs > Date.now()) return found.answer;
     }
     const answer = await run(join(data, 'credential-providers', provider.name), provider, { image, asking });
-    const ms = durationMs(answer.cacheDuration ?? provider.defaultCacheDuration ?? '0s');
+    const ms = parseCacheDurationMs(answer.cacheDuration ?? provider.defaultCacheDuration ?? '0s');
     const what = { Image: image, Registry: registry, Global: '' }[answer.cacheKeyType ?? 'Image'];
     if (ms > 0) kept.set(keyOf(what), { untilMs: Date.now() + ms, answer });
     return answer;
@@ -90,7 +94,7 @@ export function createCredentialProviders(data: string): RegistryLogins {
   ): Promise<RegistryCredentials[]> {
     const asking = provider.tokenAttributes ? await askingFor(provider.tokenAttributes, await account?.()) : undefined;
     if (asking === 'nobody') return [];
-    const { auth } = await ask(provider, image, asking);
+    const { auth } = await queryProvider(provider, image, asking);
     return Object.entries(auth ?? {})
       .filter(([registry]) => isForImage(registry, image))
       .map(([registry, { username, password }]) => ({
@@ -123,7 +127,7 @@ export function createCredentialProviders(data: string): RegistryLogins {
 async function askingFor(
   wanted: NonNullable<Provider['tokenAttributes']>,
   account: PullingAccount | undefined,
-): Promise<Asking | 'nobody' | undefined> {
+): Promise<ProviderAccount | 'nobody' | undefined> {
   if (account === undefined) return wanted.requireServiceAccount ? 'nobody' : undefined;
   const { namespace, name, uid, annotations } = account;
   const required = wanted.requiredServiceAccountAnnotationKeys ?? [];
@@ -143,7 +147,7 @@ async function askingFor(
 async function run(
   program: string,
   { name, apiVersion, args, env }: Provider,
-  { image, asking }: { image: string; asking: Asking | undefined },
+  { image, asking }: { image: string; asking: ProviderAccount | undefined },
 ): Promise<Answer> {
   const failed = (why: string): Fault =>
     new Fault(

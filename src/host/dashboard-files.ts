@@ -12,12 +12,12 @@ import { fileURLToPath } from 'node:url';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { PageFiles } from '#src/dashboard/dashboard.ts';
 
-export const ROOT = fileURLToPath(new URL('../../', import.meta.url));
+export const INSTALL_ROOT_DIRECTORY = fileURLToPath(new URL('../../', import.meta.url));
 /** The folder of the prebuilt page, where .build/package.mjs puts it. */
-const PACKED = join(ROOT, 'dashboard');
+const PACKED = join(INSTALL_ROOT_DIRECTORY, 'dashboard');
 const CACHE = '.cache/dashboard';
 const SOURCES = ['src/page', 'src/base', 'src/dashboard', 'src/lab', 'actors'];
-const BUILDER = join(ROOT, '.build/page.ts');
+const BUILDER = join(INSTALL_ROOT_DIRECTORY, '.build/page.ts');
 const BUILD_MS_MAX = 60_000;
 /** The interval between checks for changed sources. */
 const CHECK_MS = 2_000;
@@ -56,13 +56,13 @@ export function createPageFiles(): PageFiles {
  * Builds the page unless it is already built for the current sources, and returns its folder. Faults:
  * DASHBOARD_UNBUILT.
  */
-export const dashboardOfCheckout = (): Promise<string> => builtFolder(new Map());
+export const buildCheckoutDashboard = (): Promise<string> => builtFolder(new Map());
 
 async function builtFolder(own: Map<string, string>): Promise<string> {
   const state = await stateOfPage();
-  const folder = own.get(state) ?? join(ROOT, CACHE, state);
+  const folder = own.get(state) ?? join(INSTALL_ROOT_DIRECTORY, CACHE, state);
   if (existsSync(folder)) return folder;
-  if (!(await isWritable(join(ROOT, CACHE)))) {
+  if (!(await isWritable(join(INSTALL_ROOT_DIRECTORY, CACHE)))) {
     own.set(state, join(await ownFolder(), state));
     return await built(own.get(state) ?? '');
   }
@@ -71,11 +71,16 @@ async function builtFolder(own: Map<string, string>): Promise<string> {
 
 async function built(folder: string): Promise<string> {
   await new Promise<void>((resolve, reject) => {
-    execFile(process.execPath, [BUILDER, folder], { cwd: ROOT, timeout: BUILD_MS_MAX }, (error, _out, said) => {
-      const why = said.trim() || errorMessageOf(error);
-      if (error === null) resolve();
-      else reject(new Fault('DASHBOARD_UNBUILT', `the dashboard could not be built: ${why}`, 'later', error));
-    });
+    execFile(
+      process.execPath,
+      [BUILDER, folder],
+      { cwd: INSTALL_ROOT_DIRECTORY, timeout: BUILD_MS_MAX },
+      (error, _out, said) => {
+        const why = said.trim() || errorMessageOf(error);
+        if (error === null) resolve();
+        else reject(new Fault('DASHBOARD_UNBUILT', `the dashboard could not be built: ${why}`, 'later', error));
+      },
+    );
   });
   return folder;
 }
@@ -107,9 +112,9 @@ async function stateOfPage(): Promise<string> {
     hash.update(`${path} ${found?.size} ${found?.mtimeMs}\n`);
   };
   for (const folder of SOURCES)
-    for (const entry of await readdir(join(ROOT, folder), { recursive: true, withFileTypes: true }))
+    for (const entry of await readdir(join(INSTALL_ROOT_DIRECTORY, folder), { recursive: true, withFileTypes: true }))
       if (entry.isFile()) await add(join(entry.parentPath, entry.name));
-  await add(join(ROOT, 'package-lock.json'));
+  await add(join(INSTALL_ROOT_DIRECTORY, 'package-lock.json'));
   await add(BUILDER);
   return hash.digest('hex').slice(0, 16);
 }

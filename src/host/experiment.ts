@@ -15,23 +15,23 @@ import { withFaultyDisk } from '#src/drivers/experiment/faulty-disk.ts';
 import { FaultLeases } from '#src/drivers/experiment/leases.ts';
 import { withFaultyLinks } from '#src/drivers/experiment/links.ts';
 import type { NodeOptions } from '#src/node/options.ts';
-import { rulesFrom } from './rules-module.ts';
+import { loadRaftRules } from './rules-module.ts';
 
-export const EXPERIMENT = 'KONTIKI_EXPERIMENT';
+export const EXPERIMENT_ENV_VARIABLE = 'KONTIKI_EXPERIMENT';
 /**
  * The file in the cluster's directory that records which experiment owns it and what its nodes test. It is hidden,
  * because a cluster can be created only in a directory without visible files.
  */
-export const OWNER = '.experiment';
+export const EXPERIMENT_OWNER_FILE = '.experiment';
 
 /** The content of the environment variable, as JSON. */
-export interface Tried {
+export interface ExperimentVariant {
   settings: Partial<ReplicaSettings>;
   /** The path of a module with rules. */
   rules?: string | undefined;
 }
 
-export interface ExperimentParts {
+export interface ExperimentOverrides {
   disk: (disk: Disk) => Disk;
   transport: (transport: Transport) => Transport;
   options: Pick<NodeOptions, 'replica' | 'rules'>;
@@ -41,18 +41,18 @@ export interface ExperimentParts {
  * The experiment's additions for a node; undefined unless the node belongs to an experiment. Faults: CONFIG_INVALID,
  * LAB_RULES.
  */
-export async function experimentFor(data: string, log: Log): Promise<ExperimentParts | undefined> {
-  const given = process.env[EXPERIMENT];
+export async function experimentFor(data: string, log: Log): Promise<ExperimentOverrides | undefined> {
+  const given = process.env[EXPERIMENT_ENV_VARIABLE];
   if (given === undefined) return undefined;
-  if (!isTriedIn(join(data, '..'), given)) {
-    const message = `${EXPERIMENT} is set, and ${data} does not belong to the experiment that set it; remove it from the environment`;
+  if (!isExperimentDirectory(join(data, '..'), given)) {
+    const message = `${EXPERIMENT_ENV_VARIABLE} is set, and ${data} does not belong to the experiment that set it; remove it from the environment`;
     throw new Fault('CONFIG_INVALID', message, 'never');
   }
-  let tried: Tried;
+  let tried: ExperimentVariant;
   try {
-    tried = JSON.parse(given) as Tried;
+    tried = JSON.parse(given) as ExperimentVariant;
   } catch (error) {
-    const message = `${EXPERIMENT} is not valid JSON (${errorMessageOf(error)}); only 'kontiki lab' sets it, so remove it`;
+    const message = `${EXPERIMENT_ENV_VARIABLE} is not valid JSON (${errorMessageOf(error)}); only 'kontiki lab' sets it, so remove it`;
     throw new Fault('CONFIG_INVALID', message, 'never', error);
   }
   log.warn('this node belongs to an experiment, and accepts injected faults');
@@ -60,14 +60,14 @@ export async function experimentFor(data: string, log: Log): Promise<ExperimentP
   return {
     disk: (disk) => withFaultyDisk(disk, leases),
     transport: (transport) => withFaultyLinks(transport, leases),
-    options: { replica: tried.settings, rules: await rulesFrom(tried.rules) },
+    options: { replica: tried.settings, rules: await loadRaftRules(tried.rules) },
   };
 }
 
 /** Returns true if the directory belongs to the experiment that set the variable to `given`. */
-export function isTriedIn(directory: string, given: string): boolean {
+export function isExperimentDirectory(directory: string, given: string): boolean {
   try {
-    return readFileSync(join(directory, OWNER), 'utf8').split('\n').includes(given);
+    return readFileSync(join(directory, EXPERIMENT_OWNER_FILE), 'utf8').split('\n').includes(given);
   } catch {
     return false; // The directory belongs to no experiment.
   }

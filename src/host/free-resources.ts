@@ -14,7 +14,7 @@ interface MeasuredDisk {
 }
 
 /** `images` is the directory of the engine's images, if it is known. */
-export async function hostRoom(data: string, images?: string): Promise<HostRoom> {
+export async function measureHostFreeResources(data: string, images?: string): Promise<HostRoom> {
   const [own, other] = await Promise.all([
     diskAt(data),
     // This user may have no access to the directory, or it may have moved.

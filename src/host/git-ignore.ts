@@ -6,7 +6,7 @@ export const GIT_IGNORE = '.gitignore';
 const EVERYTHING = "# Kontiki's data directory holds the keys of a cluster.\n*\n";
 
 /** Writes a `.gitignore` for everything in the directory. An existing one is kept, unless a power cut left it empty. */
-export function ignoreDirectory(directory: string): void {
+export function gitIgnoreDirectory(directory: string): void {
   const file = join(directory, GIT_IGNORE);
   try {
     if (!textOf(file)) appendFileSync(file, EVERYTHING, { flush: true });
@@ -19,7 +19,7 @@ export function ignoreDirectory(directory: string): void {
  * Adds a file to `info/exclude` of the enclosing git repository, if there is one. Unlike a `.gitignore`, that changes
  * nothing that the user would commit. `path` is absolute, with links resolved.
  */
-export function excludeFile(path: string): void {
+export function gitExcludeFile(path: string): void {
   try {
     for (let folder = dirname(path); ; folder = dirname(folder)) {
       if (textOf(join(folder, GIT_IGNORE)) === EVERYTHING) return;
@@ -33,9 +33,9 @@ export function excludeFile(path: string): void {
 }
 
 /** For commands that print a key: excludes the file to which the shell has redirected the output. Linux only. */
-export function excludeStandardOutput(): void {
+export function gitExcludeStdoutFile(): void {
   try {
-    if (fstatSync(1).isFile()) excludeFile(readlinkSync('/proc/self/fd/1'));
+    if (fstatSync(1).isFile()) gitExcludeFile(readlinkSync('/proc/self/fd/1'));
   } catch {
     // Other systems do not report the file name.
   }

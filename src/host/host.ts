@@ -15,19 +15,19 @@ import { apiAddressOf } from '#src/node/config.ts';
 import { createNode, type Node } from '#src/node/node.ts';
 import { KUBELET_PORT } from '#src/server/apiserver/kubelet/kubelet-server.ts';
 import { writeClusterFile } from './cluster-files.ts';
-import { keepUnusedCode } from './compiled.ts';
+import { disableBytecodeFlushing } from './compiled.ts';
 import { createPageFiles } from './dashboard-files.ts';
 import { explainTexts } from './explain-texts.ts';
 import { keepKubeconfig } from './kubeconfig-keeper.ts';
 import { collectLargeHeapInSteps } from './large-heap.ts';
-import { noteAddresses } from './last-addresses.ts';
-import { processFacts } from './machine.ts';
+import { saveNodeAddresses } from './last-addresses.ts';
+import { readProcessStats } from './machine.ts';
 import { manifestsVersion, readFederationKinds, readManifests } from './manifests.ts';
 import { keepProblemsFile } from './problems-file.ts';
-import { runToEnd } from './running.ts';
-import { spareMemory } from './spare-memory.ts';
+import { runNodeUntilExit } from './running.ts';
+import { startIdleGc } from './spare-memory.ts';
 import { announceSuccessor } from './waiting-proxy.ts';
-import { type HostOptions, worldOf, writerOf } from './world.ts';
+import { createHostDrivers, logWriterOptions, type NodeProcessOptions } from './world.ts';
 
 /** A leader that has run for this long has executed all its code at least once. */
 const SETTLED_SECONDS = 8;
@@ -42,12 +42,12 @@ function isFollowed(node: Pick<Node, 'inspect'>): boolean {
 }
 
 /** Runs the server until it exits. */
-export async function runNode(options: HostOptions): Promise<never> {
+export async function runServerProcess(options: NodeProcessOptions): Promise<never> {
   const { data, config, logFile, keepCode } = options;
-  const log = createLog({ level: config.logLevel, ...writerOf(logFile) }, config.name);
-  return await runToEnd(log, async (onFatal) => {
+  const log = createLog({ level: config.logLevel, ...logWriterOptions(logFile) }, config.name);
+  return await runNodeUntilExit(log, async (onFatal) => {
     await announceSuccessor(data);
-    const { ports, host, ...experiment } = await worldOf(options, log);
+    const { ports, host, ...experiment } = await createHostDrivers(options, log);
     const node = createNode({
       ...experiment,
       ports: {
@@ -58,7 +58,7 @@ export async function runNode(options: HostOptions): Promise<never> {
       },
       host: { ...host, kubeletPort: KUBELET_PORT, dashboard: createPageFiles() },
       config,
-      processFacts,
+      processFacts: readProcessStats,
       manifests: readManifests,
       manifestsVersion: manifestsVersion(),
       federationKinds: readFederationKinds,
@@ -71,10 +71,10 @@ export async function runNode(options: HostOptions): Promise<never> {
       node,
       async started() {
         keepProblemsFile(data, log);
-        keepUnusedCode();
-        spareMemory(() => isCalm() || !isFollowed(node));
+        disableBytecodeFlushing();
+        startIdleGc(() => isCalm() || !isFollowed(node));
         await options.joined?.(log);
-        await noteAddresses(data, config, log);
+        await saveNodeAddresses(data, config, log);
         keepKubeconfig({ data, own: node.status().clients ?? apiAddressOf(config), node, log });
       },
       async beginStop() {

@@ -12,14 +12,14 @@ import { assert, errorMessageOf } from '#src/base/fault.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { createTelemetryProcess } from '#src/telemetry/process/process.ts';
 
-export interface Within {
+export interface InProcessTelemetry {
   companions: HelperProcesses;
   /** Call this for an uncaught exception. Returns false if telemetry did not cause it. */
   hasFailed: (error: unknown) => boolean;
 }
 
 /** `directory` is the node's data directory. */
-export function createWithin(directory: string): Within {
+export function createInProcessTelemetry(directory: string): InProcessTelemetry {
   /** The async context of all work that telemetry has started. It holds the function that stops telemetry. */
   const owner = new AsyncLocalStorage<(why: string) => void>();
   return {

@@ -20,7 +20,7 @@ interface Entry {
   cluster?: { server?: string; 'certificate-authority-data'?: string };
 }
 
-export interface Server {
+export interface KubeconfigServer {
   /** The name of the node, or the address when the file does not name the node. */
   name: string;
   /** The server's address, as HOST:PORT. */
@@ -28,7 +28,7 @@ export interface Server {
 }
 
 /** The API servers in the order of the file, each address once. */
-export function serversIn(text: string): Server[] {
+export function listKubeconfigServers(text: string): KubeconfigServer[] {
   const file = parse(text) as { clusters?: Entry[] } | null;
   const servers = new Map<string, string>();
   for (const { name = '', cluster } of file?.clusters ?? []) {
@@ -44,7 +44,7 @@ function addressIn(server: string | undefined): string | undefined {
   return /^https:\/\/([^\s/]+)/.exec(server ?? '')?.[1];
 }
 
-export interface Credentials {
+export interface KubeconfigAdminCredentials {
   authorityPem: string;
   certificatePem: string;
   privateKeyPem: string;
@@ -54,7 +54,7 @@ const decode = (data = ''): string => Buffer.from(data, 'base64').toString('utf8
 const encode = (text: string): string => Buffer.from(text).toString('base64');
 
 /** The administrator's credentials in a kubeconfig that Kontiki wrote; undefined for any other file. */
-export function credentialsIn(text: string): Credentials | undefined {
+export function parseKubeconfigAdmin(text: string): KubeconfigAdminCredentials | undefined {
   const file = parse(text) as { clusters?: Entry[]; users?: { name?: string; user?: Record<string, string> }[] } | null;
   const cluster = file?.clusters?.find(({ name }) => name === SHARED)?.cluster;
   const user = file?.users?.find(({ name }) => name === USER)?.user;
@@ -69,7 +69,10 @@ export function credentialsIn(text: string): Credentials | undefined {
 }
 
 /** Replaces the administrator's credentials in all entries of this cluster. */
-export function withCredentials(text: string, { authorityPem, certificatePem, privateKeyPem }: Credentials): string {
+export function withKubeconfigCredentials(
+  text: string,
+  { authorityPem, certificatePem, privateKeyPem }: KubeconfigAdminCredentials,
+): string {
   const document = parseDocument(text);
   const clusters = document.get('clusters');
   const users = document.get('users');
@@ -90,7 +93,11 @@ export function withCredentials(text: string, { authorityPem, certificatePem, pr
  * points to `own`, the node in whose directory the file is. A default context that points to none of the nodes is kept,
  * because it names a load balancer. Returns undefined if nothing changes or if Kontiki did not write the file.
  */
-export function withNodes(text: string, nodes: Readonly<Record<string, string>>, own: string): string | undefined {
+export function withKubeconfigNodes(
+  text: string,
+  nodes: Readonly<Record<string, string>>,
+  own: string,
+): string | undefined {
   const document = parseDocument(text);
   const clusters = document.get('clusters');
   const contexts = document.get('contexts');
@@ -126,29 +133,29 @@ export function withNodes(text: string, nodes: Readonly<Record<string, string>>,
   return after === before ? undefined : after;
 }
 
-export interface Context {
+export interface KubeconfigContextRef {
   name: string;
   /** The context's server address, as HOST:PORT. */
   address: string;
 }
 
 /** The contexts that point to the cluster of the file's first entry, starting with kubectl's current context. */
-export function contextsIn(text: string): Context[] {
+export function listKubeconfigContexts(text: string): KubeconfigContextRef[] {
   const file = parse(text) as { clusters?: Entry[]; contexts?: ContextEntry[]; 'current-context'?: string } | null;
   const clusters = file?.clusters ?? [];
   const authority = clusters[0]?.cluster?.['certificate-authority-data'];
-  const found = (file?.contexts ?? []).flatMap(({ name, context }): Context[] => {
+  const found = (file?.contexts ?? []).flatMap(({ name, context }): KubeconfigContextRef[] => {
     const cluster = clusters.find((one) => one.name === context?.cluster)?.cluster;
     const address = addressIn(cluster?.server);
     const isOurs = cluster?.['certificate-authority-data'] === authority;
     return name === undefined || address === undefined || !isOurs ? [] : [{ name, address }];
   });
-  const isCurrent = ({ name }: Context): number => Number(name === file?.['current-context']);
+  const isCurrent = ({ name }: KubeconfigContextRef): number => Number(name === file?.['current-context']);
   return found.toSorted((a, b) => isCurrent(b) - isCurrent(a));
 }
 
 /** Sets the current context, and leaves the rest of the text unchanged. */
-export function withCurrent(text: string, context: string): string {
+export function withCurrentContext(text: string, context: string): string {
   const document = parseDocument(text);
   document.set('current-context', context);
   return document.toString(FORM);

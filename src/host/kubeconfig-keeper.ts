@@ -10,9 +10,9 @@ import type { Log } from '#src/base/ports/log.ts';
 import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
 import { unrefClock } from '#src/drivers/clock.ts';
 import type { Node } from '#src/node/node.ts';
-import { withNodes } from './kubeconfig-file.ts';
+import { withKubeconfigNodes } from './kubeconfig-file.ts';
 import { createKubeconfigRenewal } from './kubeconfig-renewal.ts';
-import { writeOutput } from './output-file.ts';
+import { writeOutputFile } from './output-file.ts';
 
 const CHECK_MS = 2000;
 /** The interval between certificate checks, which is longer because each has to decode the certificates. */
@@ -31,7 +31,7 @@ export function keepKubeconfig(options: {
   let renewedMs = -Infinity;
   const file = join(data, 'kubeconfig');
   const renew = createKubeconfigRenewal({ data, node });
-  const look = async (): Promise<number | void> => {
+  const updateKubeconfig = async (): Promise<number | void> => {
     const { apis, replica } = node.status();
     const isDue = performance.now() - renewedMs >= RENEWAL_CHECK_MS;
     if (isDue && replica.leader !== undefined && !existsSync(join(data, 'birth.json'))) {
@@ -46,18 +46,18 @@ export function keepKubeconfig(options: {
     // during bootstrap.
     if (wanted === '{}' || replica.leader === undefined || existsSync(join(data, 'birth.json'))) return;
     const text = existsSync(file)
-      ? withNodes(readFileSync(file, 'utf8'), apis, own)
+      ? withKubeconfigNodes(readFileSync(file, 'utf8'), apis, own)
       : kubeconfigText({
           ...(await node.issueAdmin()),
           defaultServer: `https://${own}`,
           nodes: Object.entries(apis).map(([name, address]) => ({ name, server: `https://${address}` })),
         });
-    if (text !== undefined) await writeOutput(file, text, { isSecret: true });
+    if (text !== undefined) await writeOutputFile(file, text, { isSecret: true });
     done = wanted;
   };
   createLoop({
     clock: unrefClock,
-    look,
+    look: updateKubeconfig,
     pauseMs: CHECK_MS,
     failed(error) {
       const why = errorMessageOf(error);

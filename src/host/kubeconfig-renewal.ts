@@ -5,8 +5,8 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import type { Node } from '#src/node/node.ts';
-import { type Credentials, credentialsIn, withCredentials } from './kubeconfig-file.ts';
-import { writeOutput } from './output-file.ts';
+import { type KubeconfigAdminCredentials, parseKubeconfigAdmin, withKubeconfigCredentials } from './kubeconfig-file.ts';
+import { writeOutputFile } from './output-file.ts';
 
 /** Returns a function that checks the kubeconfig files and rewrites those that need it. */
 export function createKubeconfigRenewal({
@@ -21,21 +21,21 @@ export function createKubeconfigRenewal({
   const shared = join(above, 'kubeconfig');
   const admin = join(data, 'admin.json');
   /** The last read content of each file, cached because decoding it costs more than reading it. */
-  const known = new Map<string, { text: string; credentials: Credentials | undefined }>();
+  const known = new Map<string, { text: string; credentials: KubeconfigAdminCredentials | undefined }>();
 
   let isNoted = false;
 
-  function read(file: string): { text: string; credentials: Credentials | undefined } | undefined {
+  function read(file: string): { text: string; credentials: KubeconfigAdminCredentials | undefined } | undefined {
     if (!existsSync(file)) return undefined;
     const text = readFileSync(file, 'utf8');
     const last = known.get(file);
     if (last?.text === text) return last;
-    const present = { text, credentials: credentialsIn(text) };
+    const present = { text, credentials: parseKubeconfigAdmin(text) };
     known.set(file, present);
     return present;
   }
 
-  const write = (file: string, text: string): Promise<void> => writeOutput(file, text, { isSecret: true });
+  const write = (file: string, text: string): Promise<void> => writeOutputFile(file, text, { isSecret: true });
 
   return async () => {
     const mine = read(own);
@@ -47,12 +47,12 @@ export function createKubeconfigRenewal({
     }
     if (node.isOutdated(credentials)) {
       credentials = await node.issueAdmin();
-      await write(own, withCredentials(mine.text, credentials));
+      await write(own, withKubeconfigCredentials(mine.text, credentials));
       if (existsSync(admin)) await write(admin, `${JSON.stringify(credentials)}\n`);
     }
     // A local cluster also has one shared kubeconfig, next to the directories of its nodes.
     const common = existsSync(join(above, 'cluster.json')) ? read(shared) : undefined;
     if (common?.credentials !== undefined && node.isOutdated(common.credentials))
-      await write(shared, withCredentials(common.text, credentials));
+      await write(shared, withKubeconfigCredentials(common.text, credentials));
   };
 }

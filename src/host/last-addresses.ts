@@ -19,18 +19,22 @@ const NOT_NOTED: ExpiringProblemKind = {
 };
 
 /** The file in a node's data directory with the HOST:PORT of its API at its last start. */
-export const API_ADDRESS = 'api-address';
+export const API_ADDRESS_FILE = 'api-address';
 /** The file with the HOST:PORT at which other nodes dialled this node. */
-export const PEER_ADDRESS = 'peer-address';
+export const PEER_ADDRESS_FILE = 'peer-address';
 
 /**
  * Saves the node's addresses. Without these files, commands would contact only the first node, which may be the one
  * that is down.
  */
-export async function noteAddresses(data: string, { api: { host, port }, peer }: NodeConfig, log: Log): Promise<void> {
+export async function saveNodeAddresses(
+  data: string,
+  { api: { host, port }, peer }: NodeConfig,
+  log: Log,
+): Promise<void> {
   try {
-    await writeClusterFile(join(data, PEER_ADDRESS), `${peer.advertise}\n`);
-    await writeClusterFile(join(data, API_ADDRESS), `${host === ALL_ADDRESSES ? '127.0.0.1' : host}:${port}\n`);
+    await writeClusterFile(join(data, PEER_ADDRESS_FILE), `${peer.advertise}\n`);
+    await writeClusterFile(join(data, API_ADDRESS_FILE), `${host === ALL_ADDRESSES ? '127.0.0.1' : host}:${port}\n`);
   } catch (error) {
     log.warn('failed to save the address of this node for commands', { error: errorMessageOf(error) }, NOT_NOTED);
   }
@@ -40,4 +44,4 @@ export async function noteAddresses(data: string, { api: { host, port }, peer }:
  * The file in an agent's data directory with its last `AgentStatus`, needed because no command has permission to query
  * the cluster from there.
  */
-export const AGENT_STATUS = 'agent-status.json';
+export const AGENT_STATUS_FILE = 'agent-status.json';

@@ -27,7 +27,7 @@ const CREDENTIAL = 'kontiki-key';
  * Reads the operator's key; undefined if none is given. Faults: KEY_FILE, whose message never includes the file's
  * content.
  */
-export function operatorKey(env: NodeJS.ProcessEnv = process.env): Uint8Array | undefined {
+export function readOperatorKey(env: NodeJS.ProcessEnv = process.env): Uint8Array | undefined {
   const credential = join(env['CREDENTIALS_DIRECTORY'] ?? '/nonexistent', CREDENTIAL);
   const path = env[VARIABLE] ?? (existsSync(credential) ? credential : undefined);
   if (path === undefined) return undefined;
@@ -56,10 +56,10 @@ export function operatorKey(env: NodeJS.ProcessEnv = process.env): Uint8Array | 
  * Wraps a data directory so that its key files are encrypted. Files that are still unencrypted are encrypted when the
  * directory is locked.
  */
-export function lockedKeys(
+export function withEncryptedKeyFiles(
   disk: DataDirectory,
   crypto: Pick<Crypto, 'sealNow' | 'openNow'>,
-  key = operatorKey(),
+  key = readOperatorKey(),
 ): DataDirectory {
   const isOurs = (path: string): boolean => LOCKED.some((name) => path === name || path === name + TEMP_FILE_SUFFIX);
   const open: Disk['open'] = async (path, options) => {
@@ -86,9 +86,9 @@ export function lockedKeys(
 const isLocked = (bytes: Uint8Array): boolean => MAGIC.every((byte, at) => bytes[at] === byte);
 
 /** Reads and decrypts a key file, for commands that are given its path. Faults: KEY_FILE, and those of reading. */
-export function readUnlocked(path: string, crypto: Pick<Crypto, 'openNow'>): Uint8Array {
+export function readDecryptedKeyFile(path: string, crypto: Pick<Crypto, 'openNow'>): Uint8Array {
   const bytes = readFileSync(path);
-  return isLocked(bytes) ? unlocked(bytes, path, crypto, operatorKey()) : bytes;
+  return isLocked(bytes) ? unlocked(bytes, path, crypto, readOperatorKey()) : bytes;
 }
 
 function unlocked(

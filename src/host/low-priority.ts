@@ -18,9 +18,9 @@ const GIVEN_MS = 1000;
  */
 const SESSION = '/proc/self/autogroup';
 
-export function giveWay(loads = () => readFileSync('/proc/loadavg', 'utf8')): void {
+export function lowerPriorityForShutdown(loads = () => readFileSync('/proc/loadavg', 'utf8')): void {
   try {
-    if (!isBusy(loads(), availableParallelism())) standBack();
+    if (!isMachineOverloaded(loads(), availableParallelism())) standBack();
   } catch {
     // Without /proc the priority stays as it is.
   }
@@ -30,7 +30,7 @@ export function giveWay(loads = () => readFileSync('/proc/loadavg', 'utf8')): vo
  * Whether the machine has more runnable threads than CPUs. `loads` is the content of `/proc/loadavg`: the averages of
  * 1, 5 and 15 minutes, then the current RUNNING/ALL threads.
  */
-export function isBusy(loads: string, processors: number): boolean {
+export function isMachineOverloaded(loads: string, processors: number): boolean {
   const [lastMinute = '', , , threads = ''] = loads.split(' ');
   // The calling thread is subtracted from the running ones.
   return Number(lastMinute) > processors || Number.parseInt(threads, 10) - 1 > processors;

@@ -34,7 +34,7 @@ export function hostRoutes(): string[] {
 /** The cached open file limit; 0 if there is no limit or the system is not Linux. */
 let openFilesMax: number | undefined;
 
-export function processFacts(): ProcessFacts {
+export function readProcessStats(): ProcessFacts {
   const { rss, heapUsed, heapTotal } = process.memoryUsage();
   const { user, system } = process.cpuUsage();
   let openFiles: number | undefined;
@@ -67,7 +67,7 @@ function firstLine(path: string): string {
   }
 }
 
-export function systemFacts(): {
+export function readSystemInfo(): {
   os: string;
   architecture: string;
   kernel: string;
@@ -87,7 +87,7 @@ export function systemFacts(): {
 }
 
 /** The IPv4 address of this node. Services route to addresses, so a host name is resolved here. Faults: CONFIG_INVALID. */
-export async function hostIpOf({ api, peer }: NodeConfig): Promise<string> {
+export async function resolveNodeHostIp({ api, peer }: NodeConfig): Promise<string> {
   const isEverywhere = api.host === ALL_ADDRESSES;
   const host = isEverywhere ? peer.advertise.slice(0, peer.advertise.lastIndexOf(':')) : api.host;
   try {

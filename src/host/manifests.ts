@@ -7,7 +7,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import { fileURLToPath } from 'node:url';
 import { parse } from 'yaml';
 import type { KubeObject } from '#src/api/object.ts';
-import { ROOT } from './dashboard-files.ts';
+import { INSTALL_ROOT_DIRECTORY } from './dashboard-files.ts';
 
 const FEDERATION = fileURLToPath(new URL('../../cluster-config/federation.jsonl', import.meta.url));
 const DIRECTORY = fileURLToPath(new URL('../../cluster-config/manifests/', import.meta.url));
@@ -40,7 +40,7 @@ function files(): File[] {
  * Converts YAML manifests to lines of JSON. A package ships its manifests in this form, and a checkout caches them next
  * to the bundled program, because parsing YAML takes a tenth of a cluster's first start.
  */
-export function linesOf(yaml: string): string {
+export function manifestToJsonLines(yaml: string): string {
   const objects = yaml.split(DOCUMENT_END).map((text) => parse(text) as KubeObject | null);
   return objects.flatMap((object) => (object === null ? [] : [`${JSON.stringify(object)}\n`])).join('');
 }
@@ -49,11 +49,15 @@ export function linesOf(yaml: string): string {
  * The path at which .build/join.ts caches the JSON lines of a manifest. The name is a hash of the content, so the lines
  * of an older manifest are never read.
  */
-export const linesFileOf = (yaml: string): string =>
-  join(ROOT, '.cache/manifests', `${createHash('sha256').update(yaml).digest('hex').slice(0, 16)}.jsonl`);
+export const manifestCachePath = (yaml: string): string =>
+  join(
+    INSTALL_ROOT_DIRECTORY,
+    '.cache/manifests',
+    `${createHash('sha256').update(yaml).digest('hex').slice(0, 16)}.jsonl`,
+  );
 
 function asLines(file: File): File {
-  const path = file.isJson ? undefined : linesFileOf(file.text);
+  const path = file.isJson ? undefined : manifestCachePath(file.text);
   if (path === undefined || !existsSync(path)) return file;
   const text = readFileSync(path, 'utf8');
   // A power cut can leave a new file empty, so an incomplete cache is ignored.

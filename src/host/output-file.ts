@@ -8,7 +8,7 @@ import { closeSync, constants, openSync, rmSync, type Stats, writeSync } from 'n
 import { access, chmod, chown, copyFile, lstat, open, readlink, realpath, rename, rm } from 'node:fs/promises';
 import { basename, dirname, join, resolve } from 'node:path';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { excludeFile } from './git-ignore.ts';
+import { gitExcludeFile } from './git-ignore.ts';
 
 /** The maximum number of symbolic links that are followed, as in Linux. */
 const LINKS_MAX = 40;
@@ -16,7 +16,7 @@ const OWNERS_MODE = 0o600;
 /** A process that was killed by a signal exits with this number plus the signal's number. */
 const SIGNALLED = 128;
 
-export type Write = (chunk: Uint8Array) => void;
+export type OutputChunkWriter = (chunk: Uint8Array) => void;
 
 export interface OutputOptions {
   /** If true, a new file is readable only by its owner, and git ignores it. */
@@ -25,7 +25,7 @@ export interface OutputOptions {
   check?: (path: string) => Promise<void>;
 }
 
-interface Place {
+interface OutputTarget {
   /** The path after all links are resolved. */
   path: string;
   /** The file's stats; undefined if it does not exist yet. */
@@ -36,11 +36,11 @@ interface Place {
 
 export class OutputFile {
   readonly #name: string;
-  readonly #place: Place;
+  readonly #place: OutputTarget;
   readonly #options: OutputOptions;
 
-  /** Do not call this directly; use `outputTo`. */
-  constructor(name: string, place: Place, options: OutputOptions) {
+  /** Do not call this directly; use `prepareOutputFile`. */
+  constructor(name: string, place: OutputTarget, options: OutputOptions) {
     this.#name = name;
     this.#place = place;
     this.#options = options;
@@ -57,12 +57,13 @@ export class OutputFile {
   }
 
   /** Writes the content. Faults: CLI_CANNOT_WRITE, and whatever `content` throws. */
-  async write(content: string | Uint8Array | ((write: Write) => Promise<void>)): Promise<void> {
+  async write(content: string | Uint8Array | ((write: OutputChunkWriter) => Promise<void>)): Promise<void> {
     const fill =
       typeof content === 'function'
         ? content
-        : (write: Write): void => write(typeof content === 'string' ? new TextEncoder().encode(content) : content);
-    if (this.#options.isSecret === true && this.#place.isReplaced) excludeFile(this.#place.path);
+        : (write: OutputChunkWriter): void =>
+            write(typeof content === 'string' ? new TextEncoder().encode(content) : content);
+    if (this.#options.isSecret === true && this.#place.isReplaced) gitExcludeFile(this.#place.path);
     if (this.#place.isReplaced) await this.#replace(fill, typeof content === 'function');
     else {
       const { path, facts } = this.#place;
@@ -72,7 +73,7 @@ export class OutputFile {
     }
   }
 
-  async #replace(fill: (write: Write) => Promise<void> | void, isSlow: boolean): Promise<void> {
+  async #replace(fill: (write: OutputChunkWriter) => Promise<void> | void, isSlow: boolean): Promise<void> {
     const { path, facts } = this.#place;
     const aside = asideOf(path);
     const remove = (): void => rmSync(aside, { force: true });
@@ -98,7 +99,7 @@ export class OutputFile {
   }
 
   /** Opens and fills a file. A regular file is durable when the promise resolves. */
-  async #fill(path: string, how: number, fill: (write: Write) => Promise<void> | void): Promise<void> {
+  async #fill(path: string, how: number, fill: (write: OutputChunkWriter) => Promise<void> | void): Promise<void> {
     const mode = this.#options.isSecret === true || this.#place.facts !== undefined ? OWNERS_MODE : 0o666;
     // Opening a pipe waits for a reader, which must not keep the process alive.
     const file = await this.#try(() => open(path, how, mode));
@@ -126,7 +127,7 @@ export class OutputFile {
 }
 
 /** Tests whether the file can be written, and leaves it unchanged. Faults: CLI_CANNOT_WRITE. */
-export async function outputTo(name: string, options: OutputOptions = {}): Promise<OutputFile> {
+export async function prepareOutputFile(name: string, options: OutputOptions = {}): Promise<OutputFile> {
   try {
     return new OutputFile(name, await tried(await placeOf(name)), options);
   } catch (error) {
@@ -134,8 +135,8 @@ export async function outputTo(name: string, options: OutputOptions = {}): Promi
   }
 }
 
-export async function writeOutput(name: string, content: string, options?: OutputOptions): Promise<void> {
-  await (await outputTo(name, options)).write(content);
+export async function writeOutputFile(name: string, content: string, options?: OutputOptions): Promise<void> {
+  await (await prepareOutputFile(name, options)).write(content);
 }
 
 function cannotWrite(name: string, error: unknown): Fault {
@@ -153,7 +154,7 @@ function cannotWrite(name: string, error: unknown): Fault {
  */
 const isOpenFile = (path: string): boolean => path.startsWith('/proc/');
 
-async function placeOf(name: string): Promise<Place> {
+async function placeOf(name: string): Promise<OutputTarget> {
   let path = resolve(name);
   for (let links = 0; links < LINKS_MAX; links += 1) {
     const directory = await realpath(dirname(path));
@@ -173,7 +174,7 @@ function noneIfMissing(error: NodeJS.ErrnoException): undefined {
   if (error.code !== 'ENOENT') throw error;
 }
 
-async function tried(place: Place): Promise<Place> {
+async function tried(place: OutputTarget): Promise<OutputTarget> {
   const { path, facts, isReplaced } = place;
   if (facts?.isDirectory() === true) throw new Error('it is a directory');
   // A pipe is only checked for access, because opening and closing it would signal the end of the data to its reader.

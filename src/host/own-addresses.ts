@@ -3,7 +3,7 @@ import { createServer } from 'node:net';
 import { Fault } from '#src/base/fault.ts';
 
 /** Tries to listen on an address. Returns the errno if that fails, or undefined if the port is free. */
-export function troubleAt(host: string, port: number): Promise<string | undefined> {
+export function probeListenError(host: string, port: number): Promise<string | undefined> {
   return new Promise((resolve) => {
     const server = createServer();
     server.once('error', (error: NodeJS.ErrnoException) => resolve(error.code ?? error.message));
@@ -15,11 +15,11 @@ export function troubleAt(host: string, port: number): Promise<string | undefine
  * Checks the node's addresses before it asks to join, because a node that cannot listen would become a member that
  * never responds. Faults: CLI_ADDRESS, CLI_PORT_TAKEN, CLI_PORT_FORBIDDEN.
  */
-export async function requireOwnAddresses(
+export async function requireListenableAddresses(
   places: readonly { host: string; port: number; use: string; flag: string }[],
 ): Promise<void> {
   for (const { host, port, use, flag } of places) {
-    const trouble = await troubleAt(host, port);
+    const trouble = await probeListenError(host, port);
     if (trouble === undefined) continue;
     const where = `${host}:${port} (${use})`;
     const [code, why] =

@@ -22,12 +22,12 @@ interface Mapping {
 let libc: Record<string, ForeignFunction> | false | undefined;
 
 /** Returns unneeded memory to the system, or does nothing where that is not possible. */
-export function giveBackMemory(): void {
+export function releaseUnusedMemory(): void {
   if (libc === false) return;
   try {
     libc ??= loadFfi().dlopen(null, FUNCTIONS).functions;
     libc['malloc_trim']!(0n);
-    for (const { start, bytes } of unchangedFiles(readFileSync('/proc/self/smaps', 'utf8')))
+    for (const { start, bytes } of findCleanFileMappings(readFileSync('/proc/self/smaps', 'utf8')))
       libc['madvise']!(start, bytes, MADV_DONTNEED);
   } catch {
     libc = false;
@@ -39,7 +39,7 @@ export function giveBackMemory(): void {
  * page is in no file and would be lost; it shows up as anonymous or swapped. No regular expressions are used, because
  * they would keep the text in memory until their next use.
  */
-export function unchangedFiles(smaps: string): Mapping[] {
+export function findCleanFileMappings(smaps: string): Mapping[] {
   const found: Mapping[] = [];
   let isFile = false;
   for (const line of smaps.split('\n')) {

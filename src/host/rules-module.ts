@@ -6,12 +6,12 @@ import { importUserModule, withModuleFormat } from '#src/drivers/user-modules.ts
 import { type RaftRules, TODAYS_RULES } from '#src/consensus/raft/rules.ts';
 
 /** Loads and validates Raft rules, reloading the module each time. Faults: LAB_RULES. */
-export async function rulesFrom(path: string | undefined): Promise<Partial<RaftRules> | undefined> {
+export async function loadRaftRules(path: string | undefined): Promise<Partial<RaftRules> | undefined> {
   if (path === undefined) return undefined;
   const refuse = (why: string): never => {
     throw new Fault('LAB_RULES', `${path} ${why}`, 'never');
   };
-  const rules = await exportOf(path);
+  const rules = await loadFreshModuleExport(path);
   if (typeof rules !== 'object' || rules === null) refuse("must have its rules as 'export default { … }'");
   const known = Object.keys(TODAYS_RULES);
   for (const [name, rule] of Object.entries(rules as object)) {
@@ -28,7 +28,7 @@ let readings = 0;
  * Loads the default export of a module, or a named one as in `policies.ts#bestFit`, without any state from an earlier
  * run. Node never frees a module, so many runs need several processes. Faults: LAB_RULES.
  */
-export async function exportOf(path: string | undefined): Promise<unknown> {
+export async function loadFreshModuleExport(path: string | undefined): Promise<unknown> {
   if (path === undefined) return undefined;
   // Node loads a module again when its URL differs.
   const mark = readings === 0 ? '' : `?reading=${readings}`;

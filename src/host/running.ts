@@ -9,7 +9,7 @@ import { errorMessageOf, type Fault, isFault } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { createClock } from '#src/drivers/clock.ts';
 import { END_PODS_MS, endingOf } from '#src/node/shutdown-steps.ts';
-import { giveWay } from './low-priority.ts';
+import { lowerPriorityForShutdown } from './low-priority.ts';
 
 /**
  * The deadline from the signal to the exit, even if something hangs. It is well before `kontiki down` (STOP_GRACE_MS)
@@ -28,7 +28,7 @@ const UMASK = 0o022;
 const CONFIG_EXIT_CODE = 2;
 const MISTAKE_EXIT_CODE = 70;
 
-export interface Running {
+export interface RunningNodeProcess {
   log: Log;
   node: { start(): Promise<void>; stop(options: { isGoingDown: boolean }): Promise<void> };
   /** Called when the node has started. */
@@ -45,13 +45,13 @@ export interface Running {
  * Runs the node until it has stopped, and then exits the process, which its open sockets and files would otherwise keep
  * alive. `make` receives the callback that the node calls when it cannot continue.
  */
-export async function runToEnd(
+export async function runNodeUntilExit(
   log: Log,
-  make: (onFatal: (fault: Fault) => void) => Promise<Omit<Running, 'log'>>,
+  make: (onFatal: (fault: Fault) => void) => Promise<Omit<RunningNodeProcess, 'log'>>,
 ): Promise<never> {
   process.umask(UMASK);
   const finished = Promise.withResolvers<number>();
-  const running: Running = {
+  const running: RunningNodeProcess = {
     log,
     ...(await make((fault) => {
       log.error(`this node cannot continue: ${fault.message}`, { code: fault.code });
@@ -83,7 +83,10 @@ export async function runToEnd(
   }
 }
 
-function stopOnSignals({ node, log, beginStop, stopped }: Running, finish: (exitCode: number) => void): void {
+function stopOnSignals(
+  { node, log, beginStop, stopped }: RunningNodeProcess,
+  finish: (exitCode: number) => void,
+): void {
   let isStopping = false;
   const stop = async (signal: string): Promise<void> => {
     // A second signal is ignored. npm forwards the signal that the terminal has already sent, which would stop this
@@ -104,7 +107,7 @@ function stopOnSignals({ node, log, beginStop, stopped }: Running, finish: (exit
       const isDown = await isGoingDown();
       // The priority is not lowered when the machine is shutting down, because others are then waiting for the Pods to
       // terminate.
-      if (!isDown) giveWay();
+      if (!isDown) lowerPriorityForShutdown();
       log.info(`stopping on ${signal}${isDown ? ', with all Pods: this machine is going down' : ''}`);
       if (isDown) {
         clearTimeout(deadline);

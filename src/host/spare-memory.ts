@@ -7,7 +7,7 @@ import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { createLoop } from '#src/base/loop.ts';
 import { unrefClock } from '#src/drivers/clock.ts';
-import { giveBackMemory } from './release-memory.ts';
+import { releaseUnusedMemory } from './release-memory.ts';
 
 /** Startup leaves about 20 MB of garbage, which is collected as soon as the process has been idle for this long. */
 const FIRST_CHECK_MS = 2500;
@@ -44,7 +44,7 @@ type Collect = (options: { type: 'major' | 'minor'; flavor: 'last-resort' | 'reg
  * Chooses the collection to run now. `use` is the fraction of a core that the process used recently, and `hasWorked` is
  * true if it was busy since the last full collection.
  */
-export function collectionFor(now: {
+export function chooseIdleCollection(now: {
   sinceAllMs: number;
   use: number;
   heapBytes: number;
@@ -57,18 +57,18 @@ export function collectionFor(now: {
 }
 
 /** Collects garbage while the process is idle, until it exits. */
-export function spareMemory(mayStandStill: () => boolean = () => true): void {
+export function startIdleGc(mayStandStill: () => boolean = () => true): void {
   let allMs = -Infinity;
   let lookedMs = performance.now();
   let used = process.cpuUsage();
   let hasWorked = false;
   const settledMs = lookedMs + SETTLED_MS;
-  const look = (): number | undefined => {
+  const collectIfIdle = (): number | undefined => {
     const nowMs = performance.now();
     const { user, system } = process.cpuUsage(used);
     const use = (user + system) / 1000 / (nowMs - lookedMs);
     hasWorked ||= use > IDLE_USE_MAX;
-    const collection = collectionFor({
+    const collection = chooseIdleCollection({
       sinceAllMs: allMs < settledMs && nowMs >= settledMs ? Infinity : nowMs - allMs,
       use,
       heapBytes: process.memoryUsage().heapUsed,
@@ -79,13 +79,13 @@ export function spareMemory(mayStandStill: () => boolean = () => true): void {
       hasWorked = false;
       allMs = nowMs;
       collector()({ type: 'major', flavor: 'last-resort' });
-      giveBackMemory();
+      releaseUnusedMemory();
     } else if (collection === 'young') collector()({ type: 'minor', flavor: 'regular' });
     lookedMs = performance.now();
     used = process.cpuUsage();
     return allMs === -Infinity && nowMs < settledMs ? FIRST_CHECK_MS : undefined;
   };
-  createLoop({ clock: unrefClock, look, pauseMs: CHECK_MS }).start(FIRST_CHECK_MS);
+  createLoop({ clock: unrefClock, look: collectIfIdle, pauseMs: CHECK_MS }).start(FIRST_CHECK_MS);
 }
 
 let known: Collect | undefined;

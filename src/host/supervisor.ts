@@ -21,7 +21,7 @@ export const isInstalledNode = (): boolean => process.env[INSTALLED_VARIABLE] ==
 /** Whether systemd runs the machine, detected as in sd_booted(3). */
 export const hasSystemd = (): boolean => existsSync('/run/systemd/system');
 
-export interface Unit {
+export interface SystemdUnit {
   /** The unit's name, such as `kontiki.service`. */
   name: string;
   /** True if the unit belongs to a user's service manager, not the system's. */
@@ -29,7 +29,7 @@ export interface Unit {
 }
 
 /** Finds the innermost service of a process in the text of `/proc/PID/cgroup`. */
-export function unitIn(cgroups: string): Unit | undefined {
+export function parseUnitFromCgroups(cgroups: string): SystemdUnit | undefined {
   const path = /^(?:0:|\d+:name=systemd):(.*)$/m;
   const own = cgroups.split('\n').flatMap((line) => path.exec(line)?.[1]?.split('/') ?? []);
   const name = own.findLast((part) => part.endsWith('.service'));
@@ -59,18 +59,21 @@ function procFile(pid: number, name: string): string {
  * The unit whose main process this is. A node started by a shell inside another service has none, because that service
  * must not be stopped.
  */
-export async function unitOf(pid: number): Promise<Unit | undefined> {
-  const unit = unitIn(procFile(pid, 'cgroup'));
+export async function findSystemdUnit(pid: number): Promise<SystemdUnit | undefined> {
+  const unit = parseUnitFromCgroups(procFile(pid, 'cgroup'));
   if (unit === undefined) return undefined;
   const { stdout } = await systemctl(unit, ASK_MS, 'show', '--property=MainPID', '--value');
   return [pid, launcherOf(pid)].includes(Number(stdout)) ? unit : undefined;
 }
 
 /** Restarts a unit. Faults: CLI_FORBIDDEN. */
-export const restartUnit = async (unit: Unit): Promise<void> => await orderUnit(unit, 'restart');
+export const restartUnit = async (unit: SystemdUnit): Promise<void> => await controlSystemdUnit(unit, 'restart');
 
 /** Runs a systemctl command on a unit. Faults: CLI_FORBIDDEN. */
-export async function orderUnit(unit: Unit, verb: 'start' | 'stop' | 'restart' | 'enable' | 'disable'): Promise<void> {
+export async function controlSystemdUnit(
+  unit: SystemdUnit,
+  verb: 'start' | 'stop' | 'restart' | 'enable' | 'disable',
+): Promise<void> {
   const { why } = await systemctl(unit, STOP_MS, '--no-ask-password', verb);
   if (why === undefined) return;
   const command = `systemctl ${unit.isOfUser ? '--user ' : ''}${verb} ${unit.name}`;
@@ -83,7 +86,7 @@ export async function reloadUnits(): Promise<void> {
   if (why !== undefined) throw new Fault('CLI_FORBIDDEN', `'systemctl daemon-reload' failed: ${why}`, 'never');
 }
 
-export interface UnitState {
+export interface SystemdUnitState {
   /** The pid of the unit's main process; 0 if it has none at the moment. */
   pid: number;
   /** True if the unit is running, or systemd is about to restart it. */
@@ -93,7 +96,7 @@ export interface UnitState {
 }
 
 /** Reads the state of a unit. Faults: CLI_FORBIDDEN. */
-export async function stateOf(unit: Unit): Promise<UnitState> {
+export async function readSystemdUnitState(unit: SystemdUnit): Promise<SystemdUnitState> {
   const { stdout, why } = await systemctl(unit, STOP_MS, 'show', '--property=MainPID,ActiveState,UnitFileState');
   if (why !== undefined) throw new Fault('CLI_FORBIDDEN', `'systemctl show ${unit.name}' failed: ${why}`, 'never');
   return {
@@ -104,7 +107,7 @@ export async function stateOf(unit: Unit): Promise<UnitState> {
 }
 
 /** The last lines that the unit's own processes have logged; empty if the journal cannot be read. */
-export async function lastLinesOf({ name, isOfUser }: Unit, count: number): Promise<string> {
+export async function readUnitJournalTail({ name, isOfUser }: SystemdUnit, count: number): Promise<string> {
   // The journal is synced first, because a process's last output may not have arrived yet.
   await call('journalctl', ['--sync'], ASK_MS);
   const match = `_SYSTEMD_${isOfUser ? 'USER_' : ''}UNIT=${name}`;
@@ -118,7 +121,7 @@ interface Outcome {
   why?: string;
 }
 
-const systemctl = async ({ name, isOfUser }: Unit, timeoutMs: number, ...words: string[]): Promise<Outcome> =>
+const systemctl = async ({ name, isOfUser }: SystemdUnit, timeoutMs: number, ...words: string[]): Promise<Outcome> =>
   await call('systemctl', [...(isOfUser ? ['--user'] : []), ...words, name], timeoutMs);
 
 async function call(program: string, args: string[], timeout: number): Promise<Outcome> {
@@ -142,7 +145,7 @@ export function journalLine(line: string): string {
  * Returns true if stderr is connected to the journal. The variable alone is not enough, because every child of a
  * service inherits it.
  */
-export function isToJournal(): boolean {
+export function isStderrJournal(): boolean {
   const stream = process.env['JOURNAL_STREAM'];
   if (stream === undefined) return false;
   try {

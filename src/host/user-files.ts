@@ -50,7 +50,8 @@ export function readSettingsDocument(path: string, what = 'the settings file'): 
 }
 
 /** Reads the value of a settings file. Faults: CONFIG_INVALID. */
-export const readSettings = (path: string, what?: string): unknown => readSettingsDocument(path, what).document.toJS();
+export const readSettingsFile = (path: string, what?: string): unknown =>
+  readSettingsDocument(path, what).document.toJS();
 
 function refuseAmbiguousNumbers({ document, lines }: YamlDocument): void {
   visit(document, {

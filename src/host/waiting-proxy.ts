@@ -10,7 +10,7 @@ import { HANDOVER_SOCKET, INGRESS_PROXY_FOLDER } from '#src/base/ports/socket-ha
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { dismissSocketOffer } from '#src/drivers/socket-handover.ts';
 import { processStartTime, signalUnlessGone } from '#src/drivers/system/process-identity.ts';
-import { isThere, writeClusterFile } from './cluster-files.ts';
+import { pathExistsOrThrow, writeClusterFile } from './cluster-files.ts';
 
 const SUCCESSOR_FILE = 'successor';
 /** How often the proxy checks the lock. A node needs longer than this from taking its lock to opening its ports. */
@@ -22,7 +22,7 @@ const EXIT_POLL_MS = 10;
 
 /** To be called before the node locks its data directory. */
 export async function announceSuccessor(data: string): Promise<void> {
-  if (!isThere(join(data, INGRESS_PROXY_FOLDER, HANDOVER_SOCKET))) return;
+  if (!pathExistsOrThrow(join(data, INGRESS_PROXY_FOLDER, HANDOVER_SOCKET))) return;
   // If the file cannot be written, the proxy exits and the ports are reopened.
   await writeClusterFile(join(data, INGRESS_PROXY_FOLDER, SUCCESSOR_FILE), String(process.pid)).catch(() => undefined);
 }

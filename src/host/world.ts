@@ -30,19 +30,19 @@ import { requireRoomForPods, type Resources } from '#src/node/capacity-settings.
 import type { NodeConfig } from '#src/node/config.ts';
 import type { HostUsage } from '#src/node/node.ts';
 import type { HostFacts, NodeOptions } from '#src/node/options.ts';
-import { placeOf } from './backup-place.ts';
-import { commitOf, programId } from './commit.ts';
-import type { KeepCode } from './compiled.ts';
+import { createBackupDiskInspector } from './backup-place.ts';
+import { findProgramCommit, programId } from './commit.ts';
+import type { SaveCodeCache } from './compiled.ts';
 import { createCredentialProviders } from './credential-providers.ts';
-import { createExaminer, examinedOf } from './examination/examination.ts';
+import { createExaminer, examinationConfigOf } from './examination/examination.ts';
 import { experimentFor } from './experiment.ts';
-import { hostDiskBytes, hostRoom } from './free-resources.ts';
-import { ignoreDirectory } from './git-ignore.ts';
-import { createImageDirectory } from './image-directory.ts';
-import { lockedKeys } from './locked-keys.ts';
+import { hostDiskBytes, measureHostFreeResources } from './free-resources.ts';
+import { gitIgnoreDirectory } from './git-ignore.ts';
+import { createImageDirectoryCache } from './image-directory.ts';
+import { withEncryptedKeyFiles } from './locked-keys.ts';
 import { forwardedPodPorts } from '#src/drivers/system/node-container.ts';
-import { hostRoutes, ipsForEngine, systemFacts } from './machine.ts';
-import { isInstalledNode, isToJournal, journalLine } from './supervisor.ts';
+import { hostRoutes, ipsForEngine, readSystemInfo } from './machine.ts';
+import { isInstalledNode, isStderrJournal, journalLine } from './supervisor.ts';
 import { readManifestFile } from './user-files.ts';
 
 /** zstd compression, which runs in the thread pool and is fast enough for a whole disk. */
@@ -51,7 +51,7 @@ const COMPRESSION: NonNullable<HostFacts['compression']> = {
   unpack: async (bytes, maxOutputLength) => await promisify(zstdDecompress)(bytes, { maxOutputLength }),
 };
 
-export interface HostOptions {
+export interface NodeProcessOptions {
   /** The node's data directory. */
   data: string;
   config: NodeConfig;
@@ -62,12 +62,12 @@ export interface HostOptions {
   /** Called when the node has started, and so no longer needs its join token. */
   joined?: (log: Log) => Promise<void>;
   /** Saves the code cache; present when the program runs from its bundled files. */
-  keepCode?: KeepCode | undefined;
+  keepCode?: SaveCodeCache | undefined;
 }
 
 /** Creates the drivers that every node gets, and the information about its machine. */
-export async function worldOf(
-  options: HostOptions,
+export async function createHostDrivers(
+  options: NodeProcessOptions,
   log: Log,
 ): Promise<Pick<NodeOptions, 'ports' | 'host' | 'replica' | 'rules'>> {
   const { data, config } = options;
@@ -87,13 +87,13 @@ export async function worldOf(
     log,
   });
   const experiment = await experimentFor(data, log);
-  ignoreDirectory(data);
-  const disk = lockedKeys(createDisk(data), createCrypto());
+  gitIgnoreDirectory(data);
+  const disk = withEncryptedKeyFiles(createDisk(data), createCrypto());
   const transport = createTransport();
   const kubeletFolder = join(resolve(data), 'kubelet');
   const isAlone = config.hostShare.count === 1;
   if (isAlone) linkKubeletDirectories({ directory: kubeletFolder, log: log.scope('plugins') });
-  const imageDirectory = createImageDirectory(clock, async () => await runtime.imageDirectory?.());
+  const imageDirectory = createImageDirectoryCache(clock, async () => await runtime.imageDirectory?.());
   return {
     ports: {
       clock,
@@ -120,7 +120,7 @@ export async function worldOf(
     host: {
       ...hostFacts(options, imageDirectory),
       selfTestImage: () => ensureSelfTestImage(runtime),
-      examine: createExaminer({ data, config: examinedOf(config), limited: choice.reason }),
+      examine: createExaminer({ data, config: examinationConfigOf(config), limited: choice.reason }),
     },
     ...experiment?.options,
   };
@@ -128,7 +128,7 @@ export async function worldOf(
 
 const machineResources = (): Resources => ({ cpuMillis: cpus().length * 1000, memoryBytes: totalmem() });
 
-function hostFacts({ data, ip }: HostOptions, imageDirectory: () => Promise<string | undefined>): HostFacts {
+function hostFacts({ data, ip }: NodeProcessOptions, imageDirectory: () => Promise<string | undefined>): HostFacts {
   return {
     ...machineResources(),
     // Without a limit, `constrainedMemory` is 0 or more than the machine has.
@@ -136,7 +136,7 @@ function hostFacts({ data, ip }: HostOptions, imageDirectory: () => Promise<stri
     diskBytes: hostDiskBytes(data),
     pid: process.pid,
     isInstalled: isInstalledNode(),
-    commit: commitOf(),
+    commit: findProgramCommit(),
     ip,
     ...ipsForEngine(),
     forwardedPorts: forwardedPodPorts(),
@@ -144,20 +144,20 @@ function hostFacts({ data, ip }: HostOptions, imageDirectory: () => Promise<stri
     openDirectory: createDisk,
     compression: COMPRESSION,
     archives: TAR_ARCHIVES,
-    placeOf: placeOf(data),
-    room: async () => hostRoom(data, await imageDirectory()),
+    placeOf: createBackupDiskInspector(data),
+    room: async () => measureHostFreeResources(data, await imageDirectory()),
     staticPods: () => staticPodFiles(data),
     logins: createCredentialProviders(data),
     routes: hostRoutes(),
     resolvers: () => parseResolvConf(hostResolvConf()),
-    system: systemFacts(),
+    system: readSystemInfo(),
   };
 }
 
 /** The log writer. Without a file the log goes to stderr, in the journal's format if stderr is the journal. */
-export function writerOf(file: string): { write?: (line: string) => void } {
+export function logWriterOptions(file: string): { write?: (line: string) => void } {
   if (file !== '') return { write: createLogFile(file) };
-  return isToJournal() ? { write: (line) => void process.stderr.write(journalLine(line)) } : {};
+  return isStderrJournal() ? { write: (line) => void process.stderr.write(journalLine(line)) } : {};
 }
 
 /** Measures the CPU time and memory of the machine, or only of this process if several nodes share the machine. */

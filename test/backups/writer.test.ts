@@ -5,7 +5,7 @@
 import test from 'ava';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { describeBackups } from '#src/cli/local/backups.ts';
-import { unmountedIn } from '#src/host/backup-place.ts';
+import { findUnmountedFstabEntry } from '#src/host/backup-place.ts';
 import { BACKUP_WRITE_METHOD, type BackupWriteRequest, serveBackups } from '#src/backups/writer.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 
@@ -25,7 +25,7 @@ const cases: [path: string, mounts: string, missing: string | undefined][] = [
 ];
 for (const [path, mounts, missing] of cases)
   test(`unmountedIn finds ${missing ?? 'nothing'} unmounted for the path ${path}`, (t) =>
-    t.is(unmountedIn(FSTAB, mounts, path), missing));
+    t.is(findUnmountedFstabEntry(FSTAB, mounts, path), missing));
 
 async function written(place: { isOnDataDisk: boolean; unmounted?: string }, wasApart: boolean): Promise<unknown> {
   let handle: ((from: string, payload: unknown) => Promise<unknown>) | undefined;

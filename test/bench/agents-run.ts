@@ -16,7 +16,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { NOT_READY_TAINT, UNREACHABLE_TAINT } from '#src/api/well-known.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { AGENT_STATUS } from '#src/host/last-addresses.ts';
+import { AGENT_STATUS_FILE } from '#src/host/last-addresses.ts';
 import type { AgentStatus } from '#src/node/agent/agent.ts';
 import type { NodeStatus } from '#src/node/node.ts';
 import type { AgentsOptions } from './agents.ts';
@@ -94,7 +94,7 @@ function call<T>({ ip: host }: Machine, path: string, body?: object): Promise<T>
 const list = async <T>(path: string, at = first): Promise<T[]> => (await call<{ items: T[] }>(at, path)).items;
 const replicaOf = async (server: Machine) => (await call<NodeStatus>(server, '/cluster/v1/status')).replica;
 const statusOf = ({ data }: Machine): AgentStatus =>
-  JSON.parse(readFileSync(join(data, AGENT_STATUS), 'utf8')) as AgentStatus;
+  JSON.parse(readFileSync(join(data, AGENT_STATUS_FILE), 'utf8')) as AgentStatus;
 
 /** Runs a step, and prints its duration and the CPU time that an agent used during it. */
 async function step(what: string, work: () => Promise<void>): Promise<void> {

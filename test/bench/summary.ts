@@ -20,7 +20,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
-import { commitOf } from '#src/host/commit.ts';
+import { findProgramCommit } from '#src/host/commit.ts';
 import { hasPrometheus, startPrometheus, type Prometheus } from '#test/telemetry/promql-server.ts';
 import { configMap, CONFIG_MAPS } from './api-cluster.ts';
 import { fill, measure, ourTrial, restartOfOne, startBoth, theirTrial, type Both, type Side } from './consensus.ts';
@@ -715,7 +715,7 @@ export async function summaryBench(options: { quick: boolean; keep: boolean; onl
   if (!keep) return;
   const { version } = JSON.parse(readFileSync(join(project, 'package.json'), 'utf8')) as { version: string };
   const rows = Object.fromEntries(played.flatMap(({ line, rounds, why }) => (why ? [] : [[line.name, rounds]])));
-  const release: Release = { version, commit: commitOf() ?? 'unknown', machine, rows };
+  const release: Release = { version, commit: findProgramCommit() ?? 'unknown', machine, rows };
   const short = (_key: string, value: unknown): unknown =>
     typeof value === 'number' ? Number(value.toPrecision(4)) : value;
   // Puts each round on one line, as the formatter requires.

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import { exportOf } from '#src/host/rules-module.ts';
+import { loadFreshModuleExport } from '#src/host/rules-module.ts';
 
 function projectWith(t: ExecutionContext, files: Record<string, string>): string {
   const folder = mkdtempSync(join(tmpdir(), 'kt-user-modules-'));
@@ -20,7 +20,10 @@ test.serial(
       'rules.ts': "import { next } from './counter.js';\nexport default next() as number;",
       'counter.js': 'let count = 0;\nexport const next = () => (count += 1);',
     });
-    t.deepEqual([await exportOf(join(folder, 'rules.ts')), await exportOf(join(folder, 'rules.ts'))], [1, 1]);
+    t.deepEqual(
+      [await loadFreshModuleExport(join(folder, 'rules.ts')), await loadFreshModuleExport(join(folder, 'rules.ts'))],
+      [1, 1],
+    );
   },
 );
 
@@ -28,5 +31,5 @@ test.serial('a user module with CommonJS syntax is loaded as CommonJS', async (t
   const folder = projectWith(t, {
     'rules.ts': "import type { A } from './a.ts';\nmodule.exports = { name: require('node:path').sep };",
   });
-  t.deepEqual(await exportOf(join(folder, 'rules.ts')), { name: '/' });
+  t.deepEqual(await loadFreshModuleExport(join(folder, 'rules.ts')), { name: '/' });
 });

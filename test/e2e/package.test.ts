@@ -4,7 +4,7 @@ import { existsSync, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { findEngine } from '#src/cli/local/preflight.ts';
-import { commitOf } from '#src/host/commit.ts';
+import { findProgramCommit } from '#src/host/commit.ts';
 import { VERSION } from '#src/node/version.ts';
 import { installPackage, npmPath } from '#test/support/installed-package.ts';
 import { createLab, isRoot, PROJECT, type Output } from '#test/support/lab.ts';
@@ -21,7 +21,7 @@ needs('npm', npmPath !== undefined, { serial: true })(
     try {
       const { app, typed } = await installPackage(lab);
       const version = await typed('node node_modules/kontiki/src/kontiki.js --version');
-      const commit = (commitOf(PROJECT) ?? '').slice(0, 7);
+      const commit = (findProgramCommit(PROJECT) ?? '').slice(0, 7);
       t.true(version.stdout.startsWith(`kontiki ${VERSION}+${commit}, `), version.stdout + version.stderr);
       t.regex(version.stdout, /, node 26\./);
       if (isRoot && process.arch === 'x64') {

@@ -7,7 +7,7 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { commitOf } from '#src/host/commit.ts';
+import { findProgramCommit } from '#src/host/commit.ts';
 import { VERSION, versionInfo, versionOf } from '#src/node/version.ts';
 
 const COMMIT = 'abc1234def'.repeat(4);
@@ -36,32 +36,32 @@ test('commitOf finds the commit of a checkout, a worktree and an archive, and no
   mkdirSync(join(main, 'src'), { recursive: true });
   for (const file of ['.gitattributes', 'src/commit.txt']) cpSync(file, join(main, file));
   git('init', '-q', '-b', 'main');
-  t.is(commitOf(main), undefined, 'before the first commit');
+  t.is(findProgramCommit(main), undefined, 'before the first commit');
   git('add', '.');
   git('commit', '-q', '-m', 'first');
   const head = git('rev-parse', 'HEAD');
-  t.is(commitOf(main), head);
+  t.is(findProgramCommit(main), head);
   git('pack-refs', '--all');
-  t.is(commitOf(main), head, 'in packed-refs');
+  t.is(findProgramCommit(main), head, 'in packed-refs');
   git('checkout', '-q', '--detach');
-  t.is(commitOf(main), head, 'of no branch');
+  t.is(findProgramCommit(main), head, 'of no branch');
 
   const worktree = join(folder, 'worktree');
   git('worktree', 'add', '-q', '-b', 'other', worktree);
   writeFileSync(join(worktree, 'more'), '');
   execFileSync('git', ['-C', worktree, 'add', '.']);
   execFileSync('git', ['-C', worktree, '-c', 'user.name=a', '-c', 'user.email=a@b', 'commit', '-q', '-m', 'second']);
-  t.is(commitOf(worktree), git('rev-parse', 'other'));
-  t.not(commitOf(worktree), head);
+  t.is(findProgramCommit(worktree), git('rev-parse', 'other'));
+  t.not(findProgramCommit(worktree), head);
 
   const archive = join(folder, 'archive');
   mkdirSync(archive);
   git('archive', '-o', join(folder, 'archive.tar'), 'HEAD');
   execFileSync('tar', ['-xf', join(folder, 'archive.tar'), '-C', archive]);
-  t.is(commitOf(archive), head);
+  t.is(findProgramCommit(archive), head);
 
   const copy = join(folder, 'copy');
   mkdirSync(join(copy, 'src'), { recursive: true });
   cpSync(join(main, 'src/commit.txt'), join(copy, 'src/commit.txt'));
-  t.is(commitOf(copy), undefined);
+  t.is(findProgramCommit(copy), undefined);
 });

@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
-import { broughtCode, runCompiled } from '#src/host/compiled.ts';
+import { runWithCodeCache, shippedCodeCachePath } from '#src/host/compiled.ts';
 
 interface Greeter {
   greet: (name: string) => string;
@@ -15,7 +15,7 @@ test('runCompiled uses the V8 code cache of an earlier run, and falls back to th
   t.teardown(() => rmSync(folder, { recursive: true }));
   const file = join(folder, 'greeter.cjs');
   writeFileSync(file, SCRIPT);
-  const first = runCompiled<Greeter>(file);
+  const first = runWithCodeCache<Greeter>(file);
   t.is(first.exports.greet('world'), 'hello/world');
   t.deepEqual(readdirSync(folder), ['greeter.cjs']);
   await first.keepCode(() => Promise.reject(new Error('a disk without space')));
@@ -25,7 +25,7 @@ test('runCompiled uses the V8 code cache of an earlier run, and falls back to th
   t.deepEqual(others, []);
   const code = readFileSync(join(folder, name));
   const isTaken = async (): Promise<boolean> => {
-    const next = runCompiled<Greeter>(file);
+    const next = runWithCodeCache<Greeter>(file);
     t.is(next.exports.greet('world'), 'hello/world');
     let isKept = true;
     await next.keepCode(() => Promise.resolve(void (isKept = false)));
@@ -36,13 +36,13 @@ test('runCompiled uses the V8 code cache of an earlier run, and falls back to th
   // A code cache shipped with the release serves the first start, and does not stop the node from saving its own cache.
   const brought = join(folder, 'brought.cjs');
   writeFileSync(brought, SCRIPT);
-  writeFileSync(broughtCode(brought), code);
+  writeFileSync(shippedCodeCachePath(brought), code);
   const saved: string[] = [];
-  const released = runCompiled<Greeter>(brought);
+  const released = runWithCodeCache<Greeter>(brought);
   t.is(released.exports.greet('world'), 'hello/world');
   await released.keepCode(async (path) => void saved.push(path));
   t.is(saved.length, 1);
-  t.not(saved[0], broughtCode(brought));
+  t.not(saved[0], shippedCodeCachePath(brought));
 
   // V8 would accept the second buffer and then crash the process.
   for (const damaged of [Buffer.from('no code'), Buffer.from(code).fill(0, code.length >> 1)]) {

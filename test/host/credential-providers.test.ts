@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { createCredentialProviders, durationMs } from '#src/host/credential-providers.ts';
+import { createCredentialProviders, parseCacheDurationMs } from '#src/host/credential-providers.ts';
 
 test('only the credential provider that matches the image is called, and its response is cached until it expires', async (t) => {
   const data = mkdtempSync(join(tmpdir(), 'kt-logins-'));
@@ -93,7 +93,7 @@ test('a credential provider with tokenAttributes is called per ServiceAccount, a
 });
 
 test('durationMs parses Go duration strings', (t) => {
-  t.is(durationMs('1h30m0s'), 5_400_000);
-  t.is(durationMs('250ms'), 250);
-  t.is(durationMs('0s'), 0);
+  t.is(parseCacheDurationMs('1h30m0s'), 5_400_000);
+  t.is(parseCacheDurationMs('250ms'), 250);
+  t.is(parseCacheDurationMs('0s'), 0);
 });

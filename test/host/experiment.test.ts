@@ -3,7 +3,7 @@ import { existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
-import { EXPERIMENT, experimentFor, OWNER } from '#src/host/experiment.ts';
+import { EXPERIMENT_ENV_VARIABLE, EXPERIMENT_OWNER_FILE, experimentFor } from '#src/host/experiment.ts';
 import { stopExperiment } from '#src/cli/lab/local-cluster.ts';
 import { restartUnlessStopped } from '#src/cli/lab/restarts.ts';
 import { createLog } from '#src/drivers/log/log.ts';
@@ -11,7 +11,7 @@ import { createLog } from '#src/drivers/log/log.ts';
 test('an inherited experiment variable does not enrol a node that this experiment did not start', async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'kontiki-door-'));
   t.teardown(() => {
-    delete process.env[EXPERIMENT];
+    delete process.env[EXPERIMENT_ENV_VARIABLE];
     rmSync(root, { recursive: true });
   });
   const data = join(root, 'n1');
@@ -19,22 +19,22 @@ test('an inherited experiment variable does not enrol a node that this experimen
   mkdirSync(data);
   t.is(await experimentFor(data, log), undefined);
   const tried = JSON.stringify({ settings: { electionMs: 100 } });
-  process.env[EXPERIMENT] = tried;
+  process.env[EXPERIMENT_ENV_VARIABLE] = tried;
   await t.throwsAsync(experimentFor(data, log), { code: 'CONFIG_INVALID' }, 'a cluster of somebody else');
-  writeFileSync(join(root, OWNER), 'made by kontiki lab\n{"settings":{}}\n');
+  writeFileSync(join(root, EXPERIMENT_OWNER_FILE), 'made by kontiki lab\n{"settings":{}}\n');
   await t.throwsAsync(experimentFor(data, log), { code: 'CONFIG_INVALID' }, 'a later experiment in the same place');
-  writeFileSync(join(root, OWNER), `made by kontiki lab\n${tried}\n`);
+  writeFileSync(join(root, EXPERIMENT_OWNER_FILE), `made by kontiki lab\n${tried}\n`);
   t.deepEqual((await experimentFor(data, log))?.options, { replica: { electionMs: 100 }, rules: undefined });
 });
 
 test('stopExperiment removes the owner file first, so that no node starts any more, and then the whole directory', async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'kontiki-door-'));
   t.teardown(() => rmSync(root, { recursive: true, force: true }));
-  writeFileSync(join(root, OWNER), 'made by kontiki lab\n{}\n');
+  writeFileSync(join(root, EXPERIMENT_OWNER_FILE), 'made by kontiki lab\n{}\n');
   const nodes = [{ name: 'n1', apiPort: 2, peerPort: 3 }];
   writeFileSync(join(root, 'cluster.json'), JSON.stringify({ version: 1, sharedPort: 1, runtime: 'process', nodes }));
   const ended = stopExperiment(root);
-  t.false(existsSync(join(root, OWNER)));
+  t.false(existsSync(join(root, EXPERIMENT_OWNER_FILE)));
   t.true(await ended);
   t.false(existsSync(root));
 });
@@ -42,8 +42,8 @@ test('stopExperiment removes the owner file first, so that no node starts any mo
 test('stopping an experiment waits for a node restart in progress, and no restart begins afterwards', async (t) => {
   const root = mkdtempSync(join(tmpdir(), 'kontiki-door-'));
   t.teardown(() => rmSync(root, { recursive: true, force: true }));
-  writeFileSync(join(root, OWNER), 'made by kontiki lab\n{}\n');
-  const isOn = () => existsSync(join(root, OWNER));
+  writeFileSync(join(root, EXPERIMENT_OWNER_FILE), 'made by kontiki lab\n{}\n');
+  const isOn = () => existsSync(join(root, EXPERIMENT_OWNER_FILE));
   const begun = Promise.withResolvers<void>();
   const spawned = Promise.withResolvers<void>();
   const steps: string[] = [];
@@ -58,7 +58,7 @@ test('stopping an experiment waits for a node restart in progress, and no restar
     return false;
   };
   await restartUnlessStopped(root, { isOn: isOver, start });
-  t.deepEqual(there, [[OWNER]], 'who comes after the end leaves no mark');
+  t.deepEqual(there, [[EXPERIMENT_OWNER_FILE]], 'who comes after the end leaves no mark');
   const restart = restartUnlessStopped(root, { isOn, start });
   await begun.promise;
   const ended = stopExperiment(root).then(() => steps.push('ended'));

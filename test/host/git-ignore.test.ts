@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { makeClusterDirectory } from '#src/host/cluster-files.ts';
-import { writeOutput } from '#src/host/output-file.ts';
+import { writeOutputFile } from '#src/host/output-file.ts';
 import { needs } from '#test/support/needs.ts';
 
 const withGit = needs('git', findProgram('git') !== undefined);
@@ -24,9 +24,9 @@ function folder(t: ExecutionContext): string {
 withGit('git ignores the data directory, even in a repository that is initialized later', async (t) => {
   const project = folder(t);
   await makeClusterDirectory(join(project, '.kontiki'));
-  await writeOutput(join(project, '.kontiki/kubeconfig'), 'key', { isSecret: true });
+  await writeOutputFile(join(project, '.kontiki/kubeconfig'), 'key', { isSecret: true });
   git(project, 'init', '-q');
-  await writeOutput(join(project, '.kontiki/n1.yaml'), 'token', { isSecret: true });
+  await writeOutputFile(join(project, '.kontiki/n1.yaml'), 'token', { isSecret: true });
   t.deepEqual(untracked(project), []);
   t.false(
     existsSync(join(project, '.git/info/exclude')) &&
@@ -48,8 +48,8 @@ withGit(
     git(project, 'init', '-q');
     mkdirSync(join(project, 'ops'));
     for (const name of ['cluster.key', 'cluster.key', 'ops/a [1] *.key ', '#!\\.key'])
-      await writeOutput(join(project, name), 'key', { isSecret: true });
-    for (const name of ['ops/cluster.key', 'results.json']) await writeOutput(join(project, name), 'no key');
+      await writeOutputFile(join(project, name), 'key', { isSecret: true });
+    for (const name of ['ops/cluster.key', 'results.json']) await writeOutputFile(join(project, name), 'no key');
     t.deepEqual(untracked(project), ['ops/cluster.key', 'results.json']);
     t.is(readFileSync(join(project, '.git/info/exclude'), 'utf8').split('\n/cluster.key\n').length, 2);
   },
@@ -63,9 +63,9 @@ withGit(
     git(project, 'init', '-q');
     git(project, 'commit', '-q', '--allow-empty', '-m', 'first');
     git(project, 'worktree', 'add', '-q', other);
-    await writeOutput(join(other, 'cluster.key'), 'key', { isSecret: true });
+    await writeOutputFile(join(other, 'cluster.key'), 'key', { isSecret: true });
     const module = JSON.stringify(import.meta.resolve('#src/host/git-ignore.ts'));
-    const program = `(await import(${module})).excludeStandardOutput()`;
+    const program = `(await import(${module})).gitExcludeStdoutFile()`;
     execFileSync('sh', ['-c', '"$0" -e "$1" > jane.kubeconfig', process.execPath, program], { cwd: other });
     t.deepEqual(untracked(other), process.platform === 'linux' ? [] : ['jane.kubeconfig']);
   },

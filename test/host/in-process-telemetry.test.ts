@@ -7,8 +7,8 @@ import { promisify } from 'node:util';
 import test from 'ava';
 
 const SCRIPT = `
-import { createWithin } from '#src/host/in-process-telemetry.ts';
-const within = createWithin(process.argv[1]);
+import { createInProcessTelemetry } from '#src/host/in-process-telemetry.ts';
+const within = createInProcessTelemetry(process.argv[1]);
 process.on('uncaughtException', (error) => console.log(within.hasFailed(error) ? 'spared' : 'ends', error.message));
 let isOver = false;
 const started = within.companions.start(

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
-import { credentialsIn } from '#src/host/kubeconfig-file.ts';
+import { parseKubeconfigAdmin } from '#src/host/kubeconfig-file.ts';
 import { createKubeconfigRenewal } from '#src/host/kubeconfig-renewal.ts';
 
 const textOf = (certificatePem: string): string =>
@@ -25,7 +25,7 @@ test("a revoked kubeconfig is replaced in the data directory and in the local cl
   const own = join(data, 'kubeconfig');
   const shared = join(above, 'kubeconfig');
   const admin = join(data, 'admin.json');
-  const read = (file: string): string | undefined => credentialsIn(readFileSync(file, 'utf8'))?.certificatePem;
+  const read = (file: string): string | undefined => parseKubeconfigAdmin(readFileSync(file, 'utf8'))?.certificatePem;
   writeFileSync(own, textOf('first'));
   writeFileSync(shared, textOf('first'));
   writeFileSync(admin, '{}');

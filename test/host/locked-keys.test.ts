@@ -6,7 +6,7 @@ import test, { type ExecutionContext } from 'ava';
 import { readIdentity, writeIdentity, type StoredNodeIdentity, type NodeKeys } from '#src/cluster/identity.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
-import { lockedKeys, operatorKey } from '#src/host/locked-keys.ts';
+import { readOperatorKey, withEncryptedKeyFiles } from '#src/host/locked-keys.ts';
 
 const KEY = new Uint8Array(32).fill(3);
 const identity = { version: 1, clusterId: 'c', nodeName: 'n1' } as StoredNodeIdentity;
@@ -26,7 +26,7 @@ test('with an operator key, pki.json is encrypted on disk, and an existing plain
   await writeIdentity(plain, identity, keys);
   t.true(text().includes('the-cluster-key'));
 
-  const disk = lockedKeys(plain, crypto, KEY);
+  const disk = withEncryptedKeyFiles(plain, crypto, KEY);
   await disk.lock();
   t.false(text().includes('the-cluster-key'));
   t.deepEqual(await readIdentity(disk, 'n1'), { identity, keys });
@@ -35,23 +35,29 @@ test('with an operator key, pki.json is encrypted on disk, and an existing plain
   t.is((await readIdentity(disk, 'n1'))?.keys.clusterKey, 'another');
   await disk.unlock();
 
-  const without = readIdentity(lockedKeys(plain, crypto, undefined), 'n1');
+  const without = readIdentity(withEncryptedKeyFiles(plain, crypto, undefined), 'n1');
   await t.throwsAsync(without, { code: 'KEY_FILE', message: /pki.json is locked .* KONTIKI_KEY_FILE/ });
-  const other = readIdentity(lockedKeys(plain, crypto, new Uint8Array(32)), 'n1');
+  const other = readIdentity(withEncryptedKeyFiles(plain, crypto, new Uint8Array(32)), 'n1');
   await t.throwsAsync(other, { code: 'KEY_FILE', message: /this is another key/ });
 });
 
 test('operatorKey reads a key file or a systemd credential, and rejects a short or missing key without printing it', (t) => {
   const directory = directoryOf(t);
-  t.is(operatorKey({}), undefined);
-  t.is(operatorKey({ CREDENTIALS_DIRECTORY: directory }), undefined);
+  t.is(readOperatorKey({}), undefined);
+  t.is(readOperatorKey({ CREDENTIALS_DIRECTORY: directory }), undefined);
   const path = join(directory, 'kontiki-key');
   writeFileSync(path, `${'k'.repeat(44)}\n`);
-  const key = operatorKey({ CREDENTIALS_DIRECTORY: directory });
+  const key = readOperatorKey({ CREDENTIALS_DIRECTORY: directory });
   t.is(key?.length, 32);
-  t.deepEqual(operatorKey({ KONTIKI_KEY_FILE: path }), key);
+  t.deepEqual(readOperatorKey({ KONTIKI_KEY_FILE: path }), key);
   writeFileSync(path, 'hunter2');
-  const short = t.throws(() => operatorKey({ KONTIKI_KEY_FILE: path }), { code: 'KEY_FILE', message: /less than 32/ });
+  const short = t.throws(() => readOperatorKey({ KONTIKI_KEY_FILE: path }), {
+    code: 'KEY_FILE',
+    message: /less than 32/,
+  });
   t.false(short?.message.includes('hunter2'));
-  t.throws(() => operatorKey({ KONTIKI_KEY_FILE: `${path}-none` }), { code: 'KEY_FILE', message: /cannot be read/ });
+  t.throws(() => readOperatorKey({ KONTIKI_KEY_FILE: `${path}-none` }), {
+    code: 'KEY_FILE',
+    message: /cannot be read/,
+  });
 });

@@ -5,7 +5,7 @@ import { spawn } from 'node:child_process';
 import { existsSync } from 'node:fs';
 import { text } from 'node:stream/consumers';
 import test from 'ava';
-import { isBusy } from '#src/host/low-priority.ts';
+import { isMachineOverloaded } from '#src/host/low-priority.ts';
 
 const SESSION = '/proc/self/autogroup';
 const PROGRAM = `
@@ -40,5 +40,5 @@ test('on a busy machine a stopping node keeps its priority, so that it still exi
     ['2.10 0.10 0.10 1/500 4242', true],
     ['0.10 0.10 0.10 4/500 4242', true],
   ] as const)
-    t.is(isBusy(loads, 2), want, loads);
+    t.is(isMachineOverloaded(loads, 2), want, loads);
 });

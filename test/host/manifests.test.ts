@@ -1,7 +1,7 @@
 /** Tests of the default objects of every cluster, which each new leader checks for. */
 import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
-import { linesOf, readManifests } from '#src/host/manifests.ts';
+import { manifestToJsonLines, readManifests } from '#src/host/manifests.ts';
 
 test('readManifests identifies each default object by its header and fully parses only the missing ones', async (t) => {
   const all = await readManifests();
@@ -16,7 +16,7 @@ test('readManifests identifies each default object by its header and fully parse
 });
 
 test('packaged manifest lines begin with type, name and namespace, so that an object is identified without parsing it all', (t) => {
-  const [role, binding, ...others] = linesOf(
+  const [role, binding, ...others] = manifestToJsonLines(
     `# A comment.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role

@@ -22,7 +22,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import { outputFlags, writeCommandOutputs } from '#src/cli/output-flags.ts';
-import { outputTo, writeOutput } from '#src/host/output-file.ts';
+import { prepareOutputFile, writeOutputFile } from '#src/host/output-file.ts';
 import { isFault } from '#src/base/fault.ts';
 
 function room(t: ExecutionContext): (name: string) => string {
@@ -35,12 +35,12 @@ const flagsOf = (values: Record<string, string>) => ({ values, positionals: [] }
 
 test('writeOutput creates files with the default mode, secret files with 0600, and keeps the mode of an existing file', async (t) => {
   const at = room(t);
-  await writeOutput(at('report'), 'a');
+  await writeOutputFile(at('report'), 'a');
   t.is(modeOf(at('report')), 0o666 & ~process.umask());
-  await writeOutput(at('secret'), 'a', { isSecret: true });
+  await writeOutputFile(at('secret'), 'a', { isSecret: true });
   t.is(modeOf(at('secret')), 0o600);
   chmodSync(at('secret'), 0o640);
-  await writeOutput(at('secret'), 'b', { isSecret: true });
+  await writeOutputFile(at('secret'), 'b', { isSecret: true });
   t.is(modeOf(at('secret')), 0o640);
   t.is(readFileSync(at('secret'), 'utf8'), 'b');
   t.deepEqual(readdirSync(at('.')), ['report', 'secret']);
@@ -53,21 +53,21 @@ test('writeOutput preserves symlinks, even dangling ones, and hard links, and re
   symlinkSync('there/file', at('link'));
   symlinkSync('link', at('link-to-link'));
   symlinkSync('there/none', at('to-nothing'));
-  for (const name of ['link-to-link', 'to-nothing']) await writeOutput(at(name), 'new');
+  for (const name of ['link-to-link', 'to-nothing']) await writeOutputFile(at(name), 'new');
   t.true(lstatSync(at('link')).isSymbolicLink() && lstatSync(at('to-nothing')).isSymbolicLink());
   t.deepEqual([readFileSync(at('there/file'), 'utf8'), readFileSync(at('there/none'), 'utf8')], ['new', 'new']);
   linkSync(at('there/file'), at('other-name'));
-  await writeOutput(at('there/file'), 'x');
+  await writeOutputFile(at('there/file'), 'x');
   t.is(readFileSync(at('other-name'), 'utf8'), 'x');
   symlinkSync('circle', at('circle'));
-  await t.throwsAsync(outputTo(at('circle')), { message: /circle cannot be written: more than 40 links/ });
+  await t.throwsAsync(prepareOutputFile(at('circle')), { message: /circle cannot be written: more than 40 links/ });
 });
 
 test('outputTo writes the text to a named pipe once, without sending the reader an early EOF', async (t) => {
   const at = room(t);
   execFileSync('mkfifo', [at('pipe')]);
   const read = readFile(at('pipe'), 'utf8');
-  const output = await outputTo(at('pipe'));
+  const output = await prepareOutputFile(at('pipe'));
   t.false(output.isPlain);
   await output.write('all of it');
   t.is(await read, 'all of it');
@@ -77,7 +77,7 @@ test('outputTo writes the text to a named pipe once, without sending the reader 
 test('writeOutput does not replace a device, and one full output does not stop writeAll from writing the others', async (t) => {
   const at = room(t);
   const before = lstatSync('/dev/full');
-  await writeOutput('/dev/null', 'a');
+  await writeOutputFile('/dev/null', 'a');
   t.true(lstatSync('/dev/null').isCharacterDevice());
   const outputs = await outputFlags(flagsOf({ csv: '/dev/full', json: at('json') }), ['csv', 'html', 'json']);
   t.false(await writeCommandOutputs(outputs, { csv: () => 'a', json: () => 'b' }));
@@ -87,7 +87,7 @@ test('writeOutput does not replace a device, and one full output does not stop w
 
 test('writeOutput to a redirected /dev/stdout appends after what was already printed', (t) => {
   const at = room(t);
-  const script = `import { writeOutput } from '#src/host/output-file.ts'; console.log('a table'); await writeOutput('/dev/stdout', 'data');`;
+  const script = `import { writeOutputFile } from '#src/host/output-file.ts'; console.log('a table'); await writeOutputFile('/dev/stdout', 'data');`;
   const run = [process.execPath, '--input-type=module', '-e', script];
   execFileSync('/bin/sh', ['-c', `"$@" > "$OUT"`, 'sh', ...run], { env: { ...process.env, OUT: at('out') } });
   t.is(readFileSync(at('out'), 'utf8'), 'a table\ndata');
@@ -104,16 +104,18 @@ test('outputFlags rejects an unwritable path before the work starts, names the f
   symlinkSync('file', at('link'));
   await refused({ csv: at('file'), json: at('link') }, /^--csv and --json name one file/);
   t.is(readFileSync(at('file'), 'utf8'), 'old');
-  await outputTo(at('new'));
+  await prepareOutputFile(at('new'));
   t.false(existsSync(at('new')));
 });
 
 test('an output file keeps its old content when writing or verifying the new content fails', async (t) => {
   const at = room(t);
   writeFileSync(at('file'), 'old');
-  const output = await outputTo(at('file'), { check: () => Promise.reject(new Error('it does not read back')) });
+  const output = await prepareOutputFile(at('file'), {
+    check: () => Promise.reject(new Error('it does not read back')),
+  });
   await t.throwsAsync(output.write('new'), { message: 'it does not read back' });
-  const broken = await outputTo(at('file'));
+  const broken = await prepareOutputFile(at('file'));
   const failing = broken.write(async (write) => {
     write(new Uint8Array(9));
     throw new Error('the node is gone');
@@ -121,5 +123,5 @@ test('an output file keeps its old content when writing or verifying the new con
   await t.throwsAsync(failing, { message: 'the node is gone' });
   t.is(readFileSync(at('file'), 'utf8'), 'old');
   t.deepEqual(readdirSync(at('.')), ['file']);
-  t.true(isFault(await t.throwsAsync(outputTo(at('file/x'))), 'CLI_CANNOT_WRITE'));
+  t.true(isFault(await t.throwsAsync(prepareOutputFile(at('file/x'))), 'CLI_CANNOT_WRITE'));
 });

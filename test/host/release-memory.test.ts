@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import test from 'ava';
-import { giveBackMemory, unchangedFiles } from '#src/host/release-memory.ts';
+import { findCleanFileMappings, releaseUnusedMemory } from '#src/host/release-memory.ts';
 
 const mapping = (head: string, { anonymous = 0, swap = 0 } = {}): string =>
   [head, 'Size: 8 kB', 'Rss: 8 kB', `Anonymous: ${anonymous} kB`, 'AnonHugePages: 0 kB', `Swap: ${swap} kB`].join('\n');
@@ -20,7 +20,7 @@ for (const [what, text, isGivenBack] of [
   test(`${isGivenBack ? 'given back' : 'kept'}: ${what}`, (t) => {
     const around = mapping('9000-a000 rw-p 00000000 00:00 0 [heap]', { anonymous: 4 });
     t.deepEqual(
-      unchangedFiles(`${around}\n${text}\n${around}\n`),
+      findCleanFileMappings(`${around}\n${text}\n${around}\n`),
       isGivenBack ? [{ start: 0x1000n, bytes: 0x2000n }] : [],
     );
   });
@@ -30,7 +30,7 @@ const filePagesKb = (): number => Number(/^RssFile:\s+(\d+)/m.exec(readFileSync(
 if (process.platform === 'linux')
   test('giveBackMemory reduces the resident file-backed pages, and the process keeps working', (t) => {
     const before = filePagesKb();
-    giveBackMemory();
+    releaseUnusedMemory();
     t.true(filePagesKb() < before);
     // Code that is called now is paged in from the executable again.
     t.is(new Intl.NumberFormat('en').format(1234.5), '1,234.5');

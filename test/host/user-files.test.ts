@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { loadExperimentFile } from '#src/cli/lab/file.ts';
-import { readSettings } from '#src/host/user-files.ts';
+import { readSettingsFile } from '#src/host/user-files.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'kontiki-files-'));
 test.after.always(() => rmSync(folder, { recursive: true, force: true }));
@@ -35,7 +35,7 @@ const SAME: Record<string, (text: string) => string | Buffer> = {
 };
 for (const [form, save] of Object.entries(SAME))
   test(`a settings or experiment file is parsed like the clean file: ${form}`, async (t) => {
-    t.deepEqual(readSettings(fileWith(save(SETTINGS))), { name: 'a', times: { podEvictionMs: 300_000 } });
+    t.deepEqual(readSettingsFile(fileWith(save(SETTINGS))), { name: 'a', times: { podEvictionMs: 300_000 } });
     const path = fileWith(EXPERIMENT);
     const clean = await loadExperimentFile(path);
     writeFileSync(path, save(EXPERIMENT));
@@ -55,7 +55,7 @@ const REFUSED: Record<string, [(text: string) => string | Buffer, RegExp]> = {
 };
 for (const [form, [save, message]] of Object.entries(REFUSED))
   test(`a settings or experiment file is rejected with the cause: ${form}`, async (t) => {
-    t.throws(() => readSettings(fileWith(save(SETTINGS))), { code: 'CONFIG_INVALID', message });
+    t.throws(() => readSettingsFile(fileWith(save(SETTINGS))), { code: 'CONFIG_INVALID', message });
     await t.throwsAsync(loadExperimentFile(fileWith(save(EXPERIMENT))), { message });
   });
 
@@ -65,5 +65,5 @@ test('a decimal number is rejected only when its dot could be a thousands separa
   await t.notThrowsAsync(experiment('load: { writesPerSecond: 200.500 }'));
   await t.throwsAsync(experiment('load: { writesPerSecond: 1.500 }'), { message: /may mean 1500 or 1\.5;/ });
   await t.throwsAsync(experiment('faults: [{ kill: leader, at: 1.500ms }]'), { message: /may mean 1500ms or 1\.5ms;/ });
-  t.deepEqual(readSettings(fileWith("labels: { release: '1.100' }")), { labels: { release: '1.100' } });
+  t.deepEqual(readSettingsFile(fileWith("labels: { release: '1.100' }")), { labels: { release: '1.100' } });
 });

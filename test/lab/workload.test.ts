@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
-import { exportOf } from '#src/host/rules-module.ts';
+import { loadFreshModuleExport } from '#src/host/rules-module.ts';
 import type { Outcome, Run, WorkloadOf } from '#src/lab/experiment.ts';
 import { playWorkload, type GpuNode, type GpuPod } from '#src/lab/workload/play.ts';
 import { drawWorkload, Fragments, readWorkload, type Workload } from '#src/lab/workload/workload.ts';
@@ -62,7 +62,9 @@ test('no example GPU policy overcommits a GPU, and `descend` leaves less fragmen
   t.is(POLICIES.length, 6);
   const left = new Map<string, number>();
   for (const name of POLICIES) {
-    const policy = (await exportOf(`${rules}#${name}`)) as { gpu?: (pod: GpuPod, node: GpuNode) => number };
+    const policy = (await loadFreshModuleExport(`${rules}#${name}`)) as {
+      gpu?: (pod: GpuPod, node: GpuNode) => number;
+    };
     const seen = (pod: GpuPod, node: GpuNode): number => {
       t.true(node.gpus.every((free) => free >= 0 && free <= 1000));
       const least = node.gpus.findIndex((free) => free >= pod.gpus.share);
@@ -73,7 +75,9 @@ test('no example GPU policy overcommits a GPU, and `descend` leaves less fragmen
     left.set(name, values['gpuFragments'] ?? NaN);
   }
   t.true((left.get('descend') ?? NaN) < (left.get('random') ?? NaN), JSON.stringify([...left]));
-  await t.throwsAsync(exportOf(`${rules}#worstFit`), { message: /has no export 'worstFit'; there are .*bestFit/ });
+  await t.throwsAsync(loadFreshModuleExport(`${rules}#worstFit`), {
+    message: /has no export 'worstFit'; there are .*bestFit/,
+  });
 });
 
 test('gpuWeight changes the placement of the bin-packing scheduler, and a workload run is deterministic', (t) => {

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import type { ClientCertificateView } from '#src/cluster/access.ts';
 import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
-import { type Credentials, serversIn } from '#src/host/kubeconfig-file.ts';
+import { type KubeconfigAdminCredentials, listKubeconfigServers } from '#src/host/kubeconfig-file.ts';
 import { formatTextTable } from '../help.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
 import { requestIfSupported } from '../local/admin.ts';
@@ -16,7 +16,7 @@ import {
   UsageError,
 } from '../usage.ts';
 import { parseValiditySeconds } from './token.ts';
-import { excludeStandardOutput } from '#src/host/git-ignore.ts';
+import { gitExcludeStdoutFile } from '#src/host/git-ignore.ts';
 import { usesProcessRuntime } from '#src/api/isolation.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
@@ -53,9 +53,11 @@ export async function accessCommand(args: string[]): Promise<number> {
 
   if (task === 'create') {
     const scope = scopeIn(flags);
-    const made = (await ask('POST', PATH, { name, lifeSeconds, ...scope })) as Credentials & { id: string };
-    const servers = serversIn(readFileSync(layout.kubeconfig, 'utf8'));
-    excludeStandardOutput();
+    const made = (await ask('POST', PATH, { name, lifeSeconds, ...scope })) as KubeconfigAdminCredentials & {
+      id: string;
+    };
+    const servers = listKubeconfigServers(readFileSync(layout.kubeconfig, 'utf8'));
+    gitExcludeStdoutFile();
     // Only the kubeconfig goes to standard output, for `> FILE`.
     process.stdout.write(
       kubeconfigText({

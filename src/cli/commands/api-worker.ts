@@ -9,7 +9,7 @@ import { createWebKeys } from '#src/drivers/crypto/web-keys.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createUnixSocketForwarder } from '#src/drivers/http/unix-socket-forward.ts';
 import { createRandom } from '#src/drivers/random.ts';
-import { spareMemory } from '#src/host/spare-memory.ts';
+import { startIdleGc } from '#src/host/spare-memory.ts';
 import { createApiWorker, type ToWorker } from '#src/node/api-workers/worker.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
@@ -41,6 +41,6 @@ export async function apiWorkerCommand(): Promise<number> {
   // Exit when the server disconnects. Signals are ignored, because a terminal sends them to both processes.
   process.on('disconnect', () => void worker.stop().then(() => finished.resolve(0)));
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => undefined);
-  spareMemory();
+  startIdleGc();
   process.exit(await finished.promise);
 }

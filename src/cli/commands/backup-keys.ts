@@ -3,9 +3,9 @@ import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { isThere } from '#src/host/cluster-files.ts';
-import { readUnlocked } from '#src/host/locked-keys.ts';
-import { writeOutput } from '#src/host/output-file.ts';
+import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
+import { readDecryptedKeyFile } from '#src/host/locked-keys.ts';
+import { writeOutputFile } from '#src/host/output-file.ts';
 import { backupKeyId, readBackupKey } from '#src/backups/backup-key.ts';
 import type { BackupHeader } from '#src/backups/backup.ts';
 
@@ -17,7 +17,7 @@ const SUFFIX = '.key';
  */
 export async function saveBackupKey(backup: string, key: string): Promise<string> {
   const path = `${backup}${SUFFIX}`;
-  if (!isThere(path)) await writeOutput(path, key, { isSecret: true });
+  if (!pathExistsOrThrow(path)) await writeOutputFile(path, key, { isSecret: true });
   // An existing file is fine if it has the same key, as it does for an earlier backup of this cluster or of the cluster
   // that this one was restored from.
   else if (statSync(path).isDirectory() || !isSameKey(path, key)) {
@@ -33,7 +33,7 @@ export async function saveBackupKey(backup: string, key: string): Promise<string
 
 /** Reads a backup key from a file. Faults: BACKUP_KEY, KEY_FILE. */
 const keyIn = (path: string, keyId?: string): string =>
-  readBackupKey(new TextDecoder().decode(readUnlocked(path, createCrypto())), path, keyId);
+  readBackupKey(new TextDecoder().decode(readDecryptedKeyFile(path, createCrypto())), path, keyId);
 
 function isSameKey(path: string, key: string): boolean {
   try {
@@ -53,7 +53,7 @@ export function keyForBackup(backup: string, { clusterId, keyId }: BackupHeader,
   const where =
     `name it with --key FILE: 'snapshot save' wrote it to a file that ends with ${SUFFIX}, 'kontiki secrets key FILE' writes it ` +
     `while the cluster runs, and pki.json in the data directory of each member of cluster ${clusterId} has it, too`;
-  if (!isThere(path) || statSync(path).isDirectory())
+  if (!pathExistsOrThrow(path) || statSync(path).isDirectory())
     throw new Fault('BACKUP_KEY', `the backup is encrypted, and its key is not in ${path}; ${where}`, 'never');
   const key = keyIn(path, keyId);
   if (backupKeyId(key) !== keyId) {

@@ -6,8 +6,8 @@ import { type BackupSettings, checkBackupSettings } from '#src/backups/settings.
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { isRecord } from '#src/base/is-record.ts';
 import { CLUSTER_SETTINGS_RESOURCE, SETTINGS_NAME, SETTINGS_NAMESPACE } from '#src/client/cluster-settings.ts';
-import { isThere } from '#src/host/cluster-files.ts';
-import { writeOutput } from '#src/host/output-file.ts';
+import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
+import { writeOutputFile } from '#src/host/output-file.ts';
 import { readTextFile } from '#src/host/user-files.ts';
 import { type AdminApiClient, openAdminApiClient } from '../check/api.ts';
 import type { ScheduledBackupStatus } from '../local/backups.ts';
@@ -79,7 +79,12 @@ export async function scheduleBackups(
     throw new UsageError(errorMessageOf(error).replace(/^'?schedule'?/, '--at'));
   }
   if (node !== '') await requireNode(api, node);
-  if (bucket === undefined && node === shape.nodes[0]?.name && isThere(directory) && !statSync(directory).isDirectory())
+  if (
+    bucket === undefined &&
+    node === shape.nodes[0]?.name &&
+    pathExistsOrThrow(directory) &&
+    !statSync(directory).isDirectory()
+  )
     throw new UsageError(
       `${place} is a file; name a folder for the backups, or a bucket as https://HOST/BUCKET/PREFIX/`,
     );
@@ -134,7 +139,7 @@ async function requireNode(api: AdminApiClient, node: string): Promise<void> {
  * is never overwritten. Faults: CLI_FILE_EXISTS.
  */
 async function saveKey(file: string, key: string): Promise<void> {
-  if (!isThere(file)) return await writeOutput(file, key, { isSecret: true });
+  if (!pathExistsOrThrow(file)) return await writeOutputFile(file, key, { isSecret: true });
   if (!holdsKey(file, key))
     throw new Fault(
       'CLI_FILE_EXISTS',

@@ -9,7 +9,7 @@ import { createWebKeys } from '#src/drivers/crypto/web-keys.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createPolicies } from '#src/drivers/policies/policies.ts';
 import { createRandom } from '#src/drivers/random.ts';
-import { spareMemory } from '#src/host/spare-memory.ts';
+import { startIdleGc } from '#src/host/spare-memory.ts';
 import type { ToProcess } from '#src/node/controller-process/messages.ts';
 import { createControllerProcess } from '#src/node/controller-process/process.ts';
 import { UsageError } from '../usage.ts';
@@ -41,7 +41,7 @@ export async function controllerProcessCommand(): Promise<number> {
   // sends them to both processes.
   process.on('disconnect', () => finished.resolve(0));
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => undefined);
-  spareMemory();
+  startIdleGc();
   const code = await finished.promise;
   controllers.stop();
   process.exit(code);

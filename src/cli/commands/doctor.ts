@@ -5,7 +5,7 @@ import type { DiagnosticFinding } from '#src/cluster/findings.ts';
 import type { Examination } from '#src/node/examination.ts';
 import { isFault, type Fault, errorMessageOf } from '#src/base/fault.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
-import { isThere } from '#src/host/cluster-files.ts';
+import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { readAdminCredentials, requestNode, requestWithFailover } from '../local/admin.ts';
 import { readAgentStatusFile } from '../local/agent-status.ts';
 import {
@@ -19,7 +19,7 @@ import { hasIdentity, hasSupervisor, startAdvice } from '../machine/machine.ts';
 import { findSupervisor } from '../machine/supervisor.ts';
 import { DATA_FLAG, dataFlagSuffix, JSON_FLAG, readFlags, textFlag } from '../usage.ts';
 import { readProblemsFile } from '#src/host/problems-file.ts';
-import { stateOf } from '#src/host/supervisor.ts';
+import { readSystemdUnitState } from '#src/host/supervisor.ts';
 import { healthFindings } from '#src/node/health/findings.ts';
 import { clusterStatus, type ClusterStatus } from './status.ts';
 
@@ -85,7 +85,7 @@ async function examined(layout: ClusterFileLayout): Promise<{ nodes: Examination
  */
 async function examineSilentNode(layout: ClusterFileLayout): Promise<DiagnosticFinding[] | undefined> {
   const { directory } = layout;
-  if (isThere(layout.shapeFile) || !(hasSupervisor(directory) || hasIdentity(directory))) return undefined;
+  if (pathExistsOrThrow(layout.shapeFile) || !(hasSupervisor(directory) || hasIdentity(directory))) return undefined;
   const isRunning = (await dataDirectoryHolderPid(directory)) !== undefined;
   if (isRunning && (readAgentStatusFile(directory) !== undefined || (await ownNodeAnswers(layout)))) return undefined;
   const supervisor = await findSupervisor(directory);
@@ -112,7 +112,9 @@ async function bootFindings({ directory }: ClusterFileLayout): Promise<Diagnosti
   const warning = { check: 'boot', level: 'warning', measured: "this machine's node does not start at boot" } as const;
   const { unit } = supervisor;
   if (unit !== undefined)
-    return (await stateOf(unit)).isEnabled ? [] : [{ ...warning, remedy: `systemctl enable ${unit.name}` }];
+    return (await readSystemdUnitState(unit)).isEnabled
+      ? []
+      : [{ ...warning, remedy: `systemctl enable ${unit.name}` }];
   const { lastHostOf } = await import('../machine/preflight.ts');
   const { whyNoUnit } = await import('../machine/install.ts');
   const host = lastHostOf(directory);
@@ -121,7 +123,7 @@ async function bootFindings({ directory }: ClusterFileLayout): Promise<Diagnosti
 }
 
 async function ownNodeAnswers(layout: ClusterFileLayout): Promise<boolean> {
-  if (!hasIdentity(layout.directory) || !isThere(layout.kubeconfig)) return false;
+  if (!hasIdentity(layout.directory) || !pathExistsOrThrow(layout.kubeconfig)) return false;
   const [own] = readClusterTopology(layout).nodes;
   const request = { method: 'GET', path: '/cluster/v1/status', timeoutMs: OWN_TIMEOUT_MS };
   return own !== undefined && (await requestNode(readAdminCredentials(layout), own, request)) !== undefined;

@@ -6,8 +6,8 @@ import { basename, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
-import { isThere } from '#src/host/cluster-files.ts';
-import { stateOf, type Unit } from '#src/host/supervisor.ts';
+import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
+import { readSystemdUnitState, type SystemdUnit } from '#src/host/supervisor.ts';
 import { writeDownNotice } from '../local/down-notice.ts';
 import { type ClusterFileLayout, clusterFileLayoutOf, readLocalTopology } from '../local/layout.ts';
 import { processStartTimeOf, runningPid, stopNodeProcess } from '../local/processes.ts';
@@ -34,8 +34,9 @@ export async function downCommand(args: string[]): Promise<number> {
   const layout = clusterFileLayoutOf(textFlag(flags, 'data', ''));
   const keep = flags.values['keep'] === true;
   const isNode =
-    hasSupervisor(layout.directory) || ['identity.json', 'lock'].some((name) => isThere(join(layout.directory, name)));
-  if (isNode && !isThere(layout.shapeFile)) return await endServer(layout.directory, keep);
+    hasSupervisor(layout.directory) ||
+    ['identity.json', 'lock'].some((name) => pathExistsOrThrow(join(layout.directory, name)));
+  if (isNode && !pathExistsOrThrow(layout.shapeFile)) return await endServer(layout.directory, keep);
   const code = await stopAllNodes(layout, { keep });
   await writeDownNotice(layout);
   return code;
@@ -75,7 +76,7 @@ async function endServer(directory: string, keep: boolean): Promise<number> {
   const by = unit === undefined ? '' : ` by its unit ${unit.name}`;
   const ended = pid === undefined ? 'no node was running' : `stopped the node (pid ${pid})${by}`;
   console.log(`  ${ended}${keep || !isClean ? '' : '; its containers and their network are removed, its data stays'}`);
-  if (unit !== undefined && (await stateOf(unit)).isEnabled)
+  if (unit !== undefined && (await readSystemdUnitState(unit)).isEnabled)
     console.log(withUserInvocation(`  'kontiki up${dataFlagSuffix(directory)}' starts it again, and so does a reboot`));
   return isClean ? 0 : 1;
 }
@@ -87,7 +88,7 @@ async function endServer(directory: string, keep: boolean): Promise<number> {
 export async function stopNode(
   directory: string,
   keep: boolean,
-): Promise<{ unit: Unit | undefined; isClean: boolean }> {
+): Promise<{ unit: SystemdUnit | undefined; isClean: boolean }> {
   const pid = await dataDirectoryHolderPid(directory);
   const started = pid === undefined ? undefined : processStartTimeOf(pid);
   const supervisor = await findSupervisor(directory);

@@ -21,7 +21,7 @@ import {
 } from '../usage.ts';
 import { parseValiditySeconds } from './token.ts';
 import { FederationRelay } from '#src/federation/relay/relay.ts';
-import { spareMemory } from '#src/host/spare-memory.ts';
+import { startIdleGc } from '#src/host/spare-memory.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 
 const TIMEOUT_MS = 60_000;
@@ -276,7 +276,7 @@ export async function federationRelayCommand(): Promise<number> {
     void succession.then((one) => one.outlive(relay)).then(() => finished.resolve(0));
   });
   for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => undefined);
-  spareMemory();
+  startIdleGc();
   // Ignore write errors on stderr, which has no reader once the node has exited.
   process.stderr.on('error', () => undefined);
   process.exit(await finished.promise);

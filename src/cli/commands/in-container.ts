@@ -6,8 +6,8 @@ import { randomUUID } from 'node:crypto';
 import { basename, dirname, join, posix, resolve } from 'node:path';
 import { Writable } from 'node:stream';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { isThere } from '#src/host/cluster-files.ts';
-import { outputTo } from '#src/host/output-file.ts';
+import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
+import { prepareOutputFile } from '#src/host/output-file.ts';
 import { writeDownNotice } from '../local/down-notice.ts';
 import { abortOnInterrupt } from '../local/interruption.ts';
 import { type ClusterFileLayout, clusterFileLayoutOf, readContainerRecord } from '../local/layout.ts';
@@ -68,7 +68,7 @@ export async function runInContainer(
     if (command === 'report') return await runWithOutput(container, inside, positionals[0]);
     if (command !== 'snapshot') return await runKontikiInContainer(container, inside);
     const [, file] = positionals;
-    if (file !== undefined && isThere(file) && (await outputTo(file)).isPlain)
+    if (file !== undefined && pathExistsOrThrow(file) && (await prepareOutputFile(file)).isPlain)
       throw new Fault('CLI_FILE_EXISTS', `${resolve(file)} already exists; name another file`, 'never');
     return await runWithOutput(container, inside, file);
   } finally {
@@ -137,7 +137,7 @@ async function runWithOutput(container: NodeContainer, args: string[], file: str
   const target = file === undefined ? process.cwd() : dirname(resolve(file));
   // Fail before running the command if the file cannot be written. If the output is a pipe, it must receive only the
   // file and none of the messages.
-  const isPlain = file === undefined || (await outputTo(file)).isPlain;
+  const isPlain = file === undefined || (await prepareOutputFile(file)).isPlain;
   const inside = file === undefined ? args : args.with(args.lastIndexOf(file), posix.join(folder, basename(file)));
   await execAndCaptureOutput(engine, name, { command: ['mkdir', '-m', '700', folder] });
   try {
@@ -160,7 +160,7 @@ async function runWithOutput(container: NodeContainer, args: string[], file: str
 }
 
 async function copyOut({ engine, name }: NodeContainer, inside: string, file: string): Promise<void> {
-  const output = await outputTo(file, { isSecret: true });
+  const output = await prepareOutputFile(file, { isSecret: true });
   await output.write(async (write) => {
     const session = await startProgramInContainer(engine, name, { command: ['cat', inside] });
     await session.output.pump((chunk, stream) => (stream === 'stdout' ? write(chunk) : undefined));

@@ -8,7 +8,7 @@ import type { ToHelper } from '#src/network/ingress/process/workers.ts';
 import { createHelper, type Helper } from '#src/network/ingress/process/worker.ts';
 import { createIngressProxy, type IngressProxy } from '#src/network/ingress/process/proxy.ts';
 import { socketHandover } from '#src/drivers/socket-handover.ts';
-import { spareMemory } from '#src/host/spare-memory.ts';
+import { startIdleGc } from '#src/host/spare-memory.ts';
 import { untilOtherHolder } from '#src/host/waiting-proxy.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
@@ -57,6 +57,6 @@ export async function ingressCommand(): Promise<number> {
       isSignalled = true;
       if (!process.connected && helper === undefined) followNode().catch(fail);
     });
-  spareMemory();
+  startIdleGc();
   process.exit(await finished.promise);
 }

@@ -6,10 +6,10 @@ import { readFileSync } from 'node:fs';
 import { fetchHttpBuffered } from '#src/drivers/http/client.ts';
 import { Fault } from '#src/base/fault.ts';
 import { readAdminCredentials, requestFailureReason } from '../local/admin.ts';
-import { type Context, contextsIn, withCurrent } from '#src/host/kubeconfig-file.ts';
+import { type KubeconfigContextRef, listKubeconfigContexts, withCurrentContext } from '#src/host/kubeconfig-file.ts';
 import { clusterFileLayoutOf } from '../local/layout.ts';
 import { DATA_FLAG, readFlags, textFlag } from '../usage.ts';
-import { excludeStandardOutput } from '#src/host/git-ignore.ts';
+import { gitExcludeStdoutFile } from '#src/host/git-ignore.ts';
 
 /** The probe timeout. It is short because a healthy node responds within milliseconds and a user is waiting. */
 const ANSWER_MS = 2000;
@@ -26,21 +26,21 @@ export async function kubeconfigCommand(args: string[]): Promise<number> {
   const file = textFlag(flags, 'kubeconfig', layout.kubeconfig);
   const credentials = readAdminCredentials({ ...layout, kubeconfig: file });
   const text = readFileSync(file, 'utf8');
-  const contexts = contextsIn(text);
+  const contexts = listKubeconfigContexts(text);
   const troubles = await Promise.all(contexts.map((context) => probeServer(context, credentials)));
   const silent = contexts.flatMap(({ name }, i) => (troubles[i] === undefined ? [] : [`${name}: ${troubles[i]}`]));
   const found = contexts.find((_context, i) => troubles[i] === undefined);
   if (found === undefined)
     throw new Fault('CLI_NO_ANSWER', `no server that ${file} names is ready (${silent.join('; ')})`, 'later');
   for (const line of silent) console.error(line);
-  excludeStandardOutput();
-  process.stdout.write(withCurrent(text, found.name));
+  gitExcludeStdoutFile();
+  process.stdout.write(withCurrentContext(text, found.name));
   return 0;
 }
 
 /** Returns the reason why a server cannot be used, or undefined if it is serving. */
 async function probeServer(
-  { address }: Context,
+  { address }: KubeconfigContextRef,
   credentials: ReturnType<typeof readAdminCredentials>,
 ): Promise<string | undefined> {
   try {

@@ -5,7 +5,7 @@
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { isLoopbackAddress } from '#src/cluster/reach.ts';
-import { API_ADDRESS, PEER_ADDRESS } from '#src/host/last-addresses.ts';
+import { API_ADDRESS_FILE, PEER_ADDRESS_FILE } from '#src/host/last-addresses.ts';
 import { isHost } from '#src/node/addresses.ts';
 import { hostFlag, type ParsedFlags, portFlags } from '../usage.ts';
 
@@ -54,8 +54,8 @@ const movedTo = (api: Place | undefined): Place | undefined =>
 
 /** Returns the host and ports from the flags, defaulting to those of the node's last start. */
 export function resolveNodeAddress(flags: ParsedFlags, data: string): { host: string; port: number; peerPort: number } {
-  const api = placeIn(textOf(join(data, API_ADDRESS)));
-  const last = placeIn(textOf(join(data, PEER_ADDRESS)));
+  const api = placeIn(textOf(join(data, API_ADDRESS_FILE)));
+  const last = placeIn(textOf(join(data, PEER_ADDRESS_FILE)));
   const first = placeFromIdentity(data);
   const peer = last ?? first;
   const given = (name: string): boolean => flags.values[name] !== undefined;

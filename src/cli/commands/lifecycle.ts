@@ -17,7 +17,7 @@ import { clusterStatus, removedNodeMessage } from './status.ts';
 import { DATA_FLAG, readFlags, textFlag } from '../usage.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { requestWithFailover } from '../local/admin.ts';
-import { excludeStandardOutput } from '#src/host/git-ignore.ts';
+import { gitExcludeStdoutFile } from '#src/host/git-ignore.ts';
 
 const START_DEADLINE_MS = 60_000;
 
@@ -152,7 +152,7 @@ export async function joinTokenCommand(args: string[]): Promise<number> {
   const request = { method: 'POST', path: '/cluster/v1/join-token', body: {}, timeoutMs: TIMEOUT_MS };
   const { token } = (await requestWithFailover(layout, readClusterTopology(layout), request)) as { token: string };
   // The token is the only output, for `> FILE`.
-  excludeStandardOutput();
+  gitExcludeStdoutFile();
   console.log(token);
   return 0;
 }

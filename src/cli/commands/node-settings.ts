@@ -5,7 +5,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { readSettings, readTextFile } from '#src/host/user-files.ts';
+import { readSettingsFile, readTextFile } from '#src/host/user-files.ts';
 import type { CommandUsageForm } from '../help.ts';
 import {
   ADDRESS_FLAGS,
@@ -105,7 +105,7 @@ export function inlineSettingsFiles(settings: unknown, flags: ParsedFlags, data?
 function settingsOfFile(flags: ParsedFlags, file: string): unknown {
   const others = Object.keys(flags.values).filter((name) => !Object.hasOwn(NODE_CONFIG_FILE_FLAGS, name));
   if (others.length > 0) throw new UsageError(`--config FILE holds all settings; leave out --${others.join(', --')}`);
-  return readSettings(file, '--config');
+  return readSettingsFile(file, '--config');
 }
 
 function settingsOfFlags(flags: ParsedFlags, data: string): unknown {
@@ -193,7 +193,7 @@ function withAuditPolicy(settings: unknown, flags: ParsedFlags): unknown {
     audit: {
       ...audit,
       ...set,
-      policy: readSettings(file, flag === '' ? `setting 'audit.policyFile':` : 'the audit policy'),
+      policy: readSettingsFile(file, flag === '' ? `setting 'audit.policyFile':` : 'the audit policy'),
     },
   };
 }

@@ -1,11 +1,11 @@
 /** Reads the flags and settings that `kontiki server` and `kontiki agent` need to start a node. */
 import { join } from 'node:path';
 import { USED_TOKEN } from '#src/cluster/join.ts';
-import { isThere } from '#src/host/cluster-files.ts';
-import { hostIpOf } from '#src/host/machine.ts';
-import { requireOwnAddresses } from '#src/host/own-addresses.ts';
+import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
+import { resolveNodeHostIp } from '#src/host/machine.ts';
+import { requireListenableAddresses } from '#src/host/own-addresses.ts';
 import { isInstalledNode } from '#src/host/supervisor.ts';
-import type { HostOptions } from '#src/host/world.ts';
+import type { NodeProcessOptions } from '#src/host/world.ts';
 import { parseNodeConfig } from '#src/node/config.ts';
 import { requireMayFound } from '#src/node/founding.ts';
 import { removeUsedToken } from '../machine/used-token.ts';
@@ -16,7 +16,7 @@ import { NODE_CONFIG_FILE_FLAGS, NODE_INLINE_FLAGS, readNodeSettings } from './n
  * Builds a node's start options from the command line. Faults: UsageError, CONFIG_INVALID, and the faults for addresses
  * that this machine does not have.
  */
-export async function readNodeStartOptions(args: string[], role?: 'agent'): Promise<HostOptions> {
+export async function readNodeStartOptions(args: string[], role?: 'agent'): Promise<NodeProcessOptions> {
   const flags = readFlags(args, { ...NODE_INLINE_FLAGS, ...NODE_CONFIG_FILE_FLAGS });
   hideToken(flags);
   const data = textFlag(flags, 'data', '');
@@ -26,11 +26,14 @@ export async function readNodeStartOptions(args: string[], role?: 'agent'): Prom
   // this check while holding its lock.
   const cannotJoin =
     config.join === undefined ? config.role !== 'agent' : config.join.token === USED_TOKEN && isInstalledNode();
-  if (cannotJoin && !isThere(join(data, 'identity.json')))
-    await requireMayFound({ exists: (name) => Promise.resolve(isThere(join(data, name))) }, isInstalledNode());
-  const ip = await hostIpOf(config);
-  if (config.join !== undefined && !isThere(join(data, 'identity.json')))
-    await requireOwnAddresses([
+  if (cannotJoin && !pathExistsOrThrow(join(data, 'identity.json')))
+    await requireMayFound(
+      { exists: (name) => Promise.resolve(pathExistsOrThrow(join(data, name))) },
+      isInstalledNode(),
+    );
+  const ip = await resolveNodeHostIp(config);
+  if (config.join !== undefined && !pathExistsOrThrow(join(data, 'identity.json')))
+    await requireListenableAddresses([
       { ...config.api, use: 'its API', flag: '--port' },
       { ...config.peer, use: 'its links to other nodes', flag: '--peer-port' },
     ]);

@@ -4,7 +4,7 @@
  */
 import { memberNameOf, type StoredNodeIdentity } from '#src/cluster/identity.ts';
 import type { SnapshotDamage } from '#src/consensus/store/salvage.ts';
-import { isThere } from '#src/host/cluster-files.ts';
+import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import type { Held } from '#src/node/recover.ts';
 import { formatTextTable } from '../help.ts';
 import { describeMissingEntries, type OpenedDataDirectory } from '../local/data-directory.ts';
@@ -20,7 +20,7 @@ export async function findRunningLeader(
   { clusterId }: StoredNodeIdentity,
 ): Promise<string | undefined> {
   const layout = clusterFileLayoutOf(directory);
-  if (!isThere(layout.kubeconfig)) return undefined;
+  if (!pathExistsOrThrow(layout.kubeconfig)) return undefined;
   try {
     const { leader } = await fetchClusterStatusView(layout, readClusterTopology(layout));
     // Compare the cluster id, because a cluster restored from a backup accepts the same certificates.

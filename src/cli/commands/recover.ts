@@ -11,7 +11,7 @@ import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDataplane } from '#src/drivers/dataplane/dataplane.ts';
 import { createRandom } from '#src/drivers/random.ts';
-import { stateOf } from '#src/host/supervisor.ts';
+import { readSystemdUnitState } from '#src/host/supervisor.ts';
 import { nodeAddressOf } from '#src/kubelet/addresses.ts';
 import { beginAnew, type Held, isDisputed, look, mostComplete } from '#src/node/recover.ts';
 import {
@@ -97,7 +97,7 @@ export async function recoverCommand(args: string[]): Promise<number> {
  */
 async function pauseUnit(directory: string, force: boolean): Promise<Supervisor[]> {
   const supervisor = hasIdentity(directory) ? await findSupervisor(directory) : undefined;
-  if (supervisor?.unit === undefined || !(await stateOf(supervisor.unit)).isActive) return [];
+  if (supervisor?.unit === undefined || !(await readSystemdUnitState(supervisor.unit)).isActive) return [];
   const leader = force
     ? undefined
     : await findRunningLeader(directory, readNodeIdentityFile(clusterFileLayoutOf(directory)));

@@ -1,7 +1,7 @@
 /** `kontiki report`: writes one archive for a bug report. It needs no running cluster. */
 import { gzipSync } from 'node:zlib';
 import { tarBytes, type TarEntry } from '#src/drivers/engines/tar.ts';
-import { outputTo } from '#src/host/output-file.ts';
+import { prepareOutputFile } from '#src/host/output-file.ts';
 import { clusterFileLayoutOf } from '../local/layout.ts';
 import { collectBugReport } from '../report/contents.ts';
 import { DATA_FLAG, readFlags, textFlag, type FlagTable } from '../usage.ts';
@@ -22,7 +22,7 @@ export async function reportCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, REPORT_FLAGS, 'optional');
   const time = new Date().toISOString().slice(0, 19).replaceAll(/[-:]/g, '');
   const [path = `${FOLDER}-${time}Z.tar.gz`] = flags.positionals;
-  const output = await outputTo(path, { isSecret: true });
+  const output = await prepareOutputFile(path, { isSecret: true });
   const { files, missing } = await collectBugReport(clusterFileLayoutOf(textFlag(flags, 'data', DATA_FLAG.default)), {
     settings: textFlag(flags, 'config', ''),
     log: textFlag(flags, 'log-file', ''),

@@ -31,9 +31,9 @@ import { createDisk } from '#src/drivers/disk/disk.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createRandom } from '#src/drivers/random.ts';
-import { isThere, makeClusterDirectory } from '#src/host/cluster-files.ts';
+import { makeClusterDirectory, pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
-import { writeOutput } from '#src/host/output-file.ts';
+import { writeOutputFile } from '#src/host/output-file.ts';
 import { ALL_ADDRESSES } from '#src/node/addresses.ts';
 import { isNodeName, NODE_NAME } from '#src/node/config.ts';
 import { applyAlone } from '#src/node/rebuild.ts';
@@ -144,7 +144,7 @@ export async function restoreCluster(args: string[]): Promise<number> {
  * yet. Faults: CLI_NOT_EMPTY.
  */
 function begunIn(directory: string): string | undefined {
-  if (!isThere(directory)) return undefined;
+  if (!pathExistsOrThrow(directory)) return undefined;
   if (!statSync(directory).isDirectory())
     throw new Fault('CLI_NOT_EMPTY', `${directory} is a file; name a new directory with --data`, 'never');
   const entries = contentsOf(directory);
@@ -249,7 +249,7 @@ async function prepare(directory: string, loaded: Loaded, node: RestoredNode): P
   if ((await dataDirectoryHolderPid(directory)) !== undefined || begunIn(directory) !== undefined)
     throw new Fault('CLI_NOT_EMPTY', `another command is using ${directory}; wait for that one`, 'later');
   for (const name of contentsOf(directory)) if (name !== MARKER) rmSync(join(directory, name), { recursive: true });
-  await writeOutput(join(directory, MARKER), `${backup}\n`, { isSecret: true });
+  await writeOutputFile(join(directory, MARKER), `${backup}\n`, { isSecret: true });
   const knownRevision = store.revision;
   applyAlone(store, header.term + 1, operations, 'restore');
   assert(store.revision > knownRevision, `the store has refused the ${operations.length} changes of the restore`);

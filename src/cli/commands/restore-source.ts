@@ -6,8 +6,8 @@ import { readBackupKey } from '#src/backups/backup-key.ts';
 import type { ClusterKeyring } from '#src/cluster/identity.ts';
 import { allClusterKeys } from '#src/cluster/own-key.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
-import { isThere } from '#src/host/cluster-files.ts';
-import { readUnlocked } from '#src/host/locked-keys.ts';
+import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
+import { readDecryptedKeyFile } from '#src/host/locked-keys.ts';
 import type { RestoreRequest } from '#src/backups/restores.ts';
 import { Fault } from '#src/base/fault.ts';
 import { UsageError } from '../usage.ts';
@@ -30,7 +30,7 @@ export function parseBackupSource(from: string, backup: string): RestoreSource {
 
 function pathOf(from: string): RestoreSource {
   const path = resolve(from);
-  const facts = isThere(path) ? statSync(path) : undefined;
+  const facts = pathExistsOrThrow(path) ? statSync(path) : undefined;
   if (facts === undefined) throw new Fault('CLI_NO_FILE', `${path} does not exist`, 'never');
   return facts.isDirectory()
     ? { place: { directory: path } }
@@ -67,9 +67,9 @@ export function parseS3BackupSource(
 export function readRestoreKeys(given: string, from: string): { keys?: string[] } {
   const beside = `${from}.key`;
   const path = given === '' ? beside : resolve(given);
-  if (given === '' && (from === '' || /^https?:/.test(from) || !isThere(beside))) return {};
-  if (!isThere(path)) throw new Fault('BACKUP_KEY', `${path} does not exist`, 'never');
-  const text = new TextDecoder().decode(readUnlocked(path, createCrypto()));
+  if (given === '' && (from === '' || /^https?:/.test(from) || !pathExistsOrThrow(beside))) return {};
+  if (!pathExistsOrThrow(path)) throw new Fault('BACKUP_KEY', `${path} does not exist`, 'never');
+  const text = new TextDecoder().decode(readDecryptedKeyFile(path, createCrypto()));
   const first = readBackupKey(text, path);
   return {
     keys: [...new Set([first, ...allClusterKeys(JSON.parse(text) as ClusterKeyring)])].filter(

@@ -4,8 +4,8 @@
  */
 import { formatBackupKeyFile } from '#src/backups/backup-key.ts';
 import type { SealingReport } from '#src/server/registry/encryption/orders.ts';
-import { outputTo } from '#src/host/output-file.ts';
-import { isThere } from '#src/host/cluster-files.ts';
+import { prepareOutputFile } from '#src/host/output-file.ts';
+import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { formatTextTable } from '../help.ts';
 import { requestWithFailover } from '../local/admin.ts';
@@ -69,9 +69,9 @@ export async function fetchBackupKey(layout: ClusterFileLayout): Promise<string>
 }
 
 async function writeKey(layout: ClusterFileLayout, file: string): Promise<number> {
-  if (isThere(file)) throw new Fault('CLI_FILE_EXISTS', `${file} already exists; name another file`, 'never');
+  if (pathExistsOrThrow(file)) throw new Fault('CLI_FILE_EXISTS', `${file} already exists; name another file`, 'never');
   // Check that the file is writable before the key is fetched from the cluster.
-  const output = await outputTo(file, { isSecret: true });
+  const output = await prepareOutputFile(file, { isSecret: true });
   await output.write(await fetchBackupKey(layout));
   console.log(`${file} decrypts every backup of this cluster; store it separately`);
   return 0;

@@ -2,14 +2,14 @@
  * `kontiki server`: runs one node in the foreground. node-start.ts reads its settings; the node itself runs in
  * src/host.
  */
-import type { KeepCode } from '#src/host/compiled.ts';
-import { runNode } from '#src/host/host.ts';
+import type { SaveCodeCache } from '#src/host/compiled.ts';
+import { runServerProcess } from '#src/host/host.ts';
 import { readNodeStartOptions } from './node-start.ts';
 
-export async function serverCommand(args: string[], keepCode?: KeepCode): Promise<number> {
+export async function serverCommand(args: string[], keepCode?: SaveCodeCache): Promise<number> {
   const options = await readNodeStartOptions(args);
   // The role in the settings takes precedence. This case arises when the role is written in a form that `commandFor`
   // did not recognize, so it did not choose the `agent` command.
   if (options.config.role === 'agent') return await (await import('./agent.ts')).agentCommand(args);
-  return await runNode({ ...options, keepCode });
+  return await runServerProcess({ ...options, keepCode });
 }

@@ -7,9 +7,9 @@ import { text } from 'node:stream/consumers';
 import { FIRST_KEY } from '#src/base/store/view.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { keyringForStoreState } from '#src/cluster/own-key.ts';
-import { isThere } from '#src/host/cluster-files.ts';
+import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
-import { outputTo, type Write } from '#src/host/output-file.ts';
+import { type OutputChunkWriter, prepareOutputFile } from '#src/host/output-file.ts';
 import { backupKeyId, formatBackupKeyFile, readBackupKey } from '#src/backups/backup-key.ts';
 import { backupChunks, openBackup, type VerifiedBackup } from '#src/backups/backup.ts';
 import { isNodeName, NODE_NAME } from '#src/node/config.ts';
@@ -86,7 +86,7 @@ async function save(args: string[]): Promise<number> {
   const isJson = flags.values['json'] === true;
   const layout = from === '' ? clusterFileLayoutOf(textFlag(flags, 'data', '.kontiki')) : undefined;
   // The backup is readable only by its owner, and gets its final name only after it has been read back and verified.
-  const output = await outputTo(file, { isSecret: true, check: (aside) => printSummary(aside, isJson, file) });
+  const output = await prepareOutputFile(file, { isSecret: true, check: (aside) => printSummary(aside, isJson, file) });
   let key: string | undefined;
   await output.write(async (write) => {
     if (layout === undefined) key = await saveOffline(from, write);
@@ -120,7 +120,7 @@ async function save(args: string[]): Promise<number> {
   return 0;
 }
 
-async function saveOnline(layout: ClusterFileLayout, write: Write): Promise<void> {
+async function saveOnline(layout: ClusterFileLayout, write: OutputChunkWriter): Promise<void> {
   const shape = readClusterTopology(layout);
   const { authorityPem, certificatePem, privateKeyPem } = readAdminCredentials(layout);
   const failures: string[] = [];
@@ -178,7 +178,7 @@ async function saveOnline(layout: ClusterFileLayout, write: Write): Promise<void
 }
 
 /** Writes a backup from a stopped node's data directory, and returns the text of the backup's key file. */
-async function saveOffline(directory: string, write: Write): Promise<string> {
+async function saveOffline(directory: string, write: OutputChunkWriter): Promise<string> {
   const opened = await openStoppedNodeDirectory(directory);
   try {
     const found = await readLog(opened);
@@ -222,7 +222,7 @@ function notWhole(path: string, why: string): Fault {
 }
 
 async function opening<T>(file: string, use: (backup: VerifiedBackup, bytes: number) => Promise<T>): Promise<T> {
-  if (!isThere(file)) throw new Fault('CLI_NO_FILE', `${file} does not exist`, 'never');
+  if (!pathExistsOrThrow(file)) throw new Fault('CLI_NO_FILE', `${file} does not exist`, 'never');
   const facts = statSync(file);
   if (facts.isDirectory())
     throw new Fault('CLI_NO_FILE', `${file} is a directory; name the file that snapshot save made`, 'never');
@@ -288,9 +288,9 @@ async function restore(args: string[]): Promise<number> {
   const host = hostFlag(flags);
   const { port, peerPort } = portFlags(flags);
   const directory = resolve(to);
-  if (isThere(directory) && !statSync(directory).isDirectory())
+  if (pathExistsOrThrow(directory) && !statSync(directory).isDirectory())
     throw new Fault('CLI_NOT_EMPTY', `${directory} is a file; name a new directory`, 'never');
-  if (isThere(directory) && readdirSync(directory).some((entry) => entry !== GIT_IGNORE)) {
+  if (pathExistsOrThrow(directory) && readdirSync(directory).some((entry) => entry !== GIT_IGNORE)) {
     throw new Fault(
       'CLI_NOT_EMPTY',
       `${directory} is not empty; a restore never overwrites a node. Name a new directory, or remove this one first`,

@@ -4,7 +4,7 @@
  * also load the agent's code.
  */
 import { createClock } from '#src/drivers/clock.ts';
-import { spareMemory } from '#src/host/spare-memory.ts';
+import { startIdleGc } from '#src/host/spare-memory.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { ToTelemetry } from '#src/telemetry/messages.ts';
 import { createTelemetryProcess } from '#src/telemetry/process/process.ts';
@@ -29,6 +29,6 @@ export async function telemetryCommand(): Promise<number> {
   // Shut down when the node disconnects. Signals are ignored, because a terminal sends them to both processes.
   process.on('disconnect', () => void telemetry.take({ type: 'end' }).catch(fail));
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => undefined);
-  spareMemory();
+  startIdleGc();
   process.exit(await finished.promise);
 }

@@ -8,7 +8,7 @@ import { basename, join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
-import type { KeepCode } from '#src/host/compiled.ts';
+import type { SaveCodeCache } from '#src/host/compiled.ts';
 import { applyInitialManifests } from '../run/apply.ts';
 import { CommandProcesses } from '../run/command-processes.ts';
 import { startInMemoryTestCluster } from '../run/in-memory.ts';
@@ -20,7 +20,7 @@ import { readFlags, UsageError } from '../usage.ts';
 /** The subdirectory of the cluster's directory that holds the data of real (not in-memory) nodes. */
 const NODES = 'nodes';
 
-export async function testClusterCommand(args: string[], keepCode?: KeepCode): Promise<number> {
+export async function testClusterCommand(args: string[], keepCode?: SaveCodeCache): Promise<number> {
   readFlags(args, {});
   if (process.stdin.isTTY) throw internal();
   const input = createInterface({ input: process.stdin });

@@ -5,7 +5,7 @@ import { nodesByReachability, requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, nodeApiUrl, readClusterTopology } from '../local/layout.ts';
 import { choiceFlag, DATA_FLAG, JSON_FLAG, readFlags, requireSubcommand, textFlag, UsageError } from '../usage.ts';
 import type { TokenView } from '#src/cluster/tokens.ts';
-import { excludeStandardOutput } from '#src/host/git-ignore.ts';
+import { gitExcludeStdoutFile } from '#src/host/git-ignore.ts';
 
 const TIMEOUT_MS = 15_000;
 const PATH = '/cluster/v1/join-tokens';
@@ -68,7 +68,7 @@ export async function tokenCommand(args: string[]): Promise<number> {
     const [node] = await nodesByReachability(layout, shape);
     const server = node === undefined ? 'HOST:PORT' : nodeApiUrl(node).replace('https://', '');
     // Only the token goes to standard output, for `> FILE`.
-    excludeStandardOutput();
+    gitExcludeStdoutFile();
     console.log(isJson ? JSON.stringify({ ...made, server }, null, 2) : made.token);
     if (!isJson)
       console.error(`on the other machine: kontiki join TOKEN@${server}${role === 'agent' ? ' --agent' : ''}`);

@@ -5,7 +5,7 @@
  * Read next: uninstall/risks.ts (when it refuses), uninstall/remains.ts (what it removes).
  */
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { isThere } from '#src/host/cluster-files.ts';
+import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { formatTextTable } from '../help.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { type ClusterFileLayout, clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
@@ -33,9 +33,9 @@ export async function uninstallCommand(args: string[]): Promise<number> {
   const layout = clusterFileLayoutOf(textFlag(flags, 'data', ''));
   const { directory } = layout;
   if (process.getuid?.() !== 0) throw new Fault('CLI_FORBIDDEN', 'only root can uninstall a node', 'never');
-  if (isThere(layout.shapeFile) || isThere(layout.containerFile))
+  if (pathExistsOrThrow(layout.shapeFile) || pathExistsOrThrow(layout.containerFile))
     throw new UsageError(`${directory} is a local cluster; run 'kontiki down', and delete that directory`);
-  const isNode = (await findSupervisor(directory)) !== undefined || isThere(`${directory}/lock`);
+  const isNode = (await findSupervisor(directory)) !== undefined || pathExistsOrThrow(`${directory}/lock`);
   if (flags.values['data'] !== undefined && !isNode)
     throw new UsageError(`--data is ${directory}, which has no node; name the data directory of one, or leave it out`);
 

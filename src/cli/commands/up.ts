@@ -5,7 +5,7 @@
  * Read next, in ../local/: up-flags.ts, cluster-shape.ts, start-checks.ts, start-nodes.ts, replace-cluster.ts.
  */
 import { statSync } from 'node:fs';
-import { isThere } from '#src/host/cluster-files.ts';
+import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
 import type { CommandUsageForm } from '../help.ts';
 import { reserveOutputForJson } from '../local/start-json.ts';
@@ -36,13 +36,13 @@ export async function upCommand(args: string[]): Promise<number> {
   const defaults = readLocalDefaults(file === '' ? LOCAL_DEFAULTS_FILE : file);
   const flags = readFlags(args, upFlagsOf(defaults));
   const layout = clusterFileLayoutOf(directoryOfUp(flags));
-  if (isThere(layout.directory) && !statSync(layout.directory).isDirectory())
+  if (pathExistsOrThrow(layout.directory) && !statSync(layout.directory).isDirectory())
     throw new UsageError(`--data is ${layout.directory}, which is a file; name a directory`);
   await choosePort(layout, flags, defaults);
   shapeFromFlags(flags, defaults);
   const wanted = choiceFlag(flags, 'nodes-in', 'auto', NODE_HOSTING_MODES);
   if (flags.values['host'] !== undefined || hasSupervisor(layout.directory)) {
-    if (wanted === 'container' || isThere(layout.containerFile))
+    if (wanted === 'container' || pathExistsOrThrow(layout.containerFile))
       throw new UsageError('a node that other machines join runs on the machine, not in a container');
     if (flags.values['json'] === true)
       throw new UsageError("--json is for a local cluster; 'kontiki status --json' describes this machine's node");

@@ -11,8 +11,8 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
-import { isThere } from '#src/host/cluster-files.ts';
-import { readUnlocked } from '#src/host/locked-keys.ts';
+import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
+import { readDecryptedKeyFile } from '#src/host/locked-keys.ts';
 import { restartUnit } from '#src/host/supervisor.ts';
 import type { NodeStatus } from '#src/node/node.ts';
 import { readAdminCredentials, requestNode, requestWithFailover } from '../local/admin.ts';
@@ -147,7 +147,7 @@ async function handOver(layout: ClusterFileLayout, { replica, name }: NodeStatus
 
 function directoryIn(directory: string): string {
   if (hasIdentity(directory)) return directory;
-  const what = isThere(join(directory, 'cluster.json'))
+  const what = pathExistsOrThrow(join(directory, 'cluster.json'))
     ? `${directory} is a local cluster: 'kontiki down', replace the program, 'kontiki up'`
     : `${directory} has no node; name its data directory with --data`;
   throw new Fault('CLI_NO_NODE', what, 'never');
@@ -183,7 +183,7 @@ async function restarterOf({ directory }: ClusterFileLayout, program: string): P
   // Check that the key file can be unlocked. A node started from this command needs the operator's key for that, in
   // either release.
   const keys = join(directory, 'pki.json');
-  if (isThere(keys)) readUnlocked(keys, createCrypto());
+  if (pathExistsOrThrow(keys)) readDecryptedKeyFile(keys, createCrypto());
   return async () => {
     if ((await dataDirectoryHolderPid(directory)) !== undefined)
       await call(program, ['down', '--keep', '--data', directory]);

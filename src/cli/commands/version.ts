@@ -1,5 +1,5 @@
 /** `kontiki version`: prints the versions that belong in a bug report. */
-import { commitOf } from '#src/host/commit.ts';
+import { findProgramCommit } from '#src/host/commit.ts';
 import { COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
 import { versionInfo, versionOf } from '#src/node/version.ts';
 import { JSON_FLAG, readFlags } from '../usage.ts';
@@ -8,7 +8,7 @@ export const VERSION_FLAGS = { json: JSON_FLAG };
 
 export function versionCommand(args: string[]): Promise<number> {
   const flags = readFlags(args, VERSION_FLAGS);
-  const commit = commitOf();
+  const commit = findProgramCommit();
   const { gitVersion } = versionInfo(commit);
   const { min, max } = COMMAND_VERSIONS;
   const info = {

@@ -10,7 +10,7 @@ import { resolve } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { loadFfi } from '#src/drivers/system/ffi.ts';
 import { programId } from '#src/host/commit.ts';
-import { spareMemory } from '#src/host/spare-memory.ts';
+import { startIdleGc } from '#src/host/spare-memory.ts';
 import type { VolumesProcess } from '#src/volumes/process/process.ts';
 import { readFlags } from '../usage.ts';
 
@@ -60,7 +60,7 @@ export async function volumesCommand(args: string[]): Promise<number> {
     log(
       `volumes may stop when ${Math.round(limit / 2 ** 20)} MiB of memory are used up: give this node the capability SYS_RESOURCE, or no limit`,
     );
-  spareMemory();
+  startIdleGc();
   // Exit explicitly even if a volume cannot be unmounted; open sockets would otherwise keep the process running.
   if ((await finished.promise) === 'stopped')
     await volumes.stop().catch((error: unknown) => log(errorMessageOf(error)));

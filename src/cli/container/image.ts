@@ -10,7 +10,7 @@ import { awaitEngineStream, callEngine, callEngineOrDefault } from '#src/drivers
 import { ENGINE_LOCK_WORK_MS_MAX } from '#src/drivers/docker/engine-lock.ts';
 import { drainProgressStream, pullImage } from '#src/drivers/docker/pull.ts';
 import { type TarEntry, tarStream } from '#src/drivers/engines/tar.ts';
-import { commitOf } from '#src/host/commit.ts';
+import { findProgramCommit } from '#src/host/commit.ts';
 import { currentBundleFolder, fileFingerprint, PROGRAM_ROOT } from '../joined.ts';
 import type { InspectedEngine } from './engine.ts';
 import { copyFilesToContainer, execAndCaptureOutput, proxyEnvironment } from './exec.ts';
@@ -43,7 +43,7 @@ export function nodesImage(engine: InspectedEngine): NodesImage {
   const base = baseFor(engine);
   const entries = programEntries();
   const sources = entries.map((entry) => (entry.type === 'copy' ? fileFingerprint(entry.source) : entry));
-  const name = `kontiki/nodes:${tagOf([base.image, commitOf(), currentBundleFolder(), sources])}`;
+  const name = `kontiki/nodes:${tagOf([base.image, findProgramCommit(), currentBundleFolder(), sources])}`;
   const has = async (image: string): Promise<boolean> =>
     (await callEngineOrDefault(engine, image, engine.calls.getImage(image).inspect(), undefined)) !== undefined;
   return {

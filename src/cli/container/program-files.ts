@@ -7,8 +7,8 @@ import { existsSync, readdirSync, readFileSync, realpathSync, statSync } from 'n
 import { dirname, join, relative } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { TarEntry } from '#src/drivers/engines/tar.ts';
-import { commitOf } from '#src/host/commit.ts';
-import { dashboardOfCheckout } from '#src/host/dashboard-files.ts';
+import { findProgramCommit } from '#src/host/commit.ts';
+import { buildCheckoutDashboard } from '#src/host/dashboard-files.ts';
 import { BUNDLE_CACHE_DIRECTORY, currentBundleFolder, PROGRAM_ROOT, RELEASE_BUNDLE_FOLDER } from '../joined.ts';
 import { quoteShellWord } from '../usage.ts';
 import { NODEJS_PATH_IN_IMAGE } from './machine-programs.ts';
@@ -50,10 +50,10 @@ function command(name: string, module: URL): TarEntry {
 export async function generatedFileEntries(): Promise<TarEntry[]> {
   if (!isCheckout()) return [];
   const joined = currentBundleFolder();
-  const commit = Buffer.from(`${commitOf() ?? ''}\n`);
+  const commit = Buffer.from(`${findProgramCommit() ?? ''}\n`);
   return [
     ...(joined === undefined ? [] : copies(joined, join(BUNDLE_CACHE_DIRECTORY, RELEASE_BUNDLE_FOLDER))),
-    ...copies(await dashboardOfCheckout(), join(PROGRAM_ROOT, 'dashboard')),
+    ...copies(await buildCheckoutDashboard(), join(PROGRAM_ROOT, 'dashboard')),
     { path: join(PROGRAM_ROOT, 'src/commit.txt').slice(1), type: 'file', content: commit, mode: 0o644 },
   ];
 }

@@ -4,7 +4,12 @@ import { readFileSync, rmSync } from 'node:fs';
 import { posix } from 'node:path';
 import { Fault, isFault } from '#src/base/fault.ts';
 import { callEngineOrDefault } from '#src/drivers/docker/engine.ts';
-import { isThere, isWritten, makeClusterDirectory, writeNewClusterFile } from '#src/host/cluster-files.ts';
+import {
+  isNonEmptyFile,
+  makeClusterDirectory,
+  pathExistsOrThrow,
+  writeNewClusterFile,
+} from '#src/host/cluster-files.ts';
 import {
   type ClusterFileLayout,
   type ClusterTopology,
@@ -57,10 +62,10 @@ export type ContainerStartResult =
 export async function startInContainer(start: ContainerStart): Promise<ContainerStartResult> {
   const { layout, flags } = start;
   const engine = await openEngine();
-  const isNew = !isThere(layout.containerFile);
+  const isNew = !pathExistsOrThrow(layout.containerFile);
   const record = isNew ? newRecord(engine, start.shape) : readContainerRecord(layout);
   // A first start may have been killed before it made the volume.
-  if (!isNew && !isWritten(layout.kubeconfig) && record.engine === engine.where)
+  if (!isNew && !isNonEmptyFile(layout.kubeconfig) && record.engine === engine.where)
     await createClusterDataVolume(engine, record.name, layout);
   if (!isNew) await findNodeContainer(engine, layout, record);
   const running = await runningImage({ engine, name: record.name });

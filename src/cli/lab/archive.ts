@@ -11,9 +11,9 @@ import { gunzipSync, gzipSync } from 'node:zlib';
 import { extract } from 'tar-stream';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { tarBytes, type TarEntry } from '#src/drivers/engines/tar.ts';
-import { commitOf } from '#src/host/commit.ts';
+import { findProgramCommit } from '#src/host/commit.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
-import { outputTo } from '#src/host/output-file.ts';
+import { prepareOutputFile } from '#src/host/output-file.ts';
 import { Campaign } from '#src/lab/campaign.ts';
 import type { Outcome } from '#src/lab/experiment.ts';
 import type { Origin, Results } from '#src/lab/results.ts';
@@ -51,7 +51,7 @@ export async function recordExperimentOrigin(path: string, target: Origin['targe
   const files = await filesOf(path);
   const home = dirname(resolve(path));
   return {
-    commit: commitOf(),
+    commit: findProgramCommit(),
     target,
     file: resolve(path),
     source: readTextFile(path),
@@ -120,7 +120,7 @@ export async function labPackCommand(args: string[]): Promise<number> {
       .map((file): TarEntry => ({ path: `${name}/${inside(file)}`, type: 'copy', source: file, mode: 0o644 })),
   ];
   const output = textFlag(flags, 'output', `${name}.tar.gz`);
-  await (await outputTo(output)).write(gzipSync(await tarBytes(entries)));
+  await (await prepareOutputFile(output)).write(gzipSync(await tarBytes(entries)));
   console.log(
     `${output} has ${files.length} files and ${results.outcomes.length} runs; elsewhere: ${KONTIKI_INVOCATION} lab verify ${quoteShellWord(basename(output))}`,
   );
@@ -199,7 +199,7 @@ async function unpacked(path: string): Promise<Map<string, Uint8Array>> {
 
 /** Prints how the reruns differ from the recorded runs. Returns true if every run matches, down to the last event. */
 function reportDifferences({ outcomes, origin, version }: Results, played: readonly Outcome[]): boolean {
-  const here = commitOf();
+  const here = findProgramCommit();
   if (origin?.commit !== undefined && here !== undefined && origin.commit !== here)
     console.log(`! recorded with Kontiki ${version}, commit ${origin.commit}; this is commit ${here}`);
   const keyOf = ({ variant, seed, isHunt }: Outcome): string =>

@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { basename, extname, join } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { outputTo } from '#src/host/output-file.ts';
+import { prepareOutputFile } from '#src/host/output-file.ts';
 import { formatTextTable } from '../help.ts';
 import { outputFlags, writeCommandOutputs } from '../output-flags.ts';
 import { integerFlag, quoteShellWord, readFlags, textFlag, UsageError } from '../usage.ts';
@@ -64,7 +64,7 @@ async function begun({ name, title, file, task, starter }: Exercise, seed: numbe
   for (const [path, text] of Object.entries(starter(seed))) {
     if (existsSync(path)) console.log(`${path} is there already, and stays as it is`);
     else {
-      await (await outputTo(path)).write(text);
+      await (await prepareOutputFile(path)).write(text);
       console.log(`${path} is written`);
     }
   }

@@ -5,7 +5,7 @@
 import { mkdir } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { writeOutput } from '#src/host/output-file.ts';
+import { writeOutputFile } from '#src/host/output-file.ts';
 import type { Finding } from '#src/lab/controllers/controllers.ts';
 import { FAULT_KINDS } from '#src/lab/controllers/experiment.ts';
 import { UsageError } from '../usage.ts';
@@ -35,7 +35,7 @@ export async function writeFinding(
   const words = [name, found.variant, found.finding.fault?.kind ?? 'no-fault', number];
   const path = join(folder, `${words.join('-').replace(/[^\w-]+/g, '-')}.json`);
   const content = { ...found, experiment: relative(folder, found.experiment) };
-  await writeOutput(path, `${JSON.stringify(content, undefined, 2)}\n`);
+  await writeOutputFile(path, `${JSON.stringify(content, undefined, 2)}\n`);
   return path;
 }
 

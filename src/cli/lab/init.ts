@@ -1,7 +1,7 @@
 /** `kontiki lab init`: writes a starter experiment, on a Raft rule or on an operator. */
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
-import { outputTo } from '#src/host/output-file.ts';
+import { prepareOutputFile } from '#src/host/output-file.ts';
 import { STARTER_RULES, starterFile } from '#src/lab/starter.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { quoteShellWord, readFlags, UsageError } from '../usage.ts';
@@ -27,7 +27,9 @@ export async function labInitCommand(args: string[]): Promise<number> {
     if (existsSync(file)) throw new UsageError(`${file} already exists; name another file, as in lab init ${other}`);
   if (isOperator) mkdirSync(dirname(path), { recursive: true });
   // Check that every file is writable before writing the first one.
-  const outputs = await Promise.all([...files].map(async ([file, text]) => ({ output: await outputTo(file), text })));
+  const outputs = await Promise.all(
+    [...files].map(async ([file, text]) => ({ output: await prepareOutputFile(file), text })),
+  );
   for (const { output, text } of outputs) await output.write(text);
   const next = isOperator ? `run ${quoteShellWord(path)}` : `compare ${quoteShellWord(path)} --html report.html`;
   console.log(

@@ -50,7 +50,7 @@ import { TRACE_FLAGS, traceCommand } from './trace.ts';
 import { runCampaignOnWorkers, shrinkInWorker } from './workers.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { LAB_INIT_FLAGS, labInitCommand } from './init.ts';
-import { outputTo } from '#src/host/output-file.ts';
+import { prepareOutputFile } from '#src/host/output-file.ts';
 import { readTextFile } from '#src/host/user-files.ts';
 import { VERSION } from '#src/node/version.ts';
 
@@ -282,8 +282,8 @@ async function writeFigures(results: Results, folder: string | undefined): Promi
   if (folder === undefined) return;
   const figures = figureFilesOf(results);
   for (const { name, drawing } of figures) {
-    await (await outputTo(join(folder, `${name}.svg`))).write(`${svgOf(drawing, { isAlone: true })}\n`);
-    await (await outputTo(join(folder, `${name}.pdf`))).write(pdfOf(drawing));
+    await (await prepareOutputFile(join(folder, `${name}.svg`))).write(`${svgOf(drawing, { isAlone: true })}\n`);
+    await (await prepareOutputFile(join(folder, `${name}.pdf`))).write(pdfOf(drawing));
   }
   console.error(`${figures.length} figures are in ${folder}, each as SVG and PDF`);
 }

@@ -14,7 +14,7 @@ import {
   FAULT_LEASES_FILE,
   type FaultLease,
 } from '#src/drivers/experiment/leases.ts';
-import { EXPERIMENT, OWNER, type Tried } from '#src/host/experiment.ts';
+import { EXPERIMENT_ENV_VARIABLE, EXPERIMENT_OWNER_FILE, type ExperimentVariant } from '#src/host/experiment.ts';
 import type { PlannedFault } from '#src/lab/chance.ts';
 import type { Variant } from '#src/lab/experiment.ts';
 import type { FaultKind } from '#src/lab/faults.ts';
@@ -36,9 +36,9 @@ const UP_MS_MAX = 180_000;
 const HAND_OVER_MS_MAX = 60_000;
 /** How much of a failed command's output is kept, in characters. */
 const SAID_MAX = 10_000;
-/** The name to which the `OWNER` file is renamed while the experiment is being stopped. */
-const ENDING = `${OWNER}-ends`;
-const CONFIG = `${OWNER}.yaml`;
+/** The name to which the `EXPERIMENT_OWNER_FILE` file is renamed while the experiment is being stopped. */
+const ENDING = `${EXPERIMENT_OWNER_FILE}-ends`;
+const CONFIG = `${EXPERIMENT_OWNER_FILE}.yaml`;
 
 /** The faults that can be injected into real processes. */
 export const LOCAL_FAULTS: readonly FaultKind[] = [
@@ -78,9 +78,9 @@ export class LocalCluster {
 
   constructor(data: string, { settings, rules }: Pick<Variant, 'settings' | 'rules'>) {
     this.layout = clusterFileLayoutOf(data);
-    const tried: Tried = { settings, rules };
+    const tried: ExperimentVariant = { settings, rules };
     this.#tried = JSON.stringify(tried);
-    this.#environment = { ...process.env, [EXPERIMENT]: this.#tried };
+    this.#environment = { ...process.env, [EXPERIMENT_ENV_VARIABLE]: this.#tried };
   }
 
   get shape(): ClusterTopology {
@@ -113,7 +113,10 @@ export class LocalCluster {
     const { directory } = this.layout;
     await makeClusterDirectory(directory);
     // Write the owner file first, so that the files of a failed start can be removed.
-    await writeClusterFile(join(directory, OWNER), `made by kontiki lab, which removes it\n${this.#tried}\n`);
+    await writeClusterFile(
+      join(directory, EXPERIMENT_OWNER_FILE),
+      `made by kontiki lab, which removes it\n${this.#tried}\n`,
+    );
     await writeClusterFile(join(directory, CONFIG), JSON.stringify(config));
   }
 
@@ -264,7 +267,7 @@ function begin(
 }
 
 const isOfExperiment = (directory: string): boolean =>
-  [OWNER, ENDING].some((name) => {
+  [EXPERIMENT_OWNER_FILE, ENDING].some((name) => {
     const path = join(directory, name);
     return existsSync(path) && readFileSync(path, 'utf8').includes('kontiki lab');
   });
@@ -292,7 +295,7 @@ export async function stopLanes(directory: string): Promise<boolean> {
  */
 export async function stopExperiment(directory: string): Promise<boolean> {
   if (!existsSync(directory)) return false;
-  const owner = join(directory, OWNER);
+  const owner = join(directory, EXPERIMENT_OWNER_FILE);
   const ending = join(directory, ENDING);
   if (!isOfExperiment(directory)) {
     const message = `${directory} was not made by an experiment, and is left alone; name another directory with --data`;

@@ -13,7 +13,7 @@ import { endingFor, whyOf } from '#src/lab/sim/lab/load.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { LOCAL_FAULTS, LocalCluster } from './local-cluster.ts';
 import { failedRunOutcome } from './player.ts';
-import { rulesFrom } from '#src/host/rules-module.ts';
+import { loadRaftRules } from '#src/host/rules-module.ts';
 import { readLocalTopology, nodeApiUrl, type ClusterFileLayout, type ClusterTopology } from '../local/layout.ts';
 import { UsageError } from '../usage.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
@@ -132,7 +132,7 @@ async function startFor(
     use(cluster);
     try {
       // Load the rule modules first; an error in one would otherwise appear only as a failed start.
-      await rulesFrom(variant.rules);
+      await loadRaftRules(variant.rules);
       note(`${variant.name}: ${world.members} nodes start${attempt === 1 ? '' : ' once more'}`);
       await cluster.up({ nodes: world.members, port });
       return cluster;

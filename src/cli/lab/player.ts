@@ -11,7 +11,7 @@ import { paceOf, playInGroup, type LabHost } from '#src/lab/sim/lab/run.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { resolvePlantedBugs } from './programs.ts';
 import { runWithRandomFaults, shrinkRandomFaultRun, SHRINK_MS_MAX } from './safety.ts';
-import { exportOf, rulesFrom } from '#src/host/rules-module.ts';
+import { loadFreshModuleExport, loadRaftRules } from '#src/host/rules-module.ts';
 import { loadConsensusCore } from '../sim/cores.ts';
 import { createSimHost, runAsyncSimulation } from '../sim/event-loop.ts';
 import { decodeText } from '#src/base/text.ts';
@@ -36,10 +36,10 @@ export class ExperimentRunner {
     let rules: Partial<RaftRules> | undefined;
     try {
       if (run.hunt !== undefined) return await runWithRandomFaults(run);
-      rules = await rulesFrom(variant.rules);
+      rules = await loadRaftRules(variant.rules);
       if (run.world.tier === 'nodes') return await withNodes(run);
       if (run.world.tier === 'federation') return await withSites(run);
-      if (run.world.tier === 'scheduler') return await withWorkload(run, await exportOf(variant.policy));
+      if (run.world.tier === 'scheduler') return await withWorkload(run, await loadFreshModuleExport(variant.policy));
     } catch (error) {
       return failedRunOutcome(variant.name, seed, 'broken-rule', errorMessageOf(error));
     }
@@ -83,8 +83,8 @@ function handOverTo(member: string, group: SimGroup, warmupMs: number): void {
 }
 
 async function withNodes(run: Run): Promise<Outcome> {
-  const policy = await exportOf(run.variant.policy);
-  const lifecycle = await exportOf(run.variant.lifecycle);
+  const policy = await loadFreshModuleExport(run.variant.policy);
+  const lifecycle = await loadFreshModuleExport(run.variant.lifecycle);
   // Imported on demand: this is most of the program, and runs of the consensus tier do not need it.
   const { playWithNodes } = await import('#src/lab/sim/lab/nodes-run.ts');
   return await runAsyncSimulation((settle) => playWithNodes(run, policy, settle, lifecycle));

@@ -3,7 +3,7 @@
  * early if the experiment stops.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { EXPERIMENT, isTriedIn } from '#src/host/experiment.ts';
+import { EXPERIMENT_ENV_VARIABLE, isExperimentDirectory } from '#src/host/experiment.ts';
 import { restartUnlessStopped } from './restarts.ts';
 import { clusterFileLayoutOf } from '../local/layout.ts';
 import { spawnServer } from '../local/processes.ts';
@@ -11,7 +11,7 @@ import { spawnServer } from '../local/processes.ts';
 const LOOK_MS = 500;
 
 const [directory = '', node = '', afterMs = ''] = process.argv.slice(2);
-const isOn = (): boolean => isTriedIn(directory, process.env[EXPERIMENT] ?? '');
+const isOn = (): boolean => isExperimentDirectory(directory, process.env[EXPERIMENT_ENV_VARIABLE] ?? '');
 // The wait counts from the start of this process.
 for (let leftMs = Infinity; leftMs > 0 && isOn();) {
   leftMs = Number(afterMs) - performance.now();

@@ -1,7 +1,7 @@
 /** `kontiki lab trace`: shows one run of an experiment, or a recorded case, step by step. */
 import { readFile } from 'node:fs/promises';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { rulesFrom } from '#src/host/rules-module.ts';
+import { loadRaftRules } from '#src/host/rules-module.ts';
 import { playedBy } from '#src/lab/campaign.ts';
 import type { Experiment, Run } from '#src/lab/experiment.ts';
 import type { Results } from '#src/lab/results.ts';
@@ -99,7 +99,7 @@ async function ofCase(path: string, found: unknown, flags: ParsedFlags): Promise
 
 async function ofHunt(path: string, played: ConsensusCase, flags: ParsedFlags): Promise<RunTrace> {
   return shown(flags, async (window) => {
-    const rules = await rulesFrom(played.rules);
+    const rules = await loadRaftRules(played.rules);
     let recorder: Recorder | undefined;
     let nowMs = 0;
     const { violations } = await runConsensusCaseWithRules(played, rules, (group) => {

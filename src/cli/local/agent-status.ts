@@ -6,7 +6,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { problemText } from '#src/base/problems.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
-import { AGENT_STATUS } from '#src/host/last-addresses.ts';
+import { AGENT_STATUS_FILE } from '#src/host/last-addresses.ts';
 import type { AgentStatus } from '#src/node/agent/agent.ts';
 import { startAdvice } from '../machine/machine.ts';
 import { withUserInvocation } from '../self.ts';
@@ -18,7 +18,7 @@ export interface AgentStatusFile extends AgentStatus {
 
 /** Reads the agent's status file, or returns undefined if no agent has run in this directory. */
 export function readAgentStatusFile(directory: string): AgentStatusFile | undefined {
-  const file = join(directory, AGENT_STATUS);
+  const file = join(directory, AGENT_STATUS_FILE);
   return existsSync(file) ? (JSON.parse(readFileSync(file, 'utf8')) as AgentStatusFile) : undefined;
 }
 

@@ -2,7 +2,7 @@
 import { readdirSync } from 'node:fs';
 import { TEMP_FILE_SUFFIX } from '#src/base/ports/whole-file.ts';
 import { Fault } from '#src/base/fault.ts';
-import { isThere, isWritten, writeClusterFile, writeNewClusterFile } from '#src/host/cluster-files.ts';
+import { isNonEmptyFile, pathExistsOrThrow, writeClusterFile, writeNewClusterFile } from '#src/host/cluster-files.ts';
 import { rangeSettings } from './range-flags.ts';
 import { choiceFlag, integerFlag, type ParsedFlags, PEER_PORT_OFFSET, RUNTIMES, UsageError } from '../usage.ts';
 import {
@@ -37,7 +37,7 @@ export async function choosePort(
   if (flags.values['port'] !== '0') return;
   if (flags.values['host'] !== undefined || hasSupervisor(layout.directory))
     throw new UsageError('--port 0 is for a local cluster; other machines need a fixed port to join');
-  const isResumed = flags.values['fresh'] !== true && [layout.shapeFile, layout.containerFile].some(isWritten);
+  const isResumed = flags.values['fresh'] !== true && [layout.shapeFile, layout.containerFile].some(isNonEmptyFile);
   const count = integerFlag(flags, 'nodes', defaults.nodes, NODE_COUNT_RANGE);
   const port = isResumed
     ? readClusterTopology(layout).sharedPort
@@ -84,7 +84,7 @@ export function settleShape(
   const wanted = shapeFromFlags(flags, defaults);
   const isInContainer = placementOf(layout) === 'container';
   if (placementOf(layout) === undefined) {
-    const left = isThere(layout.directory) ? clusterFilesIn(layout) : [];
+    const left = pathExistsOrThrow(layout.directory) ? clusterFilesIn(layout) : [];
     if (left.length > 0) {
       throw new UsageError(
         `--data ${layout.directory} is not empty and holds no cluster (found ${left.slice(0, 3).join(', ')}); name an empty directory`,
@@ -92,7 +92,7 @@ export function settleShape(
     }
     return { shape: wanted, isNew: true };
   }
-  if (!isInContainer && !isWritten(layout.shapeFile)) {
+  if (!isInContainer && !isNonEmptyFile(layout.shapeFile)) {
     const note = `use the same flags as at the first start`;
     console.log(`  ! ${layout.shapeFile} was empty, probably after a power cut, and has been recreated; ${note}`);
     return { shape: wanted, isNew: false };
@@ -123,15 +123,16 @@ export const flagConflict = ({ directory }: ClusterFileLayout, flags: readonly s
  * cluster.
  */
 export function placementOf(layout: ClusterFileLayout): NodeHostingMode | undefined {
-  if (isThere(layout.shapeFile)) return 'machine';
-  return isThere(layout.containerFile) ? 'container' : undefined;
+  if (pathExistsOrThrow(layout.shapeFile)) return 'machine';
+  return pathExistsOrThrow(layout.containerFile) ? 'container' : undefined;
 }
 
 /** Writes the cluster's topology file. Faults: CLI_STARTING if another command has written it in the meantime. */
 export async function writeShape(layout: ClusterFileLayout, shape: ClusterTopology): Promise<void> {
   const text = `${JSON.stringify(shape, null, 2)}\n`;
   // An empty file is left from a power cut, not from another command that has just begun.
-  if (isThere(layout.shapeFile) && !isWritten(layout.shapeFile)) await writeClusterFile(layout.shapeFile, text);
+  if (pathExistsOrThrow(layout.shapeFile) && !isNonEmptyFile(layout.shapeFile))
+    await writeClusterFile(layout.shapeFile, text);
   else if (!(await writeNewClusterFile(layout.shapeFile, text))) {
     const message = `another 'kontiki up' has just started a cluster in ${layout.directory}; wait for that one`;
     throw new Fault('CLI_STARTING', message, 'later');

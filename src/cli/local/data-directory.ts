@@ -16,12 +16,12 @@ import { checkDirectoryUsable, memberNameOf, readIdentity, type StoredNodeIdenti
 import { createDisk, type DataDirectory } from '#src/drivers/disk/disk.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createLog } from '#src/drivers/log/log.ts';
-import { lockedKeys } from '#src/host/locked-keys.ts';
+import { withEncryptedKeyFiles } from '#src/host/locked-keys.ts';
 import { endOf, type Leftover, type ReadLog } from '#src/node/stopped-node-data.ts';
 import { CONSENSUS_DIRECTORY } from '#src/node/rebuild.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { isThere } from '#src/host/cluster-files.ts';
+import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import type { WalContext } from '#src/consensus/wal/safeguards.ts';
 
 /** The subdirectories of a data directory that belong to containers: volumes, sockets and log file names. */
@@ -46,10 +46,10 @@ export const quietLog = (): Log => createLog({ level: 'error' }, 'tool');
  */
 export async function openStoppedNodeDirectory(given: string): Promise<OpenedDataDirectory> {
   const path = resolve(given);
-  if (!isThere(path) || !statSync(path).isDirectory())
+  if (!pathExistsOrThrow(path) || !statSync(path).isDirectory())
     throw new Fault('CLI_NO_DIRECTORY', `${path} is not a directory; name the data directory of a node`, 'never');
   const file = join(path, 'identity.json');
-  if (!isThere(file)) {
+  if (!pathExistsOrThrow(file)) {
     throw new Fault(
       'CLI_NO_DIRECTORY',
       `${path} is not a node's data directory (it has no identity.json); of a local cluster it is .kontiki/NODE`,
@@ -62,7 +62,7 @@ export async function openStoppedNodeDirectory(given: string): Promise<OpenedDat
   } catch (error) {
     throw new Fault('CLUSTER_IDENTITY_BROKEN', `${file} cannot be read: ${errorMessageOf(error)}`, 'never', error);
   }
-  const disk = lockedKeys(createDisk(path), createCrypto());
+  const disk = withEncryptedKeyFiles(createDisk(path), createCrypto());
   try {
     await disk.lock();
   } catch (error) {

@@ -7,8 +7,8 @@ import { join } from 'node:path';
 import { stringify } from 'yaml';
 import { Fault } from '#src/base/fault.ts';
 import { kubeconfigText } from '#src/cluster/kubeconfig.ts';
-import { isWritten } from '#src/host/cluster-files.ts';
-import { writeOutput } from '#src/host/output-file.ts';
+import { isNonEmptyFile } from '#src/host/cluster-files.ts';
+import { writeOutputFile } from '#src/host/output-file.ts';
 import type { NodeConfig, NodeTimes } from '#src/node/config.ts';
 import type { TelemetrySettings } from '#src/telemetry/settings.ts';
 import type { ClusterFileLayout, ClusterTopology, TopologyNode } from './layout.ts';
@@ -47,7 +47,7 @@ async function writeSettings(
     hostShare: { index: shape.nodes.indexOf(node), count: shape.nodes.length },
     ...common,
   };
-  await writeOutput(layout.settings(node.name), stringify(settings), { isSecret: true });
+  await writeOutputFile(layout.settings(node.name), stringify(settings), { isSecret: true });
 }
 
 /** The administrator credentials that the first node writes for the operator. */
@@ -95,7 +95,7 @@ export async function startFirstNode(
     const remedy = `copy it back; if it is lost, 'kontiki snapshot save FILE --from ${layout.data(first.name)}' and a restore create a new one`;
     throw new Fault('CLI_NO_KUBECONFIG', `${layout.kubeconfig} is missing; ${remedy}`, 'never');
   }
-  if (!isWritten(layout.settings(first.name))) await writeSettings(layout, shape, first, common);
+  if (!isNonEmptyFile(layout.settings(first.name))) await writeSettings(layout, shape, first, common);
   await spawnServer(layout, first.name);
   const admin = JSON.parse(await waitForFile(layout, first.name, 'admin.json')) as AdminFile;
   const text = kubeconfigText({
@@ -103,7 +103,7 @@ export async function startFirstNode(
     defaultServer: `https://127.0.0.1:${shape.sharedPort}`,
     nodes: shape.nodes.map((node) => ({ name: node.name, server: `https://127.0.0.1:${node.apiPort}` })),
   });
-  await writeOutput(layout.kubeconfig, text, { isSecret: true });
+  await writeOutputFile(layout.kubeconfig, text, { isSecret: true });
 }
 
 /** Writes settings for nodes without any. All nodes but the first join through the first. Faults: CLI_NO_SETTINGS. */
@@ -113,8 +113,8 @@ export async function writeMissingSettings(
   common: CommonSettings,
 ): Promise<void> {
   const [first, ...others] = shape.nodes as [TopologyNode, ...TopologyNode[]];
-  if (!isWritten(layout.settings(first.name))) await writeSettings(layout, shape, first, common);
-  const missing = others.filter(({ name }) => !isWritten(layout.settings(name)));
+  if (!isNonEmptyFile(layout.settings(first.name))) await writeSettings(layout, shape, first, common);
+  const missing = others.filter(({ name }) => !isNonEmptyFile(layout.settings(name)));
   const tokenFile = join(layout.data(first.name), 'join-token');
   for (const node of missing) {
     if (!existsSync(tokenFile)) {

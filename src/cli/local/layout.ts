@@ -20,9 +20,9 @@
 import { readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { isThere, isWritten } from '#src/host/cluster-files.ts';
-import { type Server, serversIn } from '#src/host/kubeconfig-file.ts';
-import { AGENT_STATUS, API_ADDRESS } from '#src/host/last-addresses.ts';
+import { isNonEmptyFile, pathExistsOrThrow } from '#src/host/cluster-files.ts';
+import { type KubeconfigServer, listKubeconfigServers } from '#src/host/kubeconfig-file.ts';
+import { AGENT_STATUS_FILE, API_ADDRESS_FILE } from '#src/host/last-addresses.ts';
 import { hasSystemd } from '#src/host/supervisor.ts';
 import { isSystemdOff, unitsOfDirectory } from '../machine/installed-units.ts';
 import { CLUSTER_START_INVOCATION } from '../self.ts';
@@ -96,14 +96,14 @@ export function clusterFileLayoutOf(directory: string): ClusterFileLayout {
  * if nothing was started in the directory, CLI_IN_CONTAINER, CLI_FORBIDDEN, CLI_SHAPE_BROKEN.
  */
 export function readLocalTopology(layout: ClusterFileLayout): ClusterTopology {
-  if (!isThere(layout.shapeFile)) {
-    if (isThere(layout.containerFile)) {
+  if (!pathExistsOrThrow(layout.shapeFile)) {
+    if (pathExistsOrThrow(layout.containerFile)) {
       const message = `the nodes of the cluster in ${layout.directory} run in a container, and this command needs them on the machine`;
       throw new Fault('CLI_IN_CONTAINER', `${message}; name another directory with --data`, 'never');
     }
     throw new Fault('CLI_NO_CLUSTER', `there is no cluster in ${layout.directory}${insteadOfCluster(layout)}`, 'never');
   }
-  if (!isWritten(layout.shapeFile)) {
+  if (!isNonEmptyFile(layout.shapeFile)) {
     const why = 'the machine lost power soon after the first start';
     const remedy =
       "run 'kontiki up' with the flags of the first start: it recreates the file and keeps the nodes' data";
@@ -120,10 +120,10 @@ export function readLocalTopology(layout: ClusterFileLayout): ClusterTopology {
 
 function insteadOfCluster({ directory }: ClusterFileLayout): string {
   const isInstalled = unitsOfDirectory(directory).length > 0;
-  if (isThere(join(directory, IDENTITY)))
+  if (pathExistsOrThrow(join(directory, IDENTITY)))
     return `, but the data of one node; 'kontiki ${isInstalled ? 'up' : 'server'}' starts it, 'kontiki down' stops it`;
   if (isInstalled) return ", though this machine's node should have its data there; run 'kontiki doctor'";
-  if (isThere(join(directory, LOCK))) return ' yet: its node has neither created nor joined one; see its log';
+  if (pathExistsOrThrow(join(directory, LOCK))) return ' yet: its node has neither created nor joined one; see its log';
   if (process.getuid?.() === 0 && hasSystemd() && !isSystemdOff())
     return "; 'kontiki up --host ADDRESS' creates one with this machine, 'kontiki join' joins one, and --data names the directory of another";
   return `; start one with ${CLUSTER_START_INVOCATION}, or name its directory with --data`;
@@ -158,10 +158,10 @@ export function readContainerRecord({ containerFile }: ClusterFileLayout): Conta
  * CLI_NO_KUBECONFIG, CLUSTER_IDENTITY_BROKEN, and those of `readLocalTopology`.
  */
 export function readClusterTopology(layout: ClusterFileLayout): ClusterTopology {
-  if (isThere(layout.containerFile)) return readContainerRecord(layout).shape;
+  if (pathExistsOrThrow(layout.containerFile)) return readContainerRecord(layout).shape;
   const identity = join(layout.directory, IDENTITY);
-  if (isThere(layout.shapeFile) || !isThere(identity)) return readLocalTopology(layout);
-  if (!isThere(layout.kubeconfig)) {
+  if (pathExistsOrThrow(layout.shapeFile) || !pathExistsOrThrow(identity)) return readLocalTopology(layout);
+  if (!pathExistsOrThrow(layout.kubeconfig)) {
     requireServer(layout);
     const message = `${layout.directory} is the data directory of a node, and has no kubeconfig`;
     const remedy = 'the node writes one as soon as it is a member; or copy that of another node of the cluster there';
@@ -170,8 +170,8 @@ export function readClusterTopology(layout: ClusterFileLayout): ClusterTopology 
   const servers = serversOf(layout.kubeconfig);
   const [first] = servers;
   if (first === undefined) throw new Fault('CLI_NO_KUBECONFIG', `${layout.kubeconfig} names no server`, 'never');
-  const ownFile = join(layout.directory, API_ADDRESS);
-  const own = isThere(ownFile) ? readFileSync(ownFile, 'utf8').trim() : first.address;
+  const ownFile = join(layout.directory, API_ADDRESS_FILE);
+  const own = pathExistsOrThrow(ownFile) ? readFileSync(ownFile, 'utf8').trim() : first.address;
   const name = nameIn(identity);
   const others = servers.filter((server) => server.address !== own && server.name !== name);
   const nodes = [nodeAt(name, own), ...others.map((server) => nodeAt(server.name, server.address))];
@@ -180,7 +180,7 @@ export function readClusterTopology(layout: ClusterFileLayout): ClusterTopology 
 
 /** Rejects an agent's data directory, which contains no administrator credentials. Faults: CLI_AGENT. */
 export function requireServer({ directory }: ClusterFileLayout): void {
-  if (!isThere(join(directory, AGENT_STATUS))) return;
+  if (!pathExistsOrThrow(join(directory, AGENT_STATUS_FILE))) return;
   const remedy = "run this command on a server, whose address 'kontiki status' names here";
   throw new Fault(
     'CLI_AGENT',
@@ -190,9 +190,9 @@ export function requireServer({ directory }: ClusterFileLayout): void {
 }
 
 /** Reads the servers listed in a kubeconfig file. Faults: CLI_NO_KUBECONFIG. */
-function serversOf(kubeconfig: string): Server[] {
+function serversOf(kubeconfig: string): KubeconfigServer[] {
   try {
-    return serversIn(readFileSync(kubeconfig, 'utf8'));
+    return listKubeconfigServers(readFileSync(kubeconfig, 'utf8'));
   } catch (error) {
     throw new Fault('CLI_NO_KUBECONFIG', `${kubeconfig} cannot be read: ${errorMessageOf(error)}`, 'never', error);
   }

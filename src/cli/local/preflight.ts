@@ -7,7 +7,7 @@ import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { createDockerClient, engineAddress } from '#src/drivers/docker/engine.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { troubleAt } from '#src/host/own-addresses.ts';
+import { probeListenError } from '#src/host/own-addresses.ts';
 
 export interface EngineFinding {
   /** The engine and its version, such as `docker 20.10.24`, or the reason why no engine was found. */
@@ -113,7 +113,7 @@ export function isPortListening(host: string, port: number): Promise<boolean> {
 }
 
 async function isFree(port: number): Promise<boolean> {
-  return (await troubleAt('127.0.0.1', port)) === undefined && !(await isPortListening('127.0.0.1', port));
+  return (await probeListenError('127.0.0.1', port)) === undefined && !(await isPortListening('127.0.0.1', port));
 }
 
 /** The spacing between the base ports of two clusters. The largest cluster uses ten consecutive ports. */
@@ -161,7 +161,7 @@ export async function requireFreePorts(
   instead: () => Promise<string>,
 ): Promise<void> {
   for (const { port, use } of ports) {
-    const trouble = await troubleAt('127.0.0.1', port);
+    const trouble = await probeListenError('127.0.0.1', port);
     if (trouble === 'EACCES') {
       const message = `port ${port} (${use}) needs privileges; choose ports of 1024 or above with --port`;
       throw new Fault('CLI_PORT_FORBIDDEN', message, 'never');

@@ -5,9 +5,9 @@
 import { existsSync } from 'node:fs';
 import { stringify } from 'yaml';
 import { Fault } from '#src/base/fault.ts';
-import { isWritten } from '#src/host/cluster-files.ts';
-import { writeOutput } from '#src/host/output-file.ts';
-import { readSettings } from '#src/host/user-files.ts';
+import { isNonEmptyFile } from '#src/host/cluster-files.ts';
+import { writeOutputFile } from '#src/host/output-file.ts';
+import { readSettingsFile } from '#src/host/user-files.ts';
 import { type NodeTimes, parseTimes } from '#src/node/config.ts';
 import type { ClusterFileLayout, ClusterTopology, TopologyNode } from './layout.ts';
 import { runningPid } from './processes.ts';
@@ -18,7 +18,7 @@ interface Settings {
 }
 
 const settingsOf = (layout: ClusterFileLayout, name: string): Settings =>
-  readSettings(layout.settings(name)) as Settings;
+  readSettingsFile(layout.settings(name)) as Settings;
 
 /**
  * Returns the timing settings of the leader, which applies them to the other nodes. If the leader is on another
@@ -47,7 +47,7 @@ export async function prepareToJoin(
 ): Promise<void> {
   const others = shape.nodes.filter((one) => one !== node);
   // Only a cluster that has run before can have lost data.
-  if (others.length === 0 || !isWritten(layout.kubeconfig) || nodeHasData(layout, node)) return;
+  if (others.length === 0 || !isNonEmptyFile(layout.kubeconfig) || nodeHasData(layout, node)) return;
   if (!others.some((one) => nodeHasData(layout, one))) {
     throw new Fault(
       'CLI_EMPTY_NODE',
@@ -67,5 +67,5 @@ export async function prepareToJoin(
     );
   }
   const join = { server: `https://127.0.0.1:${through.apiPort}`, token: known };
-  await writeOutput(layout.settings(node.name), stringify({ ...own, join }), { isSecret: true });
+  await writeOutputFile(layout.settings(node.name), stringify({ ...own, join }), { isSecret: true });
 }

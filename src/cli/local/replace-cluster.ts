@@ -2,7 +2,7 @@
 import { existsSync, readdirSync, rmSync } from 'node:fs';
 import { join, resolve, sep } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
-import { isWritten } from '#src/host/cluster-files.ts';
+import { isNonEmptyFile } from '#src/host/cluster-files.ts';
 import { rangeSettings, rangeSettingsOnHost, requireNoSubnetOverlap, requireUsableRanges } from './range-flags.ts';
 import { stopAllNodes } from '../commands/down.ts';
 import { runningPid } from './processes.ts';
@@ -63,7 +63,7 @@ async function heldPorts(layout: ClusterFileLayout): Promise<number[]> {
     const { isContainerRunning } = await import('../container/up.ts');
     return portsOf(shape, (await isContainerRunning(layout)) ? shape.nodes : []);
   }
-  if (!isWritten(layout.shapeFile)) return [];
+  if (!isNonEmptyFile(layout.shapeFile)) return [];
   const shape = readLocalTopology(layout);
   return portsOf(
     shape,
@@ -79,7 +79,7 @@ export async function deleteLocalCluster(layout: ClusterFileLayout): Promise<voi
       `--fresh would remove ${layout.directory}, which holds no cluster; remove it by hand if you are sure`,
     );
   }
-  if (isWritten(layout.shapeFile)) await stopAllNodes(layout, { keep: false, isQuiet: true });
+  if (isNonEmptyFile(layout.shapeFile)) await stopAllNodes(layout, { keep: false, isQuiet: true });
   if (placement === 'container') await (await import('../container/up.ts')).removeFromEngine(layout);
   // Removes the content and keeps the directory, which may be a link or a mount point.
   for (const name of readdirSync(layout.directory))

@@ -2,7 +2,7 @@
 import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import type { NodeTimes } from '#src/node/config.ts';
-import { isThere, isWritten, makeClusterDirectory } from '#src/host/cluster-files.ts';
+import { isNonEmptyFile, makeClusterDirectory, pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { rangeSettingsOnHost } from './range-flags.ts';
 import { nodeHasData, prepareToJoin, readLeaderTimings } from './rejoin.ts';
 import { NODE_STOP_GRACE_MS, stopAllNodes } from '../commands/down.ts';
@@ -74,7 +74,7 @@ export async function upOnMachine(
   await requirePorts(portsOfIdleNodes(layout, shape), { shape, isNew });
   await makeClusterDirectory(layout.directory);
   const started = performance.now();
-  if (isNew || !isWritten(layout.shapeFile)) await writeShape(layout, shape);
+  if (isNew || !isNonEmptyFile(layout.shapeFile)) await writeShape(layout, shape);
   const signal = abortOnInterrupt();
   const before = shape.nodes.map(({ name }) => name).filter((name) => runningPid(layout, name) !== undefined);
   const taken = before.length === 0 ? await takenIngressPorts(shape) : [];
@@ -85,7 +85,7 @@ export async function upOnMachine(
     // Stop only what this command started: nodes that were already running and existing containers keep running.
     await stopAllNodes(layout, { keep: !isNew, except: before, isQuiet: true });
     // A failed first start removes its directory, which would otherwise make the next start fail.
-    if (isNew && !isWritten(layout.kubeconfig))
+    if (isNew && !isNonEmptyFile(layout.kubeconfig))
       for (const name of clusterFilesIn(layout)) rmSync(join(layout.directory, name), { recursive: true, force: true });
     throw error;
   }
@@ -111,7 +111,7 @@ async function startAll(
   { isNew, common, signal }: { isNew: boolean; common: CommonSettings; signal: AbortSignal },
 ): Promise<Started> {
   // The kubeconfig is the last file that a first start writes.
-  if (!isWritten(layout.kubeconfig)) await startFirstNode(layout, shape, common);
+  if (!isNonEmptyFile(layout.kubeconfig)) await startFirstNode(layout, shape, common);
   signal.throwIfAborted();
   await writeMissingSettings(layout, shape, common);
   // Nodes with data start first, because a node without data joins through them.
@@ -186,7 +186,7 @@ async function printLimits(layout: ClusterFileLayout, shape: ClusterTopology): P
     return;
   }
   const chosen = join(layout.data(shape.nodes[0]?.name ?? ''), 'runtime/chosen');
-  const usesDocker = isThere(chosen) && readFileSync(chosen, 'utf8').trim() === 'docker';
+  const usesDocker = pathExistsOrThrow(chosen) && readFileSync(chosen, 'utf8').trim() === 'docker';
   if (!usesDocker || (process.getuid?.() === 0 && findNetworkTools().tools !== undefined)) return;
   const limit = 'Pods reach no Service, DNS or API, since the nodes run on this machine without root or network tools';
   printStatusLine('!', 'limited', limit);

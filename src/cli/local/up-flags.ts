@@ -18,7 +18,7 @@ import {
 import { NEW_NODE_FLAGS } from '../machine/node-flags.ts';
 import { INSTALLED_DATA_DIRECTORY } from '../machine/unit.ts';
 import { NODE_INLINE_FLAGS } from '../commands/node-settings.ts';
-import { readSettings } from '#src/host/user-files.ts';
+import { readSettingsFile } from '#src/host/user-files.ts';
 import { NODE_HOSTING_MODES } from '../container/placement.ts';
 
 export interface LocalDefaults {
@@ -34,7 +34,7 @@ export const FIRST_PORT_RANGE = { min: 1, max: 65_535 - PEER_PORT_OFFSET - NODE_
 
 /** Reads a user's YAML file of defaults for the flags, which must be a mapping. Faults: CONFIG_INVALID. */
 function mappingIn(path: string): Record<string, unknown> {
-  const read = readSettings(path, 'the file') ?? {};
+  const read = readSettingsFile(path, 'the file') ?? {};
   if (isRecord(read)) return read;
   throw new Fault('CONFIG_INVALID', `${path}: it must be a mapping, as cluster-config/local.yaml is`, 'never');
 }

@@ -7,8 +7,8 @@ import { mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:f
 import { join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
 import type { StoredNodeIdentity } from '#src/cluster/identity.ts';
-import { isThere, writeClusterFile } from '#src/host/cluster-files.ts';
-import { AGENT_STATUS } from '#src/host/last-addresses.ts';
+import { pathExistsOrThrow, writeClusterFile } from '#src/host/cluster-files.ts';
+import { AGENT_STATUS_FILE } from '#src/host/last-addresses.ts';
 import { AWAITS_JOIN, MAY_FOUND } from '#src/node/founding.ts';
 import type { ClusterFileLayout } from '../local/layout.ts';
 import { quoteShellWord } from '../usage.ts';
@@ -23,7 +23,7 @@ import { findSupervisor, settingsFileOf, whileStopped } from './supervisor.ts';
  */
 export const MEMBERSHIP_FILES = [
   ...['consensus', 'cleaned', 'federation', 'telemetry'],
-  ...['lists', AGENT_STATUS, MAY_FOUND],
+  ...['lists', AGENT_STATUS_FILE, MAY_FOUND],
   ...[
     'boots',
     'copy',
@@ -42,8 +42,8 @@ export type JoinTarget = { server: string; token: string };
 /** Reads the node's identity file from a data directory. Faults: CLI_NO_NODE. */
 export function readNodeIdentityFile({ directory, shapeFile }: ClusterFileLayout): StoredNodeIdentity {
   const file = join(directory, NODE_IDENTITY_FILE);
-  if (isThere(file)) return JSON.parse(readFileSync(file, 'utf8')) as StoredNodeIdentity;
-  const what = isThere(shapeFile) ? 'is a local cluster, whose nodes are servers' : 'has no node';
+  if (pathExistsOrThrow(file)) return JSON.parse(readFileSync(file, 'utf8')) as StoredNodeIdentity;
+  const what = pathExistsOrThrow(shapeFile) ? 'is a local cluster, whose nodes are servers' : 'has no node';
   throw new Fault('CLI_NO_NODE', `${directory} ${what}; name the data directory of a node with --data`, 'never');
 }
 
@@ -74,7 +74,7 @@ export function moveMembershipAside(directory: string, now = new Date()): string
   const aside = join(directory, `before-join-${now.toISOString().slice(0, 19).replaceAll(':', '')}`);
   mkdirSync(aside, { mode: 0o700 });
   for (const name of MEMBERSHIP_FILES)
-    if (isThere(join(directory, name))) renameSync(join(directory, name), join(aside, name));
+    if (pathExistsOrThrow(join(directory, name))) renameSync(join(directory, name), join(aside, name));
   return aside;
 }
 

@@ -2,7 +2,7 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
-import { isThere, makeClusterDirectory, writeClusterFile } from '#src/host/cluster-files.ts';
+import { makeClusterDirectory, pathExistsOrThrow, writeClusterFile } from '#src/host/cluster-files.ts';
 import { MAY_FOUND } from '#src/node/founding.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { clusterFileLayoutOf, readClusterTopology } from '../local/layout.ts';
@@ -71,7 +71,7 @@ export async function startNewNode(
 /** Checks that the directory holds no cluster or node yet. Faults: CLI_NODE_THERE. */
 async function requireEmpty(directory: string): Promise<void> {
   const there = (what: string): Fault => new Fault('CLI_NODE_THERE', `${directory} has ${what}`, 'never');
-  if (isThere(clusterFileLayoutOf(directory).shapeFile))
+  if (pathExistsOrThrow(clusterFileLayoutOf(directory).shapeFile))
     throw there('a local cluster; name another directory with --data');
   if (!hasIdentity(directory)) return;
   if ((await findSupervisor(directory)) === undefined)

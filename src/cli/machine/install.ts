@@ -7,7 +7,7 @@ import { dirname, join, relative, resolve } from 'node:path';
 import { isLoopbackAddress } from '#src/cluster/reach.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { writeClusterFile } from '#src/host/cluster-files.ts';
-import { hasSystemd, orderUnit, reloadUnits, stateOf } from '#src/host/supervisor.ts';
+import { controlSystemdUnit, hasSystemd, readSystemdUnitState, reloadUnits } from '#src/host/supervisor.ts';
 import { PROGRAM_ROOT } from '../joined.ts';
 import { GLIBC_MALLOC_SETTINGS, PROGRAM_ENTRY_PATH, SERVER_V8_FLAGS } from '../local/processes.ts';
 import {
@@ -121,9 +121,9 @@ async function whyTaken(directory: string): Promise<string | undefined> {
 }
 
 async function enable({ unit }: Supervisor): Promise<() => Promise<void>> {
-  if (unit === undefined || (await stateOf(unit)).isEnabled) return nothingToUndo;
-  await orderUnit(unit, 'enable');
-  return async () => await orderUnit(unit, 'disable');
+  if (unit === undefined || (await readSystemdUnitState(unit)).isEnabled) return nothingToUndo;
+  await controlSystemdUnit(unit, 'enable');
+  return async () => await controlSystemdUnit(unit, 'disable');
 }
 
 async function installUnit(supervisor: Supervisor): Promise<() => Promise<void>> {

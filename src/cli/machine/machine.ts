@@ -6,8 +6,8 @@
  * Read next: supervisor.ts, first-start.ts, start.ts, default-data.ts (how commands find the node).
  */
 import { join } from 'node:path';
-import { isThere } from '#src/host/cluster-files.ts';
-import { AGENT_STATUS } from '#src/host/last-addresses.ts';
+import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
+import { AGENT_STATUS_FILE } from '#src/host/last-addresses.ts';
 import type { NodeConfig } from '#src/node/config.ts';
 import { clusterFileLayoutOf, type ClusterFileLayout } from '../local/layout.ts';
 import { dataFlagSuffix, quoteShellWord } from '../usage.ts';
@@ -30,7 +30,8 @@ export function backgroundNodeLayout(directory: string): ClusterFileLayout {
 }
 
 /** Whether a node has been started as a background process in this directory. */
-export const hasBackgroundNode = (directory: string): boolean => isThere(backgroundNodeLayout(directory).settings(''));
+export const hasBackgroundNode = (directory: string): boolean =>
+  pathExistsOrThrow(backgroundNodeLayout(directory).settings(''));
 
 /** Whether the directory belongs to a background node or to a systemd unit, running or not. */
 export const hasSupervisor = (directory: string): boolean =>
@@ -39,12 +40,12 @@ export const hasSupervisor = (directory: string): boolean =>
 /** Names the command that starts the stopped node of this directory. */
 export function startAdvice(directory: string): string {
   if (hasSupervisor(directory)) return `'kontiki up${dataFlagSuffix(directory)}' starts it`;
-  const command = isThere(join(directory, AGENT_STATUS)) ? 'agent' : 'server';
+  const command = pathExistsOrThrow(join(directory, AGENT_STATUS_FILE)) ? 'agent' : 'server';
   return `'kontiki ${command} --data ${quoteShellWord(directory)}' starts it, with the other flags of its last start`;
 }
 
 /** Whether the node of the directory belongs to a cluster. */
-export const hasIdentity = (directory: string): boolean => isThere(join(directory, NODE_IDENTITY_FILE));
+export const hasIdentity = (directory: string): boolean => pathExistsOrThrow(join(directory, NODE_IDENTITY_FILE));
 
 export function buildFirstNodeSettings(options: {
   name: string;

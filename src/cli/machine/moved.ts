@@ -4,7 +4,7 @@
  */
 import { rmSync } from 'node:fs';
 import type { Document } from 'yaml';
-import { troubleAt } from '#src/host/own-addresses.ts';
+import { probeListenError } from '#src/host/own-addresses.ts';
 import { readTextFile } from '#src/host/user-files.ts';
 import { ALL_ADDRESSES } from '#src/node/addresses.ts';
 import { UsageError } from '../usage.ts';
@@ -27,7 +27,7 @@ export async function startNodeAtAddress(
   const { api, peer } = readNodeSettingsFile(presentFile);
   const isMoved = (api?.host === ALL_ADDRESSES ? peer?.advertise?.replace(/:\d+$/, '') : api?.host) !== host;
   // Validate the address first, so that a typo does not stop a running node.
-  if (isMoved && api?.host !== ALL_ADDRESSES && (await troubleAt(host, 0)) !== undefined)
+  if (isMoved && api?.host !== ALL_ADDRESSES && (await probeListenError(host, 0)) !== undefined)
     throw new UsageError(`--host is ${host}, which this machine does not have; give one that 'ip address' shows`);
   const hasPeers = Object.keys(peers).length > 0;
   const choice = await chooseSupervisor(present.directory, wish);

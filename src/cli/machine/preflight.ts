@@ -11,12 +11,12 @@ import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { whyNotRouted } from '#src/drivers/dataplane/dataplane.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
-import { isThere } from '#src/host/cluster-files.ts';
+import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { examineMachine } from '#src/host/examination/examination.ts';
-import { openPorts } from '#src/host/examination/network.ts';
-import { API_ADDRESS } from '#src/host/last-addresses.ts';
-import { troubleAt } from '#src/host/own-addresses.ts';
-import { readSettings, readTextFile } from '#src/host/user-files.ts';
+import { firewallOpenCommands } from '#src/host/examination/network.ts';
+import { API_ADDRESS_FILE } from '#src/host/last-addresses.ts';
+import { probeListenError } from '#src/host/own-addresses.ts';
+import { readSettingsFile, readTextFile } from '#src/host/user-files.ts';
 import { KUBERNETES_TIMES, type NodeConfig } from '#src/node/config.ts';
 import { dataFlagSuffix } from '../usage.ts';
 import { formatDiagnosticLines, hasErrors } from './findings.ts';
@@ -68,9 +68,10 @@ export async function preflightMachine(
 /** Reports a finding if the machine no longer has the address that its node used at the last start. */
 export async function changedAddressFindings(data: string, file: string | undefined): Promise<DiagnosticFinding[]> {
   // A hand-written unit may have no settings file, and its flags are not known here.
-  const given = file === undefined ? undefined : (readSettings(file) as Partial<NodeSettingsFile> | null)?.api?.host;
+  const given =
+    file === undefined ? undefined : (readSettingsFile(file) as Partial<NodeSettingsFile> | null)?.api?.host;
   const host = given ?? lastHostOf(data);
-  if (host === undefined || (await troubleAt(host, 0)) !== 'EADDRNOTAVAIL') return [];
+  if (host === undefined || (await probeListenError(host, 0)) !== 'EADDRNOTAVAIL') return [];
   return [
     {
       check: 'address',
@@ -83,8 +84,8 @@ export async function changedAddressFindings(data: string, file: string | undefi
 
 /** Returns the host at which the node served its API at its last start. */
 export function lastHostOf(data: string): string | undefined {
-  const file = join(data, API_ADDRESS);
-  return isThere(file) ? readTextFile(file).trim().replace(/:\d+$/, '') : undefined;
+  const file = join(data, API_ADDRESS_FILE);
+  return pathExistsOrThrow(file) ? readTextFile(file).trim().replace(/:\d+$/, '') : undefined;
 }
 
 async function portFindings({ api, peer, join: joining }: NodeSettingsFile): Promise<DiagnosticFinding[]> {
@@ -104,7 +105,7 @@ async function ownPortFinding(place: {
   flag: string;
 }): Promise<DiagnosticFinding> {
   const { host, port, use, flag } = place;
-  const trouble = await troubleAt(host, port);
+  const trouble = await probeListenError(host, port);
   const check = `port ${port}`;
   if (trouble === undefined) return { check, level: 'ok', measured: `${host}:${port} is free` };
   const remedies: Record<string, string> = {
@@ -141,7 +142,7 @@ async function reachedFinding(
         level: 'warning',
         measured: `${server} does not reach this machine: ${trouble}`,
         effect: 'the join is slow, and the node cannot connect to members that are also unreachable',
-        remedy: openPorts([peer.advertise]),
+        remedy: firewallOpenCommands([peer.advertise]),
       },
     ];
   } catch (error) {

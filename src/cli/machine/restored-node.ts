@@ -6,8 +6,8 @@ import { createClock } from '#src/drivers/clock.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
 import { createRandom } from '#src/drivers/random.ts';
-import { ignoreDirectory } from '#src/host/git-ignore.ts';
-import { lockedKeys } from '#src/host/locked-keys.ts';
+import { gitIgnoreDirectory } from '#src/host/git-ignore.ts';
+import { withEncryptedKeyFiles } from '#src/host/locked-keys.ts';
 import type { NodeConfig } from '#src/node/config.ts';
 import { rebuild } from '#src/node/rebuild.ts';
 import { quietLog } from '../local/data-directory.ts';
@@ -36,9 +36,9 @@ export async function buildRestoredNode(
   // Stop any unit that may be waiting for this directory's data.
   const supervisor = await findSupervisor(directory);
   await supervisor?.stop();
-  const disk = lockedKeys(createDisk(directory), createCrypto());
+  const disk = withEncryptedKeyFiles(createDisk(directory), createCrypto());
   await disk.lock();
-  ignoreDirectory(directory);
+  gitIgnoreDirectory(directory);
   try {
     const identity = await rebuild({
       ports: { disk, log: quietLog(), random: createRandom(), crypto: createCrypto(), clock: createClock() },

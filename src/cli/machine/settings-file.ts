@@ -3,8 +3,8 @@ import { chmodSync, mkdirSync, rmSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { Document } from 'yaml';
 import { USED_TOKEN } from '#src/cluster/join.ts';
-import { isThere } from '#src/host/cluster-files.ts';
-import { writeOutput } from '#src/host/output-file.ts';
+import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
+import { writeOutputFile } from '#src/host/output-file.ts';
 import { readSettingsDocument, readTextFile } from '#src/host/user-files.ts';
 import type { NodeSettingsFile } from './preflight.ts';
 
@@ -12,7 +12,7 @@ import type { NodeSettingsFile } from './preflight.ts';
  * Applies `change` to a settings file, and returns a function that undoes it. Faults: CONFIG_INVALID, CLI_CANNOT_WRITE.
  */
 export async function editSettings(file: string, change: (settings: Document) => void): Promise<() => Promise<void>> {
-  const before = isThere(file) ? readTextFile(file) : undefined;
+  const before = pathExistsOrThrow(file) ? readTextFile(file) : undefined;
   const settings = before === undefined ? new Document() : readSettingsDocument(file).document;
   // The file shipped in the Debian package has only comments.
   if (settings.toJS() === null) settings.contents = settings.createNode({});
@@ -24,8 +24,8 @@ export async function editSettings(file: string, change: (settings: Document) =>
 export async function writeSettings(file: string, text: string): Promise<void> {
   mkdirSync(dirname(file), { recursive: true });
   // Restrict access first: the file may receive a join token, and the package installs it world-readable.
-  if (isThere(file)) chmodSync(file, 0o600);
-  await writeOutput(file, text, { isSecret: true });
+  if (pathExistsOrThrow(file)) chmodSync(file, 0o600);
+  await writeOutputFile(file, text, { isSecret: true });
 }
 
 /** Applies the settings of a first start to a settings file that an earlier node on this machine may have left. */
@@ -49,6 +49,6 @@ export async function forgetToken(file: string): Promise<void> {
 
 /** Reads a settings file; the result is empty if the file does not exist. Faults: CONFIG_INVALID. */
 export function readNodeSettingsFile(file: string | undefined): Partial<NodeSettingsFile> {
-  if (file === undefined || !isThere(file)) return {};
+  if (file === undefined || !pathExistsOrThrow(file)) return {};
   return (readSettingsDocument(file).document.toJS() as Partial<NodeSettingsFile> | null) ?? {};
 }

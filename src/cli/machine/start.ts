@@ -3,8 +3,8 @@ import { join } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
 import { USED_TOKEN } from '#src/cluster/join.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
-import { isThere } from '#src/host/cluster-files.ts';
-import { stateOf } from '#src/host/supervisor.ts';
+import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
+import { readSystemdUnitState } from '#src/host/supervisor.ts';
 import { MAY_FOUND } from '#src/node/founding.ts';
 import type { NodeStatus } from '#src/node/node.ts';
 import { fetchAllNodeStatuses } from '../local/admin.ts';
@@ -47,7 +47,7 @@ export async function startNode(supervisor: Supervisor, why?: string): Promise<v
 
 /** Checks that the node can start. Faults: CLI_EMPTY_NODE if it has lost its data and has no way to join. */
 export function requireDataOrJoinToken({ directory, settings }: Supervisor): void {
-  if (hasIdentity(directory) || isThere(join(directory, MAY_FOUND))) return;
+  if (hasIdentity(directory) || pathExistsOrThrow(join(directory, MAY_FOUND))) return;
   const joining = readNodeSettingsFile(settings).join;
   if (joining !== undefined && joining.token !== USED_TOKEN) return;
   const data = dataFlagSuffix(directory);
@@ -110,7 +110,8 @@ async function printSupervisor(supervisor: Supervisor, why: string | undefined, 
   const { unit, settings, directory } = supervisor;
   if (unit !== undefined) {
     const files = `data in ${directory}${settings === undefined ? '' : `, settings in ${settings}`}`;
-    if ((await stateOf(unit)).isEnabled) line('✔', 'systemd', `${unit.name} starts the node at boot; ${files}`);
+    if ((await readSystemdUnitState(unit)).isEnabled)
+      line('✔', 'systemd', `${unit.name} starts the node at boot; ${files}`);
     else line('!', 'systemd', `${unit.name} does not start at boot; 'systemctl enable ${unit.name}' changes that`);
     return;
   }
@@ -161,7 +162,7 @@ async function untilReady(supervisor: Supervisor): Promise<NodeStatus> {
   const layout = clusterFileLayoutOf(supervisor.directory);
   return await waitFor('the start of this node', READY_DEADLINE_MS, async () => {
     await supervisor.requireAlive();
-    if (!isThere(layout.kubeconfig) || !hasIdentity(layout.directory)) return undefined;
+    if (!pathExistsOrThrow(layout.kubeconfig) || !hasIdentity(layout.directory)) return undefined;
     const shape = readClusterTopology(layout);
     const [own] = shape.nodes;
     const { answers } = await fetchAllNodeStatuses(layout, { ...shape, nodes: own === undefined ? [] : [own] });

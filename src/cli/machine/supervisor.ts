@@ -7,7 +7,13 @@ import { readFileSync, readlinkSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { Fault } from '#src/base/fault.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
-import { lastLinesOf, orderUnit, stateOf, type Unit, unitOf } from '#src/host/supervisor.ts';
+import {
+  controlSystemdUnit,
+  findSystemdUnit,
+  readSystemdUnitState,
+  readUnitJournalTail,
+  type SystemdUnit,
+} from '#src/host/supervisor.ts';
 import { acquireDirectoryLock } from '../local/directory-lock.ts';
 import { requireAlive } from '../local/first-start.ts';
 import { logTail, processStartTimeOf, spawnServer, stopNodeProcess } from '../local/processes.ts';
@@ -20,7 +26,7 @@ export interface Supervisor {
   /** The node's data directory. */
   directory: string;
   /** The node's systemd unit, or undefined for a background process. */
-  unit: Unit | undefined;
+  unit: SystemdUnit | undefined;
   /** The path of the node's settings file, or undefined if its unit passes the settings as flags. */
   settings: string | undefined;
   /** Starts the node unless it runs, and returns its pid. Does not wait until it is ready. */
@@ -38,7 +44,7 @@ export interface Supervisor {
 export async function findSupervisor(given: string): Promise<Supervisor | undefined> {
   const directory = resolve(given);
   const pid = await dataDirectoryHolderPid(directory);
-  const running = pid === undefined ? undefined : await unitOf(pid);
+  const running = pid === undefined ? undefined : await findSystemdUnit(pid);
   const units = unitsOfDirectory(directory);
   if (running !== undefined) {
     const known = running.isOfUser ? undefined : units.find(({ name }) => name === running.name);
@@ -47,7 +53,7 @@ export async function findSupervisor(given: string): Promise<Supervisor | undefi
   for (const { name, settings } of units) {
     const unit = { name, isOfUser: false };
     // If the operator has disabled the unit, the node is supervised as a background process again.
-    const { isActive, isEnabled } = await stateOf(unit);
+    const { isActive, isEnabled } = await readSystemdUnitState(unit);
     if (isActive || isEnabled || !hasBackgroundNode(directory)) return unitSupervisor(directory, unit, settings);
   }
   return hasBackgroundNode(directory) ? backgroundSupervisor(directory) : undefined;
@@ -97,7 +103,7 @@ export function backgroundSupervisor(directory: string): Supervisor {
   };
 }
 
-export function unitSupervisor(directory: string, unit: Unit, settings: string | undefined): Supervisor {
+export function unitSupervisor(directory: string, unit: SystemdUnit, settings: string | undefined): Supervisor {
   // An earlier release may have started a background process in the unit's directory.
   const stray = backgroundSupervisor(directory);
   let pid = 0;
@@ -109,21 +115,21 @@ export function unitSupervisor(directory: string, unit: Unit, settings: string |
       await stray.stop();
       // A failing unit counts as started between restart attempts, and `start` would wait for the next attempt, so
       // restart it instead.
-      await orderUnit(unit, (await stateOf(unit)).pid === 0 ? 'restart' : 'start');
-      ({ pid } = await stateOf(unit));
+      await controlSystemdUnit(unit, (await readSystemdUnitState(unit)).pid === 0 ? 'restart' : 'start');
+      ({ pid } = await readSystemdUnitState(unit));
       return pid;
     },
     async stop() {
-      await orderUnit(unit, 'stop');
+      await controlSystemdUnit(unit, 'stop');
       await stray.stop();
     },
     async requireAlive() {
       if (pid !== 0 && processStartTimeOf(pid) !== undefined) return;
-      const lines = await lastLinesOf(unit, LOG_LINES);
+      const lines = await readUnitJournalTail(unit, LOG_LINES);
       const message = `the node exited while starting; last log lines (journalctl -u ${unit.name}):\n${lines}`;
       throw new Fault('CLI_NODE_DIED', message, 'never');
     },
-    lastLogLines: async (count) => await lastLinesOf(unit, count),
+    lastLogLines: async (count) => await readUnitJournalTail(unit, count),
   };
 }
 

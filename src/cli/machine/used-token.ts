@@ -7,8 +7,8 @@ import { resolve, sep } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import { USED_TOKEN } from '#src/cluster/join.ts';
-import { isThere } from '#src/host/cluster-files.ts';
-import { writeOutput } from '#src/host/output-file.ts';
+import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
+import { writeOutputFile } from '#src/host/output-file.ts';
 import { readSettingsDocument } from '#src/host/user-files.ts';
 
 export interface JoinTokenLocations {
@@ -38,11 +38,11 @@ export async function removeUsedToken(
       // Keep the `join` section, because without it a node that has lost its data directory would bootstrap a new
       // cluster.
       settings.setIn(['join', 'token'], USED_TOKEN);
-      await writeOutput(settingsFile, settings.toString(), { isSecret: true });
+      await writeOutputFile(settingsFile, settings.toString(), { isSecret: true });
     }
     const named = settings?.getIn(['join', 'tokenFile']);
     file = typeof named === 'string' ? named : tokenFile;
-    if (!isAgent || file === '' || !isThere(file)) return;
+    if (!isAgent || file === '' || !pathExistsOrThrow(file)) return;
     if (isOwn(file)) await rm(file);
     else stays(file, 'the file is outside of the data directory');
   } catch (error) {

@@ -13,9 +13,9 @@ import type { Node } from '#src/api/objects/node.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { dataDirectoryHolderPid } from '#src/drivers/disk/lock.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
-import { isThere } from '#src/host/cluster-files.ts';
+import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import { PROBLEMS_FILE } from '#src/host/problems-file.ts';
-import { readSettings } from '#src/host/user-files.ts';
+import { readSettingsFile } from '#src/host/user-files.ts';
 import { requestWithFailover } from '../local/admin.ts';
 import { readClusterTopology, type ClusterFileLayout } from '../local/layout.ts';
 import { findEngine } from '../local/preflight.ts';
@@ -96,7 +96,7 @@ export async function collectBugReport(
     ...nodes.flatMap(({ folder, data, settings, log }) => [
       add(`${folder}/${PROBLEMS_FILE}`, () => readFileSync(join(data, PROBLEMS_FILE), 'utf8')),
       // Parse and reserialize the settings to drop comments, which may also contain a token.
-      add(`${folder}/settings.yaml`, () => stringify(withoutSecretFields(readSettings(settings), secrets))),
+      add(`${folder}/settings.yaml`, () => stringify(withoutSecretFields(readSettingsFile(settings), secrets))),
       add(
         `${folder}/command-line.txt`,
         async () => `${(await commandLineOf(data))?.join(' ') ?? 'the node does not run'}\n`,
@@ -129,7 +129,7 @@ function readme(missing: readonly string[]): string {
 /** The nodes of a local cluster are found by their settings, so that a damaged cluster.json does not hide them. */
 async function localNodes(layout: ClusterFileLayout, given: { settings: string; log: string }): Promise<LocalNode[]> {
   const { directory } = layout;
-  if (isThere(layout.shapeFile))
+  if (pathExistsOrThrow(layout.shapeFile))
     return readdirSync(directory)
       .flatMap((file) => /^(n\d)\.yaml$/.exec(file)?.[1] ?? [])
       .map((name) => ({
@@ -138,7 +138,7 @@ async function localNodes(layout: ClusterFileLayout, given: { settings: string; 
         settings: layout.settings(name),
         log: layout.log(name),
       }));
-  if (!isThere(directory)) return [];
+  if (!pathExistsOrThrow(directory)) return [];
   const own = backgroundNodeLayout(directory);
   const running = findFlagValue((await commandLineOf(directory).catch(() => undefined)) ?? [], '--config');
   const supervised = (await findSupervisor(directory).catch(() => undefined))?.settings;

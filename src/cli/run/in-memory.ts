@@ -10,7 +10,7 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createLog } from '#src/drivers/log/log.ts';
 import { createRandom } from '#src/drivers/random.ts';
-import { commitOf } from '#src/host/commit.ts';
+import { findProgramCommit } from '#src/host/commit.ts';
 import { explainTexts } from '#src/host/explain-texts.ts';
 import { readManifests } from '#src/host/manifests.ts';
 import { type Listener, PretendedNodes, type Seen } from '#src/lab/controllers/pretended-nodes.ts';
@@ -29,7 +29,7 @@ export async function startInMemoryTestCluster({
   const { port, admin, cache } = await startMemoryCluster({
     ports: { clock, log, random: createRandom(), crypto: createCrypto(), http: createHttp() },
     controllers,
-    commit: commitOf(),
+    commit: findProgramCommit(),
     manifests: readManifests,
     describe: explainTexts(),
   });

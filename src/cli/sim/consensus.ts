@@ -10,7 +10,7 @@ import {
 } from '#src/lab/sim/consensus/run.ts';
 import { withPresentNames } from '#src/lab/sim/consensus/faults.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { rulesFrom } from '#src/host/rules-module.ts';
+import { loadRaftRules } from '#src/host/rules-module.ts';
 import { shrink } from '#src/lab/sim/consensus/shrink.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { loadConsensusCore } from './cores.ts';
@@ -88,7 +88,7 @@ export async function shrinkSeed(
 }
 
 export async function runConsensusCase(run: ConsensusCase): Promise<ConsensusResult> {
-  return runConsensusCaseWithRules(run, await rulesFrom(run.rules));
+  return runConsensusCaseWithRules(run, await loadRaftRules(run.rules));
 }
 
 export async function runConsensusCaseWithRules(

@@ -11,7 +11,7 @@ import { formatUserValue } from '#src/base/shape.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { UnloadedClock } from '#src/drivers/system/unloaded-clock.ts';
-import { exportOf } from '#src/host/rules-module.ts';
+import { loadFreshModuleExport } from '#src/host/rules-module.ts';
 import type { CoreChoice } from '#src/lab/experiment.ts';
 import type { Core, CoreMaker, Start, Work } from '#src/lab/sim/cores/core.ts';
 import { kontikiCore, type Pace } from '#src/lab/sim/cores/kontiki.ts';
@@ -28,7 +28,7 @@ export async function loadConsensusCore(
   if (choice === undefined) return undefined;
   if (choice === BUILT_IN_CORE_NAME) return kontikiCore(pace, rules);
   if (typeof choice !== 'string') return { make: (start) => new ProgramCore(choice.run, start) };
-  const make = await exportOf(choice);
+  const make = await loadFreshModuleExport(choice);
   if (typeof make === 'function') return { make: make as CoreMaker['make'] };
   throw new Fault('LAB_RULES', `${choice} must export its core as 'export default (start) => …'`, 'never');
 }

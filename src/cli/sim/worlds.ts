@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { RAFT_MUTATIONS } from '#src/consensus/raft/raft.ts';
 import { REPLICA_MUTATIONS } from '#src/consensus/replica/replica.ts';
-import { rulesFrom } from '#src/host/rules-module.ts';
+import { loadRaftRules } from '#src/host/rules-module.ts';
 import type { CoreChoice } from '#src/lab/experiment.ts';
 import type { CaseRules } from '#src/lab/sim/search/case-fields.ts';
 import { CORE_CASES, FEDERATION_CASES, REPLICAS_CASES, VOLUME_CASES } from '#src/lab/sim/search/cases.ts';
@@ -60,7 +60,7 @@ export const SEARCH_WORLDS: Readonly<Record<string, Known>> = {
     load: async (code) =>
       coreWorld({
         mutations: planted(RAFT_MUTATIONS, code),
-        rules: await rulesFrom(code.rules),
+        rules: await loadRaftRules(code.rules),
         OlderRaft: await olderRaft(code.older),
       }),
   },
@@ -69,7 +69,7 @@ export const SEARCH_WORLDS: Readonly<Record<string, Known>> = {
     takes: ['rules', 'core'],
     cases: REPLICAS_CASES,
     async load(code) {
-      const rules = await rulesFrom(code.rules);
+      const rules = await loadRaftRules(code.rules);
       const core = await loadConsensusCore(code.core, { rules });
       return replicasWorld({ createHost: createSimHost, mutations: planted(REPLICA_MUTATIONS, code), rules, core });
     },

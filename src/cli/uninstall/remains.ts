@@ -8,7 +8,7 @@ import { INGRESS_PROXY_FOLDER } from '#src/base/ports/socket-handover.ts';
 import { DEFAULT_CNI_DIRECTORIES, installedCniPluginFiles } from '#src/drivers/cri/cni.ts';
 import { connectEngine } from '#src/drivers/docker/engine.ts';
 import { GIT_IGNORE } from '#src/host/git-ignore.ts';
-import { orderUnit, reloadUnits } from '#src/host/supervisor.ts';
+import { controlSystemdUnit, reloadUnits } from '#src/host/supervisor.ts';
 import { mountPoints } from '#src/volumes/process/device.ts';
 import { PROGRAM_ROOT } from '../joined.ts';
 import { findEngine } from '../local/preflight.ts';
@@ -144,7 +144,7 @@ function removeIfEmpty(folder: string): void {
 
 /** Disables a unit and removes its files. The Debian package's own unit file is removed with the package. */
 async function removeUnit(name: string): Promise<void> {
-  await orderUnit({ name, isOfUser: false }, 'disable');
+  await controlSystemdUnit({ name, isOfUser: false }, 'disable');
   for (const path of [name, `${name}.d`])
     rmSync(join(SYSTEMD_ADMIN_UNIT_FOLDER, path), { recursive: true, force: true });
   await reloadUnits();

@@ -7,7 +7,7 @@ import { memberNameOf } from '#src/cluster/identity.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { MEMBER_LIVENESS_MS } from '#src/cluster/voters.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
-import { isThere } from '#src/host/cluster-files.ts';
+import { pathExistsOrThrow } from '#src/host/cluster-files.ts';
 import type { VolumesView } from '#src/node/volumes.ts';
 import { lostWith } from '#src/volumes/records/reports.ts';
 import { requestWithFailover } from '../local/admin.ts';
@@ -51,7 +51,7 @@ export async function assessUninstallRisks(
   // An agent has no vote, and no permission to query the cluster.
   if (identity.role === 'agent') return { membership: unknown, risks: [...local, ...unchecked] };
 
-  const leader = isThere(layout.kubeconfig)
+  const leader = pathExistsOrThrow(layout.kubeconfig)
     ? (await fetchClusterStatusView(layout, readClusterTopology(layout))).leader
     : undefined;
   // Compare the cluster id: a restored cluster accepts the same certificates, and may have another machine with this
@@ -108,7 +108,7 @@ export function quorumRisk(
   return `the cluster has no quorum without ${nodeNameOfMember(member)}; bring back ${silent.map(nodeNameOfMember).join(', ')} first`;
 }
 
-const namesIn = (folder: string): string[] => (isThere(folder) ? readdirSync(folder) : []);
+const namesIn = (folder: string): string[] => (pathExistsOrThrow(folder) ? readdirSync(folder) : []);
 
 function localVolumesIn(directory: string): string[] {
   const folder = join(directory, 'runtime/volumes');

@@ -2,7 +2,7 @@
 import type { DiagnosticFinding } from '#src/cluster/findings.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { COMMAND_VERSIONS } from '#src/consensus/store/codec.ts';
-import { commitOf } from '#src/host/commit.ts';
+import { findProgramCommit } from '#src/host/commit.ts';
 import type { Examination } from '#src/node/examination.ts';
 import { versionOf } from '#src/node/version.ts';
 import { formatTextTable } from '../help.ts';
@@ -51,7 +51,7 @@ export async function showUpgradePlan(
     );
   const request = { method: 'GET', path: '/cluster/v1/examination', body: undefined, timeoutMs: EXAMINE_MS };
   const { nodes: findings } = (await requestWithFailover(layout, shape, request)) as Examination;
-  const target = release ?? { version: versionOf(commitOf()), commandVersionMax: COMMAND_VERSIONS.max };
+  const target = release ?? { version: versionOf(findProgramCommit()), commandVersionMax: COMMAND_VERSIONS.max };
   const plan = buildUpgradePlan(view, { target, findings, machines: await machinesOf(layout, shape) });
   console.log(isJson ? JSON.stringify(plan, null, 2) : textOf(plan));
   return plan.before.length === 0 ? 0 : 1;

@@ -26,7 +26,7 @@ const NEEDED_BYTES = 100 * MB;
 const SHORT_BYTES_MAX = 1024 ** 3;
 
 /** Measures how long each of several synced 4 KB writes takes, in ms. It does not block the event loop. */
-export async function syncTimesMs(directory: string): Promise<number[]> {
+export async function measureSyncTimesMs(directory: string): Promise<number[]> {
   const path = join(directory, FILE);
   const file = await open(path, 'w', 0o600);
   const begunMs = performance.now();
@@ -54,12 +54,12 @@ export function diskSyncFinding(timesMs: readonly number[], electionMs: number):
   if (!isSlow) return { check: 'disk-sync', level: 'ok', measured };
   const wantedMs = roundUp(slowest * SYNCS_IN_ELECTION);
   const times = `; where all nodes are as slow, set times.electionMinMs to ${wantedMs} on every node, and times.electionMaxMs to twice that`;
-  const remedy = `${SLOW_DISK.remedy}${wantedMs <= ELECTION_MS_MAX ? times : ''}`;
-  return { check: 'disk-sync', level: 'warning', measured, effect: SLOW_DISK.effect, remedy };
+  const remedy = `${SLOW_DISK_ADVICE.remedy}${wantedMs <= ELECTION_MS_MAX ? times : ''}`;
+  return { check: 'disk-sync', level: 'warning', measured, effect: SLOW_DISK_ADVICE.effect, remedy };
 }
 
 /** The effect and remedy for a slow disk, also used for a disk that does not respond in time. */
-export const SLOW_DISK = {
+export const SLOW_DISK_ADVICE = {
   effect: 'while this node leads, every write to the cluster waits for this disk; failover is slower',
   remedy: "put the data directory on a faster disk (SSD), and see which program writes to this one ('iotop -o')",
 };
@@ -74,20 +74,26 @@ interface DiskSpace {
   inodesFree: number;
 }
 
-export async function roomAt(directory: string): Promise<DiskSpace> {
+export async function readDiskCapacity(directory: string): Promise<DiskSpace> {
   const { bsize, blocks, bavail, files, ffree } = await statfs(directory);
   return { bytes: blocks * bsize, freeBytes: bavail * bsize, inodes: files, inodesFree: ffree };
 }
 
-export function spaceFinding(
+export function diskSpaceFinding(
   { bytes, freeBytes, inodes, inodesFree }: DiskSpace,
   directory: string,
 ): DiagnosticFinding {
   const check = 'disk-space';
-  const measured = `${sizeText(freeBytes)} of ${sizeText(bytes)} free at ${directory}`;
+  const measured = `${formatDecimalSize(freeBytes)} of ${formatDecimalSize(bytes)} free at ${directory}`;
   const remedy = `free some space there ('du -xh ${directory} | sort -h' shows what uses it), or use a larger disk`;
   if (freeBytes < NEEDED_BYTES)
-    return { check, level: 'error', measured, effect: `a node needs ${sizeText(NEEDED_BYTES)} for its log`, remedy };
+    return {
+      check,
+      level: 'error',
+      measured,
+      effect: `a node needs ${formatDecimalSize(NEEDED_BYTES)} for its log`,
+      remedy,
+    };
   if (freeBytes < Math.min(SHORT_BYTES_MAX, bytes / 10))
     return { check, level: 'warning', measured, effect: 'the node takes no new Pods, and evicts those it has', remedy };
   if (inodes > 0 && inodesFree < inodes / 20)
@@ -101,5 +107,5 @@ export function spaceFinding(
   return { check, level: 'ok', measured };
 }
 
-export const sizeText = (bytes: number): string =>
+export const formatDecimalSize = (bytes: number): string =>
   bytes >= 1000 * MB ? `${(bytes / 1000 / MB).toFixed(1)} GB` : `${Math.round(bytes / MB)} MB`;

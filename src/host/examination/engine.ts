@@ -21,14 +21,14 @@ export async function engineFinding(runtime: Runtime): Promise<DiagnosticFinding
     // The client is imported lazily, because loading it takes a while.
     const { connectEngine } = await import('#src/drivers/docker/engine.ts');
     const { health, calls } = connectEngine();
-    return judgeEngine(runtime, await (health ?? calls).info());
+    return evaluateEngineInfo(runtime, await (health ?? calls).info());
   } catch (error) {
-    return judgeEngine(runtime, error);
+    return evaluateEngineInfo(runtime, error);
   }
 }
 
 /** Evaluates the engine's info. `said` is the engine's response, or the error if the request failed. */
-export function judgeEngine(runtime: Runtime, said: unknown): DiagnosticFinding {
+export function evaluateEngineInfo(runtime: Runtime, said: unknown): DiagnosticFinding {
   const check = 'container-engine';
   const isForbidden = (said as NodeJS.ErrnoException | null)?.code === 'EACCES';
   if (said instanceof Error) {

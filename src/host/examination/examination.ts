@@ -9,11 +9,11 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import type { DiagnosticFinding, ExaminedPeer } from '#src/cluster/findings.ts';
 import type { NodeConfig } from '#src/node/config.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
-import { diskSyncFinding, roomAt, SLOW_DISK, spaceFinding, syncTimesMs } from './disk.ts';
+import { diskSpaceFinding, diskSyncFinding, measureSyncTimesMs, readDiskCapacity, SLOW_DISK_ADVICE } from './disk.ts';
 import { engineFinding } from './engine.ts';
 import { cgroupFinding, inotifyFinding, openFilesFinding, swapFinding, volumesFinding } from './kernel.ts';
 import { linkFinding } from './link.ts';
-import { mtuFinding, networkFinding, reachFinding } from './network.ts';
+import { mtuFinding, podNetworkFinding, reachabilityFinding } from './network.ts';
 
 const PART_MS = 5000;
 /** The maximum number of other members that a node tests its connection to. */
@@ -21,7 +21,7 @@ const NEIGHBOURS_MAX = 8;
 /** A repeated request within this time gets the same result. */
 const FRESH_MS = 5000;
 
-export interface Examined {
+export interface ExaminationTarget {
   /** The data directory. */
   data: string;
   config: { runtime: NodeConfig['runtime']; tunnel: string; electionMs: number };
@@ -29,34 +29,40 @@ export interface Examined {
   limited: string;
 }
 
-export const examinedOf = ({ runtime, network, times }: NodeConfig): Examined['config'] => ({
+export const examinationConfigOf = ({ runtime, network, times }: NodeConfig): ExaminationTarget['config'] => ({
   runtime,
   tunnel: network.tunnel,
   electionMs: times.electionMinMs,
 });
 
 export async function examineMachine(
-  of: Examined,
+  of: ExaminationTarget,
   neighbours: readonly ExaminedPeer[] = [],
 ): Promise<DiagnosticFinding[]> {
   const { data, config, limited } = of;
   const near = neighbours.slice(0, NEIGHBOURS_MAX);
   const found = await Promise.all([
-    part('disk-sync', async () => diskSyncFinding(await syncTimesMs(data), config.electionMs), SLOW_DISK),
-    part('disk-space', async () => spaceFinding(await roomAt(data), data)),
-    part('container-engine', () => engineFinding(config.runtime)),
-    part('replicated-volumes', () => volumesFinding(missingHere(), process.getuid?.() === 0)),
-    part('pod-network', () => networkFinding(limited, config.tunnel)),
+    runCheck(
+      'disk-sync',
+      async () => diskSyncFinding(await measureSyncTimesMs(data), config.electionMs),
+      SLOW_DISK_ADVICE,
+    ),
+    runCheck('disk-space', async () => diskSpaceFinding(await readDiskCapacity(data), data)),
+    runCheck('container-engine', () => engineFinding(config.runtime)),
+    runCheck('replicated-volumes', () => volumesFinding(missingHere(), process.getuid?.() === 0)),
+    runCheck('pod-network', () => podNetworkFinding(limited, config.tunnel)),
     ...(process.platform === 'linux' ? kernelParts() : []),
-    ...near.map((one) => part(`ports of ${one.name}`, () => reachFinding(one))),
-    ...near.map((one) => part(`packets to ${one.name}`, () => mtuFinding(one))),
-    ...near.map((one) => part(`link to ${one.name}`, () => linkFinding(one))),
+    ...near.map((one) => runCheck(`ports of ${one.name}`, () => reachabilityFinding(one))),
+    ...near.map((one) => runCheck(`packets to ${one.name}`, () => mtuFinding(one))),
+    ...near.map((one) => runCheck(`link to ${one.name}`, () => linkFinding(one))),
   ]);
   return found.flatMap((finding) => finding ?? []);
 }
 
 /** Creates the examiner for a running node. Concurrent requests share one examination. */
-export function createExaminer(of: Examined): (neighbours: readonly ExaminedPeer[]) => Promise<DiagnosticFinding[]> {
+export function createExaminer(
+  of: ExaminationTarget,
+): (neighbours: readonly ExaminedPeer[]) => Promise<DiagnosticFinding[]> {
   let last: { atMs: number; findings: Promise<DiagnosticFinding[]> } | undefined;
   return (neighbours) => {
     if (last === undefined || performance.now() - last.atMs > FRESH_MS)
@@ -66,13 +72,13 @@ export function createExaminer(of: Examined): (neighbours: readonly ExaminedPeer
 }
 
 const kernelParts = (): Promise<DiagnosticFinding | undefined>[] => [
-  part('open-files', () => openFilesFinding(readFileSync('/proc/self/limits', 'utf8'))),
-  part('inotify', () => {
+  runCheck('open-files', () => openFilesFinding(readFileSync('/proc/self/limits', 'utf8'))),
+  runCheck('inotify', () => {
     const limit = (name: string): number => Number(readFileSync(`/proc/sys/fs/inotify/max_user_${name}`, 'utf8'));
     return inotifyFinding({ instances: limit('instances'), watches: limit('watches') });
   }),
-  part('swap', () => swapFinding(readFileSync('/proc/swaps', 'utf8'))),
-  part('cgroups', () => cgroupFinding(textOf('/sys/fs/cgroup/cgroup.controllers'), textOf('/proc/cgroups') ?? '')),
+  runCheck('swap', () => swapFinding(readFileSync('/proc/swaps', 'utf8'))),
+  runCheck('cgroups', () => cgroupFinding(textOf('/sys/fs/cgroup/cgroup.controllers'), textOf('/proc/cgroups') ?? '')),
 ];
 
 function textOf(path: string): string | undefined {
@@ -84,7 +90,7 @@ function textOf(path: string): string | undefined {
 }
 
 /** Runs one check. A check that fails or hangs is reported as such, and does not block the others. */
-async function part(
+async function runCheck(
   check: string,
   look: () => DiagnosticFinding | undefined | Promise<DiagnosticFinding | undefined>,
   /** The effect and remedy to report if the check times out. */

@@ -3,7 +3,7 @@
  * /sys. Pure.
  */
 import type { DiagnosticFinding } from '#src/cluster/findings.ts';
-import { sizeText } from './disk.ts';
+import { formatDecimalSize } from './disk.ts';
 
 /** The minimum open file limit. A node with a few hundred Pods has a link, a log and pipes open for each. */
 const OPEN_FILES_MIN = 8192;
@@ -63,7 +63,7 @@ export function swapFinding(swaps: string): DiagnosticFinding {
   const bytes = sum(2);
   const used = sum(3);
   if (areas.length === 0) return { check: 'swap', level: 'ok', measured: 'none' };
-  const measured = `${sizeText(used)} of ${sizeText(bytes)} in use`;
+  const measured = `${formatDecimalSize(used)} of ${formatDecimalSize(bytes)} in use`;
   if (used <= SWAPPED_BYTES_MAX) return { check: 'swap', level: 'ok', measured };
   return {
     check: 'swap',

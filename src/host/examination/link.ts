@@ -22,13 +22,13 @@ export async function linkFinding({ name, peer, link = {} }: ExaminedPeer): Prom
   const host = peer.slice(0, peer.lastIndexOf(':'));
   const isHere = Object.values(networkInterfaces()).some((own) => own?.some(({ address }) => address === host));
   if (isHere) return undefined;
-  const known = knownLink(name, link);
+  const known = linkFindingFromStatistics(name, link);
   // A warning from the nodes' own statistics wins, because with occasional loss all packets of a one-second test may
   // get through.
   if (ping === undefined || known.level === 'warning') return known;
   const args = ['-q', '-n', '-c', String(PACKETS), '-i', String(INTERVAL_S), '-W', '1', host];
   const said = await runSystemCommand(ping, args).catch(() => undefined);
-  return said === undefined ? undefined : judgeLink(name, said);
+  return said === undefined ? undefined : linkFindingFromPing(name, said);
 }
 
 const LOSS = {
@@ -37,7 +37,7 @@ const LOSS = {
 };
 
 /** Evaluates a link from the nodes' own statistics, which come from one ping per second. */
-export function knownLink(name: string, link: LinkPingStats): DiagnosticFinding {
+export function linkFindingFromStatistics(name: string, link: LinkPingStats): DiagnosticFinding {
   const check = `link to ${name}`;
   const { answers = 0, late = 0, rttMs = 0 } = link;
   const isPoor = isPoorLink(link);
@@ -46,16 +46,16 @@ export function knownLink(name: string, link: LinkPingStats): DiagnosticFinding 
       check,
       level: 'unknown',
       measured: 'not measured: the program ping is missing, and the nodes are linked for less than half a minute',
-      remedy: PING,
+      remedy: INSTALL_PING_COMMAND,
     };
   const measured = `${late} of the last ${answers} answers came late, the round trip takes ${rttMs.toFixed(1)} ms`;
   return isPoor ? { check, level: 'warning', measured, ...LOSS } : { check, level: 'ok', measured };
 }
 
-export const PING = 'apt install iputils-ping';
+export const INSTALL_PING_COMMAND = 'apt install iputils-ping';
 
 /** Evaluates a link from `said`, the summary that ping prints. */
-export function judgeLink(name: string, said: string): DiagnosticFinding | undefined {
+export function linkFindingFromPing(name: string, said: string): DiagnosticFinding | undefined {
   const [, sent, received] = /(\d+) packets transmitted, (\d+)(?: packets)? received/.exec(said) ?? [];
   const [, average] = /= [\d.]+\/([\d.]+)\//.exec(said) ?? [];
   if (sent === undefined || received === undefined || average === undefined) return undefined;

@@ -5,15 +5,15 @@ import type { DiagnosticFinding, ExaminedPeer } from '#src/cluster/findings.ts';
 import { createPathFinder } from '#src/drivers/dataplane/paths.ts';
 import { findProgram } from '#src/drivers/system/commands.ts';
 import { setPauseTolerantTimeout } from '#src/drivers/system/fair-wait.ts';
-import { PING } from './link.ts';
+import { INSTALL_PING_COMMAND } from './link.ts';
 
-export const CONNECT_MS = 1500;
+export const EXAMINATION_CONNECT_MS = 1500;
 
 /**
  * Checks the Pod network. `limited` is the data plane's reason why Pods have no network of their own; empty if they
  * have one.
  */
-export function networkFinding(limited: string, tunnel: string, has = findProgram): DiagnosticFinding {
+export function podNetworkFinding(limited: string, tunnel: string, has = findProgram): DiagnosticFinding {
   const check = 'pod-network';
   if (limited !== '')
     return {
@@ -43,7 +43,7 @@ export function networkFinding(limited: string, tunnel: string, has = findProgra
 }
 
 /** Checks that a member's ports are reachable, by connecting once to each without sending anything. */
-export async function reachFinding({ name, peer, api }: ExaminedPeer): Promise<DiagnosticFinding> {
+export async function reachabilityFinding({ name, peer, api }: ExaminedPeer): Promise<DiagnosticFinding> {
   const places = [
     { address: peer, use: 'links between nodes' },
     ...(api === undefined ? [] : [{ address: api, use: 'API' }]),
@@ -62,21 +62,21 @@ export async function reachFinding({ name, peer, api }: ExaminedPeer): Promise<D
     effect: `this node does not reach ${name}`,
     remedy: blocked.some(({ why }) => why === REFUSED)
       ? `on that machine: see whether the node runs ('systemctl status kontiki'), and start it`
-      : `on that machine: ${openPorts(blocked.map(({ address }) => address))}`,
+      : `on that machine: ${firewallOpenCommands(blocked.map(({ address }) => address))}`,
   };
 }
 
 const REFUSED = 'nothing listens there';
 
 /** The firewall commands that open these ports, to be run on the machine that has them. */
-export function openPorts(addresses: readonly string[]): string {
+export function firewallOpenCommands(addresses: readonly string[]): string {
   const ports = addresses.map((address) => address.slice(address.lastIndexOf(':') + 1));
   const ufw = ports.map((port) => `ufw allow ${port}/tcp`).join(' && ');
   const firewalld = `firewall-cmd --permanent ${ports.map((port) => `--add-port=${port}/tcp`).join(' ')} && firewall-cmd --reload`;
   return `open port ${ports.join(' and ')} in the firewall: '${ufw}', or '${firewalld}'; in a cloud also in the security group`;
 }
 
-const SILENT = `no answer within ${(2 * CONNECT_MS) / 1000} s, as behind a firewall`;
+const SILENT = `no answer within ${(2 * EXAMINATION_CONNECT_MS) / 1000} s, as behind a firewall`;
 
 /**
  * The reason why an address is unreachable, or undefined. It tries twice, because on a lossy link one attempt may get
@@ -96,7 +96,7 @@ async function connectOnce(address: string): Promise<string | undefined> {
       socket.destroy();
       resolve(why);
     };
-    const stopWaiting = setPauseTolerantTimeout(CONNECT_MS, () => end(SILENT));
+    const stopWaiting = setPauseTolerantTimeout(EXAMINATION_CONNECT_MS, () => end(SILENT));
     socket.once('connect', () => end());
     socket.once('error', (error: NodeJS.ErrnoException) =>
       end(error.code === 'ECONNREFUSED' ? REFUSED : (error.code ?? error.message)),
@@ -110,11 +110,11 @@ export async function mtuFinding({ name, peer }: ExaminedPeer): Promise<Diagnost
   const path = ip === undefined ? undefined : await createPathFinder(ip).to(peer.slice(0, peer.lastIndexOf(':')));
   if (path === undefined) return undefined;
   const own = Number(readFileSync(`/sys/class/net/${path.device}/mtu`, 'utf8'));
-  return packetFinding(name, { ...path, own, isMeasured: findProgram('ping') !== undefined });
+  return evaluatePathMtu(name, { ...path, own, isMeasured: findProgram('ping') !== undefined });
 }
 
 /** Evaluates a path MTU. `own` is the MTU of the device, and `mtu` the largest size that gets through. */
-export function packetFinding(
+export function evaluatePathMtu(
   name: string,
   { device, mtu, own, isMeasured }: { device: string; mtu: number; own: number; isMeasured: boolean },
 ): DiagnosticFinding {
@@ -126,7 +126,7 @@ export function packetFinding(
           check,
           level: 'unknown',
           measured: `not measured: the device says up to ${mtu} bytes, and the program ping is missing`,
-          remedy: PING,
+          remedy: INSTALL_PING_COMMAND,
         };
   return {
     check,

@@ -11,7 +11,7 @@ import test from 'ava';
 
 import { createClock } from '#src/drivers/clock.ts';
 import { createRandom } from '#src/drivers/random.ts';
-import { processFacts } from '#src/host/machine.ts';
+import { readProcessStats } from '#src/host/machine.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createSocketDatagrams } from '#src/drivers/datagrams/datagrams.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
@@ -158,7 +158,7 @@ test('processFacts reports the open files, their limit and the event loop lag', 
     const untilMs = clock.monotonicMs() + 60;
     while (clock.monotonicMs() < untilMs);
   });
-  const { openFiles = 0, openFilesMax = 0, loopLagSeconds = 0 } = processFacts();
+  const { openFiles = 0, openFilesMax = 0, loopLagSeconds = 0 } = readProcessStats();
   t.true(openFiles > 0 && openFilesMax >= openFiles, `${openFiles} of ${openFilesMax}`);
   t.true(loopLagSeconds >= 0.05, String(loopLagSeconds));
 });

@@ -3,7 +3,7 @@ import { createServer, type AddressInfo } from 'node:net';
 import test from 'ava';
 import { NODE_INLINE_FLAGS, readNodeSettings } from '#src/cli/commands/node-settings.ts';
 import { readFlags, UsageError } from '#src/cli/usage.ts';
-import { requireOwnAddresses } from '#src/host/own-addresses.ts';
+import { requireListenableAddresses } from '#src/host/own-addresses.ts';
 import { parseNodeConfig } from '#src/node/config.ts';
 
 const configOf = (...args: string[]) =>
@@ -25,7 +25,13 @@ test('requireOwnAddresses rejects a port in use and an address that the machine 
   t.teardown(() => server.close());
   const { port } = server.address() as AddressInfo;
   const place = (host: string, at: number) => [{ host, port: at, use: 'its API', flag: '--port' }];
-  await t.throwsAsync(requireOwnAddresses(place('127.0.0.1', port)), { code: 'CLI_PORT_TAKEN', message: /--port$/ });
-  await t.throwsAsync(requireOwnAddresses(place('192.0.2.77', 0)), { code: 'CLI_ADDRESS', message: /ip address/ });
-  await t.notThrowsAsync(requireOwnAddresses(place('127.0.0.1', 0)));
+  await t.throwsAsync(requireListenableAddresses(place('127.0.0.1', port)), {
+    code: 'CLI_PORT_TAKEN',
+    message: /--port$/,
+  });
+  await t.throwsAsync(requireListenableAddresses(place('192.0.2.77', 0)), {
+    code: 'CLI_ADDRESS',
+    message: /ip address/,
+  });
+  await t.notThrowsAsync(requireListenableAddresses(place('127.0.0.1', 0)));
 });

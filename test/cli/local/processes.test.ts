@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import test from 'ava';
 import { clusterFileLayoutOf } from '#src/cli/local/layout.ts';
 import { logTail, runningPid } from '#src/cli/local/processes.ts';
-import { journalLine, unitIn } from '#src/host/supervisor.ts';
+import { journalLine, parseUnitFromCgroups } from '#src/host/supervisor.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'kt-processes-'));
 const layout = clusterFileLayoutOf(directory);
@@ -28,15 +28,15 @@ test('runningPid treats an empty or stale pid file as no process, and rejects a 
 });
 
 test("unitIn finds a process's systemd unit from its cgroup", (t) => {
-  t.deepEqual(unitIn('0::/system.slice/kontiki.service\n'), { name: 'kontiki.service', isOfUser: false });
+  t.deepEqual(parseUnitFromCgroups('0::/system.slice/kontiki.service\n'), { name: 'kontiki.service', isOfUser: false });
   t.deepEqual(
-    unitIn('4:memory:/a.service\n1:name=systemd:/system.slice/kontiki.service\n0::/\n')?.name,
+    parseUnitFromCgroups('4:memory:/a.service\n1:name=systemd:/system.slice/kontiki.service\n0::/\n')?.name,
     'kontiki.service',
   );
   const ofUser = '/user.slice/user-1000.slice/user@1000.service/app.slice';
-  t.deepEqual(unitIn(`0::${ofUser}/kontiki.service\n`), { name: 'kontiki.service', isOfUser: true });
+  t.deepEqual(parseUnitFromCgroups(`0::${ofUser}/kontiki.service\n`), { name: 'kontiki.service', isOfUser: true });
   for (const none of ['', '0::/', `0::${ofUser}/shell.scope`, '0::/user.slice/user-0.slice/session-1.scope'])
-    t.is(unitIn(none), undefined, none);
+    t.is(parseUnitFromCgroups(none), undefined, none);
 });
 
 test('journalLine prefixes a log line with the syslog priority of its level', (t) => {

@@ -5,8 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import test from 'ava';
 import { clockFinding, poorLinksOf, type DiagnosticFinding } from '#src/cluster/findings.ts';
-import { diskSyncFinding, spaceFinding, syncTimesMs } from '#src/host/examination/disk.ts';
-import { judgeEngine } from '#src/host/examination/engine.ts';
+import { diskSpaceFinding, diskSyncFinding, measureSyncTimesMs } from '#src/host/examination/disk.ts';
+import { evaluateEngineInfo } from '#src/host/examination/engine.ts';
 import { examineMachine } from '#src/host/examination/examination.ts';
 import {
   cgroupFinding,
@@ -15,8 +15,13 @@ import {
   swapFinding,
   volumesFinding,
 } from '#src/host/examination/kernel.ts';
-import { judgeLink, knownLink } from '#src/host/examination/link.ts';
-import { CONNECT_MS, networkFinding, packetFinding, reachFinding } from '#src/host/examination/network.ts';
+import { linkFindingFromPing, linkFindingFromStatistics } from '#src/host/examination/link.ts';
+import {
+  evaluatePathMtu,
+  EXAMINATION_CONNECT_MS,
+  podNetworkFinding,
+  reachabilityFinding,
+} from '#src/host/examination/network.ts';
 import { standStill } from '#test/support/stand-still.ts';
 
 const GB = 1e9;
@@ -33,10 +38,10 @@ const cases: [title: string, finding: DiagnosticFinding, level: DiagnosticFindin
   ['one slow write', diskSyncFinding([1, 1, 200], 300), 'ok', /200\.0 ms/],
   ['a slow disk', diskSyncFinding([90, 100, 120], 300), 'warning', /times\.electionMinMs to 500/],
   ['a disk that is of no use', diskSyncFinding([2300], 300), 'warning', /faster disk.*\('iotop -o'\)$/],
-  ['a disk with room', spaceFinding(room(50 * GB), '/d'), 'ok', /50\.0 GB of 100\.0 GB/],
-  ['a disk that gets full', spaceFinding(room(GB / 2), '/d'), 'warning', /500 MB of .*evicts/],
-  ['a full disk', spaceFinding(room(GB / 100), '/d'), 'error', /10 MB of .*free some space/],
-  ['a disk without inodes', spaceFinding(room(50 * GB, 2), '/d'), 'warning', /2 of 100 inodes/],
+  ['a disk with room', diskSpaceFinding(room(50 * GB), '/d'), 'ok', /50\.0 GB of 100\.0 GB/],
+  ['a disk that gets full', diskSpaceFinding(room(GB / 2), '/d'), 'warning', /500 MB of .*evicts/],
+  ['a full disk', diskSpaceFinding(room(GB / 100), '/d'), 'error', /10 MB of .*free some space/],
+  ['a disk without inodes', diskSpaceFinding(room(50 * GB, 2), '/d'), 'warning', /2 of 100 inodes/],
   ['files without a limit', openFilesFinding(limits('unlimited')), 'ok', /unlimited/],
   ['few files', openFilesFinding(limits('4096')), 'warning', /4096.*LimitNOFILE/],
   ["the kernel's inotify", inotifyFinding({ instances: 128, watches: 8192 }), 'warning', /128.*sysctl -w/],
@@ -67,40 +72,55 @@ const cases: [title: string, finding: DiagnosticFinding, level: DiagnosticFindin
     /fuse.*no copies/,
   ],
   ['… and without root', volumesFinding('they need root', false), 'ok', /root/],
-  ['a network for Pods', networkFinding('', 'auto', found), 'ok', /nftables/],
-  ['no root', networkFinding('not root', 'auto', found), 'warning', /not root.*NetworkPolicies/],
-  ['no conntrack', networkFinding('', 'auto', () => undefined), 'warning', /apt install conntrack/],
-  ['no wg', networkFinding('', 'wireguard', () => undefined), 'error', /apt install wireguard-tools/],
+  ['a network for Pods', podNetworkFinding('', 'auto', found), 'ok', /nftables/],
+  ['no root', podNetworkFinding('not root', 'auto', found), 'warning', /not root.*NetworkPolicies/],
+  ['no conntrack', podNetworkFinding('', 'auto', () => undefined), 'warning', /apt install conntrack/],
+  ['no wg', podNetworkFinding('', 'wireguard', () => undefined), 'error', /apt install wireguard-tools/],
   [
     'a narrow way',
-    packetFinding('b', { device: 'eth0', mtu: 1400, own: 1500, isMeasured: true }),
+    evaluatePathMtu('b', { device: 'eth0', mtu: 1400, own: 1500, isMeasured: true }),
     'warning',
     /ip link set dev eth0 mtu 1400/,
   ],
-  ['a good link', judgeLink('b', pinged(40, 0.1))!, 'ok', /0 of 40 packets lost, the round trip takes 0\.1 ms/],
-  ['one packet lost by chance', judgeLink('b', pinged(39, 0.1))!, 'ok', /1 of 40/],
-  ['a link that loses packets', judgeLink('b', pinged(36, 0.1))!, 'warning', /4 of 40.*cable/],
-  ['a link that nobody measured', knownLink('b', {}), 'unknown', /^not measured: .*apt install iputils-ping/],
-  ['a link of a moment', knownLink('b', { rttMs: 1, answers: 4, late: 2 }), 'unknown', /^not measured/],
-  ['what the nodes know of a good link', knownLink('b', { rttMs: 1, answers: 60, late: 1 }), 'ok', /^1 of the last 60/],
+  [
+    'a good link',
+    linkFindingFromPing('b', pinged(40, 0.1))!,
+    'ok',
+    /0 of 40 packets lost, the round trip takes 0\.1 ms/,
+  ],
+  ['one packet lost by chance', linkFindingFromPing('b', pinged(39, 0.1))!, 'ok', /1 of 40/],
+  ['a link that loses packets', linkFindingFromPing('b', pinged(36, 0.1))!, 'warning', /4 of 40.*cable/],
+  [
+    'a link that nobody measured',
+    linkFindingFromStatistics('b', {}),
+    'unknown',
+    /^not measured: .*apt install iputils-ping/,
+  ],
+  ['a link of a moment', linkFindingFromStatistics('b', { rttMs: 1, answers: 4, late: 2 }), 'unknown', /^not measured/],
+  [
+    'what the nodes know of a good link',
+    linkFindingFromStatistics('b', { rttMs: 1, answers: 60, late: 1 }),
+    'ok',
+    /^1 of the last 60/,
+  ],
   [
     'what they know of one that loses a tenth',
-    knownLink('b', { rttMs: 60, answers: 60, late: 12 }),
+    linkFindingFromStatistics('b', { rttMs: 60, answers: 60, late: 12 }),
     'warning',
     /^12 of the last 60 answers came late.*retransmitted.*cable/,
   ],
   [
     'a way whose largest packet nobody has tried',
-    packetFinding('b', { device: 'eth0', mtu: 1500, own: 1500, isMeasured: false }),
+    evaluatePathMtu('b', { device: 'eth0', mtu: 1500, own: 1500, isMeasured: false }),
     'unknown',
     /^not measured: the device says up to 1500 bytes.*iputils-ping/,
   ],
   ['a clock without others', clockFinding(undefined), 'unknown', /no other clock/],
-  ['a long way', judgeLink('b', pinged(40, 203.4))!, 'warning', /203\.4 ms.*member demote b/],
-  ['an engine', judgeEngine('auto', { ServerVersion: '28', Driver: 'overlay2' }), 'ok', /docker 28/],
+  ['a long way', linkFindingFromPing('b', pinged(40, 203.4))!, 'warning', /203\.4 ms.*member demote b/],
+  ['an engine', evaluateEngineInfo('auto', { ServerVersion: '28', Driver: 'overlay2' }), 'ok', /docker 28/],
   [
     'bridges do not matter',
-    judgeEngine('auto', {
+    evaluateEngineInfo('auto', {
       ServerVersion: '28',
       Driver: 'overlay2',
       Warnings: ['WARNING: bridge-nf-call-iptables is disabled'],
@@ -110,18 +130,27 @@ const cases: [title: string, finding: DiagnosticFinding, level: DiagnosticFindin
   ],
   [
     'an engine without limits',
-    judgeEngine('auto', { ServerVersion: '28', Driver: 'overlay2', Warnings: ['WARNING: No memory limit support'] }),
+    evaluateEngineInfo('auto', {
+      ServerVersion: '28',
+      Driver: 'overlay2',
+      Warnings: ['WARNING: No memory limit support'],
+    }),
     'warning',
     /it says: No memory limit support/,
   ],
   [
     'copies instead of layers',
-    judgeEngine('docker', { ServerVersion: '28', Driver: 'vfs' }),
+    evaluateEngineInfo('docker', { ServerVersion: '28', Driver: 'vfs' }),
     'warning',
     /modprobe overlay/,
   ],
-  ['no engine', judgeEngine('auto', new Error('ENOENT')), 'warning', /plain processes.*apt install docker\.io/],
-  ['an engine that was asked for', judgeEngine('docker', new Error('ENOENT')), 'error', /no container can start/],
+  ['no engine', evaluateEngineInfo('auto', new Error('ENOENT')), 'warning', /plain processes.*apt install docker\.io/],
+  [
+    'an engine that was asked for',
+    evaluateEngineInfo('docker', new Error('ENOENT')),
+    'error',
+    /no container can start/,
+  ],
   ['a right clock', clockFinding(-12), 'ok', /12 ms behind/],
   ['a wrong clock', clockFinding(90_000), 'error', /90000 ms ahead.*timedatectl/],
 ];
@@ -150,7 +179,7 @@ test('poorLinksOf reports each node whose links lose packets once, and does not 
 test('the disk sync measurement makes few writes and leaves no files behind', async (t) => {
   const directory = mkdtempSync(join(tmpdir(), 'kt-examination-'));
   t.teardown(() => rmSync(directory, { recursive: true }));
-  const times = await syncTimesMs(directory);
+  const times = await measureSyncTimesMs(directory);
   t.true(times.length > 0 && times.length <= 24 && times.every((ms) => ms > 0));
   t.deepEqual(readdirSync(directory), []);
 });
@@ -159,9 +188,9 @@ test('the peer port check is ok for an open port and an error when nothing liste
   const server = createServer((socket) => socket.destroy());
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-  t.is((await reachFinding({ name: 'b', peer: address })).level, 'ok');
+  t.is((await reachabilityFinding({ name: 'b', peer: address })).level, 'ok');
   await new Promise((resolve) => server.close(resolve));
-  const closed = await reachFinding({ name: 'b', peer: address });
+  const closed = await reachabilityFinding({ name: 'b', peer: address });
   t.is(closed.level, 'error');
   t.regex(closed.measured, /\(links between nodes\): nothing listens there/);
 });
@@ -170,8 +199,8 @@ test('the peer port check is ok for an open port even if this process was paused
   const server = createServer((socket) => socket.destroy());
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
   t.teardown(() => server.close());
-  const looked = reachFinding({ name: 'b', peer: `127.0.0.1:${(server.address() as AddressInfo).port}` });
-  standStill(CONNECT_MS + 100);
+  const looked = reachabilityFinding({ name: 'b', peer: `127.0.0.1:${(server.address() as AddressInfo).port}` });
+  standStill(EXAMINATION_CONNECT_MS + 100);
   t.is((await looked).level, 'ok');
 });
 

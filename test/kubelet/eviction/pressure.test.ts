@@ -6,7 +6,7 @@ import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { isSameDisk } from '#src/host/free-resources.ts';
-import { createImageDirectory } from '#src/host/image-directory.ts';
+import { createImageDirectoryCache } from '#src/host/image-directory.ts';
 import type { Bid } from '#src/kubelet/eviction/local-nodes.ts';
 import { evictionOrder, isDiskNarrow, shortagesOf } from '#src/kubelet/eviction/pressure.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
@@ -158,7 +158,10 @@ test("the engine's image directory is queried at intervals, and a hanging query 
     () => Promise.resolve('/var/lib/docker'),
     () => new Promise(() => undefined),
   ];
-  const directory = createImageDirectory(clock, () => answers.shift()?.() ?? Promise.resolve('more than expected'));
+  const directory = createImageDirectoryCache(
+    clock,
+    () => answers.shift()?.() ?? Promise.resolve('more than expected'),
+  );
   const ask = (): Promise<string | undefined> => settle(world, directory());
   t.is(await ask(), undefined);
   t.is(await ask(), undefined);
