@@ -8,8 +8,8 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { BoundedCache, MIB } from '#src/base/bounded-cache.ts';
-import type { PullingAccount, RegistryLogins } from '#src/kubelet/config.ts';
-import { isForImage } from '#src/kubelet/pull-secrets.ts';
+import type { ImagePullServiceAccount, RegistryLogins } from '#src/kubelet/config.ts';
+import { matchesRegistryKey } from '#src/kubelet/pull-secrets.ts';
 import type { CredentialHolder, RegistryCredentials } from '#src/base/ports/runtime.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { parseImageReference } from '#src/base/image-reference.ts';
@@ -90,13 +90,13 @@ export function createCredentialProviders(data: string): RegistryLogins {
   async function loginsBy(
     provider: Provider,
     image: string,
-    account: (() => Promise<PullingAccount | undefined>) | undefined,
+    account: (() => Promise<ImagePullServiceAccount | undefined>) | undefined,
   ): Promise<RegistryCredentials[]> {
     const asking = provider.tokenAttributes ? await askingFor(provider.tokenAttributes, await account?.()) : undefined;
     if (asking === 'nobody') return [];
     const { auth } = await queryProvider(provider, image, asking);
     return Object.entries(auth ?? {})
-      .filter(([registry]) => isForImage(registry, image))
+      .filter(([registry]) => matchesRegistryKey(registry, image))
       .map(([registry, { username, password }]) => ({
         registry,
         username,
@@ -108,7 +108,9 @@ export function createCredentialProviders(data: string): RegistryLogins {
   return async (image, account) => {
     if (!existsSync(file)) return [];
     const { providers } = (readYamlFile(file).document.toJS() ?? {}) as { providers?: Provider[] | null };
-    const wanted = (providers ?? []).filter(({ matchImages }) => matchImages.some((one) => isForImage(one, image)));
+    const wanted = (providers ?? []).filter(({ matchImages }) =>
+      matchImages.some((one) => matchesRegistryKey(one, image)),
+    );
     const { registry, path, version } = parseImageReference(image);
     const named = `${registry}/${path}${version}`;
     const answers = await Promise.allSettled(wanted.map((provider) => loginsBy(provider, named, account)));
@@ -126,7 +128,7 @@ export function createCredentialProviders(data: string): RegistryLogins {
  */
 async function askingFor(
   wanted: NonNullable<Provider['tokenAttributes']>,
-  account: PullingAccount | undefined,
+  account: ImagePullServiceAccount | undefined,
 ): Promise<ProviderAccount | 'nobody' | undefined> {
   if (account === undefined) return wanted.requireServiceAccount ? 'nobody' : undefined;
   const { namespace, name, uid, annotations } = account;

@@ -5,16 +5,16 @@
 import { readFileSync, statfsSync } from 'node:fs';
 import { stat, statfs } from 'node:fs/promises';
 import { freemem } from 'node:os';
-import type { DiskRoom, HostRoom } from '#src/kubelet/stats/disk-meter.ts';
+import type { DiskCapacity, HostFreeResources } from '#src/kubelet/stats/disk-meter.ts';
 
 interface MeasuredDisk {
   /** The device number. */
   device: number;
-  room: DiskRoom;
+  room: DiskCapacity;
 }
 
 /** `images` is the directory of the engine's images, if it is known. */
-export async function measureHostFreeResources(data: string, images?: string): Promise<HostRoom> {
+export async function measureHostFreeResources(data: string, images?: string): Promise<HostFreeResources> {
   const [own, other] = await Promise.all([
     diskAt(data),
     // This user may have no access to the directory, or it may have moved.
@@ -56,7 +56,7 @@ export function hostDiskBytes(data: string): number {
   return blocks * bsize;
 }
 
-function pidsOf(): HostRoom['pids'] {
+function pidsOf(): HostFreeResources['pids'] {
   try {
     const read = (name: string): string => readFileSync(`/proc/${name}`, 'utf8');
     const max = Math.min(Number(read('sys/kernel/pid_max')), Number(read('sys/kernel/threads-max')));

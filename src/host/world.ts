@@ -25,7 +25,7 @@ import { createRandom } from '#src/drivers/random.ts';
 import { chooseRuntime } from '#src/drivers/runtime.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import { createVolumeProcess } from '#src/drivers/volume-process.ts';
-import type { PodFile } from '#src/kubelet/static-pods.ts';
+import type { StaticPodFile } from '#src/kubelet/static-pods.ts';
 import { requireRoomForPods, type Resources } from '#src/node/capacity-settings.ts';
 import type { NodeConfig } from '#src/node/config.ts';
 import type { HostUsage } from '#src/node/node.ts';
@@ -172,7 +172,7 @@ const hostUsage: HostUsage = ({ isAlone }) => {
 };
 
 /** Reads the Pods in the directory `static-pods` of a node: one Pod per file, as YAML or JSON. */
-async function staticPodFiles(data: string): Promise<PodFile[]> {
+async function staticPodFiles(data: string): Promise<StaticPodFile[]> {
   const directory = join(data, 'static-pods');
   const names = await readdir(directory).catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return [];
@@ -181,7 +181,7 @@ async function staticPodFiles(data: string): Promise<PodFile[]> {
   // Other files, such as those that editors leave behind, are ignored.
   const wanted = names.filter((name) => /^[^.].*\.(yaml|yml|json)$/.test(name)).toSorted();
   return await Promise.all(
-    wanted.map(async (name): Promise<PodFile> => {
+    wanted.map(async (name): Promise<StaticPodFile> => {
       try {
         return { name, object: readManifestFile(join(directory, name)) };
       } catch (error) {

@@ -12,10 +12,10 @@ import { isPodBeingDeleted } from '#src/api/pod-state.ts';
 import { REPLICATED_VOLUME_DRIVER, volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createLoop } from '#src/base/loop.ts';
-import type { KubeletParts } from './parts.ts';
-import { deleteFromApi } from './pod/pod-removal.ts';
-import { isStatic } from './static-pods.ts';
-import type { Workers } from './workers.ts';
+import type { KubeletDependencies } from './parts.ts';
+import { deletePodFromApi } from './pod/pod-removal.ts';
+import { isStaticPod } from './static-pods.ts';
+import type { PodWorkers } from './workers.ts';
 
 /**
  * The fraction of the grace period for which the engine may be down, as during a restart. It ends before the controller
@@ -24,21 +24,21 @@ import type { Workers } from './workers.ts';
 const ENGINE_SHARE = 0.5;
 const LOOK_MS = 500;
 
-export interface Abandonment {
+export interface PodAbandonment {
   engineChecked(isUp: boolean): void;
   stop(): void;
 }
 
-export function createAbandonment(parts: {
-  kubelet: KubeletParts;
-  workers: Workers;
+export function createPodAbandonment(parts: {
+  kubelet: KubeletDependencies;
+  workers: PodWorkers;
   /** The Pods of this node in the API. */
   stored: () => Pod[];
   /**
    * Returns true once the engine's containers have been listed, so that a Pod without a worker is known to have none.
    */
   hasListed: () => boolean;
-}): Abandonment {
+}): PodAbandonment {
   const { kubelet, workers } = parts;
   const { clock, log, csi, config, dataplane, events } = kubelet;
   const patienceMs = shortNodeGraceMs(config.leaseDurationSeconds * 1000) * ENGINE_SHARE;
@@ -61,7 +61,7 @@ export function createAbandonment(parts: {
   }
 
   async function remove(pod: Pod): Promise<void> {
-    if (!(await deleteFromApi(kubelet, pod)))
+    if (!(await deletePodFromApi(kubelet, pod)))
       throw new Fault('KUBELET_API', `the API did not remove the Pod ${pod.metadata.name}`, 'later');
   }
 
@@ -80,11 +80,11 @@ export function createAbandonment(parts: {
     progress.set(uid, 'done');
   }
 
-  async function look(): Promise<void> {
+  async function abandonDuePods(): Promise<void> {
     for (const uid of progress.keys()) if (!workers.has(uid)) progress.delete(uid);
     const stored = parts.stored();
     const wanted = new Set(stored.filter((pod) => !isPodBeingDeleted(pod)).map(uidOf));
-    const deleted = workers.pods().filter((pod) => !isStatic(pod) && !wanted.has(uidOf(pod)));
+    const deleted = workers.pods().filter((pod) => !isStaticPod(pod) && !wanted.has(uidOf(pod)));
     const due = deleted.filter((pod) =>
       progress.has(uidOf(pod)) ? progress.get(uidOf(pod)) === 'begun' : canBeFenced(pod),
     );
@@ -100,7 +100,7 @@ export function createAbandonment(parts: {
   const loop = createLoop({
     clock,
     log,
-    look,
+    look: abandonDuePods,
     pauseMs: LOOK_MS,
     problem: {
       part: 'fencing',

@@ -1,7 +1,7 @@
 /** Allocates the Pod addresses of one node from its range, except .0 and .1 (the node). Pure. */
 import { assert, Fault } from '#src/base/fault.ts';
 
-export interface Addresses {
+export interface PodIpAllocator {
   /** Allocates an address; the same Pod always gets the same one. Faults: KUBELET_NO_ADDRESS. */
   take(podUid: string): string;
   /** Takes over the address of a sandbox that kept running across a restart. */
@@ -22,7 +22,7 @@ export function nodeAddressOf(podCidr: string): string {
   return format(parse(podCidr.split('/')[0] ?? '') + 1);
 }
 
-export function createAddresses(podCidr: string): Addresses {
+export function createPodIpAllocator(podCidr: string): PodIpAllocator {
   const [ip = '', bits = ''] = podCidr.split('/');
   const base = parse(ip);
   const size = 2 ** (32 - Number(bits));

@@ -11,14 +11,14 @@ import { addResourceAmounts, nodeAllocatable, podRequests, type ResourceAmounts 
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { isCritical } from './preemption.ts';
 import { checkSysctls } from './spec/sandbox-spec.ts';
-import { isStatic } from './static-pods.ts';
+import { isStaticPod } from './static-pods.ts';
 
-export interface Refusal {
+export interface PodAdmissionRejection {
   reason: string;
   message: string;
 }
 
-export interface Place {
+export interface NodeAdmissionState {
   node: Node;
   /** The pressure conditions, such as DiskPressure, that are currently true. */
   pressures: readonly string[];
@@ -33,13 +33,13 @@ const OS_LABEL = 'kubernetes.io/os';
 const FIRST = ['cpu', 'memory', 'ephemeral-storage'];
 
 /** The reason why the node rejects the Pod; undefined if it admits it. Pure. */
-export function refusalOfPod(pod: Pod, place: Place): Refusal | undefined {
+export function checkPodAdmission(pod: Pod, place: NodeAdmissionState): PodAdmissionRejection | undefined {
   return (
     refusedForPressure(pod, place.pressures) ?? refusedSysctl(pod) ?? refusedSystem(pod) ?? refusedPlace(pod, place)
   );
 }
 
-function refusedForPressure(pod: Pod, pressures: readonly string[]): Refusal | undefined {
+function refusedForPressure(pod: Pod, pressures: readonly string[]): PodAdmissionRejection | undefined {
   if (pressures.length === 0 || isCritical(pod)) return undefined;
   // Under memory pressure alone, a Pod that is not BestEffort is still admitted, as is one that tolerates the taint.
   const onlyMemory = pressures.every((type) => type === MEMORY_PRESSURE);
@@ -48,7 +48,7 @@ function refusedForPressure(pod: Pod, pressures: readonly string[]): Refusal | u
   return { reason: 'Evicted', message: `The node had condition: [${pressures.join(' ')}]. ` };
 }
 
-function refusedSysctl(pod: Pod): Refusal | undefined {
+function refusedSysctl(pod: Pod): PodAdmissionRejection | undefined {
   try {
     checkSysctls(pod);
     return undefined;
@@ -58,7 +58,7 @@ function refusedSysctl(pod: Pod): Refusal | undefined {
   }
 }
 
-function refusedSystem({ metadata, spec }: Pod): Refusal | undefined {
+function refusedSystem({ metadata, spec }: Pod): PodAdmissionRejection | undefined {
   if ((metadata.labels?.[OS_LABEL] ?? 'linux') !== 'linux')
     return {
       reason: 'PodOSSelectorNodeLabelDoesNotMatch',
@@ -74,10 +74,10 @@ function refusedSystem({ metadata, spec }: Pod): Refusal | undefined {
   return undefined;
 }
 
-function refusedPlace(pod: Pod, { node, others }: Place): Refusal | undefined {
+function refusedPlace(pod: Pod, { node, others }: NodeAdmissionState): PodAdmissionRejection | undefined {
   const lack = isCritical(pod) ? undefined : lackingResource(pod, node, others);
   if (lack) return lack;
-  const failed = (predicate: string, why: string): Refusal => ({
+  const failed = (predicate: string, why: string): PodAdmissionRejection => ({
     reason: predicate,
     message: `Predicate ${predicate} failed: ${why}`,
   });
@@ -87,17 +87,17 @@ function refusedPlace(pod: Pod, { node, others }: Place): Refusal | undefined {
   if (hostPortsOf(pod).some((port) => isHostPortTaken(port, taken)))
     return failed('NodePorts', "node(s) didn't have free ports for the requested pod ports");
   const barriers = (node.spec?.taints ?? []).filter(({ effect }) => effect === 'NoExecute');
-  if (!isStatic(pod) && !toleratesAllTaints(pod.spec?.tolerations, barriers))
+  if (!isStaticPod(pod) && !toleratesAllTaints(pod.spec?.tolerations, barriers))
     return failed('TaintToleration', 'node(s) had untolerated taint(s)');
   return undefined;
 }
 
-function lackingResource(pod: Pod, node: Node, others: readonly Pod[]): Refusal | undefined {
+function lackingResource(pod: Pod, node: Node, others: readonly Pod[]): PodAdmissionRejection | undefined {
   const offered = nodeAllocatable(node);
   const used: ResourceAmounts = {};
   for (const other of others) addResourceAmounts(used, podRequests(other));
   const wanted = podRequests(pod);
-  const lacks = (name: string, requested: number, has: number): Refusal | undefined => {
+  const lacks = (name: string, requested: number, has: number): PodAdmissionRejection | undefined => {
     const capacity = offered[name] ?? 0;
     if (requested === 0 || requested <= capacity - has) return undefined;
     const numbers = `requested: ${requested}, used: ${has}, capacity: ${capacity}`;

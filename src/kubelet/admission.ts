@@ -9,10 +9,10 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { refusalOfPod, type Refusal } from './admission-rules.ts';
+import { checkPodAdmission, type PodAdmissionRejection } from './admission-rules.ts';
 import { allocatableOf, type KubeletConfig } from './config.ts';
-import type { Admit, Applicant, KubeletParts } from './parts.ts';
-import type { PodSide } from './pod/pod-side.ts';
+import type { AdmissionCandidate, AdmitPod, KubeletDependencies } from './parts.ts';
+import type { PodWorkerContext } from './pod/pod-side.ts';
 import { isCritical } from './preemption.ts';
 
 const NODES = { group: '', version: 'v1', resource: 'nodes' };
@@ -26,7 +26,7 @@ const HOLD_MS = 1000;
 const HOLD_MS_MAX = 300_000;
 
 /** `admitted` returns the Pods that the node has admitted and that have not terminated. */
-export function createAdmission(options: {
+export function createPodAdmission(options: {
   client: Client;
   clock: Clock;
   config: KubeletConfig;
@@ -34,7 +34,7 @@ export function createAdmission(options: {
   admitted: () => Pod[];
   /** Preempts other Pods for a Pod that was admitted although it does not fit. */
   makeRoom: (pod: Pod, node: Node) => void;
-}): Admit {
+}): AdmitPod {
   const { client, clock, config } = options;
   /** The back-off state, keyed by the uid of the controller whose Pod was rejected here. */
   const holds = new Map<string, { untilMs: number; holdMs: number }>();
@@ -63,8 +63,8 @@ export function createAdmission(options: {
     }
   }
 
-  const judge = ({ pod }: Applicant, node: Node): Refusal | undefined =>
-    refusalOfPod(pod, {
+  const judge = ({ pod }: AdmissionCandidate, node: Node): PodAdmissionRejection | undefined =>
+    checkPodAdmission(pod, {
       node,
       pressures: options.pressures().map(({ type }) => type),
       others: options.admitted().filter(({ metadata }) => metadata.uid !== pod.metadata.uid),
@@ -110,7 +110,10 @@ function presumedNode(config: KubeletConfig): Node {
  * Returns true if the node admits the Pod. It also returns false if the API cannot respond yet; admission is then
  * retried.
  */
-export async function isTaken({ admit, log }: KubeletParts, worker: PodSide & Applicant): Promise<boolean> {
+export async function tryAdmitPod(
+  { admit, log }: KubeletDependencies,
+  worker: PodWorkerContext & AdmissionCandidate,
+): Promise<boolean> {
   try {
     const refusal = await admit(worker);
     if (refusal === undefined) return true;

@@ -8,15 +8,15 @@ import type { CSIDriver, PersistentVolume, PersistentVolumeClaim, VolumeAttachme
 import { pause } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Client } from '#src/client/client.ts';
-import type { References } from './spec/environment.ts';
+import type { PodReferences } from './spec/environment.ts';
 
 const STORAGE = 'storage.k8s.io';
 const ATTACH_WAIT_MS = 20_000;
 const ATTACH_POLL_MS = 250;
 
-export interface ApiObjects {
+export interface PodReferenceReader {
   /** The reader for a namespace. With `isLocal`, this node's local state is used, however stale it is. */
-  references(namespace: string, options?: { isLocal: boolean }): References;
+  references(namespace: string, options?: { isLocal: boolean }): PodReferences;
   /** The RuntimeClass of this name; undefined if there is none. */
   runtimeClass(name: string): Promise<RuntimeClass | undefined>;
 }
@@ -28,12 +28,12 @@ interface Wanted {
   isLocal: boolean;
 }
 
-export function createApiObjects(options: {
+export function createPodReferenceReader(options: {
   client: Client;
   clock: Clock;
   services: () => Service[];
   isStopped: () => boolean;
-}): ApiObjects {
+}): PodReferenceReader {
   const { client, clock, services, isStopped } = options;
 
   async function find<T extends KubeObject>(resource: string, wanted: Wanted): Promise<T | undefined> {

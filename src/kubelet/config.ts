@@ -2,9 +2,9 @@
 import type { Service } from '#src/api/objects/service.ts';
 import type { RegistryCredentials } from '#src/base/ports/runtime.ts';
 import type { ContainerDefaults } from './spec/security.ts';
-import type { PodFile } from './static-pods.ts';
-import type { HostRoom } from './stats/disk-meter.ts';
-import type { OwnUsage } from './stats/usage.ts';
+import type { StaticPodFile } from './static-pods.ts';
+import type { HostFreeResources } from './stats/disk-meter.ts';
+import type { NodeOwnUsage } from './stats/usage.ts';
 
 export interface KubeletConfig {
   clusterId: string;
@@ -46,17 +46,17 @@ export interface KubeletConfig {
   /** Returns the Pods' DNS server, if it is not at the address of kube-dns. */
   nameServer?: (() => string | undefined | Promise<string | undefined>) | undefined;
   /** Measures the machine's free resources. If absent, no Pod is evicted for resource pressure. */
-  room?: (() => Promise<HostRoom>) | undefined;
+  room?: (() => Promise<HostFreeResources>) | undefined;
   /** Provides registry credentials in addition to those in a Pod's Secrets. */
   logins?: RegistryLogins | undefined;
   /** Reads the files of static Pods, which run regardless of the API; absent if there are none. */
-  staticPods?: (() => Promise<PodFile[]>) | undefined;
+  staticPods?: (() => Promise<StaticPodFile[]>) | undefined;
   /** The node's own resource usage, with or without its containers; absent if it cannot be measured. */
-  ownUsage?: (() => OwnUsage) | undefined;
+  ownUsage?: (() => NodeOwnUsage) | undefined;
 }
 
 /** A Pod's ServiceAccount, as passed to credential providers that issue credentials per account (KEP-4412). */
-export interface PullingAccount {
+export interface ImagePullServiceAccount {
   namespace: string;
   name: string;
   uid: string;
@@ -70,7 +70,7 @@ export interface PullingAccount {
  */
 export type RegistryLogins = (
   image: string,
-  account?: () => Promise<PullingAccount | undefined>,
+  account?: () => Promise<ImagePullServiceAccount | undefined>,
 ) => Promise<RegistryCredentials[]>;
 
 /** The CPU and memory that the node offers to Pods. */

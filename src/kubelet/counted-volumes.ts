@@ -7,7 +7,7 @@ import type { KubeletMetrics } from './metrics/kubelet-metrics.ts';
 
 const HOST_PATH = 'kubernetes.io/host-path';
 
-export function countedVolumes(
+export function withVolumeMetrics(
   volumes: Volumes,
   options: {
     metrics: KubeletMetrics;

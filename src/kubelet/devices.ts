@@ -102,7 +102,7 @@ export function createDeviceDrivers(options: {
       });
   };
 
-  const sweep = createSweeper({ log, failure: 'devices are not given back', takeBack: unprepare });
+  const sweep = createPodResourceSweeper({ log, failure: 'devices are not given back', takeBack: unprepare });
 
   return {
     async register(plugin) {
@@ -157,7 +157,7 @@ export function createDeviceDrivers(options: {
 }
 
 /** The CDI names of the devices that a container requested. */
-export function devicesFor({ resources }: Container, devices: PodDevices): string[] {
+export function cdiDevicesOfContainer({ resources }: Container, devices: PodDevices): string[] {
   const ids = (resources?.claims ?? []).flatMap(({ name, request = '' }) =>
     (devices.get(name) ?? [])
       // A subrequest such as `gpu/large` belongs to the request `gpu`.
@@ -192,18 +192,18 @@ async function reservedClaim(client: Client, pod: Pod, key: string | undefined):
 }
 
 /** Receives the uids of all Pods whose resources still have to be released. */
-export type Sweeper = (podUids: ReadonlySet<string>) => void;
+export type PodResourceSweeper = (podUids: ReadonlySet<string>) => void;
 
 /**
  * Releases the resources of deleted Pods, one attempt at a time per Pod. Each failure reason is reported once, however
  * often it recurs.
  */
-export function createSweeper(options: {
+export function createPodResourceSweeper(options: {
   log: Log;
   /** The log message for a failure, such as `a volume stays mounted`. */
   failure: string;
   takeBack: (podUid: string) => Promise<void>;
-}): Sweeper {
+}): PodResourceSweeper {
   const { log, failure, takeBack } = options;
   const running = new Set<string>();
   const reported = new Map<string, string>();

@@ -4,12 +4,12 @@
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { MetricSampleSnapshot } from '#src/base/metrics.ts';
 import type { KubeletMetrics } from './metrics/kubelet-metrics.ts';
-import { presentMetrics, type PresentValues } from './metrics/node-text.ts';
+import { collectKubeletGauges, type KubeletGaugeSources } from './metrics/node-text.ts';
 import type { MeasuredNode } from './stats/measurements.ts';
 import { collectStats, type StatsOptions } from './stats/stats.ts';
 
 /** The number of series whose names the caller already knows. */
-export interface KnownPlaces {
+export interface KnownSeriesCounts {
   own: number;
   probes: number;
 }
@@ -26,7 +26,7 @@ export interface ReportedFigures {
   node: MeasuredNode;
 }
 
-export type KubeletFigures = (known: KnownPlaces) => Promise<ReportedFigures>;
+export type KubeletFigures = (known: KnownSeriesCounts) => Promise<ReportedFigures>;
 
 export function kubeletFigures({
   metrics,
@@ -34,14 +34,14 @@ export function kubeletFigures({
   measured,
 }: {
   metrics: Pick<KubeletMetrics, 'own' | 'probes'>;
-  present: () => Promise<PresentValues>;
+  present: () => Promise<KubeletGaugeSources>;
   measured: StatsOptions;
 }): KubeletFigures {
   return async (known) => {
     const { atMs, machine, own, disk, network, pods } = await collectStats(measured);
     return {
       own: metrics.own.figures(known.own),
-      present: (await presentMetrics(await present())).figures(0),
+      present: (await collectKubeletGauges(await present())).figures(0),
       probes: metrics.probes.figures(known.probes),
       // Only the plain values are copied, because the settings that they come from contain functions.
       node: {

@@ -12,7 +12,7 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import type { ChooseImages, ImageReceipts, ListedImage, Runtime } from '#src/base/ports/runtime.ts';
 import type { Client } from '#src/client/client.ts';
-import { findImage, withArchive } from './image-transfer.ts';
+import { findImage, withImageArchive } from './image-transfer.ts';
 import {
   changeLoadedImages,
   loadedImageEngineName,
@@ -21,7 +21,7 @@ import {
   readLoadedImages,
   withLoadedImages,
 } from '#src/client/loaded-images.ts';
-import { sharedCall } from './shared-call.ts';
+import { coalesceCalls } from './shared-call.ts';
 
 /**
  * The interval between checks. A load notifies the connected nodes at once, so this only matters for nodes that it
@@ -82,7 +82,7 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
 
   /** Counts this node's writes of the list. A read that began before a write is outdated. */
   let writes = 0;
-  const refresh = sharedCall(async () => {
+  const refresh = coalesceCalls(async () => {
     const writesBefore = writes;
     try {
       const read = await readLoadedImages(client).catch((error: unknown) => {
@@ -141,7 +141,7 @@ export function createImageInstaller(options: InstallerOptions): ImageInstaller 
         throw new Fault('RUNTIME_IMAGE_PULL', `${image.name} was loaded again or removed meanwhile`, 'later');
       return await Promise.resolve([{ digest, names: [name] }]);
     };
-    await withArchive(options, { node, wanted: { image: name, digest } }, (archive) =>
+    await withImageArchive(options, { node, wanted: { image: name, digest } }, (archive) =>
       loadInTurn(archive, choose, async () => note(image, await idOf(name))),
     );
     log.info('installed a loaded image', { image: name, digest, from: node });

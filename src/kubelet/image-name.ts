@@ -10,7 +10,7 @@ const NAME_MAX = 255;
 const DIGEST_ALONE = /^[a-f0-9]{64}$/;
 
 /** The message that Kubernetes puts into the Pod's status for an invalid image name; undefined if the name is valid. */
-export function wrongImageName(image: string): string | undefined {
+export function invalidImageNameMessage(image: string): string | undefined {
   const why = flawOf(image);
   return why === undefined
     ? undefined

@@ -12,9 +12,9 @@ import { findInvalidField, isText, matchesShape, oneOfCheck, optionalCheck } fro
 import type { Client } from '#src/client/client.ts';
 import { pinnedImageEngineName } from '#src/client/loaded-images.ts';
 
-export type Asking = 'all' | CredentialHolder;
+export type ImageRequester = 'all' | CredentialHolder;
 
-export interface WantedImage {
+export interface ImageTransferRequest {
   image: string;
   /** The digest of a loaded image, which every node may get. */
   digest?: string;
@@ -24,7 +24,7 @@ export interface WantedImage {
    * The credential holder whose Pods get the image, or 'all' for any Pod. If absent, the administrator has named the
    * image, and no permission is checked.
    */
-  for?: Asking;
+  for?: ImageRequester;
 }
 
 const HOLDER = {
@@ -60,9 +60,9 @@ export function findImage(images: readonly ListedImage[], image: string): (Liste
  * Opens the archive of an image on a node, which may be this one, and passes it to `take`. Faults: KUBELET_NO_IMAGE,
  * WIRE_*.
  */
-export async function withArchive<T>(
+export async function withImageArchive<T>(
   { peers, runtime }: { peers: Peers; runtime: Runtime },
-  { node, wanted }: { node: string; wanted: WantedImage },
+  { node, wanted }: { node: string; wanted: ImageTransferRequest },
   take: (archive: AsyncIterable<Uint8Array>) => Promise<T>,
 ): Promise<T> {
   if (node === peers.self) {
@@ -94,7 +94,7 @@ export async function withArchive<T>(
 async function idToGive(
   runtime: Runtime,
   node: string,
-  { image, digest, id, for: asking }: WantedImage,
+  { image, digest, id, for: asking }: ImageTransferRequest,
 ): Promise<string> {
   const images = await runtime.listImages();
   const missing = new Fault('KUBELET_NO_IMAGE', `${node} has no image ${image}`, 'never');
@@ -115,15 +115,15 @@ async function idToGive(
 /**
  * Serves the other nodes' image streams: requests for an image, and images pushed by a server of an earlier release.
  */
-export function offerImages(peers: Peers, runtime: Runtime, client: Pick<Client, 'create'>): void {
+export function serveImageTransfers(peers: Peers, runtime: Runtime, client: Pick<Client, 'create'>): void {
   /** Validates a request header. Faults: KUBELET_IMAGE. */
-  function wantedIn(header: unknown): WantedImage {
+  function wantedIn(header: unknown): ImageTransferRequest {
     if (findInvalidField(header, WANTED) !== undefined)
       throw new Fault('KUBELET_IMAGE', 'an image has a name', 'never');
-    return header as WantedImage;
+    return header as ImageTransferRequest;
   }
 
-  async function save(wanted: WantedImage, stream: ByteStream): Promise<void> {
+  async function save(wanted: ImageTransferRequest, stream: ByteStream): Promise<void> {
     const id = await idToGive(runtime, peers.self, wanted);
     void give(runtime, id, stream).catch((error: unknown) => stream.cancel(errorMessageOf(error)));
   }
@@ -178,7 +178,7 @@ async function mayRead(
  * Returns true if the requesting node's Pod may have the image. Only the holder of the credentials is sent, never the
  * credentials themselves.
  */
-async function mayHave(runtime: Runtime, image: string, asking: Asking | undefined): Promise<boolean> {
+async function mayHave(runtime: Runtime, image: string, asking: ImageRequester | undefined): Promise<boolean> {
   if (asking === undefined) return true;
   const logins = asking === 'all' ? [] : [{ registry: '', username: '', password: '', holder: asking }];
   return await runtime.ensureImage(image, 'Never', logins).then(

@@ -20,8 +20,8 @@ import type {
 import { isText } from '#src/base/shape.ts';
 import type { Client } from '#src/client/client.ts';
 import { createImageInstaller, type ImageInstaller } from './image-installer.ts';
-import { wrongImageName } from './image-name.ts';
-import { type Asking, findImage, offerImages, withArchive } from './image-transfer.ts';
+import { invalidImageNameMessage } from './image-name.ts';
+import { findImage, type ImageRequester, serveImageTransfers, withImageArchive } from './image-transfer.ts';
 import {
   changeLoadedImages,
   isNodeAssignedImageName,
@@ -29,7 +29,7 @@ import {
   loadedImageEngineName,
   pinnedImageEngineName,
 } from '#src/client/loaded-images.ts';
-import { sharedCall } from './shared-call.ts';
+import { coalesceCalls } from './shared-call.ts';
 
 const LIST_MS = 10_000;
 const REMOVE_MS = 60_000;
@@ -47,13 +47,13 @@ export interface NodeImages {
  * The outcome of an image operation on one node. `later` means that the node is not connected, and catches up when it
  * returns.
  */
-export interface Delivery {
+export interface ImageDelivery {
   node: string;
   result: 'given' | 'there' | 'removed' | 'absent' | 'later' | 'failed';
   why?: string;
 }
 
-export interface LoadOptions {
+export interface ImageLoadOptions {
   /** The only namespace whose Pods get the images; absent means all namespaces. */
   namespace?: string | undefined;
   /** A name that replaces the names in an archive with a single image. */
@@ -67,12 +67,12 @@ export interface ImageExchange {
   /** Loads an archive into this node and all others. Faults: KUBELET_IMAGE, RUNTIME_IMAGE_LOAD, ApiError. */
   load(
     archive: AsyncIterable<Uint8Array>,
-    options?: LoadOptions,
-  ): Promise<{ images: string[]; architectures: string[]; deliveries: Delivery[] }>;
+    options?: ImageLoadOptions,
+  ): Promise<{ images: string[]; architectures: string[]; deliveries: ImageDelivery[] }>;
   /** Distributes an image that some node has, preferring this node's. Faults: KUBELET_NO_IMAGE, and those of `load`. */
-  push(image: string): Promise<Delivery[]>;
+  push(image: string): Promise<ImageDelivery[]>;
   /** Removes a name from the list of loaded images and from all nodes. Faults: KUBELET_NO_IMAGE. */
-  remove(image: string, namespace?: string): Promise<Delivery[]>;
+  remove(image: string, namespace?: string): Promise<ImageDelivery[]>;
   /**
    * Fetches an image from another node for a Pod with these credentials, provided that all nodes with this name have
    * the same image. Returns the source node and the image's name in the engine, or undefined if no node has it.
@@ -109,7 +109,7 @@ export function createImageExchange(options: {
     throw new Fault('RUNTIME_UNSUPPORTED', why, 'never');
   }
 
-  const list = sharedCall(async (): Promise<NodeImages[]> => {
+  const list = coalesceCalls(async (): Promise<NodeImages[]> => {
     const { answers, away } = await fanOut([peers.self, ...connected()], async (node) =>
       node === peers.self
         ? await runtime.listImages()
@@ -135,7 +135,7 @@ export function createImageExchange(options: {
   }
 
   /** Asks a server which image a name refers to, because only a server may list the images of other nodes. */
-  async function askAgreed(image: string): Promise<Agreed | null> {
+  async function requestAgreedImage(image: string): Promise<Agreed | null> {
     for (const node of [...connected().filter(isServer), peers.self]) {
       try {
         if (node === peers.self) return await agreeOn(image);
@@ -147,7 +147,7 @@ export function createImageExchange(options: {
     return null;
   }
 
-  async function removeHere(name: string): Promise<Delivery['result']> {
+  async function removeHere(name: string): Promise<ImageDelivery['result']> {
     await installer?.refresh();
     receipts?.set(name, undefined);
     if (runtime.removeImage === undefined || !findImage(await runtime.listImages(), name)) return 'absent';
@@ -155,25 +155,27 @@ export function createImageExchange(options: {
     return 'removed';
   }
 
-  offerImages(peers, runtime, client);
+  serveImageTransfers(peers, runtime, client);
   peers.onRequest('kubelet.images', async () => await runtime.listImages());
   peers.onRequest('kubelet.image.resolve', async (_from, image) => await agreeOn(nameIn(image)));
   peers.onRequest('kubelet.image.remove', async (_from, name) => await removeHere(nameIn(name)));
-  peers.onRequest('kubelet.image.install', async (_from, name): Promise<Delivery['result']> => {
+  peers.onRequest('kubelet.image.install', async (_from, name): Promise<ImageDelivery['result']> => {
     const image = (await requireInstaller().refresh()).find((one) => loadedImageEngineName(one) === name);
     if (image === undefined) throw new Fault('KUBELET_NO_IMAGE', `${nameIn(name)} was removed meanwhile`, 'never');
     return (await requireInstaller().install(image)) ? 'given' : 'there';
   });
 
-  async function askOthers(method: string, name: string, timeoutMs: number): Promise<Delivery[]> {
+  async function askOthers(method: string, name: string, timeoutMs: number): Promise<ImageDelivery[]> {
     const nodes = connected();
     const { answers, away } = await fanOut(nodes, (node) => peers.request(node, method, name, { timeoutMs }));
     const whyOf = (error: unknown): string =>
       isFault(error, 'WIRE_NO_METHOD') ? 'it runs an earlier release; upgrade it' : errorMessageOf(error);
     return [
-      ...answers.map(({ node, answer }): Delivery => ({ node, result: answer as Delivery['result'] })),
-      ...away.map(({ node, error }): Delivery => ({ node, result: 'failed', why: whyOf(error) })),
-      ...others().flatMap(({ name: node }): Delivery[] => (nodes.includes(node) ? [] : [{ node, result: 'later' }])),
+      ...answers.map(({ node, answer }): ImageDelivery => ({ node, result: answer as ImageDelivery['result'] })),
+      ...away.map(({ node, error }): ImageDelivery => ({ node, result: 'failed', why: whyOf(error) })),
+      ...others().flatMap(({ name: node }): ImageDelivery[] =>
+        nodes.includes(node) ? [] : [{ node, result: 'later' }],
+      ),
     ];
   }
 
@@ -181,15 +183,15 @@ export function createImageExchange(options: {
    * Installs images on all nodes. Each node gets one result, with a failure outranking a transfer, and a transfer
    * outranking "already there".
    */
-  async function deliver(images: readonly LoadedImage[]): Promise<Delivery[]> {
-    const rank = ({ result }: Delivery): number => ['there', 'given', 'later', 'failed'].indexOf(result);
-    const all: Delivery[] = [];
+  async function deliver(images: readonly LoadedImage[]): Promise<ImageDelivery[]> {
+    const rank = ({ result }: ImageDelivery): number => ['there', 'given', 'later', 'failed'].indexOf(result);
+    const all: ImageDelivery[] = [];
     for (const image of images)
       all.push(...(await askOthers('kubelet.image.install', loadedImageEngineName(image), INSTALL_MS)));
     return [...new Map(all.toSorted((a, b) => rank(a) - rank(b)).map((one) => [one.node, one])).values()];
   }
 
-  async function load(archive: AsyncIterable<Uint8Array>, { namespace, name }: LoadOptions = {}) {
+  async function load(archive: AsyncIterable<Uint8Array>, { namespace, name }: ImageLoadOptions = {}) {
     let images: string[] = [];
     let architectures: string[] = [];
     const choose: ChooseImages = async (found) => {
@@ -218,7 +220,7 @@ export function createImageExchange(options: {
         throw new Fault('KUBELET_NO_IMAGE', why, 'never');
       }
       const from = { node: source.node, wanted: { image, id: source.id } };
-      return (await withArchive(options, from, (archive) => load(archive, { name: image }))).deliveries;
+      return (await withImageArchive(options, from, (archive) => load(archive, { name: image }))).deliveries;
     },
     async remove(image, namespace) {
       const name = loadedImageEngineName({ name: fullImageName(image), ...(namespace !== undefined && { namespace }) });
@@ -229,8 +231,8 @@ export function createImageExchange(options: {
         return kept;
       });
       const own = await removeHere(name).then(
-        (result): Delivery => ({ node: peers.self, result }),
-        (error: unknown): Delivery => ({ node: peers.self, result: 'failed', why: errorMessageOf(error) }),
+        (result): ImageDelivery => ({ node: peers.self, result }),
+        (error: unknown): ImageDelivery => ({ node: peers.self, result: 'failed', why: errorMessageOf(error) }),
       );
       const deliveries = [own, ...(await askOthers('kubelet.image.remove', name, REMOVE_MS))];
       if (isListed || deliveries.some(({ result }) => result === 'removed' || result === 'failed')) return deliveries;
@@ -239,16 +241,16 @@ export function createImageExchange(options: {
     },
     async fetch(image, logins) {
       if (installer === undefined) return undefined;
-      const { id, servers = [] } = (await askAgreed(image)) ?? {};
+      const { id, servers = [] } = (await requestAgreedImage(image)) ?? {};
       if (id === undefined) return undefined;
       const name = image.includes('@') ? pinnedImageEngineName(image) : image;
       const choose: ChooseImages = (found) => Promise.resolve(namedImages(found, fullImageName(name), { isOwn: true }));
       // The credentials are tried one at a time, so that it is known which were accepted.
       for (const login of [undefined, ...logins.filter(({ holder }) => holder !== undefined)]) {
-        const asking: Asking = login?.holder ?? 'all';
+        const asking: ImageRequester = login?.holder ?? 'all';
         for (const node of servers.filter((one) => one !== peers.self)) {
           try {
-            await withArchive(options, { node, wanted: { image, id, for: asking } }, (archive) =>
+            await withImageArchive(options, { node, wanted: { image, id, for: asking } }, (archive) =>
               runtime.loadImages(archive, login && { image: name, login }, choose),
             );
             log.info('got an image from another node', { image, id, node });
@@ -283,7 +285,7 @@ function namedImages(found: ArchivedImage[], name: string | undefined, { isOwn =
     if (names.length === 0)
       throw refusal(`the image ${digest} has no name in the archive; give it one with --name app:1`);
     for (const one of names) {
-      if (wrongImageName(one) !== undefined || one.includes('@') || isNodeAssignedImageName(one))
+      if (invalidImageNameMessage(one) !== undefined || one.includes('@') || isNodeAssignedImageName(one))
         throw refusal(
           `${JSON.stringify(one.slice(0, 300))} cannot be the name of a loaded image; give one such as app:1 with --name`,
         );
@@ -298,5 +300,5 @@ function namedImages(found: ArchivedImage[], name: string | undefined, { isOwn =
  * Whether a pull failed without an answer about the image, because the network, DNS or the registry itself is
  * unavailable.
  */
-export const isRegistryAway = (message: string): boolean =>
+export const isRegistryUnavailable = (message: string): boolean =>
   ['name', 'network', 'server'].includes(registryFailureOf(message) ?? '');

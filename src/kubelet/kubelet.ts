@@ -25,35 +25,35 @@ import { createCache, type NodeCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { createEventRecorder } from '#src/client/event-recorder.ts';
 import type { Informer } from '#src/client/informer.ts';
-import { createAbandonment, type Abandonment } from './abandonment.ts';
-import { createAddresses } from './addresses.ts';
-import { createAdmission } from './admission.ts';
-import { createApiObjects } from './api-objects.ts';
+import { createPodAbandonment, type PodAbandonment } from './abandonment.ts';
+import { createPodIpAllocator } from './addresses.ts';
+import { createPodAdmission } from './admission.ts';
+import { createPodReferenceReader } from './api-objects.ts';
 import type { KubeletConfig } from './config.ts';
-import { countedVolumes } from './counted-volumes.ts';
+import { withVolumeMetrics } from './counted-volumes.ts';
 import { createCsi, type Csi } from './csi/csi.ts';
 import { createDevicePlugins, type DevicePlugins } from './device-plugins/device-plugins.ts';
 import { createDeviceDrivers, type DeviceDrivers } from './devices.ts';
 import { createEvictor, type Evictor } from './eviction/evictor.ts';
 import type { KubeletFigures } from './figures.ts';
 import { createImageExchange, type ImageExchange } from './images.ts';
-import { Leftovers } from './leftovers.ts';
+import { OrphanedPodCleaner } from './leftovers.ts';
 import { createLogLinks } from './log-links.ts';
-import { countedRuntime } from './metrics/counted-runtime.ts';
+import { withRuntimeMetrics } from './metrics/counted-runtime.ts';
 import { createKubeletMetrics, type KubeletMetrics } from './metrics/kubelet-metrics.ts';
-import { type PodStarts, watchStarts } from './metrics/pod-starts.ts';
-import { pluginIn } from './metrics/volume-plugin.ts';
+import { createPodStartTimer, type PodStartTimer } from './metrics/pod-starts.ts';
+import { pluginOfPodVolume } from './metrics/volume-plugin.ts';
 import { createNodeImageList, type NodeImageList } from './node-images.ts';
-import { createNodeKeeper, type NodeKeeper } from './node-object.ts';
-import type { KubeletParts } from './parts.ts';
+import { createNodeObjectUpdater, type NodeObjectUpdater } from './node-object.ts';
+import type { KubeletDependencies } from './parts.ts';
 import { PodSync } from './pod-sync.ts';
-import type { WorkerView } from './pod/resize.ts';
-import { lookAtRuntime } from './runtime-view.ts';
+import type { PodWorkerView } from './pod/resize.ts';
+import { listRuntimeState } from './runtime-view.ts';
 import { serveKubelet } from './serving.ts';
-import { sharedCall } from './shared-call.ts';
-import { shutDown } from './shutdown.ts';
+import { coalesceCalls } from './shared-call.ts';
+import { shutDownPodsGracefully } from './shutdown.ts';
 import { createStartLimit } from './start-limit.ts';
-import { createStaticPods, isStatic, type StaticPods } from './static-pods.ts';
+import { createStaticPods, isStaticPod, type StaticPods } from './static-pods.ts';
 import { createStatusWriter, type StatusWriter } from './status-writer.ts';
 import {
   createTestContainer,
@@ -62,9 +62,9 @@ import {
   type TestContainerRequest,
 } from './test-container.ts';
 import { createVolumeRemover, type VolumeRemover } from './volumes/claims.ts';
-import { createOwnFolders } from './volumes/own-folders.ts';
-import { createShownVolumes } from './volumes/shown-volumes.ts';
-import { Workers } from './workers.ts';
+import { createNodeHostFolders } from './volumes/own-folders.ts';
+import { createExposedVolumes } from './volumes/shown-volumes.ts';
+import { PodWorkers } from './workers.ts';
 
 const NOT_STARTED: ExpiringProblemKind = {
   part: 'kubelet',
@@ -91,7 +91,7 @@ export interface Kubelet {
   /** Writes the Node object now, since the node's problems have changed. */
   problemsChanged(): void;
   runTestContainer: TestContainer['run'];
-  listActors(): WorkerView[];
+  listActors(): PodWorkerView[];
   /**
    * Terminates the Pods because the machine is shutting down, so that traffic, Pods and volumes move to other nodes
    * (shutdown.ts). Takes up to `SHUTDOWN_MS_MAX`.
@@ -136,23 +136,23 @@ export function createKubelet(options: KubeletOptions): Kubelet {
  */
 class NodeKubelet implements Kubelet {
   readonly #options: KubeletOptions & { cache: NodeCache };
-  readonly #workers = new Workers();
+  readonly #workers = new PodWorkers();
   readonly #kubeletMetrics: KubeletMetrics;
   readonly #runtime: Runtime;
   readonly #volumes: Volumes;
   readonly #nodeImages: NodeImageList;
-  readonly #starts: PodStarts;
+  readonly #starts: PodStartTimer;
   readonly #stored: Informer<Pod>;
   readonly #staticPods: StaticPods;
   readonly #evictor: Evictor;
-  readonly #keeper: NodeKeeper;
+  readonly #keeper: NodeObjectUpdater;
   readonly #devicePlugins: DevicePlugins | undefined;
   readonly #devices: DeviceDrivers;
   readonly #csi: Csi | undefined;
   readonly #volumeRemover: VolumeRemover;
-  readonly #parts: KubeletParts;
-  readonly #leftovers: Leftovers;
-  readonly #abandonment: Abandonment;
+  readonly #parts: KubeletDependencies;
+  readonly #leftovers: OrphanedPodCleaner;
+  readonly #abandonment: PodAbandonment;
   readonly #sync: PodSync;
   readonly #services: Informer<Service>;
   readonly #testContainer: TestContainer;
@@ -169,16 +169,16 @@ class NodeKubelet implements Kubelet {
     const changed = (): void => this.#keeper.requestUpdate();
     this.#options = options;
     this.#kubeletMetrics = createKubeletMetrics(clock);
-    this.#runtime = countedRuntime(given.runtime, {
+    this.#runtime = withRuntimeMetrics(given.runtime, {
       metrics: this.#kubeletMetrics,
       imagesChanged: () => this.#nodeImages.changed(),
     });
-    this.#volumes = countedVolumes(given.volumes, {
+    this.#volumes = withVolumeMetrics(given.volumes, {
       metrics: this.#kubeletMetrics,
-      pluginOf: (podUid, volume) => pluginIn(this.#workers.get(podUid)?.pod, volume),
+      pluginOf: (podUid, volume) => pluginOfPodVolume(this.#workers.get(podUid)?.pod, volume),
     });
     this.#nodeImages = createNodeImageList(this.#runtime, clock);
-    this.#starts = watchStarts(clock, this.#kubeletMetrics);
+    this.#starts = createPodStartTimer(clock, this.#kubeletMetrics);
     this.#stored = cache.podsOf(nodeName);
     this.#services = cache.shared<Service>('services');
     this.#staticPods = this.#createStaticPods();
@@ -197,8 +197,8 @@ class NodeKubelet implements Kubelet {
       addressesKnown: () => this.#sync.addressesKnown,
     });
     this.#parts = this.#createParts();
-    this.#leftovers = new Leftovers(this.#parts, this.#workers);
-    this.#abandonment = createAbandonment({
+    this.#leftovers = new OrphanedPodCleaner(this.#parts, this.#workers);
+    this.#abandonment = createPodAbandonment({
       kubelet: this.#parts,
       workers: this.#workers,
       stored: () => this.#stored.list(),
@@ -250,9 +250,9 @@ class NodeKubelet implements Kubelet {
     });
   }
 
-  #createKeeper(): NodeKeeper {
+  #createKeeper(): NodeObjectUpdater {
     const { client, clock, log, config } = this.#options;
-    return createNodeKeeper({
+    return createNodeObjectUpdater({
       client,
       clock,
       log,
@@ -277,21 +277,21 @@ class NodeKubelet implements Kubelet {
       ...writer,
       write: (pod, isRestart) => {
         this.#starts.look(pod);
-        const mirror = isStatic(pod) ? this.#staticPods.mirrorOf(pod) : pod;
+        const mirror = isStaticPod(pod) ? this.#staticPods.mirrorOf(pod) : pod;
         if (mirror) writer.write({ ...pod, metadata: mirror.metadata }, isRestart);
       },
     };
   }
 
   /** Creates the dependencies that each Pod's worker uses. */
-  #createParts(): KubeletParts {
+  #createParts(): KubeletDependencies {
     const { client, clock, log, config, random, dataplane, prober, containerLogs, plugins } = this.#options;
     const runtime = this.#runtime;
     const volumes = this.#volumes;
     const metrics = this.#kubeletMetrics;
     const workers = this.#workers;
     const csi = this.#csi;
-    const objects = createApiObjects({
+    const objects = createPodReferenceReader({
       client,
       clock,
       services: () => this.#sync.services(),
@@ -313,16 +313,18 @@ class NodeKubelet implements Kubelet {
       devices: this.#devices,
       devicePlugins: this.#devicePlugins,
       engine: { idScheme: 'containerd', containers: 'isolated' },
-      runtimeView: sharedCall(() => metrics.relist(() => lookAtRuntime(runtime, clock, this.#testContainer.isHidden))),
+      runtimeView: coalesceCalls(() =>
+        metrics.relist(() => listRuntimeState(runtime, clock, this.#testContainer.isHidden)),
+      ),
       events: createEventRecorder({ client, clock, log, random, component: 'kubelet', host: config.nodeName }),
-      addresses: createAddresses(config.podCidr),
+      addresses: createPodIpAllocator(config.podCidr),
       statusWriter: this.#createStatusWriter(),
-      folders: createOwnFolders({
+      folders: createNodeHostFolders({
         pathOf: (path) => containerLogs?.ownPath(path) ?? csi?.ownPath(path) ?? path,
         volumes,
         log,
       }),
-      shownVolumes: createShownVolumes({
+      shownVolumes: createExposedVolumes({
         folder: plugins?.folder,
         log,
         pods: () => workers.pods(),
@@ -332,7 +334,7 @@ class NodeKubelet implements Kubelet {
       limitStarts: createStartLimit(clock),
       images: this.images,
       workers,
-      admit: createAdmission({
+      admit: createPodAdmission({
         client,
         clock,
         config,
@@ -381,14 +383,19 @@ class NodeKubelet implements Kubelet {
   }
 
   async endPods(): Promise<void> {
-    await shutDown({ kubelet: this.#parts, workers: this.#workers, sync: this.#sync, keeper: this.#keeper });
+    await shutDownPodsGracefully({
+      kubelet: this.#parts,
+      workers: this.#workers,
+      sync: this.#sync,
+      keeper: this.#keeper,
+    });
   }
 
   async extendLease(): Promise<void> {
     await this.#keeper.extendLease();
   }
 
-  listActors(): WorkerView[] {
+  listActors(): PodWorkerView[] {
     return this.#workers.all().map((worker) => worker.view());
   }
 

@@ -7,7 +7,7 @@ import { isPodTerminal } from '#src/api/pod-state.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { SandboxState } from '#src/base/ports/runtime.ts';
-import type { KubeletParts } from './parts.ts';
+import type { KubeletDependencies } from './parts.ts';
 import { lostSandboxes, type RuntimeView } from './runtime-view.ts';
 
 const LEFTOVERS: ExpiringProblemKind = {
@@ -22,15 +22,15 @@ const POD_UID = /^[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$/;
 
 type Stranger = Pick<SandboxState, 'id' | 'podUid'>;
 
-export class Leftovers {
-  readonly #kubelet: KubeletParts;
+export class OrphanedPodCleaner {
+  readonly #kubelet: KubeletDependencies;
   readonly #workers: ReadonlyMap<string, unknown>;
   /** True once the volumes left by earlier processes of this node have been swept. */
   #hasSweptVolumes = false;
   /** Ids of sandboxes that are being removed. */
   readonly #removing = new Set<string>();
 
-  constructor(kubelet: KubeletParts, workers: ReadonlyMap<string, unknown>) {
+  constructor(kubelet: KubeletDependencies, workers: ReadonlyMap<string, unknown>) {
     this.#kubelet = kubelet;
     this.#workers = workers;
   }

@@ -25,16 +25,16 @@ const isOwnNetworkCondition = ({ type, reason = '' }: NodeCondition): boolean =>
 const isExtended = (name: string): boolean => name.includes('/') && !/^([^/]+\.)?kubernetes\.io\//.test(name);
 
 /** The extended resources that were added to the capacity by a patch. They are fully allocatable to Pods. */
-export function keptResources({ capacity = {} }: NodeStatus = {}): Record<string, string> {
+export function patchedExtendedResources({ capacity = {} }: NodeStatus = {}): Record<string, string> {
   return Object.fromEntries(Object.entries(capacity).filter(([name]) => isExtended(name)));
 }
 
 /** Conditions that other programs write, such as node-problem-detector and network plug-ins. */
-export function keptConditions({ conditions = [] }: NodeStatus = {}): NodeCondition[] {
+export function foreignNodeConditions({ conditions = [] }: NodeStatus = {}): NodeCondition[] {
   return conditions.filter((one) => !OWN_CONDITIONS.includes(one.type) && !isOwnNetworkCondition(one));
 }
 
-export interface NodeHealth {
+export interface KubeletNodeHealth {
   wallMs: number;
   /** The pressure conditions that are currently true, with Kubernetes' reasons and messages. */
   pressures: readonly { type: string; reason: string; message: string }[];
@@ -55,7 +55,7 @@ const CALM = [
  * The conditions that a kubelet writes about its own node. `before` holds the Node's current conditions; one whose
  * status is unchanged keeps its `lastTransitionTime`.
  */
-export function ownConditions(before: readonly NodeCondition[], health: NodeHealth): NodeCondition[] {
+export function buildKubeletConditions(before: readonly NodeCondition[], health: KubeletNodeHealth): NodeCondition[] {
   const now = formatTime(health.wallMs);
   const make = (type: string, holds: boolean, reason: string, message: string): NodeCondition => {
     const status = holds ? 'True' : 'False';

@@ -72,7 +72,7 @@ export function createLeaseLoop(options: {
       }
       mayBeShort = seconds < wholeSeconds;
       options.renewed();
-      return pauseOf({ ...config, leaseRenewMs: intervalMs }, clock.wallMs());
+      return nextLeaseRenewalDelayMs({ ...config, leaseRenewMs: intervalMs }, clock.wallMs());
     },
     failed: (error: unknown) => log.debug('the Lease waits for the API', { error: errorMessageOf(error) }),
     problem: {
@@ -102,7 +102,7 @@ export function createLeaseLoop(options: {
  * writes share frames and syncs, and the leader's heartbeats can be rare in between. Nodes on different machines do
  * not, because renewing all at once would delay other writes.
  */
-export function pauseOf(
+export function nextLeaseRenewalDelayMs(
   { leaseRenewMs, isOneOfMany }: Pick<KubeletConfig, 'leaseRenewMs' | 'isOneOfMany'>,
   wallMs: number,
 ): number {

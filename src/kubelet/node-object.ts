@@ -19,7 +19,14 @@ import type { PluginResources } from './device-plugins/device-plugins.ts';
 import type { Evictor } from './eviction/evictor.ts';
 import type { NodeImageList } from './node-images.ts';
 import { createLeaseLoop } from './node-lease.ts';
-import { isNodeReady, isSameBesideStatus, isStatusChanged, type NodeFacts, nodeOf, shapeOf } from './node-shape.ts';
+import {
+  buildKubeletNode,
+  isNodeReady,
+  isNodeStatusOverwritten,
+  isSameNodeExceptStatus,
+  nodeChangeFingerprint,
+  type ObservedNodeState,
+} from './node-shape.ts';
 
 const PRESSURE: ProblemKind = {
   part: 'pressure',
@@ -45,7 +52,7 @@ const REPORT_MS = 300_000;
  */
 const ATTEMPTS_MAX = 5;
 
-export interface NodeKeeper {
+export interface NodeObjectUpdater {
   start(): void;
   /** Returns true if the Node object in the API is Ready. */
   isReady(): boolean;
@@ -61,7 +68,7 @@ export interface NodeKeeper {
   stop(): void;
 }
 
-export interface NodeKeeperOptions {
+export interface NodeObjectUpdaterOptions {
   client: Client;
   clock: Clock;
   log: Log;
@@ -81,7 +88,7 @@ export interface NodeKeeperOptions {
   pluginResources: () => PluginResources | undefined;
 }
 
-export function createNodeKeeper(options: NodeKeeperOptions): NodeKeeper {
+export function createNodeObjectUpdater(options: NodeObjectUpdaterOptions): NodeObjectUpdater {
   const { clock, log, config } = options;
   const report = createReport(options);
   let ready = false;
@@ -137,7 +144,7 @@ export function createNodeKeeper(options: NodeKeeperOptions): NodeKeeper {
 }
 
 /** Returns a function that writes the Node if that is due, and returns whether the Node in the API is Ready. */
-function createReport(options: NodeKeeperOptions): () => Promise<boolean> {
+function createReport(options: NodeObjectUpdaterOptions): () => Promise<boolean> {
   const { client, clock, config } = options;
   let reportedMs = -Infinity;
   let reported = '';
@@ -150,13 +157,14 @@ function createReport(options: NodeKeeperOptions): () => Promise<boolean> {
       if (isApiError(error, 'NotFound')) return undefined;
       throw error;
     });
-    const node = nodeOf(config, await findFacts(options, engine), before);
-    const shape = shapeOf(node, before);
-    const isDue = clock.monotonicMs() - reportedMs > REPORT_MS || shape !== reported || isStatusChanged(before, node);
+    const node = buildKubeletNode(config, await findFacts(options, engine), before);
+    const shape = nodeChangeFingerprint(node, before);
+    const isDue =
+      clock.monotonicMs() - reportedMs > REPORT_MS || shape !== reported || isNodeStatusOverwritten(before, node);
     let stored = before;
     if (!stored) stored = await client.create<Node>(NODES, node);
     else if (!isDue) return;
-    else if (!isSameBesideStatus(stored, node)) {
+    else if (!isSameNodeExceptStatus(stored, node)) {
       const spec = node.spec ? { spec: node.spec } : {};
       stored = await client.update<Node>(NODES, { ...stored, metadata: node.metadata, ...spec });
     }
@@ -182,10 +190,10 @@ function createReport(options: NodeKeeperOptions): () => Promise<boolean> {
 /** The engine's last response. A hung engine gets no further requests, since the status would wait for them. */
 interface EngineFacts {
   info?: RuntimeInfo;
-  images: NodeFacts['images'];
+  images: ObservedNodeState['images'];
 }
 
-async function findFacts(options: NodeKeeperOptions, engine: EngineFacts): Promise<NodeFacts> {
+async function findFacts(options: NodeObjectUpdaterOptions, engine: EngineFacts): Promise<ObservedNodeState> {
   const { runtime, config, clock, log } = options;
   let notReady = await runtime.ping(PING_TIMEOUT_MS).then(
     () => undefined,

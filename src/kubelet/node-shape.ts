@@ -10,11 +10,16 @@ import {
 } from '#src/api/well-known.ts';
 import { allocatableOf, type KubeletConfig } from './config.ts';
 import type { PluginResources } from './device-plugins/device-plugins.ts';
-import { diskBytesMin } from './eviction/pressure.ts';
-import { keptConditions, keptResources, type NodeHealth, ownConditions } from './node-conditions.ts';
+import { diskEvictionThresholdBytes } from './eviction/pressure.ts';
+import {
+  buildKubeletConditions,
+  foreignNodeConditions,
+  type KubeletNodeHealth,
+  patchedExtendedResources,
+} from './node-conditions.ts';
 
-export interface NodeFacts {
-  health: NodeHealth;
+export interface ObservedNodeState {
+  health: KubeletNodeHealth;
   annotations: Record<string, string>;
   runtimeVersion: string;
   images: NonNullable<NodeStatus['images']>;
@@ -27,7 +32,7 @@ export interface NodeFacts {
 }
 
 /** Builds the Node, keeping the fields that other programs wrote. `before` is undefined if there is no Node yet. */
-export function nodeOf(config: KubeletConfig, facts: NodeFacts, before: Node | undefined): Node {
+export function buildKubeletNode(config: KubeletConfig, facts: ObservedNodeState, before: Node | undefined): Node {
   const { podCidr, secondPods, system } = config;
   const podCIDRs = secondPods === undefined ? [podCidr] : [podCidr, ipv6PodRangeFor(secondPods, podCidr)];
   // The server label is dropped, because the name may have belonged to a server before.
@@ -79,14 +84,14 @@ function labelLimits(config: KubeletConfig, before: Node | undefined): string[] 
     );
 }
 
-function statusOf(config: KubeletConfig, facts: NodeFacts, before: NodeStatus | undefined): NodeStatus {
+function statusOf(config: KubeletConfig, facts: ObservedNodeState, before: NodeStatus | undefined): NodeStatus {
   const { system } = config;
-  const own = ownConditions(before?.conditions ?? [], facts.health);
+  const own = buildKubeletConditions(before?.conditions ?? [], facts.health);
   return {
     ...before,
     volumesInUse: facts.volumesInUse ?? before?.volumesInUse ?? [],
     ...resourcesOf(config, facts.plugged, before),
-    conditions: [...keptConditions(before).filter(({ type }) => !own.some((one) => one.type === type)), ...own],
+    conditions: [...foreignNodeConditions(before).filter(({ type }) => !own.some((one) => one.type === type)), ...own],
     images: facts.images,
     daemonEndpoints: { kubeletEndpoint: { Port: facts.port ?? 0 } },
     addresses: [
@@ -115,14 +120,14 @@ function resourcesOf(
 ): Required<Pick<NodeStatus, 'capacity' | 'allocatable'>> {
   const diskBytes = config.diskBytes ?? 0;
   const capacity = {
-    ...keptResources(before),
+    ...patchedExtendedResources(before),
     cpu: quantityOfCpu(config.cpuMillis),
     'ephemeral-storage': `${Math.floor(diskBytes / 1024)}Ki`,
     memory: `${Math.floor(config.memoryBytes / 1024)}Ki`,
     pods: String(config.podsMax),
   };
   // The evictor keeps the rest of the disk free.
-  const usable = String(Math.floor(diskBytes - diskBytesMin(diskBytes)));
+  const usable = String(Math.floor(diskBytes - diskEvictionThresholdBytes(diskBytes)));
   const { cpuMillis, memoryBytes } = allocatableOf(config);
   const offered = { cpu: quantityOfCpu(cpuMillis), memory: `${Math.floor(memoryBytes / 1024)}Ki` };
   return {
@@ -144,8 +149,8 @@ export const isNodeReady = ({ status }: Node): boolean => readyOf(status) === 'T
  * A text of the Node's fields whose change must be written at once. Timestamps and other programs' conditions are
  * omitted.
  */
-export function shapeOf({ metadata, status }: Node, before: Node | undefined): string {
-  const others = keptConditions(before?.status);
+export function nodeChangeFingerprint({ metadata, status }: Node, before: Node | undefined): string {
+  const others = foreignNodeConditions(before?.status);
   return JSON.stringify([
     metadata.labels,
     metadata.annotations,
@@ -160,7 +165,7 @@ export function shapeOf({ metadata, status }: Node, before: Node | undefined): s
 }
 
 /** Returns true if another program has changed the parts of the Node's status that this kubelet reports. */
-export const isStatusChanged = (before: Node | undefined, node: Node): boolean =>
+export const isNodeStatusOverwritten = (before: Node | undefined, node: Node): boolean =>
   // A resource that was removed from the capacity must be removed from `allocatable` too.
   !isSameKeys(before?.status?.allocatable, node.status?.allocatable) ||
   readyOf(before?.status) !== readyOf(node.status) ||
@@ -171,7 +176,7 @@ function isSameKeys(a: Record<string, string> = {}, b: Record<string, string> = 
 }
 
 /** Returns true if the stored Node `a` has all fields of `b` except the status. */
-export function isSameBesideStatus(a: Node, b: Node): boolean {
+export function isSameNodeExceptStatus(a: Node, b: Node): boolean {
   const isIn = (all: Record<string, string> | undefined, some: Record<string, string> = {}): boolean =>
     Object.entries(some).every(([key, value]) => all?.[key] === value);
   return (

@@ -9,8 +9,8 @@ import type { Runtime, RuntimeInfo } from '#src/base/ports/runtime.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 import type { Client } from '#src/client/client.ts';
 import type { EventRecorder } from '#src/client/event-recorder.ts';
-import type { Addresses } from './addresses.ts';
-import type { Refusal } from './admission-rules.ts';
+import type { PodIpAllocator } from './addresses.ts';
+import type { PodAdmissionRejection } from './admission-rules.ts';
 import type { KubeletConfig } from './config.ts';
 import type { CsiVolumes } from './csi/volumes.ts';
 import type { DevicePlugins } from './device-plugins/device-plugins.ts';
@@ -19,28 +19,28 @@ import type { ImageExchange } from './images.ts';
 import type { LogLinks } from './log-links.ts';
 import type { KubeletMetrics } from './metrics/kubelet-metrics.ts';
 import type { RuntimeView } from './runtime-view.ts';
-import type { References } from './spec/environment.ts';
+import type { PodReferences } from './spec/environment.ts';
 import type { MeasuredPod } from './stats/disk-meter.ts';
 import type { StatusWriter } from './status-writer.ts';
-import type { OwnFolders } from './volumes/own-folders.ts';
-import type { ShownVolumes } from './volumes/shown-volumes.ts';
+import type { NodeHostFolders } from './volumes/own-folders.ts';
+import type { ExposedVolumes } from './volumes/shown-volumes.ts';
 
 /** Resources that a container reserves on its node. */
-export interface Claimed {
+export interface ReservedResources {
   cpuMillis: number;
   memoryBytes: number;
 }
 
 /** The Pods of this node, as the worker of one of them sees them (workers.ts). */
-export interface Neighbours {
+export interface NodePodWorkers {
   measured(): MeasuredPod[];
   /** The resources that were granted to the node's other Pods. */
-  claimedByOthers(podUid: string): Claimed;
+  claimedByOthers(podUid: string): ReservedResources;
   /** Called when a Pod has left this node and nothing of it remains. */
   gone(worker: { readonly uid: string }): void;
 }
 
-export interface KubeletParts {
+export interface KubeletDependencies {
   client: Client;
   clock: Clock;
   log: Log;
@@ -55,7 +55,7 @@ export interface KubeletParts {
   metrics: KubeletMetrics;
   dataplane: Dataplane;
   events: EventRecorder;
-  addresses: Addresses;
+  addresses: PodIpAllocator;
   statusWriter: StatusWriter;
   config: KubeletConfig;
   /** The information that the runtime reported when it first responded. */
@@ -67,31 +67,31 @@ export interface KubeletParts {
   devices: DeviceDrivers;
   /** The device plug-ins; absent if there are no plug-ins here. */
   devicePlugins: Pick<DevicePlugins, 'grant'> | undefined;
-  folders: OwnFolders;
-  shownVolumes: ShownVolumes;
+  folders: NodeHostFolders;
+  shownVolumes: ExposedVolumes;
   logLinks: LogLinks;
-  references(namespace: string, options?: { isLocal: boolean }): References;
+  references(namespace: string, options?: { isLocal: boolean }): PodReferences;
   /** Runs a sandbox start with limited concurrency, since starts cost CPU time. */
   limitStarts<T>(start: () => Promise<T>): Promise<T>;
   /** The image exchange with the other nodes. */
   images: ImageExchange;
-  workers: Neighbours;
+  workers: NodePodWorkers;
   /** Lists the sandboxes and containers that the runtime has for this node, as of now or a moment later. */
   runtimeView(): Promise<RuntimeView>;
   /** Decides whether the node admits a Pod that it has not started yet; returns undefined if it does. */
-  admit: Admit;
+  admit: AdmitPod;
 }
 
-export interface Applicant {
+export interface AdmissionCandidate {
   readonly pod: Pod;
   /** True once the Pod is admitted, so that its requests and ports count as taken. */
   isAdmitted: boolean;
 }
 
-export interface Decision extends Refusal {
+export interface PodAdmissionDecision extends PodAdmissionRejection {
   /** True if the rejection is backed off: the Pod does not fail yet, and admission is retried. */
   isHeld: boolean;
 }
 
 /** Decides whether the node admits a Pod; returns undefined if it does. */
-export type Admit = (applicant: Applicant) => Promise<Decision | undefined>;
+export type AdmitPod = (applicant: AdmissionCandidate) => Promise<PodAdmissionDecision | undefined>;

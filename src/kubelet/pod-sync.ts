@@ -12,15 +12,15 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { createLoop, pause, type PeriodicLoop } from '#src/base/loop.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { Informer } from '#src/client/informer.ts';
-import type { Leftovers } from './leftovers.ts';
-import type { PodStarts } from './metrics/pod-starts.ts';
-import type { KubeletParts } from './parts.ts';
+import type { OrphanedPodCleaner } from './leftovers.ts';
+import type { PodStartTimer } from './metrics/pod-starts.ts';
+import type { KubeletDependencies } from './parts.ts';
 import { PodWorker } from './pod/pod-worker.ts';
-import { type Others, othersOf, predecessorOf } from './predecessors.ts';
-import { partOf, type RuntimeView } from './runtime-view.ts';
-import { SHUT_DOWN } from './shutdown.ts';
-import { isMirror, isStatic, type StaticPods } from './static-pods.ts';
-import type { Workers } from './workers.ts';
+import { findLingeringPods, type LingeringPods, predecessorWaitReason } from './predecessors.ts';
+import { type RuntimeView, runtimeViewOfPod } from './runtime-view.ts';
+import { NODE_SHUTDOWN_POD_REASON } from './shutdown.ts';
+import { isMirrorPod, isStaticPod, type StaticPods } from './static-pods.ts';
+import type { PodWorkers } from './workers.ts';
 
 const POD_FAILED: ExpiringProblemKind = {
   part: 'kubelet',
@@ -37,15 +37,15 @@ const HINT_MS = 5;
 /** Static Pods wait this long for their state in the API, and then start without it. */
 const API_WAIT_MS = 2000;
 
-export interface PodSyncParts {
-  kubelet: KubeletParts;
-  workers: Workers;
+export interface PodSyncDependencies {
+  kubelet: KubeletDependencies;
+  workers: PodWorkers;
   /** The Pods of this node in the API, including mirror Pods. */
   stored: Informer<Pod>;
   services: Informer<Service>;
   staticPods: StaticPods;
-  starts: PodStarts;
-  leftovers: Leftovers;
+  starts: PodStartTimer;
+  leftovers: OrphanedPodCleaner;
 }
 
 /**
@@ -53,10 +53,10 @@ export interface PodSyncParts {
  * again, since no controller would replace it.
  */
 const statusOf = (mirror: Pod | undefined): Pick<Pod, 'status'> =>
-  mirror?.status && mirror.status.reason !== SHUT_DOWN ? { status: mirror.status } : {};
+  mirror?.status && mirror.status.reason !== NODE_SHUTDOWN_POD_REASON ? { status: mirror.status } : {};
 
 export class PodSync {
-  readonly #parts: PodSyncParts;
+  readonly #parts: PodSyncDependencies;
   /** True once Pods and Services have been listed. */
   #isListed = false;
   #stopped = false;
@@ -72,7 +72,7 @@ export class PodSync {
   /** The uids of Pods that wait for other Pods to terminate before they start. */
   readonly #waiting = new Set<string>();
 
-  constructor(parts: PodSyncParts) {
+  constructor(parts: PodSyncDependencies) {
     this.#parts = parts;
     const { clock, log } = parts.kubelet;
     this.#loop = createLoop({
@@ -151,7 +151,7 @@ export class PodSync {
 
   /** Called when a Pod's worker has finished, which a successor Pod may be waiting for. */
   gone(worker: PodWorker): void {
-    if (isStatic(worker.pod) || this.#waiting.size > 0) this.look();
+    if (isStaticPod(worker.pod) || this.#waiting.size > 0) this.look();
   }
 
   /**
@@ -164,14 +164,14 @@ export class PodSync {
 
   #ownPods(): Pod[] {
     const { staticPods, stored } = this.#parts;
-    return [...staticPods.list(), ...(this.#isListed ? stored.list().filter((pod) => !isMirror(pod)) : [])];
+    return [...staticPods.list(), ...(this.#isListed ? stored.list().filter((pod) => !isMirrorPod(pod)) : [])];
   }
 
   /** Handles a change of a Pod in the API. */
   #changed(type: string, pod: Pod): void {
     const { kubelet, workers, staticPods } = this.#parts;
     const { uid = '', namespace = '', name = '' } = pod.metadata;
-    if (isMirror(pod)) {
+    if (isMirrorPod(pod)) {
       staticPods.mirrorChanged();
       const worker = type === 'ADDED' ? workers.named(namespace, name) : undefined;
       if (worker) kubelet.statusWriter.write(worker.pod);
@@ -190,12 +190,12 @@ export class PodSync {
     this.#keepAddresses(seen);
     const own = this.#ownPods();
     const uids = new Set(own.map(({ metadata }) => metadata.uid ?? ''));
-    this.#updateWorkers(own, { seen, others: othersOf(seen, uids, workers) });
+    this.#updateWorkers(own, { seen, others: findLingeringPods(seen, uids, workers) });
     for (const uid of this.#waiting) if (!uids.has(uid) || workers.has(uid)) this.#waiting.delete(uid);
     for (const worker of workers.values()) {
       if (uids.has(worker.uid)) continue;
       // The Pod is missing from the API (force-deleted or moved). That is trusted only after a confirmed list.
-      worker.observe(partOf(seen, worker.uid));
+      worker.observe(runtimeViewOfPod(seen, worker.uid));
       if (this.#isProven && !worker.isGone) worker.end();
     }
     if (this.#isProven) leftovers.sweep(seen, own, () => void (this.#waiting.size > 0 && this.look()));
@@ -210,23 +210,23 @@ export class PodSync {
     this.#addressesKnown.resolve();
   }
 
-  #updateWorkers(own: readonly Pod[], { seen, others }: { seen: RuntimeView; others: Others }): void {
+  #updateWorkers(own: readonly Pod[], { seen, others }: { seen: RuntimeView; others: LingeringPods }): void {
     const { kubelet, workers, staticPods } = this.#parts;
     for (const pod of own) {
       const uid = pod.metadata.uid ?? '';
       const worker = workers.get(uid);
-      const part = partOf(seen, uid);
+      const part = runtimeViewOfPod(seen, uid);
       if (worker) kubelet.metrics.pod('sync', () => worker.observe(part));
       // A Pod that is already running is adopted, even if a predecessor is still running.
       else if (part.sandboxes.length > 0 || !this.#hasPredecessor(pod, others))
-        this.#adopt(isStatic(pod) ? { ...pod, ...statusOf(staticPods.mirrorOf(pod)) } : pod, part);
+        this.#adopt(isStaticPod(pod) ? { ...pod, ...statusOf(staticPods.mirrorOf(pod)) } : pod, part);
     }
   }
 
-  #hasPredecessor(pod: Pod, others: Others): boolean {
+  #hasPredecessor(pod: Pod, others: LingeringPods): boolean {
     const { kubelet, workers } = this.#parts;
-    if (isStatic(pod)) return workers.hasFormerFile(pod);
-    const reason = predecessorOf(pod, others);
+    if (isStaticPod(pod)) return workers.hasFormerFile(pod);
+    const reason = predecessorWaitReason(pod, others);
     if (reason === undefined) return false;
     const { uid = '' } = pod.metadata;
     if (!this.#waiting.has(uid))

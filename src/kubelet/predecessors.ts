@@ -9,7 +9,7 @@ import { volumeClaimNamesOf } from '#src/api/volume-binding.ts';
 import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import type { RuntimeView } from './runtime-view.ts';
 
-export interface Others {
+export interface LingeringPods {
   /** The Pods that no longer exist in the API, but have not terminated on this node. */
   left: Pod[];
   /** The containers of unknown Pods, which were deleted while the node was down. */
@@ -17,11 +17,11 @@ export interface Others {
 }
 
 /** Finds the deleted Pods that may still be running. `listed` holds the uids of the Pods in the API. */
-export function othersOf(
+export function findLingeringPods(
   seen: RuntimeView,
   listed: ReadonlySet<string>,
   workers: ReadonlyMap<string, { uid: string; isOver: boolean; pod: Pod }>,
-): Others {
+): LingeringPods {
   return {
     left: [...workers.values()].filter(({ uid, isOver }) => !listed.has(uid) && !isOver).map(({ pod }) => pod),
     strangers: seen.containers.filter(({ podUid }) => !listed.has(podUid) && !workers.has(podUid)),
@@ -29,7 +29,7 @@ export function othersOf(
 }
 
 /** A message that explains why the Pod has to wait; undefined if it may start. */
-export function predecessorOf(pod: Pod, { left, strangers }: Others): string | undefined {
+export function predecessorWaitReason(pod: Pod, { left, strangers }: LingeringPods): string | undefined {
   if (!isPodActive(pod)) return undefined;
   const claims = new Set(volumeClaimNamesOf(pod));
   const { namespace = '', name = '' } = pod.metadata;

@@ -6,9 +6,9 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { qosClassOf } from '#src/api/pod-qos.ts';
 import { addResourceAmounts, nodeAllocatable, podRequests, type ResourceAmounts } from '#src/api/pod-requests.ts';
-import { isStatic } from './static-pods.ts';
+import { isStaticPod } from './static-pods.ts';
 
-export const PREEMPTED = { reason: 'Preempting', message: 'Preempted in order to admit critical pod' };
+export const KUBELET_PREEMPTION_REASON = { reason: 'Preempting', message: 'Preempted in order to admit critical pod' };
 
 /**
  * The priority of system-cluster-critical. Pods with at least this priority, like static Pods, are never preempted or
@@ -19,7 +19,7 @@ export const CRITICAL_PRIORITY = 2_000_000_000;
 /**
  * Whether a Pod is critical. The cluster needs such Pods, so the node admits them even if their requests do not fit.
  */
-export const isCritical = (pod: Pod): boolean => isStatic(pod) || (pod.spec?.priority ?? 0) >= CRITICAL_PRIORITY;
+export const isCritical = (pod: Pod): boolean => isStaticPod(pod) || (pod.spec?.priority ?? 0) >= CRITICAL_PRIORITY;
 
 const CLASSES = ['BestEffort', 'Burstable', 'Guaranteed'] as const;
 

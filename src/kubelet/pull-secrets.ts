@@ -3,7 +3,7 @@ import type { Secret } from '#src/api/objects/namespace.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { canonicalRegistryHost, parseImageReference } from '#src/base/image-reference.ts';
 import type { RegistryCredentials } from '#src/base/ports/runtime.ts';
-import { decodeBase64, type References } from './spec/environment.ts';
+import { decodeBase64, type PodReferences } from './spec/environment.ts';
 
 interface Login {
   username?: unknown;
@@ -61,7 +61,7 @@ function isLike(part: string, pattern: string): boolean {
  * Whether a key in a Docker configuration applies to an image. Keys look like `https://index.docker.io/v1/`,
  * `registry.example.com/team` or `*.example.com`.
  */
-export function isForImage(key: string, image: string): boolean {
+export function matchesRegistryKey(key: string, image: string): boolean {
   const [host = '', ...path] = key
     .trim()
     .replace(/^https?:\/\//, '')
@@ -76,10 +76,10 @@ export function isForImage(key: string, image: string): boolean {
 }
 
 /** The credentials that apply to an image, with the longest and therefore most specific key first. */
-export function credentialsFor(image: string, secrets: readonly Secret[]): RegistryCredentials[] {
+export function pullCredentialsForImage(image: string, secrets: readonly Secret[]): RegistryCredentials[] {
   return secrets
     .flatMap((secret) => loginsInSecret(secret).map(([registry, login]) => ({ registry, login, secret })))
-    .filter(({ registry }) => isForImage(registry, image))
+    .filter(({ registry }) => matchesRegistryKey(registry, image))
     .toSorted((a, b) => b.registry.length - a.registry.length)
     .flatMap(({ registry, login, secret: { metadata } }) => {
       const known = nameAndPassword(login);
@@ -90,14 +90,14 @@ export function credentialsFor(image: string, secrets: readonly Secret[]): Regis
 }
 
 /** Reads the current credentials from a Pod's pull Secrets, and the names of the Secrets that do not exist. */
-export async function pullLogins(
+export async function readPullSecretCredentials(
   pod: Pod,
   image: string,
-  references: References,
+  references: PodReferences,
 ): Promise<{ logins: RegistryCredentials[]; missing: string[] }> {
   // Entries without a name, which charts often render, are skipped.
   const names = (pod.spec?.imagePullSecrets ?? []).flatMap(({ name }) => name || []);
   const secrets = await Promise.all(names.map((name) => references.secret(name)));
   const found = secrets.flatMap((secret) => secret ?? []);
-  return { logins: credentialsFor(image, found), missing: names.filter((_, i) => secrets[i] === undefined) };
+  return { logins: pullCredentialsForImage(image, found), missing: names.filter((_, i) => secrets[i] === undefined) };
 }

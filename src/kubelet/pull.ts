@@ -8,13 +8,13 @@ import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { PRESENT_IMAGE_NOTE } from '#src/base/image-reference.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { EnsuredImage, RegistryCredentials } from '#src/base/ports/runtime.ts';
-import type { PullingAccount } from './config.ts';
+import type { ImagePullServiceAccount } from './config.ts';
 import { findImage } from './image-transfer.ts';
-import { isRegistryAway } from './images.ts';
+import { isRegistryUnavailable } from './images.ts';
 import { type LoadedImage, loadedImageEngineName, pinnedImageEngineName } from '#src/client/loaded-images.ts';
-import type { KubeletParts } from './parts.ts';
-import { pullLogins } from './pull-secrets.ts';
-import type { References } from './spec/environment.ts';
+import type { KubeletDependencies } from './parts.ts';
+import { readPullSecretCredentials } from './pull-secrets.ts';
+import type { PodReferences } from './spec/environment.ts';
 import { createPodTokens } from './volumes/tokens.ts';
 
 const NO_LOGIN: ExpiringProblemKind = {
@@ -27,11 +27,11 @@ const NO_LOGIN: ExpiringProblemKind = {
 /** A pull that takes longer than this is reported while it is still running. */
 const PULL_REPORT_MS = 1000;
 
-export interface ImageWish {
+export interface PodImageRequest {
   pod: Pod;
   image: string;
   policy: 'Always' | 'IfNotPresent' | 'Never';
-  references: References;
+  references: PodReferences;
   /** The previous container, if this one replaces it after a restart. */
   replaced?: { image: string; imageId: string } | undefined;
   event: (type: 'Normal' | 'Warning', reason: string, message: string) => void;
@@ -44,7 +44,7 @@ export type PodImage = EnsuredImage & { engineImage?: string };
  * Gets an image, from a registry if needed. The Event about a pull is recorded as soon as the pull turns out to be
  * slow, and at the latest when it has finished.
  */
-export async function getImage(kubelet: KubeletParts, wish: ImageWish): Promise<PodImage> {
+export async function ensurePodImage(kubelet: KubeletDependencies, wish: PodImageRequest): Promise<PodImage> {
   const { runtime, clock } = kubelet;
   const { image, policy, event } = wish;
   const loaded = policy === 'Always' ? undefined : await findLoaded(kubelet, wish);
@@ -62,7 +62,7 @@ export async function getImage(kubelet: KubeletParts, wish: ImageWish): Promise<
   const credentials: RegistryCredentials[] = [];
   try {
     if (mayUseLogin) {
-      const { logins, missing } = await pullLogins(wish.pod, image, wish.references);
+      const { logins, missing } = await readPullSecretCredentials(wish.pod, image, wish.references);
       // The reason and the message are those of Kubernetes.
       const warning = `Unable to retrieve some image pull secrets (${missing.join(', ')}); attempting to pull the image may not succeed.`;
       if (missing.length > 0) event('Warning', 'FailedToRetrieveImagePullSecret', warning);
@@ -82,13 +82,13 @@ export async function getImage(kubelet: KubeletParts, wish: ImageWish): Promise<
 }
 
 const findLoaded = (
-  kubelet: KubeletParts,
-  { pod, image }: ImageWish,
+  kubelet: KubeletDependencies,
+  { pod, image }: PodImageRequest,
   isFresh = false,
 ): Promise<LoadedImage | undefined> | undefined =>
   kubelet.images.installer?.find({ image, namespace: pod.metadata.namespace ?? '' }, isFresh);
 
-async function useLoaded({ images, runtime }: KubeletParts, loaded: LoadedImage): Promise<PodImage> {
+async function useLoaded({ images, runtime }: KubeletDependencies, loaded: LoadedImage): Promise<PodImage> {
   const pulled = (await images.installer?.install(loaded)) ?? false;
   const engineImage = loadedImageEngineName(loaded);
   return { ...(await runtime.ensureImage(engineImage, 'Never')), pulled, engineImage };
@@ -101,14 +101,14 @@ async function useLoaded({ images, runtime }: KubeletParts, loaded: LoadedImage)
  * image that the container ran before.
  */
 async function withoutRegistry(
-  kubelet: KubeletParts,
-  wish: ImageWish,
+  kubelet: KubeletDependencies,
+  wish: PodImageRequest,
   { error, credentials }: { error: Fault; credentials: RegistryCredentials[] },
 ): Promise<PodImage> {
   const { runtime, images } = kubelet;
   const { image, policy, event, replaced } = wish;
   if (images.installer === undefined) throw error;
-  const isAway = error.code === 'RUNTIME_IMAGE_PULL' && isRegistryAway(error.message);
+  const isAway = error.code === 'RUNTIME_IMAGE_PULL' && isRegistryUnavailable(error.message);
   const loaded = await findLoaded(kubelet, wish, true);
   if (loaded !== undefined && (isAway || policy !== 'Always')) return await useLoaded(kubelet, loaded);
   const present = (name: string): Promise<EnsuredImage | undefined> =>
@@ -143,31 +143,34 @@ async function withoutRegistry(
  * can restart while there is no quorum.
  */
 async function ifHere(
-  kubelet: KubeletParts,
-  { pod, image, policy }: ImageWish,
+  kubelet: KubeletDependencies,
+  { pod, image, policy }: PodImageRequest,
 ): Promise<EnsuredImage | 'private' | undefined> {
   const hasSecrets = (pod.spec?.imagePullSecrets ?? []).length > 0;
   if (policy === 'Always' || (kubelet.config.logins === undefined && !hasSecrets && policy !== 'Never'))
     return undefined;
-  const ask = async (logins: RegistryCredentials[]): Promise<EnsuredImage | 'private' | undefined> =>
+  const findPresentImage = async (logins: RegistryCredentials[]): Promise<EnsuredImage | 'private' | undefined> =>
     await kubelet.runtime
       .ensureImage(image, 'Never', logins)
       .catch((error: unknown) => (isFault(error, 'RUNTIME_IMAGE_PRIVATE') ? 'private' : undefined)); // A private image is tried again with credentials.
-  const there = await ask([]);
+  const there = await findPresentImage([]);
   if (there !== 'private' || !hasSecrets) return there;
   const local = kubelet.references(pod.metadata.namespace ?? '', { isLocal: true });
-  const known = await pullLogins(pod, image, local).catch(() => undefined); // If this fails, the Secrets are read again later with a quorum.
-  return known === undefined || known.logins.length === 0 ? there : await ask(known.logins);
+  const known = await readPullSecretCredentials(pod, image, local).catch(() => undefined); // If this fails, the Secrets are read again later with a quorum.
+  return known === undefined || known.logins.length === 0 ? there : await findPresentImage(known.logins);
 }
 
 /**
  * The credentials from the node's credential providers. If a provider fails, the pull is tried without its credentials.
  */
-async function loginsOf(kubelet: KubeletParts, { pod, image, event }: ImageWish): Promise<RegistryCredentials[]> {
+async function loginsOf(
+  kubelet: KubeletDependencies,
+  { pod, image, event }: PodImageRequest,
+): Promise<RegistryCredentials[]> {
   const { config, log, client, clock } = kubelet;
   const { namespace = '' } = pod.metadata;
   const name = pod.spec?.serviceAccountName ?? '';
-  const account = async (): Promise<PullingAccount | undefined> => {
+  const account = async (): Promise<ImagePullServiceAccount | undefined> => {
     if (name === '') return undefined;
     const type = { group: '', version: 'v1', resource: 'serviceaccounts' };
     const { metadata } = await client.get<ServiceAccount>(type, name, { namespace });

@@ -9,7 +9,7 @@ export interface RuntimeView {
   containers: RuntimeContainerState[];
 }
 
-export async function lookAtRuntime(
+export async function listRuntimeState(
   runtime: Runtime,
   clock: Clock,
   isHidden: (podUid: string) => boolean = () => false,
@@ -32,7 +32,7 @@ export function lostSandboxes({ sandboxes, containers }: RuntimeView): Pick<Sand
 }
 
 /** The part of the view that belongs to one Pod. */
-export function partOf(seen: RuntimeView, podUid: string): RuntimeView {
+export function runtimeViewOfPod(seen: RuntimeView, podUid: string): RuntimeView {
   return {
     takenAtMs: seen.takenAtMs,
     sandboxes: seen.sandboxes.filter((s) => s.podUid === podUid),

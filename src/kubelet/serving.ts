@@ -4,35 +4,41 @@
  */
 import type { ByteStream, Peers } from '#src/base/ports/peers.ts';
 import type { KubeletConfig } from './config.ts';
-import type { KubeletParts } from './parts.ts';
+import type { KubeletDependencies } from './parts.ts';
 import { kubeletFigures, type KubeletFigures } from './figures.ts';
-import { nodeText, type PresentValues } from './metrics/node-text.ts';
+import { type KubeletGaugeSources, renderKubeletMetrics } from './metrics/node-text.ts';
 import { createDiskMeter } from './stats/disk-meter.ts';
 import { createUsageMeter, serveUsage } from './stats/usage.ts';
-import { createStats, type StatsOptions } from './stats/stats.ts';
-import type { Workers } from './workers.ts';
+import { createStatsHandler, type StatsOptions } from './stats/stats.ts';
+import type { PodWorkers } from './workers.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { findInvalidField, isText } from '#src/base/shape.ts';
 import type { DialedConnection, Runtime, ExecSession } from '#src/base/ports/runtime.ts';
 import type { PodWorker } from './pod/pod-worker.ts';
-import { checkedHeader, type DialHeader, isSize, type ExecHeader, type LogHeader } from './streams/headers.ts';
+import {
+  validateStreamHeader,
+  type DialHeader,
+  isTerminalSize,
+  type ExecHeader,
+  type LogHeader,
+} from './streams/headers.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import { encodeLengthFrame, LengthFrameReader } from '#src/base/length-frames.ts';
-import type { Tracked } from './pod/tracked.ts';
+import type { TrackedContainer } from './pod/tracked.ts';
 
 export function serveKubelet(options: {
-  kubelet: KubeletParts;
+  kubelet: KubeletDependencies;
   peers: Peers;
-  workers: Workers;
+  workers: PodWorkers;
   /** The port of the kubelet's own HTTP server, once it is known. */
   port: () => number | undefined;
 }): KubeletFigures {
   const { kubelet, peers, workers, port } = options;
   const { runtime, volumes, clock, log, config, metrics } = kubelet;
   const workerOf = workers.named.bind(workers);
-  serveStreams({ peers, clock, runtime, workerOf });
-  serveDials({ peers, runtime, workerOf, refusalOfAgent: config.refusalOfDial });
+  serveContainerStreams({ peers, clock, runtime, workerOf });
+  servePodDials({ peers, runtime, workerOf, refusalOfAgent: config.refusalOfDial });
   const meter = createUsageMeter({ runtime, clock, log, own: config.ownUsage });
   serveUsage({ peers, meter });
   const disk = createDiskMeter({ runtime, volumes, clock });
@@ -46,7 +52,7 @@ export function serveKubelet(options: {
     machine: config,
     room: config.room,
   };
-  const present = async (): Promise<PresentValues> => ({
+  const present = async (): Promise<KubeletGaugeSources> => ({
     nodeName: config.nodeName,
     pods: workers.measured(),
     view: await kubelet.runtimeView(),
@@ -55,10 +61,10 @@ export function serveKubelet(options: {
   serveNodePaths({
     peers,
     pods: () => workers.pods(),
-    stats: createStats(measured),
-    settings: () => settingsOf(config, port()),
+    stats: createStatsHandler(measured),
+    settings: () => toKubeletConfiguration(config, port()),
     texts: {
-      '/metrics': async () => await nodeText({ ...(await present()), own: metrics.own }),
+      '/metrics': async () => await renderKubeletMetrics({ ...(await present()), own: metrics.own }),
       '/metrics/probes': () => Promise.resolve(metrics.probes.text()),
     },
   });
@@ -71,7 +77,7 @@ const seconds = (ms: number): string => `${ms / 1000}s`;
  * This kubelet's settings as a Kubernetes KubeletConfiguration (v1beta1), as far as they have an equivalent there.
  * Pure.
  */
-export function settingsOf(config: KubeletConfig, port: number | undefined): object {
+export function toKubeletConfiguration(config: KubeletConfig, port: number | undefined): object {
   return {
     kind: 'KubeletConfiguration',
     apiVersion: 'kubelet.config.k8s.io/v1beta1',
@@ -159,12 +165,12 @@ const CONNECTIONS_MAX = 4096;
  * stream carries the connection's bytes and half-closes. If the Pod cannot be dialled, the call is rejected before the
  * stream opens.
  */
-export function serveDials(options: {
+export function servePodDials(options: {
   peers: Peers;
   runtime: Runtime;
   workerOf: (namespace: string, name: string) => Pick<PodWorker, 'uid' | 'sandboxId'> | undefined;
   /** Authorizes connections from agents; if absent, agents get no connection. */
-  refusalOfAgent?: KubeletParts['config']['refusalOfDial'];
+  refusalOfAgent?: KubeletDependencies['config']['refusalOfDial'];
 }): void {
   let open = 0;
 
@@ -197,10 +203,10 @@ export function serveDials(options: {
 
   options.peers.onStream(
     'kubelet.dial',
-    async (_from, header, stream) => await dial(checkedHeader('dial', header), stream),
+    async (_from, header, stream) => await dial(validateStreamHeader('dial', header), stream),
   );
   options.peers.onStream('kubelet.dial.for-agent', async (from, header, stream) => {
-    const asked = checkedHeader('dial', header);
+    const asked = validateStreamHeader('dial', header);
     const why = options.refusalOfAgent === undefined ? 'this node has no Services' : options.refusalOfAgent(asked);
     if (why !== undefined)
       throw new Fault(
@@ -239,7 +245,7 @@ const MESSAGE_BYTES_MAX = 4 * 1024 * 1024;
  * raw bytes. exec uses the remote command protocol: length-prefixed frames of a channel byte and a payload (0 stdin, 1
  * stdout, 2 stderr, 3 the final Status, 4 resize, 255 close of a channel).
  */
-export function serveStreams(options: {
+export function serveContainerStreams(options: {
   peers: Peers;
   clock: Clock;
   runtime: Runtime;
@@ -247,7 +253,7 @@ export function serveStreams(options: {
 }): void {
   const { peers, clock, runtime } = options;
 
-  function containerOf(header: { namespace: string; pod: string; container: string }): Tracked {
+  function containerOf(header: { namespace: string; pod: string; container: string }): TrackedContainer {
     const worker = options.workerOf(header.namespace, header.pod);
     if (!worker) throw new Fault('KUBELET_NO_POD', `pod "${header.pod}" is not on this node (any more)`, 'never');
     const tracked = worker.containerNamed(header.container);
@@ -312,11 +318,11 @@ export function serveStreams(options: {
 
   peers.onStream(
     'kubelet.logs',
-    async (_from, header, stream) => await serveLogs(checkedHeader('logs', header), stream),
+    async (_from, header, stream) => await serveLogs(validateStreamHeader('logs', header), stream),
   );
   peers.onStream(
     'kubelet.exec',
-    async (_from, header, stream) => await serveExec(checkedHeader('exec', header), stream),
+    async (_from, header, stream) => await serveExec(validateStreamHeader('exec', header), stream),
   );
 }
 
@@ -379,7 +385,7 @@ async function readInput(stream: ByteStream, session: ExecSession): Promise<void
         else if (channel === 255 && payload[0] === 0) session.closeStdin();
         else if (channel === 4) {
           const size: unknown = JSON.parse(new TextDecoder().decode(payload));
-          if (isSize(size)) session.resize(size.Width ?? 80, size.Height ?? 24);
+          if (isTerminalSize(size)) session.resize(size.Width ?? 80, size.Height ?? 24);
         }
       }
     }

@@ -1,6 +1,6 @@
 /** Coalesces concurrent calls into one. Each caller gets the result of a call that began after its own request. */
 
-export function sharedCall<T>(ask: () => Promise<T>): () => Promise<T> {
+export function coalesceCalls<T>(ask: () => Promise<T>): () => Promise<T> {
   let running: Promise<unknown> | undefined;
   let next: Promise<T> | undefined;
 

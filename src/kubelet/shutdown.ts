@@ -7,11 +7,11 @@
 import { controllerOf } from '#src/api/object.ts';
 import { isPodBeingDeleted, isPodReady } from '#src/api/pod-state.ts';
 import { pause } from '#src/base/loop.ts';
-import type { NodeKeeper } from './node-object.ts';
-import type { KubeletParts } from './parts.ts';
+import type { NodeObjectUpdater } from './node-object.ts';
+import type { KubeletDependencies } from './parts.ts';
 import type { PodWorker } from './pod/pod-worker.ts';
 import { CRITICAL_PRIORITY } from './preemption.ts';
-import { isStatic } from './static-pods.ts';
+import { isStaticPod } from './static-pods.ts';
 
 /**
  * The time limit for all steps together. The leadership transfer and the rest of the node take up to 22 s more, and
@@ -35,19 +35,19 @@ const REPORT_MS_MIN = 4000;
 const REPORT_MS_MAX = 20_000;
 const POLL_MS = 50;
 /** The status reason of a Pod that was terminated by a machine shutdown. */
-export const SHUT_DOWN = 'Terminated';
+export const NODE_SHUTDOWN_POD_REASON = 'Terminated';
 
 const ENDING = {
-  reason: SHUT_DOWN,
+  reason: NODE_SHUTDOWN_POD_REASON,
   message: 'Pod was terminated in response to imminent node shutdown.',
   isDisruption: true,
 };
 
 interface ShutdownParts {
-  kubelet: Pick<KubeletParts, 'clock' | 'log' | 'csi' | 'statusWriter'>;
+  kubelet: Pick<KubeletDependencies, 'clock' | 'log' | 'csi' | 'statusWriter'>;
   workers: ReadonlyMap<string, PodWorker>;
   sync: { goDown(): void; look(): void };
-  keeper: Pick<NodeKeeper, 'update'>;
+  keeper: Pick<NodeObjectUpdater, 'update'>;
 }
 
 /**
@@ -55,10 +55,10 @@ interface ShutdownParts {
  * is back.
  */
 const isReplaced = ({ pod }: PodWorker): boolean =>
-  controllerOf(pod) !== undefined || isStatic(pod) || isPodBeingDeleted(pod);
+  controllerOf(pod) !== undefined || isStaticPod(pod) || isPodBeingDeleted(pod);
 const isCritical = ({ pod }: PodWorker): boolean => (pod.spec?.priority ?? 0) >= CRITICAL_PRIORITY;
 
-export async function shutDown(parts: ShutdownParts): Promise<void> {
+export async function shutDownPodsGracefully(parts: ShutdownParts): Promise<void> {
   parts.sync.goDown();
   const shutdown = new Shutdown(parts);
   const all = [...parts.workers.values()];

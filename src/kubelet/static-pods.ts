@@ -31,17 +31,17 @@ const HASH = 'kubernetes.io/config.hash';
 const SOURCE = 'kubernetes.io/config.source';
 
 /** The content of one file: its object, or the reason why it has none. */
-export interface PodFile {
+export interface StaticPodFile {
   name: string;
   object?: unknown;
   error?: string;
 }
 
-export const isMirror = ({ metadata }: Pod): boolean => metadata.annotations?.[MIRROR_POD_ANNOTATION] !== undefined;
+export const isMirrorPod = ({ metadata }: Pod): boolean => metadata.annotations?.[MIRROR_POD_ANNOTATION] !== undefined;
 /**
  * Returns true for a static Pod. A Pod from the API can carry the same annotation, but it always has a resourceVersion.
  */
-export const isStatic = ({ metadata }: Pod): boolean =>
+export const isStaticPod = ({ metadata }: Pod): boolean =>
   metadata.annotations?.[SOURCE] === 'file' && metadata.resourceVersion === undefined;
 
 export interface StaticPods {
@@ -56,7 +56,7 @@ export interface StaticPods {
 }
 
 /** Converts the content of a manifest file into a static Pod, or returns an error message if it is invalid. Pure. */
-export function staticPodOf(object: unknown, nodeName: string): Pod | string {
+export function parseStaticPod(object: unknown, nodeName: string): Pod | string {
   const given = structuredClone(object) as Partial<Pod> | null;
   if (typeof given !== 'object' || given === null || given.kind !== 'Pod' || given.apiVersion !== 'v1')
     return 'it holds no Pod of apiVersion v1';
@@ -96,7 +96,7 @@ interface StaticPodOptions {
   log: Log;
   nodeName: string;
   /** Reads the files of static Pods; absent if this node has none. */
-  files: (() => Promise<PodFile[]>) | undefined;
+  files: (() => Promise<StaticPodFile[]>) | undefined;
   /** The Pods of this node in the API. */
   stored: () => Pod[];
   changed: () => void;
@@ -110,11 +110,11 @@ export function createStaticPods(options: StaticPodOptions): StaticPods {
   let known = new Map<string, Pod>();
   let reported = '';
 
-  async function look(read: () => Promise<PodFile[]>): Promise<void> {
+  async function reloadFiles(read: () => Promise<StaticPodFile[]>): Promise<void> {
     const next = new Map<string, Pod>();
     const problems: string[] = [];
     for (const { name, object, error } of await read()) {
-      const pod = error ?? staticPodOf(object, nodeName);
+      const pod = error ?? parseStaticPod(object, nodeName);
       // An invalid file may be only partly written, so the Pod from its previous content keeps running.
       const kept = typeof pod === 'string' ? known.get(name) : pod;
       if (typeof pod === 'string') problems.push(`${name}: ${pod}`);
@@ -134,7 +134,7 @@ export function createStaticPods(options: StaticPodOptions): StaticPods {
 
   const loop = createLoop({
     clock,
-    look: () => files && look(files),
+    look: () => files && reloadFiles(files),
     pauseMs: POLL_MS,
     failed: (error) => log.warn('static pods cannot be read', { error: errorMessageOf(error) }),
     log,
@@ -179,7 +179,7 @@ function createMirrors({ client, clock, log, stored }: StaticPodOptions): Mirror
    */
   const of = ({ metadata }: Pod): Pod | undefined =>
     stored().find(
-      (one) => isMirror(one) && one.metadata.annotations?.[MIRROR_POD_ANNOTATION] === metadata.annotations?.[HASH],
+      (one) => isMirrorPod(one) && one.metadata.annotations?.[MIRROR_POD_ANNOTATION] === metadata.annotations?.[HASH],
     );
 
   /**
@@ -212,7 +212,7 @@ function createMirrors({ client, clock, log, stored }: StaticPodOptions): Mirror
     syncing = true;
     try {
       const byHash = new Map(wanted.map((pod) => [pod.metadata.annotations?.[HASH], pod]));
-      for (const mirror of stored().filter(isMirror)) {
+      for (const mirror of stored().filter(isMirrorPod)) {
         const pod = byHash.get(mirror.metadata.annotations?.[MIRROR_POD_ANNOTATION]);
         if (pod && mirror.metadata.deletionTimestamp === undefined) continue;
         const { namespace = '', name = '' } = mirror.metadata;

@@ -9,9 +9,9 @@ import { Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { Dataplane } from '#src/base/ports/dataplane.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
-import type { KubeletParts } from './parts.ts';
-import { labelsOf } from './pod/pod-side.ts';
-import { sandboxSpec } from './spec/sandbox-spec.ts';
+import type { KubeletDependencies } from './parts.ts';
+import { runtimeLabelsOfPod } from './pod/pod-side.ts';
+import { buildSandboxSpec } from './spec/sandbox-spec.ts';
 
 const NAME = 'self-test';
 const POLL_MS = 50;
@@ -40,7 +40,7 @@ export interface TestContainer {
 }
 
 export function createTestContainer(parts: {
-  kubelet: () => KubeletParts;
+  kubelet: () => KubeletDependencies;
   /** The runtime without the kubelet's metrics, which count the work for Pods. */
   runtime: Runtime;
   services: () => Service[];
@@ -84,8 +84,8 @@ export function createTestContainer(parts: {
       metadata: { namespace: 'kube-system', name: NAME, uid: podUid },
       spec: { containers: [{ name: NAME, image, command }] },
     };
-    const labels = labelsOf(kubelet, pod);
-    const spec = sandboxSpec(pod, {
+    const labels = runtimeLabelsOfPod(kubelet, pod);
+    const spec = buildSandboxSpec(pod, {
       attempt: 0,
       nodeName: config.nodeName,
       services: parts.services(),

@@ -3,17 +3,17 @@
  */
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { Claimed } from './parts.ts';
-import { sumOf } from './pod/claimed-resources.ts';
+import type { ReservedResources } from './parts.ts';
+import { sumReservedResources } from './pod/claimed-resources.ts';
 import type { PodWorker } from './pod/pod-worker.ts';
-import { podsToPreempt, PREEMPTED } from './preemption.ts';
-import { isStatic } from './static-pods.ts';
+import { KUBELET_PREEMPTION_REASON, podsToPreempt } from './preemption.ts';
+import { isStaticPod } from './static-pods.ts';
 import type { MeasuredPod } from './stats/disk-meter.ts';
 
 /** Kubernetes' default termination grace period. */
 const GRACE_SECONDS = 30;
 
-export class Workers extends Map<string, PodWorker> {
+export class PodWorkers extends Map<string, PodWorker> {
   readonly #onGone: ((worker: PodWorker) => void)[] = [];
 
   /** `handle` is called for each worker whose Pod has left this node. */
@@ -61,13 +61,15 @@ export class Workers extends Map<string, PodWorker> {
     for (const worker of staying) {
       if (!ending.has(worker.pod)) continue;
       const grace = worker.pod.spec?.terminationGracePeriodSeconds ?? GRACE_SECONDS;
-      worker.ending.endEarly({ ...PREEMPTED, isDisruption: true }, Number(grace));
+      worker.ending.endEarly({ ...KUBELET_PREEMPTION_REASON, isDisruption: true }, Number(grace));
     }
   }
 
   /** The resources that the node's other Pods were granted. */
-  claimedByOthers(podUid: string): Claimed {
-    return sumOf(this.all().flatMap((worker) => (worker.uid === podUid || worker.isOver ? [] : [worker.claimed()])));
+  claimedByOthers(podUid: string): ReservedResources {
+    return sumReservedResources(
+      this.all().flatMap((worker) => (worker.uid === podUid || worker.isOver ? [] : [worker.claimed()])),
+    );
   }
 
   named(namespace: string, name: string): PodWorker | undefined {
@@ -80,7 +82,7 @@ export class Workers extends Map<string, PodWorker> {
    */
   hasFormerFile({ metadata }: Pod): boolean {
     const { namespace = '', name = '' } = metadata;
-    return this.all().some(({ pod }) => isStatic(pod) && isNamed(pod, namespace, name));
+    return this.all().some(({ pod }) => isStaticPod(pod) && isNamed(pod, namespace, name));
   }
 }
 

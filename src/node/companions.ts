@@ -2,7 +2,7 @@
 import { createRepeatedReadClient } from '#src/client/rereading.ts';
 import { nodeNameOfMember } from '#src/cluster/member-names.ts';
 import { createHistoryRecorder, type ObjectHistoryRecorder } from '#src/dashboard/past/recorder.ts';
-import type { KnownPlaces } from '#src/kubelet/figures.ts';
+import type { KnownSeriesCounts } from '#src/kubelet/figures.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
 import { createIngress, type Ingress } from '#src/network/ingress/ingress.ts';
 import { localIngressPorts } from '#src/network/ingress/local-ports.ts';
@@ -101,7 +101,7 @@ export function telemetryOf(
       return together(follower, recorder);
     },
     async figures(known) {
-      const { node, kubelet: places } = known as { node: number; kubelet: KnownPlaces };
+      const { node, kubelet: places } = known as { node: number; kubelet: KnownSeriesCounts };
       return {
         node: metrics.figures(node),
         kubelet: await kubelet.figures(places),

@@ -5,14 +5,14 @@
 import { isRecord } from '#src/base/is-record.ts';
 import { parseImageReference } from '#src/base/image-reference.ts';
 import type { ImageVerification } from '#src/base/ports/runtime.ts';
-import { wrongImageName } from '#src/kubelet/image-name.ts';
+import { invalidImageNameMessage } from '#src/kubelet/image-name.ts';
 
 const POLICIES = ['NeverVerifyPreloadedImages', 'NeverVerify', 'NeverVerifyAllowlistedImages', 'AlwaysVerify'] as const;
 const ENTRIES = 'a list of images without tag, or with /* at the end: registry.example.com/team/*';
 
 const isEntry = (value: unknown): boolean =>
   typeof value === 'string' &&
-  wrongImageName(value.replace(/\/\*$/, '/x')) === undefined &&
+  invalidImageNameMessage(value.replace(/\/\*$/, '/x')) === undefined &&
   parseImageReference(value).version === '';
 
 /** Parses the setting. `fail` reports an invalid field. */

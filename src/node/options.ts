@@ -10,9 +10,9 @@ import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import type { PageFiles } from '#src/dashboard/dashboard.ts';
 import type { RegistryLogins } from '#src/kubelet/config.ts';
-import type { PodFile } from '#src/kubelet/static-pods.ts';
-import type { HostRoom } from '#src/kubelet/stats/disk-meter.ts';
-import type { OwnUsage } from '#src/kubelet/stats/usage.ts';
+import type { StaticPodFile } from '#src/kubelet/static-pods.ts';
+import type { HostFreeResources } from '#src/kubelet/stats/disk-meter.ts';
+import type { NodeOwnUsage } from '#src/kubelet/stats/usage.ts';
 import type { CompressionCodec } from '#src/backups/volumes.ts';
 import type { NodeConfig } from './config.ts';
 import type { ProcessFacts } from './metrics.ts';
@@ -21,7 +21,7 @@ import type { ProcessFacts } from './metrics.ts';
  * Measures CPU time and memory: of the whole machine if the node has it to itself, or of the process if several nodes
  * share it.
  */
-export type HostUsage = (options: { isAlone: boolean }) => OwnUsage;
+export type HostUsage = (options: { isAlone: boolean }) => NodeOwnUsage;
 
 export interface HostFacts {
   cpuMillis: number;
@@ -49,7 +49,7 @@ export interface HostFacts {
   /** Measures the host's usage for metrics.k8s.io. If absent, the node reports no usage. */
   usage?: HostUsage;
   /** Returns the machine's free memory and disk space. If absent, no Pod is evicted for resource pressure. */
-  room?: () => Promise<HostRoom>;
+  room?: () => Promise<HostFreeResources>;
   /** Registry credentials from programs on this machine, if any. */
   logins?: RegistryLogins;
   /**
@@ -75,7 +75,7 @@ export interface HostFacts {
   /** Provides the image for the self-test container. If absent, no such container is run. */
   selfTestImage?: () => Promise<SelfTestImage>;
   /** Returns the files of static Pods, which this node runs regardless of the API. */
-  staticPods?: () => Promise<PodFile[]>;
+  staticPods?: () => Promise<StaticPodFile[]>;
   /** Returns the host's DNS resolvers, from its resolv.conf. */
   resolvers?: () => { nameservers: string[]; searches: string[] };
   /** The port of the kubelet's own HTTP server. If absent, the kubelet has no server. */

@@ -6,7 +6,7 @@ import test from 'ava';
 import type { Container } from '#src/api/objects/container.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
-import { refusalOfPod } from '#src/kubelet/admission-rules.ts';
+import { checkPodAdmission } from '#src/kubelet/admission-rules.ts';
 import { podsToPreempt } from '#src/kubelet/preemption.ts';
 import { app, bench, PODS } from './bench.ts';
 
@@ -84,7 +84,7 @@ for (const [what, pod, reason, message] of [
   ['a critical Pod', podOf({ ...wants({ cpu: '64' }), priority: 2_000_000_000 }), undefined, undefined],
 ] as [string, Pod, string | undefined, string | RegExp | undefined][]) {
   test(`admission: ${what}: ${reason ?? 'taken'}`, (t) => {
-    const refusal = refusalOfPod(pod, { node, pressures: [], others: [other] });
+    const refusal = checkPodAdmission(pod, { node, pressures: [], others: [other] });
     t.is(refusal?.reason, reason);
     if (message instanceof RegExp) t.regex(refusal?.message ?? '', message);
     else t.is(refusal?.message, message);
@@ -92,10 +92,10 @@ for (const [what, pod, reason, message] of [
 }
 
 test("kubelet admission rejects a Pod on a full node, and under pressure according to the condition and the Pod's requests", (t) => {
-  const full = refusalOfPod(podOf({}), { node, pressures: [], others: [other, other, other] });
+  const full = checkPodAdmission(podOf({}), { node, pressures: [], others: [other, other, other] });
   t.deepEqual(full, { reason: 'OutOfpods', message: lacks('pods, requested: 1, used: 3, capacity: 3') });
   const under = (pod: Pod, ...pressures: string[]): string | undefined =>
-    refusalOfPod(pod, { node, pressures, others: [] })?.message;
+    checkPodAdmission(pod, { node, pressures, others: [] })?.message;
   t.is(under(podOf({ tolerations: [] }), 'MemoryPressure'), 'The node had condition: [MemoryPressure]. ');
   t.is(under(podOf(wants({ memory: '1Mi' })), 'MemoryPressure'), undefined, 'it has asked for what it needs');
   t.is(under(podOf(wants({ memory: '1Mi' })), 'DiskPressure'), 'The node had condition: [DiskPressure]. ');

@@ -4,11 +4,11 @@ import type { Container } from '#src/api/objects/container.ts';
 import type { ContainerStatus, Pod, PodSpec } from '#src/api/objects/pod.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { createKubelet, type Kubelet, type KubeletConfig } from '#src/kubelet/kubelet.ts';
-import type { PodFile } from '#src/kubelet/static-pods.ts';
+import type { StaticPodFile } from '#src/kubelet/static-pods.ts';
 import type { Client } from '#src/client/client.ts';
 import type { Plugins } from '#src/base/ports/plugins.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
-import type { HostRoom } from '#src/kubelet/stats/disk-meter.ts';
+import type { HostFreeResources } from '#src/kubelet/stats/disk-meter.ts';
 import type { NodeClock } from '#src/lab/sim/clock.ts';
 import { createSimDataplane, createSimDataplaneHost, type SimDataplaneHost } from '#src/lab/sim/dataplane.ts';
 import { createSimProber } from '#src/lab/sim/prober.ts';
@@ -30,9 +30,9 @@ export interface Bench extends ApiFixture {
   /** Overrides of the kubelet's configuration, applied from the node's next boot on. */
   settings: Partial<KubeletConfig>;
   /** The free resources that the simulated machine reports. */
-  room: HostRoom;
+  room: HostFreeResources;
   /** The manifest files of the node's static Pods. */
-  files: PodFile[];
+  files: StaticPodFile[];
   /** Kills the node process as `kill -9` would; its containers keep running. */
   crash: () => void;
   boot: (client?: Client) => void;

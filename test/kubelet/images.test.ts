@@ -19,10 +19,10 @@ import { createPulledImages } from '#src/drivers/engines/pulled-images.ts';
 import { tarBytes } from '#src/drivers/engines/tar.ts';
 import { createImageAccess } from '#src/drivers/image-access.ts';
 import { createImagePuller } from '#src/drivers/image-puller.ts';
-import { createImageExchange, fullName, isRegistryAway } from '#src/kubelet/images.ts';
+import { createImageExchange, fullName, isRegistryUnavailable } from '#src/kubelet/images.ts';
 import { type LoadedImage, withLoadedImages } from '#src/client/loaded-images.ts';
-import type { KubeletParts } from '#src/kubelet/parts.ts';
-import { getImage, type ImageWish } from '#src/kubelet/pull.ts';
+import type { KubeletDependencies } from '#src/kubelet/parts.ts';
+import { ensurePodImage, type PodImageRequest } from '#src/kubelet/pull.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { chunked, fileEntry, tinyImage, type TinyImage } from '#test/support/image-archives.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
@@ -152,11 +152,11 @@ function cluster() {
     /** Returns the id of the image that a container would start with. */
     const start = async (
       image: string,
-      { namespace = 'default', ...wish }: Partial<ImageWish> & { namespace?: string } = {},
+      { namespace = 'default', ...wish }: Partial<PodImageRequest> & { namespace?: string } = {},
     ) => {
-      const kubelet = { ...parts, images, config: {}, references: () => ({}) } as unknown as KubeletParts;
+      const kubelet = { ...parts, images, config: {}, references: () => ({}) } as unknown as KubeletDependencies;
       const all = { pod: { metadata: { namespace } }, image, policy: 'IfNotPresent', event: () => undefined, ...wish };
-      const { engineImage = image } = await getImage(kubelet, all as ImageWish);
+      const { engineImage = image } = await ensurePodImage(kubelet, all as PodImageRequest);
       return own.idOf(engineImage);
     };
     return { ...own, images, start };
@@ -352,7 +352,7 @@ test('fullName normalizes equivalent image names, and isRegistryAway matches net
     t.is(fullName(name), 'docker.io/library/app:latest', name);
   t.is(fullName('localhost:5000/app'), 'localhost:5000/app:latest');
   for (const said of ['Get "https://x/v2/": dial tcp: lookup x: no such host', 'the registry of x does not answer'])
-    t.true(isRegistryAway(said), said);
+    t.true(isRegistryUnavailable(said), said);
   for (const said of ['pull access denied for x', 'manifest unknown', 'unauthorized: authentication required'])
-    t.false(isRegistryAway(said), said);
+    t.false(isRegistryUnavailable(said), said);
 });

@@ -3,8 +3,8 @@
  */
 import test from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { refusedField } from '#src/kubelet/spec/refused-fields.ts';
-import { securityOf } from '#src/kubelet/spec/security.ts';
+import { findUnsupportedPodField } from '#src/kubelet/spec/refused-fields.ts';
+import { resolveContainerSecurity } from '#src/kubelet/spec/security.ts';
 
 const container = { name: 'c', image: 'i' };
 
@@ -13,9 +13,9 @@ test('a Pod under Pod Security is rejected by the runtime that runs Pods as host
     metadata: { annotations: { 'kontiki/pod-security': 'baseline' } },
     spec: { containers: [container] },
   };
-  t.regex(refusedField(pod, 'hostProcess') ?? '', /cannot enforce PodSecurity "baseline"/);
-  t.is(refusedField(pod, 'isolated'), undefined);
-  t.is(refusedField({ ...pod, metadata: {} }, 'hostProcess'), undefined);
+  t.regex(findUnsupportedPodField(pod, 'hostProcess') ?? '', /cannot enforce PodSecurity "baseline"/);
+  t.is(findUnsupportedPodField(pod, 'isolated'), undefined);
+  t.is(findUnsupportedPodField({ ...pod, metadata: {} }, 'hostProcess'), undefined);
 });
 
 for (const [runAsUser, imageUser] of [
@@ -27,5 +27,5 @@ for (const [runAsUser, imageUser] of [
   test(`runAsNonRoot refuses the user ${runAsUser ?? `${imageUser} of an image`}`, (t) => {
     const securityContext = { runAsNonRoot: true, ...(runAsUser !== undefined && { runAsUser }) };
     const pod: Pod = { metadata: {}, spec: { containers: [container], securityContext } };
-    t.throws(() => securityOf(pod, container, { imageUser }), { code: 'KUBELET_CONFIG' });
+    t.throws(() => resolveContainerSecurity(pod, container, { imageUser }), { code: 'KUBELET_CONFIG' });
   });

@@ -3,7 +3,7 @@ import type { Lease } from '#src/api/objects/namespace.ts';
 import type { Client } from '#src/client/client.ts';
 import { LEASES } from '#src/api/resources.ts';
 import { REPLICATED_VOLUME_DRIVER } from '#src/api/volume-binding.ts';
-import { pauseOf } from '#src/kubelet/node-lease.ts';
+import { nextLeaseRenewalDelayMs } from '#src/kubelet/node-lease.ts';
 import { bench } from './bench.ts';
 import { csiLab } from './csi-lab.ts';
 
@@ -17,10 +17,10 @@ for (const [wallMs, pauseMs, why] of [
   [1_007_600, 12_400, 'a retry just before the moment counts as its renewal'],
 ] as const)
   test(`nodes of one machine renew their leases together: ${why}`, (t) => {
-    t.is(pauseOf({ leaseRenewMs, isOneOfMany: true }, wallMs), pauseMs);
+    t.is(nextLeaseRenewalDelayMs({ leaseRenewMs, isOneOfMany: true }, wallMs), pauseMs);
     // Nodes on separate machines do not align their renewals, because thousands of renewals at once would delay other
     // writes.
-    t.is(pauseOf({ leaseRenewMs }, wallMs), leaseRenewMs);
+    t.is(nextLeaseRenewalDelayMs({ leaseRenewMs }, wallMs), leaseRenewMs);
   });
 
 for (const [what, resource, hangsMax] of [

@@ -1,7 +1,7 @@
 /** Tests of registry credentials in the many forms that pull Secrets use. */
 import test from 'ava';
 import type { Secret } from '#src/api/objects/namespace.ts';
-import { credentialsFor, isForImage } from '#src/kubelet/pull-secrets.ts';
+import { matchesRegistryKey, pullCredentialsForImage } from '#src/kubelet/pull-secrets.ts';
 
 const HUB = [
   'docker.io',
@@ -29,7 +29,7 @@ for (const [key, image, isFor] of [
   ['(', '(/app', false],
 ] as [string, string, boolean][])
   test(`a pull secret entry for ${key} is ${isFor ? '' : 'not '}used for the image ${image}`, (t) =>
-    t.is(isForImage(key, image), isFor));
+    t.is(matchesRegistryKey(key, image), isFor));
 
 const base64 = (text: string): string => Buffer.from(text).toString('base64');
 
@@ -50,7 +50,7 @@ for (const [title, login, want] of [
       secretOf('.dockerconfigjson', { auths: { 'r.example.com': login } }),
       secretOf('.dockercfg', { 'r.example.com': login }),
     ]) {
-      const [found] = credentialsFor('r.example.com/app', [secret]);
+      const [found] = pullCredentialsForImage('r.example.com/app', [secret]);
       t.deepEqual(found && [found.username, found.password], want as string[] | undefined);
     }
   });
@@ -58,5 +58,8 @@ for (const [title, login, want] of [
 test('pull secret: content that is not a Docker config yields no credentials', (t) => {
   for (const content of ['junk', 'null', '[]', '{"auths":null}', '{"auths":7}'])
     for (const key of ['.dockerconfigjson', '.dockercfg'])
-      t.deepEqual(credentialsFor('r.example.com/app', [{ metadata: {}, data: { [key]: base64(content) } }]), []);
+      t.deepEqual(
+        pullCredentialsForImage('r.example.com/app', [{ metadata: {}, data: { [key]: base64(content) } }]),
+        [],
+      );
 });

@@ -1,10 +1,10 @@
 import test from 'ava';
-import { sharedCall } from '#src/kubelet/shared-call.ts';
+import { coalesceCalls } from '#src/kubelet/shared-call.ts';
 
 test('sharedCall makes callers that arrive during a call share the next call, and keeps working after a failure', async (t) => {
   let begun = 0;
   const ends: (() => void)[] = [];
-  const ask = sharedCall(async () => {
+  const ask = coalesceCalls(async () => {
     const number = (begun += 1);
     await new Promise<void>((resolve) => ends.push(resolve));
     if (number === 2) throw new Error('away');

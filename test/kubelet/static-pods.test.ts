@@ -5,7 +5,7 @@
 import test from 'ava';
 import { ApiError } from '#src/api/api-error.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { isStatic, staticPodOf } from '#src/kubelet/static-pods.ts';
+import { isStaticPod, parseStaticPod } from '#src/kubelet/static-pods.ts';
 import type { Client } from '#src/client/client.ts';
 import { app, bench, first, PODS } from './bench.ts';
 
@@ -83,7 +83,7 @@ test('a Pod created through the API with the static Pod annotation is treated as
   await b.pass(3000);
   const pod = await b.pod();
   t.is(pod.status?.phase, 'Running');
-  t.false(isStatic(pod));
+  t.false(isStaticPod(pod));
 });
 
 test('a static Pod whose namespace is missing runs, and does not block the mirror Pods of others', async (t) => {
@@ -125,7 +125,7 @@ test('a static Pod terminated by a node shutdown runs again after the reboot', a
 
 test('staticPodOf rejects a manifest that is not a valid Pod and names the invalid field', (t) => {
   const said = (object: unknown): string => {
-    const made = staticPodOf(object, 'n1');
+    const made = parseStaticPod(object, 'n1');
     return typeof made === 'string' ? made : 'a Pod';
   };
   t.regex(said({ kind: 'Service' }), /no Pod of apiVersion v1/);

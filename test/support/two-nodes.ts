@@ -17,7 +17,7 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import { createProcessRuntime } from '#src/drivers/process/process.ts';
-import { serveDials, serveNodePaths, serveStreams } from '#src/kubelet/serving.ts';
+import { serveContainerStreams, serveNodePaths, servePodDials } from '#src/kubelet/serving.ts';
 import type { PodWorker } from '#src/kubelet/pod/pod-worker.ts';
 import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
@@ -141,8 +141,8 @@ async function make({ tokens, ...extra }: Options): Promise<TwoNodes & { stop: (
   };
   const workerOf = (namespace: string, name: string): PodWorker | undefined =>
     namespace === 'default' && name === 'p' ? (worker as unknown as PodWorker) : undefined;
-  serveStreams({ peers: b, clock: ports.clock, runtime, workerOf });
-  serveDials({ peers: b, runtime, workerOf });
+  serveContainerStreams({ peers: b, clock: ports.clock, runtime, workerOf });
+  servePodDials({ peers: b, runtime, workerOf });
   serveNodePaths({ peers: b, pods: () => [] });
 
   const registry = createRegistry({

@@ -6,7 +6,7 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { CSINode } from '#src/api/objects/storage.ts';
 import { CSI_NODES, NODES } from '#src/api/resources.ts';
 import type { Client } from '#src/client/client.ts';
-import type { Registered } from './driver-facts.ts';
+import type { RegisteredCsiDriver } from './driver-facts.ts';
 
 const NODE_IDS = 'csi.volume.kubernetes.io/nodeid';
 
@@ -18,7 +18,11 @@ export async function readCsiNode(client: Client, nodeName: string): Promise<CSI
   });
 }
 
-export async function writeNode(client: Client, nodeName: string, drivers: readonly Registered[]): Promise<void> {
+export async function writeCsiNodeMetadata(
+  client: Client,
+  nodeName: string,
+  drivers: readonly RegisteredCsiDriver[],
+): Promise<void> {
   const labels = Object.assign({}, ...drivers.map(({ topology }) => topology)) as Record<string, string>;
   const ids = Object.fromEntries(drivers.map(({ shown }) => [shown.name, shown.nodeID]));
   const { metadata } = await client.get<Node>(NODES, nodeName);
@@ -35,7 +39,7 @@ export async function writeNode(client: Client, nodeName: string, drivers: reado
 export async function writeCsiNode(
   client: Client,
   nodeName: string,
-  { drivers, isComplete }: { drivers: readonly Registered[]; isComplete: boolean },
+  { drivers, isComplete }: { drivers: readonly RegisteredCsiDriver[]; isComplete: boolean },
 ): Promise<void> {
   const before = await readCsiNode(client, nodeName);
   const names = new Set(drivers.map(({ shown }) => shown.name));

@@ -11,8 +11,8 @@ import type { Plugins } from '#src/base/ports/plugins.ts';
 import { findInvalidField, isText } from '#src/base/shape.ts';
 import type { Client } from '#src/client/client.ts';
 import type { DeviceDrivers } from '../devices.ts';
-import { createDrivers } from './drivers.ts';
-import { CALL_MS } from './mount-calls.ts';
+import { createCsiDriverRegistry } from './drivers.ts';
+import { CSI_CALL_TIMEOUT_MS } from './mount-calls.ts';
 import { createCsiVolumes, type CsiVolumes } from './volumes.ts';
 
 const NAME_LENGTH_MAX = 256;
@@ -49,7 +49,7 @@ export function createCsi(options: {
 }): Csi {
   const { plugins, peers, devices } = options;
   const log = options.log.scope('csi');
-  const drivers = createDrivers({ ...options, log });
+  const drivers = createCsiDriverRegistry({ ...options, log });
   const volumes = createCsiVolumes({ ...options, log, drivers, folder: plugins.folder });
   let unwatch: (() => void) | undefined;
   peers.onRequest('kubelet.csi', async (_from, payload) => {
@@ -57,7 +57,7 @@ export function createCsi(options: {
     const { driver, method, request } = payload as { driver: string; method: string; request: object };
     if (wrong !== undefined || !CONTROLLER_CALLS.has(method))
       throw new Fault('KUBELET_CSI', `a driver is not asked for ${method}`, 'never');
-    return await drivers.driver(driver).call(`csi.v1.Controller/${method}`, request, CALL_MS);
+    return await drivers.driver(driver).call(`csi.v1.Controller/${method}`, request, CSI_CALL_TIMEOUT_MS);
   });
   return {
     ...volumes,

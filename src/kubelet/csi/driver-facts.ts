@@ -7,7 +7,7 @@ import { validateCsiNode } from '#src/api/validation/storage.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
 
-export interface Driver {
+export interface CsiNodeDriverClient {
   readonly plugin: PluginInfo;
   readonly stages: boolean;
   readonly expands: boolean;
@@ -43,26 +43,26 @@ const CONTROLLER_RPC: Record<number, CsiControllerCapability> = {
 };
 const SERVICE = { controller: 1, topology: 2 };
 
-export interface Registered extends Driver {
+export interface RegisteredCsiDriver extends CsiNodeDriverClient {
   readonly shown: CSINodeDriver;
   readonly topology: Readonly<Record<string, string>>;
   readonly abilities: readonly CsiControllerCapability[];
 }
 
 /** Queries a driver's node information and capabilities. Faults: KUBELET_PLUGIN if the response is unusable. */
-export async function askDriver(plugins: Plugins, plugin: PluginInfo): Promise<Registered> {
+export async function queryCsiDriver(plugins: Plugins, plugin: PluginInfo): Promise<RegisteredCsiDriver> {
   const call = callerOf(plugins, plugin);
-  const ask = async <T>(method: string): Promise<T> => (await call(`csi.v1.${method}`, {}, ASK_MS)) as T;
-  const node = await ask<NodeInfo>('Node/NodeGetInfo');
+  const query = async <T>(method: string): Promise<T> => (await call(`csi.v1.${method}`, {}, ASK_MS)) as T;
+  const node = await query<NodeInfo>('Node/NodeGetInfo');
   if (!node.nodeId) throw new Fault('KUBELET_PLUGIN', `${plugin.name} gives no node id (NodeGetInfo)`, 'later');
-  const rpcs = typesOf(await ask<Capabilities>('Node/NodeGetCapabilities'));
-  const { capabilities } = await ask<{ capabilities: { service: { type: number } | null }[] }>(
+  const rpcs = typesOf(await query<Capabilities>('Node/NodeGetCapabilities'));
+  const { capabilities } = await query<{ capabilities: { service: { type: number } | null }[] }>(
     'Identity/GetPluginCapabilities',
   );
   const services = capabilities.flatMap(({ service }) => service?.type ?? []);
   const abilities = services.includes(SERVICE.controller)
     ? // A driver that was started in node-only mode may advertise the controller service without serving it.
-      await ask<Capabilities>('Controller/ControllerGetCapabilities').then(typesOf, () => [])
+      await query<Capabilities>('Controller/ControllerGetCapabilities').then(typesOf, () => [])
     : [];
   const topology = node.accessibleTopology?.segments ?? {};
   const count = node.maxVolumesPerNode;
@@ -89,7 +89,7 @@ export async function askDriver(plugins: Plugins, plugin: PluginInfo): Promise<R
   };
 }
 
-function callerOf(plugins: Plugins, plugin: PluginInfo): Driver['call'] {
+function callerOf(plugins: Plugins, plugin: PluginInfo): CsiNodeDriverClient['call'] {
   let open = 0;
   return async (method, request, timeoutMs) => {
     if (open >= CALLS_MAX)

@@ -5,31 +5,31 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
 import type { Client } from '#src/client/client.ts';
-import { readCsiNode, writeCsiNode, writeNode } from './csi-node.ts';
-import { askDriver, type Driver, type Registered } from './driver-facts.ts';
+import { readCsiNode, writeCsiNode, writeCsiNodeMetadata } from './csi-node.ts';
+import { type CsiNodeDriverClient, queryCsiDriver, type RegisteredCsiDriver } from './driver-facts.ts';
 
 const RETRY_MS = 5_000;
 /** How long drivers that were registered with an earlier process have to register again. */
 const RETURN_MS = 60_000;
 
-export interface Drivers {
+export interface CsiDriverRegistry {
   /** Finds a registered driver. Faults: KUBELET_VOLUME if there is none. */
-  driver(name: string): Driver;
+  driver(name: string): CsiNodeDriverClient;
   register(plugin: PluginInfo): Promise<void>;
   gone(plugin: PluginInfo): void;
   start(): void;
   stop(): void;
 }
 
-export function createDrivers(options: {
+export function createCsiDriverRegistry(options: {
   plugins: Plugins;
   client: Client;
   clock: Clock;
   log: Log;
   nodeName: string;
-}): Drivers {
+}): CsiDriverRegistry {
   const { plugins, client, clock, log, nodeName } = options;
-  const drivers = new Map<string, Registered>();
+  const drivers = new Map<string, RegisteredCsiDriver>();
   let isStopped = false;
   /** False while drivers that this process has not seen yet may still register. */
   let isComplete = false;
@@ -40,7 +40,7 @@ export function createDrivers(options: {
     pauseMs: Infinity,
     retryMs: RETRY_MS,
     async look() {
-      await writeNode(client, nodeName, [...drivers.values()]);
+      await writeCsiNodeMetadata(client, nodeName, [...drivers.values()]);
       await writeCsiNode(client, nodeName, { drivers: [...drivers.values()], isComplete });
     },
     failed: (error) => log.debug('the drivers of this node are not shown yet', { error: errorMessageOf(error) }),
@@ -69,7 +69,7 @@ export function createDrivers(options: {
     async register(plugin) {
       if (!plugin.versions.some((version) => /^v?1\./.test(version)))
         throw new Fault('KUBELET_PLUGIN', `CSI 1.x is spoken here, not ${plugin.versions.join(', ')}`, 'never');
-      drivers.set(plugin.name, await askDriver(plugins, plugin));
+      drivers.set(plugin.name, await queryCsiDriver(plugins, plugin));
       showing.soon();
     },
     gone({ name, endpoint }) {

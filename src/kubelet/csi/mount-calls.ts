@@ -2,7 +2,7 @@
 import { capabilityForDriver, type VolumeCapability } from '#src/api/csi-volumes.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
-import type { Driver } from './driver-facts.ts';
+import type { CsiNodeDriverClient } from './driver-facts.ts';
 
 export interface CsiVolume {
   podUid: string;
@@ -22,7 +22,7 @@ export interface CsiVolume {
   fsGroup?: number | undefined;
 }
 
-export interface GrownVolume extends Pick<CsiVolume, 'podUid' | 'name' | 'capability'> {
+export interface ExpandedCsiVolume extends Pick<CsiVolume, 'podUid' | 'name' | 'capability'> {
   secrets: Record<string, string>;
 }
 
@@ -30,11 +30,11 @@ export interface GrownVolume extends Pick<CsiVolume, 'podUid' | 'name' | 'capabi
  * The timeout for one CSI call, the same as in Kubernetes. A driver that hangs blocks the Pods that use it for this
  * long at a time.
  */
-export const CALL_MS = 120_000;
-export const ALIVE_MS = 10_000;
+export const CSI_CALL_TIMEOUT_MS = 120_000;
+export const CSI_LIVENESS_TIMEOUT_MS = 10_000;
 
 /** A mount as recorded in the file next to the mounts. */
-export interface MountNote {
+export interface CsiMountRecord {
   /** `podUid` and `name` together identify the mount. */
   podUid: string;
   name: string;
@@ -51,13 +51,13 @@ export interface MountNote {
 }
 
 /** One mount with what is needed to call its driver. */
-export interface Mount {
-  note: MountNote;
-  driver: Driver;
+export interface CsiMountContext {
+  note: CsiMountRecord;
+  driver: CsiNodeDriverClient;
   folder: PluginFolder;
 }
 
-export function noteOf(volume: CsiVolume, driver: Driver, nodeName: string): MountNote {
+export function buildCsiMountRecord(volume: CsiVolume, driver: CsiNodeDriverClient, nodeName: string): CsiMountRecord {
   const { podUid, name, handle } = volume;
   // The node name is part of the staging path, because nodes that share a host and its driver each stage the volume
   // separately.
@@ -79,7 +79,7 @@ const groupOf = ({ capability, isReadOnly, fsGroup }: CsiVolume): number | undef
   capability.mount !== undefined && !isReadOnly ? fsGroup : undefined;
 
 /** The fields that the stage and publish requests have in common. */
-function requestOf({ note, driver, folder }: Mount, volume: CsiVolume): object {
+function requestOf({ note, driver, folder }: CsiMountContext, volume: CsiVolume): object {
   const group = groupOf(volume);
   const capability = capabilityForDriver(volume.capability, driver.supportsSinglePod);
   const volumeCapability =
@@ -95,13 +95,13 @@ function requestOf({ note, driver, folder }: Mount, volume: CsiVolume): object {
   };
 }
 
-export async function stage(mount: Mount, volume: CsiVolume): Promise<void> {
+export async function stageCsiVolume(mount: CsiMountContext, volume: CsiVolume): Promise<void> {
   await mount.folder.make(mount.note.staging);
   const request = { ...requestOf(mount, volume), secrets: volume.secrets.stage };
-  await mount.driver.call('csi.v1.Node/NodeStageVolume', request, CALL_MS);
+  await mount.driver.call('csi.v1.Node/NodeStageVolume', request, CSI_CALL_TIMEOUT_MS);
 }
 
-export async function publish(mount: Mount, volume: CsiVolume): Promise<void> {
+export async function publishCsiVolume(mount: CsiMountContext, volume: CsiVolume): Promise<void> {
   const { note, driver, folder } = mount;
   await folder.make(parentOf(note.target));
   const request = {
@@ -110,14 +110,14 @@ export async function publish(mount: Mount, volume: CsiVolume): Promise<void> {
     readonly: volume.isReadOnly,
     secrets: volume.secrets.publish,
   };
-  await driver.call('csi.v1.Node/NodePublishVolume', request, CALL_MS);
+  await driver.call('csi.v1.Node/NodePublishVolume', request, CSI_CALL_TIMEOUT_MS);
   const group = groupOf(volume);
   if (group !== undefined && !driver.takesGroup) await folder.giveToGroup(note.target, group);
 }
 
-export async function unpublish({ note, driver, folder }: Mount): Promise<void> {
+export async function unpublishCsiVolume({ note, driver, folder }: CsiMountContext): Promise<void> {
   const targetPath = folder.pathFor(driver.plugin, note.target);
-  await driver.call('csi.v1.Node/NodeUnpublishVolume', { volumeId: note.handle, targetPath }, CALL_MS);
+  await driver.call('csi.v1.Node/NodeUnpublishVolume', { volumeId: note.handle, targetPath }, CSI_CALL_TIMEOUT_MS);
   await folder.removeEmpty(note.target);
   let parent = parentOf(note.target);
   await folder.removeEmpty(parent);
@@ -125,16 +125,16 @@ export async function unpublish({ note, driver, folder }: Mount): Promise<void> 
   while ((parent = parentOf(parent)).startsWith('pods/')) await folder.removeEmpty(parent);
 }
 
-export async function unstage({ note, driver, folder }: Mount): Promise<void> {
+export async function unstageCsiVolume({ note, driver, folder }: CsiMountContext): Promise<void> {
   const stagingTargetPath = folder.pathFor(driver.plugin, note.staging);
-  await driver.call('csi.v1.Node/NodeUnstageVolume', { volumeId: note.handle, stagingTargetPath }, CALL_MS);
+  await driver.call('csi.v1.Node/NodeUnstageVolume', { volumeId: note.handle, stagingTargetPath }, CSI_CALL_TIMEOUT_MS);
   await folder.removeEmpty(note.staging);
   await folder.removeEmpty(parentOf(note.staging));
 }
 
-export async function expand(
-  { note, driver, folder }: Mount,
-  { capability, secrets }: GrownVolume,
+export async function expandCsiVolumeOnNode(
+  { note, driver, folder }: CsiMountContext,
+  { capability, secrets }: ExpandedCsiVolume,
   bytes: number,
 ): Promise<void> {
   const request = {
@@ -145,5 +145,5 @@ export async function expand(
     secrets,
     ...(note.staging === '' ? {} : { stagingTargetPath: folder.pathFor(driver.plugin, note.staging) }),
   };
-  await driver.call('csi.v1.Node/NodeExpandVolume', request, CALL_MS);
+  await driver.call('csi.v1.Node/NodeExpandVolume', request, CSI_CALL_TIMEOUT_MS);
 }

@@ -6,7 +6,7 @@ import type { CSIDriver, PersistentVolume, SecretReference, VolumeAttachment } f
 import type { Volume } from '#src/api/objects/volume.ts';
 import { Fault } from '#src/base/fault.ts';
 import { sha256, toHex } from '#src/base/sha256.ts';
-import type { CsiVolume, GrownVolume } from './mount-calls.ts';
+import type { CsiVolume, ExpandedCsiVolume } from './mount-calls.ts';
 
 const INFO = 'csi.storage.k8s.io';
 
@@ -61,11 +61,11 @@ export async function csiVolumeOf(
 }
 
 /** Describes an expanded volume whose file system must be resized. Faults: KUBELET_VOLUME if its Secret is missing. */
-export async function grownVolumeOf(
+export async function expandedCsiVolumeOf(
   volume: PersistentVolume,
   pod: Pod,
   references: CsiReferences,
-): Promise<GrownVolume> {
+): Promise<ExpandedCsiVolume> {
   return {
     podUid: pod.metadata.uid ?? '',
     name: volume.metadata.name ?? '',
@@ -74,7 +74,7 @@ export async function grownVolumeOf(
   };
 }
 
-export async function inlineVolumeOf(
+export async function inlineCsiVolumeOf(
   volume: Volume,
   pod: Pod,
   references: CsiReferences,

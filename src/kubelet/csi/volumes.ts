@@ -9,19 +9,19 @@ import { createKeyedSerializer } from '#src/base/in-sequence.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import { createSweeper } from '../devices.ts';
-import type { Drivers } from './drivers.ts';
+import { createPodResourceSweeper } from '../devices.ts';
+import type { CsiDriverRegistry } from './drivers.ts';
 import {
-  ALIVE_MS,
+  buildCsiMountRecord,
+  CSI_LIVENESS_TIMEOUT_MS,
+  type CsiMountRecord,
   type CsiVolume,
-  expand,
-  type GrownVolume,
-  type MountNote,
-  noteOf,
-  publish,
-  stage,
-  unpublish,
-  unstage,
+  expandCsiVolumeOnNode,
+  type ExpandedCsiVolume,
+  publishCsiVolume,
+  stageCsiVolume,
+  unpublishCsiVolume,
+  unstageCsiVolume,
 } from './mount-calls.ts';
 
 const MOUNTS_UNKNOWN: ExpiringProblemKind = {
@@ -54,8 +54,8 @@ export interface CsiVolumes {
   /** Unmounts all volumes of a Pod. */
   unpublish(podUid: string): Promise<void>;
   /** The volumes that are mounted, or are being mounted or unmounted. */
-  mounts(): Pick<MountNote, 'podUid' | 'driver'>[];
-  expand(volume: GrownVolume, bytes: number): Promise<void>;
+  mounts(): Pick<CsiMountRecord, 'podUid' | 'driver'>[];
+  expand(volume: ExpandedCsiVolume, bytes: number): Promise<void>;
   /** Unmounts the volumes that belong to none of these Pods. Call it only with a confirmed list of Pods. */
   sweep(podUids: ReadonlySet<string>): void;
   /** Maps a host path that a Pod names to the corresponding path of this node. */
@@ -64,8 +64,8 @@ export interface CsiVolumes {
   inUse(): string[] | undefined;
 }
 
-const idOf = ({ podUid, name }: Pick<MountNote, 'podUid' | 'name'>): string => `${podUid}.${name}`;
-const keyOf = ({ driver, handle }: Pick<MountNote, 'driver' | 'handle'>): string => `${driver}/${handle}`;
+const idOf = ({ podUid, name }: Pick<CsiMountRecord, 'podUid' | 'name'>): string => `${podUid}.${name}`;
+const keyOf = ({ driver, handle }: Pick<CsiMountRecord, 'driver' | 'handle'>): string => `${driver}/${handle}`;
 
 /** Waits for all of the work, and then throws the first failure. */
 async function allDone(work: Promise<void>[]): Promise<void> {
@@ -74,7 +74,7 @@ async function allDone(work: Promise<void>[]): Promise<void> {
 }
 
 export function createCsiVolumes(options: {
-  drivers: Drivers;
+  drivers: CsiDriverRegistry;
   folder: PluginFolder;
   log: Log;
   nodeName: string;
@@ -82,7 +82,7 @@ export function createCsiVolumes(options: {
   changed: () => void;
 }): CsiVolumes {
   const { drivers, folder, log, nodeName, changed } = options;
-  const notes = new Map<string, MountNote>();
+  const notes = new Map<string, CsiMountRecord>();
   /**
    * Operations on one volume run in sequence, so that the last departing Pod does not unstage it under an arriving one.
    */
@@ -97,22 +97,22 @@ export function createCsiVolumes(options: {
     return await sequences(key, work);
   };
 
-  const othersOf = (note: MountNote): MountNote[] =>
+  const othersOf = (note: CsiMountRecord): CsiMountRecord[] =>
     [...notes.values()].filter((other) => other !== note && other.staging !== '' && keyOf(other) === keyOf(note));
 
-  const fileSystemOf = (note: MountNote): string | undefined => folder.fileSystemAt?.(note.target);
-  const isWatched = (note: MountNote): boolean =>
+  const fileSystemOf = (note: CsiMountRecord): string | undefined => folder.fileSystemAt?.(note.target);
+  const isWatched = (note: CsiMountRecord): boolean =>
     note.fileSystem !== undefined || (note.driver === REPLICATED_VOLUME_DRIVER && folder.fileSystemAt !== undefined);
-  const isLost = (note: MountNote): boolean => isWatched(note) && fileSystemOf(note) === undefined;
+  const isLost = (note: CsiMountRecord): boolean => isWatched(note) && fileSystemOf(note) === undefined;
   /** The mount records, keyed by the host paths that `publish` has returned. */
-  const published = new Map<string, MountNote>();
+  const published = new Map<string, CsiMountRecord>();
 
   async function confirm(hostPath: string): Promise<string> {
     const note = published.get(hostPath);
     // The replicated volume driver is pinged first, because its file systems still look mounted after its process has
     // died. A process that responds has unmounted the stale ones.
     if (note?.driver === REPLICATED_VOLUME_DRIVER)
-      await drivers.driver(REPLICATED_VOLUME_DRIVER).call('csi.v1.Node/NodeGetInfo', {}, ALIVE_MS);
+      await drivers.driver(REPLICATED_VOLUME_DRIVER).call('csi.v1.Node/NodeGetInfo', {}, CSI_LIVENESS_TIMEOUT_MS);
     const fileSystem = note && fileSystemOf(note);
     if (note === undefined || fileSystem === undefined) throw new Fault('KUBELET_VOLUME', 'it is not mounted', 'later');
     if (note.fileSystem !== fileSystem)
@@ -123,9 +123,9 @@ export function createCsiVolumes(options: {
     return fileSystem;
   }
 
-  const mount = async (volume: CsiVolume): Promise<MountNote> => {
+  const mount = async (volume: CsiVolume): Promise<CsiMountRecord> => {
     const driver = drivers.driver(volume.driver);
-    const note = noteOf(volume, driver, nodeName);
+    const note = buildCsiMountRecord(volume, driver, nodeName);
     const isTaken = [...notes.values()].some((one) => keyOf(one) === keyOf(note) && one.podUid !== note.podUid);
     // The volume also counts as in use while it is being mounted for the other Pod, or is still mounted after that Pod
     // has terminated.
@@ -140,24 +140,24 @@ export function createCsiVolumes(options: {
     changed();
     const isStaged = staged.has(keyOf(note)) && othersOf(note).some((other) => other.isMounted && !isLost(other));
     if (note.staging !== '' && !isStaged) {
-      await stage(at, volume);
+      await stageCsiVolume(at, volume);
       staged.add(keyOf(note));
     }
-    await publish(at, volume);
+    await publishCsiVolume(at, volume);
     note.isMounted = true;
     note.fileSystem = fileSystemOf(note);
     await folder.save(idOf(note), note);
     return note;
   };
 
-  const unmount = async (note: MountNote): Promise<void> => {
+  const unmount = async (note: CsiMountRecord): Promise<void> => {
     // Another call has removed the record in the meantime.
     if (notes.get(idOf(note)) !== note) return;
     const at = { note, driver: drivers.driver(note.driver), folder };
-    await unpublish(at);
+    await unpublishCsiVolume(at);
     if (note.staging !== '' && othersOf(note).length === 0) {
       staged.delete(keyOf(note));
-      await unstage(at);
+      await unstageCsiVolume(at);
     }
     notes.delete(idOf(note));
     published.delete(folder.hostPath(note.target));
@@ -171,12 +171,13 @@ export function createCsiVolumes(options: {
     await allDone(own.map((note) => inSequence(keyOf(note), () => unmount(note))));
   };
 
-  const sweep = createSweeper({ log, failure: 'a volume stays mounted', takeBack: unmountAll });
+  const sweep = createPodResourceSweeper({ log, failure: 'a volume stays mounted', takeBack: unmountAll });
 
   return {
     async recover() {
       try {
-        for (const note of (await folder.notes()) as MountNote[]) if ('handle' in note) notes.set(idOf(note), note);
+        for (const note of (await folder.notes()) as CsiMountRecord[])
+          if ('handle' in note) notes.set(idOf(note), note);
       } catch (error) {
         log.error('what was mounted before is not known', { error: errorMessageOf(error) }, MOUNTS_UNKNOWN);
       }
@@ -204,7 +205,8 @@ export function createCsiVolumes(options: {
       const note = notes.get(idOf(volume));
       if (note === undefined) return;
       const driver = drivers.driver(note.driver);
-      if (driver.expands) await inSequence(keyOf(note), () => expand({ note, driver, folder }, volume, bytes));
+      if (driver.expands)
+        await inSequence(keyOf(note), () => expandCsiVolumeOnNode({ note, driver, folder }, volume, bytes));
     },
     sweep(podUids) {
       sweep(new Set([...notes.values()].map(({ podUid }) => podUid)).difference(podUids));

@@ -9,7 +9,7 @@ import { Fault } from '#src/base/fault.ts';
 import { createKeyedSerializer } from '#src/base/in-sequence.ts';
 import type { PluginFolder, PluginInfo, Plugins } from '#src/base/ports/plugins.ts';
 import type { ContainerMount, ContainerSpec } from '#src/base/ports/runtime.ts';
-import { DEVICE_PLUGIN, type PluginRegistry, type Resource } from './registry.ts';
+import { DEVICE_PLUGIN_SERVICE, type DevicePluginRegistry, type DevicePluginResource } from './registry.ts';
 
 /** The timeout for a plug-in call. It is long because the plug-in may reset a device. */
 const CALL_MS = 45_000;
@@ -23,7 +23,7 @@ interface Allocated {
   cdiDevices: { name: string }[];
 }
 
-export interface Allocation {
+export interface DeviceAllocation {
   podUid: string;
   container: string;
   /** True for an init container, whose devices can be reused by later containers of its Pod. */
@@ -33,45 +33,56 @@ export interface Allocation {
   allocated: Allocated;
 }
 
-export interface Granted extends Pick<ContainerSpec, 'env' | 'mounts'> {
+export interface GrantedDevices extends Pick<ContainerSpec, 'env' | 'mounts'> {
   devices: NonNullable<ContainerSpec['devices']>;
   annotations: Record<string, string>;
   cdiDevices: string[];
 }
 
-export interface Allocations {
-  list: () => Allocation[];
+export interface DeviceAllocations {
+  list: () => DeviceAllocation[];
   /**
    * Allocates a container's devices each time it is created. Undefined if it requests no plug-in resource. Faults:
    * KUBELET_DEVICES.
    */
-  grant(pod: Pod, container: Container): Promise<Granted | undefined>;
+  grant(pod: Pod, container: Container): Promise<GrantedDevices | undefined>;
   release(podUid: string): Promise<void>;
   /** Releases the devices of Pods that no longer exist. */
   sweep(podUids: ReadonlySet<string>): void;
 }
 
-const idOf = ({ podUid, container, resource }: Allocation): string => `allocated.${podUid}.${container}.${resource}`;
+const idOf = ({ podUid, container, resource }: DeviceAllocation): string =>
+  `allocated.${podUid}.${container}.${resource}`;
 
-export function createAllocations(options: {
+export function createDeviceAllocations(options: {
   plugins: Plugins;
   folder: PluginFolder;
-  registry: PluginRegistry;
+  registry: DevicePluginRegistry;
   /** Resolves with the allocations that earlier processes of this node have made. */
-  recovered: Promise<readonly Allocation[]>;
-}): Allocations {
+  recovered: Promise<readonly DeviceAllocation[]>;
+}): DeviceAllocations {
   const { plugins, folder, registry } = options;
-  const all = new Map<string, Allocation>();
+  const all = new Map<string, DeviceAllocation>();
   const known = options.recovered.then((before) => {
     for (const one of before) all.set(idOf(one), one);
   });
   /** Runs one allocation at a time for each resource: two Pods must not get the same device. */
   const inSequence = createKeyedSerializer();
 
-  const ask = async (plugin: PluginInfo, method: string, request: object): Promise<{ containerResponses: object[] }> =>
-    (await plugins.call(plugin, `${DEVICE_PLUGIN}/${method}`, request, CALL_MS)) as { containerResponses: object[] };
+  const callPlugin = async (
+    plugin: PluginInfo,
+    method: string,
+    request: object,
+  ): Promise<{ containerResponses: object[] }> =>
+    (await plugins.call(plugin, `${DEVICE_PLUGIN_SERVICE}/${method}`, request, CALL_MS)) as {
+      containerResponses: object[];
+    };
 
-  const allocate = async (resource: Resource, wanted: Omit<Allocation, 'deviceIds' | 'allocated'>, count: number) => {
+  const allocate = async (
+    resource: DevicePluginResource,
+    wanted: Omit<DeviceAllocation, 'deviceIds' | 'allocated'>,
+    count: number,
+  ) => {
     const { plugin, name } = resource;
     const wait = (why: string): never => {
       throw new Fault('KUBELET_DEVICES', why, 'later');
@@ -85,7 +96,7 @@ export function createAllocations(options: {
       );
     const prefer = async (available: string[], mustInclude: string[]): Promise<string[]> => {
       const request = { containerRequests: [{ available, mustInclude, size: count }] };
-      const [first] = (await ask(plugin, 'GetPreferredAllocation', request)).containerResponses;
+      const [first] = (await callPlugin(plugin, 'GetPreferredAllocation', request)).containerResponses;
       return (first as { ids: string[] } | undefined)?.ids ?? [];
     };
     const deviceIds = await chooseDevices({
@@ -94,7 +105,7 @@ export function createAllocations(options: {
       count,
       prefer: resource.choosesDevices ? prefer : undefined,
     });
-    const answer = await ask(plugin, 'Allocate', { containerRequests: [{ ids: deviceIds }] });
+    const answer = await callPlugin(plugin, 'Allocate', { containerRequests: [{ ids: deviceIds }] });
     const [allocated] = answer.containerResponses as Allocated[];
     if (allocated === undefined) return wait(`the plug-in of ${name} said nothing of the devices that it gives`);
     const allocation = { ...wanted, deviceIds, allocated };
@@ -130,7 +141,12 @@ export function createAllocations(options: {
           return before ?? (await allocate(resource, wanted, count));
         });
         if (resource.preStartRequired && resource.plugin !== undefined)
-          await plugins.call(resource.plugin, `${DEVICE_PLUGIN}/PreStartContainer`, { ids: own.deviceIds }, CALL_MS);
+          await plugins.call(
+            resource.plugin,
+            `${DEVICE_PLUGIN_SERVICE}/PreStartContainer`,
+            { ids: own.deviceIds },
+            CALL_MS,
+          );
         given.push(own.allocated);
       }
       return given.length === 0 ? undefined : grantedOf(given, folder);
@@ -143,7 +159,7 @@ export function createAllocations(options: {
   };
 }
 
-function grantedOf(given: readonly Allocated[], folder: PluginFolder): Granted {
+function grantedOf(given: readonly Allocated[], folder: PluginFolder): GrantedDevices {
   const mounts = given
     .flatMap((one) => one.mounts)
     .map(({ hostPath, containerPath, readOnly }, at): ContainerMount => {
@@ -166,8 +182,8 @@ function grantedOf(given: readonly Allocated[], folder: PluginFolder): Granted {
  */
 function freeFor(
   podUid: string,
-  { devices, name }: Resource,
-  all: readonly Allocation[],
+  { devices, name }: DevicePluginResource,
+  all: readonly DeviceAllocation[],
 ): { reused: string[]; free: string[] } {
   const own = all.filter(({ resource }) => resource === name);
   const taken = new Set(own.filter((one) => one.podUid !== podUid || !one.isInit).flatMap((one) => one.deviceIds));

@@ -10,9 +10,9 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { Plugins } from '#src/base/ports/plugins.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import { type Allocation, type Allocations, createAllocations } from './allocations.ts';
-import { podResources } from './pod-resources.ts';
-import { createPluginRegistry, type PluginRegistry } from './registry.ts';
+import { createDeviceAllocations, type DeviceAllocation, type DeviceAllocations } from './allocations.ts';
+import { createPodResourcesService } from './pod-resources.ts';
+import { createDevicePluginRegistry, type DevicePluginRegistry } from './registry.ts';
 
 const ALLOCATIONS_UNKNOWN: ExpiringProblemKind = {
   part: 'device-plugins',
@@ -28,9 +28,9 @@ export interface PluginResources {
   allocatable: Record<string, string>;
 }
 
-export interface DevicePlugins extends Pick<Allocations, 'grant' | 'release' | 'sweep'> {
-  register: PluginRegistry['registerFound'];
-  gone: PluginRegistry['gone'];
+export interface DevicePlugins extends Pick<DeviceAllocations, 'grant' | 'release' | 'sweep'> {
+  register: DevicePluginRegistry['registerFound'];
+  gone: DevicePluginRegistry['gone'];
   resources(): PluginResources;
   start(): void;
   stop(): void;
@@ -48,9 +48,9 @@ export function createDevicePlugins(options: {
   const { plugins, pods } = options;
   const { folder } = plugins;
   const log = options.log.scope('devices');
-  const recovered = Promise.withResolvers<readonly Allocation[]>();
+  const recovered = Promise.withResolvers<readonly DeviceAllocation[]>();
   const noted = new Set<string>();
-  const registry = createPluginRegistry({
+  const registry = createDevicePluginRegistry({
     ...options,
     log,
     changed() {
@@ -66,7 +66,7 @@ export function createDevicePlugins(options: {
       options.changed();
     },
   });
-  const allocations = createAllocations({ plugins, folder, registry, recovered: recovered.promise });
+  const allocations = createDeviceAllocations({ plugins, folder, registry, recovered: recovered.promise });
   const closing: (() => void)[] = [];
 
   /**
@@ -83,7 +83,7 @@ export function createDevicePlugins(options: {
     const names = notes.flatMap((note) => ('pluginResource' in note ? String(note.pluginResource) : []));
     for (const name of names) noted.add(name);
     registry.recall(names);
-    recovered.resolve(notes.filter((note): note is Allocation => 'allocated' in note));
+    recovered.resolve(notes.filter((note): note is DeviceAllocation => 'allocated' in note));
     if (names.length > 0) options.changed();
   };
 
@@ -106,7 +106,7 @@ export function createDevicePlugins(options: {
         await registry.register(request);
         return {};
       };
-      const lister = podResources({ pods, allocations: allocations.list, resources: registry.list });
+      const lister = createPodResourcesService({ pods, allocations: allocations.list, resources: registry.list });
       const { List, GetAllocatableResources } = lister;
       const older = { 'v1alpha1.PodResourcesLister': { List, GetAllocatableResources } as typeof lister };
       const answer = plugins.answer?.bind(plugins);

@@ -1,15 +1,15 @@
 /** Reports to device monitors (DCGM exporter, Multus, …) which container of which Pod has which device. */
 import type { Pod } from '#src/api/objects/pod.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { Allocation } from './allocations.ts';
-import type { Resource } from './registry.ts';
+import type { DeviceAllocation } from './allocations.ts';
+import type { DevicePluginResource } from './registry.ts';
 
 type Answers = Record<string, (request: object) => Promise<object>>;
 
-export function podResources(from: {
+export function createPodResourcesService(from: {
   pods: () => Pod[];
-  allocations: () => Allocation[];
-  resources: () => Resource[];
+  allocations: () => DeviceAllocation[];
+  resources: () => DevicePluginResource[];
 }): Answers {
   const topologyOf = (resource: string, ids: readonly string[]): { topology?: object } => {
     const devices = from.resources().find(({ name }) => name === resource)?.devices;

@@ -15,7 +15,7 @@ const REFUSED: ExpiringProblemKind = {
   expiresMs: 600_000,
 };
 
-export const DEVICE_PLUGIN = 'v1beta1.DevicePlugin';
+export const DEVICE_PLUGIN_SERVICE = 'v1beta1.DevicePlugin';
 const VERSION = 'v1beta1';
 /** How long the resource of an absent plug-in is kept, as in Kubernetes, since the plug-in may be being updated. */
 const AWAY_MS = 300_000;
@@ -26,23 +26,23 @@ const ENDPOINT = /^(?!\.{1,2}$)[^/]{1,255}$/;
 const RESOURCES_MAX = 1000;
 const DEVICES_MAX = 10_000;
 
-export interface Device {
+export interface PluginDevice {
   id: string;
   isHealthy: boolean;
   /** The NUMA nodes that the device is close to. */
   numaNodes: number[];
 }
 
-export interface Resource {
+export interface DevicePluginResource {
   name: string;
   /** The plug-in; undefined while it is disconnected. */
   plugin: PluginInfo | undefined;
   preStartRequired: boolean;
   choosesDevices: boolean;
-  devices: ReadonlyMap<string, Device>;
+  devices: ReadonlyMap<string, PluginDevice>;
 }
 
-export interface PluginRegistry {
+export interface DevicePluginRegistry {
   /** Handles a plug-in's `Register` call. Faults: KUBELET_PLUGIN. */
   register(request: object): Promise<void>;
   /** Registers a plug-in that was discovered through its own socket. */
@@ -50,12 +50,12 @@ export interface PluginRegistry {
   gone: (plugin: PluginInfo) => void;
   /** Restores the resources from earlier runs of this node, with none of their devices present. */
   recall(names: readonly string[]): void;
-  find(name: string): Resource | undefined;
-  list: () => Resource[];
+  find(name: string): DevicePluginResource | undefined;
+  list: () => DevicePluginResource[];
   stop(): void;
 }
 
-interface Kept extends Resource {
+interface Kept extends DevicePluginResource {
   end: () => void;
   timer?: Timer | undefined;
 }
@@ -73,13 +73,13 @@ interface Options {
   getPreferredAllocationAvailable?: boolean;
 }
 
-export function createPluginRegistry(options: {
+export function createDevicePluginRegistry(options: {
   plugins: Plugins;
   clock: Clock;
   log: Log;
   /** Called when resources that the node's status shows have changed. */
   changed: () => void;
-}): PluginRegistry {
+}): DevicePluginRegistry {
   const { plugins, clock, log, changed } = options;
   const resources = new Map<string, Kept>();
 
@@ -109,7 +109,7 @@ export function createPluginRegistry(options: {
       end: () => undefined,
     };
     resources.set(name, resource);
-    const end = plugins.follow?.(plugin, `${DEVICE_PLUGIN}/ListAndWatch`, {
+    const end = plugins.follow?.(plugin, `${DEVICE_PLUGIN_SERVICE}/ListAndWatch`, {
       heard(message) {
         resource.devices = devicesOf(message);
         changed();
@@ -144,7 +144,7 @@ export function createPluginRegistry(options: {
         throw new Fault('KUBELET_PLUGIN', `${VERSION} is spoken here, not ${plugin.versions.join(', ')}`, 'never');
       if (!RESOURCE.test(plugin.name))
         throw new Fault('KUBELET_PLUGIN', `"${plugin.name}" is no name of the form vendor.example/device`, 'never');
-      const given = await plugins.call(plugin, `${DEVICE_PLUGIN}/GetDevicePluginOptions`, {}, 10_000);
+      const given = await plugins.call(plugin, `${DEVICE_PLUGIN_SERVICE}/GetDevicePluginOptions`, {}, 10_000);
       take(plugin.name, plugin, given);
     },
     gone({ name, endpoint }) {
@@ -174,7 +174,7 @@ export function createPluginRegistry(options: {
   };
 }
 
-function devicesOf(message: object): Map<string, Device> {
+function devicesOf(message: object): Map<string, PluginDevice> {
   const { devices } = message as {
     devices: { id: string; health: string; topology: { nodes: { id: number }[] } | null }[];
   };

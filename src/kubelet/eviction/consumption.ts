@@ -4,10 +4,10 @@ import type { Log } from '#src/base/ports/log.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 import type { PodWorker } from '../pod/pod-worker.ts';
-import type { HostRoom } from '../stats/disk-meter.ts';
-import type { Consumer, Shortage } from './pressure.ts';
+import type { HostFreeResources } from '../stats/disk-meter.ts';
+import type { PodConsumption, PressureResource } from './pressure.ts';
 
-export interface Victim extends Consumer {
+export interface EvictionCandidate extends PodConsumption {
   worker: PodWorker;
   /** The sentence about the Pod's usage, for its status message. */
   message: string;
@@ -23,12 +23,12 @@ const sum = (all: readonly number[]): number => all.reduce((total, one) => total
 const ki = (bytes: number): string => `${Math.floor(bytes / 1024)}Ki`;
 
 /** Measures a Pod's usage. A Pod that cannot be measured counts as using nothing. */
-export async function consumptionOf(
+export async function measurePodConsumption(
   worker: PodWorker,
-  shortage: Shortage,
-  now: HostRoom,
+  shortage: PressureResource,
+  now: HostFreeResources,
   meters: Meters,
-): Promise<Victim> {
+): Promise<EvictionCandidate> {
   const { pod } = worker;
   const requested = shortage === 'memory' ? worker.claimed().memoryBytes : 0;
   try {
@@ -53,7 +53,7 @@ export async function consumptionOf(
 async function diskBytesOf(
   worker: PodWorker,
   disk: 'disk' | 'imageDisk',
-  now: HostRoom,
+  now: HostFreeResources,
   { runtime, volumes }: Meters,
 ): Promise<number> {
   const emptyDirs = disk === 'disk' ? (worker.pod.spec?.volumes ?? []).filter(({ emptyDir }) => emptyDir) : [];

@@ -12,10 +12,17 @@ import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 import type { PodWorker } from '../pod/pod-worker.ts';
-import type { HostRoom } from '../stats/disk-meter.ts';
-import { consumptionOf, type Victim } from './consumption.ts';
-import { type Bid, createMachineMates } from './local-nodes.ts';
-import { evictionOrder, isDiskNarrow, rankOf, type Shortage, SHORTAGES, shortagesOf } from './pressure.ts';
+import type { HostFreeResources } from '../stats/disk-meter.ts';
+import { type EvictionCandidate, measurePodConsumption } from './consumption.ts';
+import { createEvictionCoordinator, type EvictionBid } from './local-nodes.ts';
+import {
+  detectResourcePressure,
+  evictionOrder,
+  evictionRankOf,
+  needsImageCleanup,
+  PRESSURE_RESOURCES,
+  type PressureResource,
+} from './pressure.ts';
 
 const IMAGE_STAYS: ExpiringProblemKind = {
   part: 'image-cleanup',
@@ -53,7 +60,7 @@ const DISK: ConditionText = {
   message: 'kubelet has disk pressure',
 };
 
-const CONDITIONS: Record<Shortage, ConditionText> = {
+const CONDITIONS: Record<PressureResource, ConditionText> = {
   memory: {
     type: 'MemoryPressure',
     reason: 'KubeletHasInsufficientMemory',
@@ -71,7 +78,7 @@ export interface Evictor {
   pressures(): { type: string; reason: string; message: string }[];
 }
 
-const SIGNALS: Record<Shortage, string> = {
+const SIGNALS: Record<PressureResource, string> = {
   memory: 'memory.available',
   disk: 'nodefs.available',
   imageDisk: 'imagefs.available',
@@ -87,7 +94,7 @@ export function createEvictor(options: {
   /** The boot id of the machine, which other nodes may share. */
   bootId: string;
   /** Measures the free resources; absent if the machine cannot be measured. */
-  room: (() => Promise<HostRoom>) | undefined;
+  room: (() => Promise<HostFreeResources>) | undefined;
   workers: () => PodWorker[];
   /** Called when the pressure conditions have changed. */
   changed: () => void;
@@ -95,18 +102,18 @@ export function createEvictor(options: {
   evicted: (signal: string) => void;
 }): Evictor {
   const { clock, log, runtime, room } = options;
-  const shortAtMs = new Map<Shortage, number>();
+  const shortAtMs = new Map<PressureResource, number>();
   let reported = '';
   let stopped = false;
   let evictedMs = -Infinity;
-  const mates = createMachineMates({ peers: options.peers, bootId: options.bootId, bid });
+  const mates = createEvictionCoordinator({ peers: options.peers, bootId: options.bootId, bid });
 
-  const isShort = (shortage: Shortage): boolean =>
+  const isShort = (shortage: PressureResource): boolean =>
     clock.monotonicMs() - (shortAtMs.get(shortage) ?? -Infinity) < CALM_MS;
 
-  async function look(measure: () => Promise<HostRoom>): Promise<void> {
+  async function checkPressure(measure: () => Promise<HostFreeResources>): Promise<void> {
     const now = await removeImages(measure, runtime, log);
-    const shortages = shortagesOf(now);
+    const shortages = detectResourcePressure(now);
     for (const shortage of shortages.keys()) shortAtMs.set(shortage, clock.monotonicMs());
     const holding = pressures()
       .map(({ type }) => type)
@@ -118,13 +125,13 @@ export function createEvictor(options: {
   }
 
   /** Evicts a single Pod. The next check shows whether that was enough. */
-  async function evictOne(now: HostRoom, shortage: Shortage, words: string): Promise<void> {
+  async function evictOne(now: HostFreeResources, shortage: PressureResource, words: string): Promise<void> {
     const victim = await firstToGo(now, shortage);
     if (!victim) {
       log.warn('this machine runs short, and no Pod may be ended for it', { shortage, why: words.trim() }, NO_VICTIM);
       return;
     }
-    if (!(await mates.isTurnOf(rankOf(victim), shortage))) return;
+    if (!(await mates.isTurnOf(evictionRankOf(victim), shortage))) return;
     log.warn('a pod is evicted', { pod: victim.pod.metadata.name, shortage, because: words });
     evictedMs = clock.monotonicMs();
     options.evicted(SIGNALS[shortage]);
@@ -132,26 +139,28 @@ export function createEvictor(options: {
   }
 
   /** Answers another node on this machine that asks which Pod this node would evict. */
-  async function bid(shortage: Shortage): Promise<Bid | undefined> {
+  async function bid(shortage: PressureResource): Promise<EvictionBid | undefined> {
     if (!room || stopped) return undefined;
     const now = await room();
-    if (!shortagesOf(now).has(shortage)) return undefined;
+    if (!detectResourcePressure(now).has(shortage)) return undefined;
     const victim = await firstToGo(now, shortage);
-    return { rank: victim ? rankOf(victim) : null, hasEvicted: clock.monotonicMs() - evictedMs < CHECK_MS };
+    return { rank: victim ? evictionRankOf(victim) : null, hasEvicted: clock.monotonicMs() - evictedMs < CHECK_MS };
   }
 
-  async function firstToGo(now: HostRoom, shortage: Shortage): Promise<Victim | undefined> {
+  async function firstToGo(now: HostFreeResources, shortage: PressureResource): Promise<EvictionCandidate | undefined> {
     const workers = options.workers().filter((worker) => !worker.isOver && !worker.isEnding);
-    return evictionOrder(await Promise.all(workers.map((worker) => consumptionOf(worker, shortage, now, options))))[0];
+    return evictionOrder(
+      await Promise.all(workers.map((worker) => measurePodConsumption(worker, shortage, now, options))),
+    )[0];
   }
 
   const pressures = (): ConditionText[] => [
-    ...new Set(SHORTAGES.filter(isShort).map((shortage) => CONDITIONS[shortage])),
+    ...new Set(PRESSURE_RESOURCES.filter(isShort).map((shortage) => CONDITIONS[shortage])),
   ];
 
   const loop = createLoop({
     clock,
-    look: () => room && look(room),
+    look: () => room && checkPressure(room),
     pauseMs: CHECK_MS,
     failed: (error) => log.debug('this machine cannot be measured', { error: errorMessageOf(error) }),
     log,
@@ -173,9 +182,13 @@ export function createEvictor(options: {
 }
 
 /** Removes unused images while disk space is low. Returns the resources that are free afterwards. */
-async function removeImages(measure: () => Promise<HostRoom>, runtime: Runtime, log: Log): Promise<HostRoom> {
+async function removeImages(
+  measure: () => Promise<HostFreeResources>,
+  runtime: Runtime,
+  log: Log,
+): Promise<HostFreeResources> {
   let now = await measure();
-  for (let removed = 0; isDiskNarrow(now, removed === 0 ? 'high' : 'low') && removed < IMAGES_MAX; removed += 1) {
+  for (let removed = 0; needsImageCleanup(now, removed === 0 ? 'high' : 'low') && removed < IMAGES_MAX; removed += 1) {
     const image = await runtime.removeUnusedImage().catch((error: unknown) => {
       // This also fails on a disk that cannot be written to, and the node then has to evict Pods.
       log.warn('an image that no container uses cannot be removed', { error: errorMessageOf(error) }, IMAGE_STAYS);

@@ -5,10 +5,10 @@
 import { fanOut } from '#src/base/ask-each.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { findInvalidField, isFlag, isText, matchesShape, oneOfCheck } from '#src/base/shape.ts';
-import { compareRanks, type Rank, type Shortage, SHORTAGES } from './pressure.ts';
+import { compareEvictionRanks, type EvictionRank, PRESSURE_RESOURCES, type PressureResource } from './pressure.ts';
 
 const METHOD = 'kubelet.shortage';
-const QUESTION = { bootId: isText(256), shortage: oneOfCheck(...SHORTAGES) };
+const QUESTION = { bootId: isText(256), shortage: oneOfCheck(...PRESSURE_RESOURCES) };
 const ANSWER_MS = 2000;
 /**
  * The number of checks after which a node stops waiting for another node that should have evicted a Pod but did not.
@@ -24,31 +24,31 @@ const isRank = matchesShape({ isOver: isFlag, priority: isNumber, excess: isNumb
 const isBid = matchesShape({ rank: (value) => value === null || isRank(value), hasEvicted: isFlag });
 
 /** A node's response about a shortage that it also sees. */
-export interface Bid {
+export interface EvictionBid {
   /** The rank of the Pod that the node would evict first; null if it may evict none. */
-  rank: Rank | null;
+  rank: EvictionRank | null;
   /** True if the node has just evicted a Pod, which may be enough. */
   hasEvicted: boolean;
 }
 
-interface MachineMates {
+interface EvictionCoordinator {
   /** Returns true if the Pod with this rank is the first to be evicted on the whole machine. */
-  isTurnOf(rank: Rank, shortage: Shortage): Promise<boolean>;
+  isTurnOf(rank: EvictionRank, shortage: PressureResource): Promise<boolean>;
 }
 
 /** `bootId` identifies the machine, or is '' if unknown. `bid` returns undefined if this node is not under pressure. */
-export function createMachineMates(options: {
+export function createEvictionCoordinator(options: {
   peers: Peers;
   bootId: string;
-  bid: (shortage: Shortage) => Promise<Bid | undefined>;
-}): MachineMates {
+  bid: (shortage: PressureResource) => Promise<EvictionBid | undefined>;
+}): EvictionCoordinator {
   const { peers, bootId, bid } = options;
   let yields = 0;
   let waits = 0;
 
   peers.onRequest(METHOD, async (_from, payload) => {
     if (findInvalidField(payload, QUESTION) !== undefined) return null;
-    const asked = payload as { bootId: string; shortage: Shortage };
+    const asked = payload as { bootId: string; shortage: PressureResource };
     return asked.bootId === bootId ? ((await bid(asked.shortage)) ?? null) : null;
   });
 
@@ -61,9 +61,11 @@ export function createMachineMates(options: {
         others.map(({ name }) => name),
         (name) => peers.request(name, METHOD, { bootId, shortage }, { timeoutMs: ANSWER_MS }),
       );
-      const bids = answers.flatMap(({ node, answer }) => (isBid(answer) ? [{ ...(answer as Bid), name: node }] : []));
-      const isBefore = (other: Bid & { name: string }): boolean => {
-        const order = other.rank === null ? -1 : compareRanks(rank, other.rank);
+      const bids = answers.flatMap(({ node, answer }) =>
+        isBid(answer) ? [{ ...(answer as EvictionBid), name: node }] : [],
+      );
+      const isBefore = (other: EvictionBid & { name: string }): boolean => {
+        const order = other.rank === null ? -1 : compareEvictionRanks(rank, other.rank);
         return order < 0 || (order === 0 && peers.self < other.name);
       };
       const isTurn = bids.every((other) => !other.hasEvicted && isBefore(other));

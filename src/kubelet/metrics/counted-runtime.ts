@@ -30,7 +30,7 @@ const OPERATIONS = {
 
 type Call = (...given: unknown[]) => Promise<unknown>;
 
-export function countedRuntime(
+export function withRuntimeMetrics(
   runtime: Runtime,
   options: {
     metrics: KubeletMetrics;

@@ -54,18 +54,18 @@ function emitClaims(metrics: Metrics, found: { pod: Pod; volumes: VolumeStats[] 
   }
 }
 
-export interface PresentValues {
+export interface KubeletGaugeSources {
   nodeName: string;
   pods: readonly MeasuredPod[];
   view: RuntimeView;
   disk: DiskMeter;
 }
 
-export async function nodeText(from: PresentValues & { own: Metrics }): Promise<string> {
-  return from.own.text() + (await presentMetrics(from)).text();
+export async function renderKubeletMetrics(from: KubeletGaugeSources & { own: Metrics }): Promise<string> {
+  return from.own.text() + (await collectKubeletGauges(from)).text();
 }
 
-export async function presentMetrics(from: PresentValues): Promise<Metrics> {
+export async function collectKubeletGauges(from: KubeletGaugeSources): Promise<Metrics> {
   // The gauges are rebuilt each time, so that those of removed objects disappear.
   const now = createMetrics();
   now.gauge('kubelet_node_name', 'The name of this node', ['node']).set({ node: from.nodeName }, 1);

@@ -3,7 +3,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { KubeletMetrics } from './kubelet-metrics.ts';
 
-export interface PodStarts {
+export interface PodStartTimer {
   /** Called when this node sees a Pod for the first time. */
   begin(podUid: string): void;
   /** Called with each status that is sent to the API. */
@@ -11,7 +11,7 @@ export interface PodStarts {
   forget(podUid: string): void;
 }
 
-export function watchStarts(clock: Clock, metrics: Pick<KubeletMetrics, 'podStarted'>): PodStarts {
+export function createPodStartTimer(clock: Clock, metrics: Pick<KubeletMetrics, 'podStarted'>): PodStartTimer {
   const seenAtMs = new Map<string, number>();
   return {
     begin: (podUid) => void seenAtMs.set(podUid, clock.monotonicMs()),

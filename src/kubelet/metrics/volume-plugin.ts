@@ -21,5 +21,5 @@ export function pluginOfVolume(volume: Volume | undefined): string {
   return `kubernetes.io/${found?.[1] ?? CLAIM}`;
 }
 
-export const pluginIn = (pod: Pod | undefined, name: string): string =>
+export const pluginOfPodVolume = (pod: Pod | undefined, name: string): string =>
   pluginOfVolume(pod?.spec?.volumes?.find((volume) => volume.name === name));

@@ -1,15 +1,15 @@
 /** Adds up the CPU and memory of a node's containers, and decides whether more fits. Pure. */
 import type { ResourceRequirements } from '#src/api/objects/container.ts';
 import { parseQuantity, quantityMilliValue, quantityWholeValue } from '#src/api/quantity.ts';
-import type { Claimed } from '../parts.ts';
+import type { ReservedResources } from '../parts.ts';
 import type { ResizeView } from './status.ts';
 
-export const claimedBy = ({ requests }: ResourceRequirements): Claimed => ({
+export const reservedResourcesOf = ({ requests }: ResourceRequirements): ReservedResources => ({
   cpuMillis: quantityMilliValue(parseQuantity(requests?.['cpu'] ?? '0')),
   memoryBytes: quantityWholeValue(parseQuantity(requests?.['memory'] ?? '0')),
 });
 
-export function sumOf(claims: Claimed[]): Claimed {
+export function sumReservedResources(claims: ReservedResources[]): ReservedResources {
   const sum = { cpuMillis: 0, memoryBytes: 0 };
   for (const { cpuMillis, memoryBytes } of claims) {
     sum.cpuMillis += cpuMillis;
@@ -22,7 +22,11 @@ export function sumOf(claims: Claimed[]): Claimed {
  * Checks whether a resize fits on the node, and returns undefined if it does. `others` is the sum for the node's other
  * Pods. Pure.
  */
-export function refusalOf(wanted: Claimed, others: Claimed, capacity: Claimed): ResizeView['pending'] {
+export function checkResizeFits(
+  wanted: ReservedResources,
+  others: ReservedResources,
+  capacity: ReservedResources,
+): ResizeView['pending'] {
   for (const [name, key] of [
     ['cpu', 'cpuMillis'],
     ['memory', 'memoryBytes'],

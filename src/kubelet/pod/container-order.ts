@@ -3,20 +3,21 @@
  * Pure.
  */
 import type { PodEvent } from '#actors/pod/pod.ts';
-import { hasSucceeded, isMain, isOver, type Tracked } from './tracked.ts';
+import { hasContainerSucceeded, isContainerInactive, isMainContainer, type TrackedContainer } from './tracked.ts';
 
-export interface Steps {
-  start?: Tracked[];
-  stop?: Tracked[];
+export interface ContainerSteps {
+  start?: TrackedContainer[];
+  stop?: TrackedContainer[];
   event?: PodEvent['type'] & ('INITIALIZED' | 'ALL_DONE' | 'STOPPED');
 }
 
 /** Plans the next steps. `phase` is the state of the Pod's state machine. */
-export function nextSteps(phase: string, containers: readonly Tracked[]): Steps {
-  if (phase === 'terminating' || phase === 'expiring') return containers.every(isOver) ? { event: 'STOPPED' } : {};
+export function planContainerSteps(phase: string, containers: readonly TrackedContainer[]): ContainerSteps {
+  if (phase === 'terminating' || phase === 'expiring')
+    return containers.every(isContainerInactive) ? { event: 'STOPPED' } : {};
   if (phase === 'initializing') return initSteps(containers);
   if (phase !== 'running') return {};
-  if (containers.some((tracked) => isMain(tracked) && tracked.state.value !== 'done'))
+  if (containers.some((tracked) => isMainContainer(tracked) && tracked.state.value !== 'done'))
     return { start: [...lostSidecars(containers), ...toStart(containers)] };
   return lastSteps(containers);
 }
@@ -24,7 +25,7 @@ export function nextSteps(phase: string, containers: readonly Tracked[]): Steps 
 /**
  * The steps once the Pod's work has finished or failed. Sidecars live only as long as the containers that they serve.
  */
-function lastSteps(containers: readonly Tracked[]): Steps {
+function lastSteps(containers: readonly TrackedContainer[]): ContainerSteps {
   const sidecars = containers.filter((tracked) => tracked.isSidecar && tracked.state.value !== 'done');
   if (sidecars.length === 0) return { event: 'ALL_DONE' };
   return { stop: sidecars.filter((tracked) => tracked.state.value !== 'stopping') };
@@ -34,11 +35,11 @@ function lastSteps(containers: readonly Tracked[]): Steps {
  * Init containers run one after another. A sidecar lets the next one begin once it has started; if it exits later, it
  * is restarted and blocks no other container.
  */
-function initSteps(containers: readonly Tracked[]): Steps {
+function initSteps(containers: readonly TrackedContainer[]): ContainerSteps {
   // In a new sandbox init containers do not run if all main containers are done.
-  if (containers.filter(isMain).every(({ state }) => state.value === 'done')) return { event: 'INITIALIZED' };
+  if (containers.filter(isMainContainer).every(({ state }) => state.value === 'done')) return { event: 'INITIALIZED' };
   const inOrder = containers.filter((candidate) => candidate.isInit);
-  if (inOrder.some((one) => !one.isSidecar && one.state.value === 'done' && !hasSucceeded(one)))
+  if (inOrder.some((one) => !one.isSidecar && one.state.value === 'done' && !hasContainerSucceeded(one)))
     return lastSteps(containers);
   for (const [index, tracked] of inOrder.entries()) {
     if (tracked.isSidecar && tracked.state.value === 'running' && tracked.started) continue;
@@ -50,15 +51,15 @@ function initSteps(containers: readonly Tracked[]): Steps {
 }
 
 /** The sidecars that should already be running, but were removed or never started while the node was down. */
-const lostSidecars = (containers: readonly Tracked[]): Tracked[] =>
+const lostSidecars = (containers: readonly TrackedContainer[]): TrackedContainer[] =>
   containers.filter(({ isSidecar, state }) => isSidecar && state.value === 'waiting');
 
 /**
  * The main containers that may start now. They start together, but a postStart hook holds back those after it, as in
  * Kubernetes, where service meshes rely on that.
  */
-function toStart(containers: readonly Tracked[]): Tracked[] {
-  const main = containers.filter(isMain);
+function toStart(containers: readonly TrackedContainer[]): TrackedContainer[] {
+  const main = containers.filter(isMainContainer);
   const holding = main.findIndex(
     ({ isPastHook, state }) => !isPastHook && ['waiting', 'creating', 'running'].includes(state.value),
   );
@@ -69,9 +70,9 @@ function toStart(containers: readonly Tracked[]): Tracked[] {
  * Whether a container may be stopped now. A sidecar stops after the containers it serves, and after the sidecars that
  * were started later (KEP-753).
  */
-export function isItsTurn(containers: readonly Tracked[], one: Tracked): boolean {
+export function mayStopContainerNow(containers: readonly TrackedContainer[], one: TrackedContainer): boolean {
   if (!one.isSidecar) return true;
   const after = containers.slice(containers.indexOf(one) + 1);
   const served = containers.filter((other) => !other.isSidecar);
-  return [...served, ...after].every((other) => isOver(other) || other.current?.state === 'exited');
+  return [...served, ...after].every((other) => isContainerInactive(other) || other.current?.state === 'exited');
 }

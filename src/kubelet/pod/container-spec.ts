@@ -2,21 +2,27 @@
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { ContainerMount, ContainerSpec } from '#src/base/ports/runtime.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
-import type { Granted } from '../device-plugins/allocations.ts';
-import { devicesFor, type PodDevices } from '../devices.ts';
-import { environmentOf, expand, type PodFacts, type References, resourcesOf } from '../spec/environment.ts';
+import type { GrantedDevices } from '../device-plugins/allocations.ts';
+import { cdiDevicesOfContainer, type PodDevices } from '../devices.ts';
+import {
+  buildContainerEnvironment,
+  containerRuntimeResources,
+  type DownwardApiValues,
+  expandEnvReferences,
+  type PodReferences,
+} from '../spec/environment.ts';
 import type { ResolvedContainer } from '../spec/resolve.ts';
-import { type ContainerDefaults, oomScoreOf, securityOf } from '../spec/security.ts';
-import { mountsOf, volumeDevicesOf } from './mounts.ts';
+import { type ContainerDefaults, oomScoreOf, resolveContainerSecurity } from '../spec/security.ts';
+import { buildContainerMounts, volumeDevicesOf } from './mounts.ts';
 
 const ENV_FILE_BYTES_MAX = 1024 * 1024;
 
-export interface SpecSources {
+export interface ContainerSpecSources {
   pod: Pod;
   spec: ResolvedContainer;
   attempt: number;
-  facts: PodFacts;
-  references: References;
+  facts: DownwardApiValues;
+  references: PodReferences;
   volumes: () => Map<string, string>;
   devices: () => Promise<PodDevices>;
   labels: Record<string, string>;
@@ -25,8 +31,8 @@ export interface SpecSources {
 }
 
 /** Builds the runtime's ContainerSpec. Faults: KUBELET_CONFIG (CreateContainerConfigError). */
-export async function containerSpec(
-  sources: SpecSources,
+export async function buildContainerSpec(
+  sources: ContainerSpecSources,
   from: {
     imageUser: string;
     memoryBytes: number;
@@ -34,22 +40,22 @@ export async function containerSpec(
     cover: (mounts: ContainerMount[]) => Promise<ContainerMount[]>;
     readFile: Volumes['readFile'];
     /** Returns the changes that device plug-ins request. The Pod's own settings take precedence. */
-    grant: () => Promise<Granted | undefined>;
+    grant: () => Promise<GrantedDevices | undefined>;
   },
 ): Promise<ContainerSpec> {
   const { pod, spec, facts, references, target } = sources;
   const volumes = sources.volumes();
   const granted = await from.grant();
   const hasClaims = (spec.resources?.claims ?? []).length > 0;
-  const claimed = hasClaims ? devicesFor(spec, await sources.devices()) : [];
+  const claimed = hasClaims ? cdiDevicesOfContainer(spec, await sources.devices()) : [];
   const cdiDevices = [...new Set([...claimed, ...(granted?.cdiDevices ?? [])])];
   const readFile = async (volume: string, path: string): Promise<Uint8Array | undefined> => {
     const hostPath = volumes.get(volume);
     return hostPath === undefined ? undefined : await from.readFile({ hostPath, path, bytesMax: ENV_FILE_BYTES_MAX });
   };
-  const env = await environmentOf(spec, { pod, facts, references, readFile });
+  const env = await buildContainerEnvironment(spec, { pod, facts, references, readFile });
   const own = [...env].map(([name, value]) => ({ name, value }));
-  const mounts = await from.cover(mountsOf(pod, spec, { volumes, env }));
+  const mounts = await from.cover(buildContainerMounts(pod, spec, { volumes, env }));
   const devices = [...volumeDevicesOf(pod, spec, volumes), ...(granted?.devices ?? [])];
   const taken = new Set(mounts.map(({ containerPath }) => containerPath));
   const stopSignal = spec.lifecycle?.stopSignal;
@@ -57,16 +63,16 @@ export async function containerSpec(
     name: spec.name,
     attempt: sources.attempt,
     image: spec.image ?? '',
-    ...(spec.command ? { command: spec.command.map((part) => expand(part, env)) } : {}),
-    ...(spec.args ? { args: spec.args.map((part) => expand(part, env)) } : {}),
+    ...(spec.command ? { command: spec.command.map((part) => expandEnvReferences(part, env)) } : {}),
+    ...(spec.args ? { args: spec.args.map((part) => expandEnvReferences(part, env)) } : {}),
     ...(spec.workingDir ? { workingDir: spec.workingDir } : {}),
     env: [...(granted?.env.filter(({ name }) => !env.has(name)) ?? []), ...own],
     mounts: [...(granted?.mounts.filter(({ containerPath }) => !taken.has(containerPath)) ?? []), ...mounts],
     ...(devices.length === 0 ? {} : { devices }),
     ...(granted === undefined ? {} : { annotations: granted.annotations }),
-    resources: resourcesOf(pod, spec),
+    resources: containerRuntimeResources(pod, spec),
     ...(cdiDevices.length === 0 ? {} : { cdiDevices }),
-    ...securityOf(pod, spec, from),
+    ...resolveContainerSecurity(pod, spec, from),
     ...(from.defaults ? { processesMax: from.defaults.processesMax } : {}),
     oomScoreAdj: oomScoreOf(pod, spec, from.memoryBytes),
     ...(stopSignal === undefined ? {} : { stopSignal }),

@@ -10,14 +10,14 @@ export const DEADLINE_EXCEEDED = {
   message: 'Pod was active on the node longer than the specified deadline',
 };
 
-export interface Deadline {
+export interface PodDeadlineWatch {
   /** Checks the deadline again, since the Pod may have been given a new one. */
   look(): void;
   stop(): void;
 }
 
 /** `expire` returns whether the Pod could be terminated now, or has already ended by itself. */
-export function watchDeadline(clock: Clock, pod: () => Pod, expire: () => boolean): Deadline {
+export function watchPodDeadline(clock: Clock, pod: () => Pod, expire: () => boolean): PodDeadlineWatch {
   let timer: Timer | undefined;
   let dueMs: number | undefined;
   const fire = (): void => {

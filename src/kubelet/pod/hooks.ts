@@ -3,9 +3,9 @@ import type { LifecycleHandler } from '#src/api/objects/container.ts';
 import { Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
-import type { KubeletParts } from '../parts.ts';
+import type { KubeletDependencies } from '../parts.ts';
 import { httpTargetOf } from '../spec/resolve.ts';
-import { runCommand } from './run-command.ts';
+import { runContainerCommand } from './run-command.ts';
 
 interface HookOptions {
   container: RuntimeContainerState;
@@ -15,14 +15,22 @@ interface HookOptions {
 }
 
 /** Runs a hook. Resolves when it has completed, and rejects with the cause if it fails. */
-export async function runHook(kubelet: KubeletParts, hook: LifecycleHandler, options: HookOptions): Promise<void> {
+export async function runLifecycleHook(
+  kubelet: KubeletDependencies,
+  hook: LifecycleHandler,
+  options: HookOptions,
+): Promise<void> {
   const { container, limitMs } = options;
   if (hook.sleep) {
     const wantedMs = hook.sleep.seconds * 1000;
     await pause(kubelet.clock, Math.min(limitMs, wantedMs));
   } else if (hook.exec) {
     const command = hook.exec.command ?? [];
-    const { exitCode, isLate } = await runCommand(kubelet, { containerId: container.id, command, timeoutMs: limitMs });
+    const { exitCode, isLate } = await runContainerCommand(kubelet, {
+      containerId: container.id,
+      command,
+      timeoutMs: limitMs,
+    });
     if (isLate) throw new Fault('KUBELET_HOOK', `command '${command.join(' ')}' did not end in time`, 'never');
     if (exitCode !== 0)
       throw new Fault('KUBELET_HOOK', `command '${command.join(' ')}' exited with ${exitCode}`, 'never');

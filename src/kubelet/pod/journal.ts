@@ -4,15 +4,15 @@ import type { Clock } from '#src/base/ports/clock.ts';
 
 const TRANSITIONS_KEPT = 20;
 
-export interface Transition {
+export interface PodJournalEntry {
   at: string;
   event: string;
   from: string;
   to: string;
 }
 
-export class Journal {
-  readonly transitions: Transition[] = [];
+export class PodTransitionJournal {
+  readonly transitions: PodJournalEntry[] = [];
   readonly #clock: Clock;
 
   constructor(clock: Clock) {

@@ -5,10 +5,10 @@
  */
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
-import type { KubeletParts } from '../parts.ts';
+import type { KubeletDependencies } from '../parts.ts';
 import type { PodSandbox } from './pod-sandbox.ts';
-import type { PodSide } from './pod-side.ts';
-import type { Tracked } from './tracked.ts';
+import type { PodWorkerContext } from './pod-side.ts';
+import type { TrackedContainer } from './tracked.ts';
 
 const CHECK_MS = 2000;
 /**
@@ -26,25 +26,25 @@ const AGAIN_MS = 60_000;
 type FileSystems = ReadonlyMap<string, string | undefined>;
 
 export class MountWatch {
-  readonly #kubelet: KubeletParts;
-  readonly #pod: PodSide;
+  readonly #kubelet: KubeletDependencies;
+  readonly #pod: PodWorkerContext;
   readonly #sandbox: PodSandbox;
   /** The file systems that each container had when it last started. */
-  readonly #startedOn = new Map<Tracked, FileSystems>();
+  readonly #startedOn = new Map<TrackedContainer, FileSystems>();
   /** The containers that were adopted while no API server responded, so that their volumes are not known yet. */
-  readonly #unknown = new Set<Tracked>();
+  readonly #unknown = new Set<TrackedContainer>();
   /** The time at which a volume of each container last failed. */
-  readonly #failedMs = new Map<Tracked, number>();
+  readonly #failedMs = new Map<TrackedContainer, number>();
   #timer: Timer | undefined;
 
-  constructor(kubelet: KubeletParts, pod: PodSide, sandbox: PodSandbox) {
+  constructor(kubelet: KubeletDependencies, pod: PodWorkerContext, sandbox: PodSandbox) {
     this.#kubelet = kubelet;
     this.#pod = pod;
     this.#sandbox = sandbox;
   }
 
   /** Starts watching a container that kept running from an earlier process of this node. */
-  adopt(tracked: Tracked): void {
+  adopt(tracked: TrackedContainer): void {
     const { csi } = this.#kubelet;
     if (csi !== undefined && this.#sandbox.lacksVolumes) {
       this.#unknown.add(tracked);
@@ -55,7 +55,7 @@ export class MountWatch {
   }
 
   /** Remounts missing volumes before a container starts. Faults: KUBELET_VOLUME if the container must not start. */
-  async beforeStart(tracked: Tracked): Promise<void> {
+  async beforeStart(tracked: TrackedContainer): Promise<void> {
     const { csi } = this.#kubelet;
     if (csi === undefined) return;
     this.#unknown.delete(tracked);
@@ -74,7 +74,7 @@ export class MountWatch {
   }
 
   /** Restarts the container if one of its volumes is not the file system that it started with. */
-  check(tracked: Tracked): void {
+  check(tracked: TrackedContainer): void {
     const { value: state, context } = tracked.state;
     // A container in back-off has probably exited because of the volume, and need not wait out its back-off.
     const failed = ['running', 'backoff'].includes(state) ? this.#failedVolume(tracked) : undefined;
@@ -95,7 +95,7 @@ export class MountWatch {
   }
 
   /** A message about the first volume that is not the file system that the container started with. */
-  #failedVolume(tracked: Tracked): string | undefined {
+  #failedVolume(tracked: TrackedContainer): string | undefined {
     for (const [name, before] of this.#startedOn.get(tracked) ?? []) {
       const path = this.#sandbox.volumes.get(name);
       const now = path === undefined ? undefined : this.#kubelet.csi?.mountedAt(path);
@@ -105,19 +105,19 @@ export class MountWatch {
   }
 
   /** Reports a volume failure, once per failure. */
-  #report(tracked: Tracked, message: string): void {
+  #report(tracked: TrackedContainer, message: string): void {
     this.#startedOn.delete(tracked);
     this.#failedMs.set(tracked, this.#kubelet.clock.monotonicMs());
     this.#pod.reports.event('Warning', 'VolumeFailed', message, tracked);
   }
 
   /** The container's volumes that a driver has mounted, with their paths on this host. */
-  #volumesOf({ spec }: Tracked): [name: string, path: string][] {
+  #volumesOf({ spec }: TrackedContainer): [name: string, path: string][] {
     const used = new Set([...(spec.volumeMounts ?? []), ...(spec.volumeDevices ?? [])].map(({ name }) => name));
     return [...this.#sandbox.volumes].filter(([name, path]) => used.has(name) && this.#kubelet.csi?.isWatched(path));
   }
 
-  #watch(tracked: Tracked, fileSystems: FileSystems): void {
+  #watch(tracked: TrackedContainer, fileSystems: FileSystems): void {
     if (fileSystems.size === 0) return;
     this.#startedOn.set(tracked, fileSystems);
     this.#lookLater();

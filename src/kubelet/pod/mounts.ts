@@ -4,7 +4,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Volume } from '#src/api/objects/volume.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { ContainerMount, ContainerSpec } from '#src/base/ports/runtime.ts';
-import { expandAll } from '../spec/environment.ts';
+import { expandSubPathExpr } from '../spec/environment.ts';
 
 /**
  * Whether the node writes a volume's files from API objects. Such volumes are read-only, because a change would affect
@@ -31,7 +31,7 @@ export function volumeDevicesOf(
 }
 
 /** The mounts of a container. `volumes` maps each volume to its path on this host. Faults: KUBELET_CONFIG. */
-export function mountsOf(
+export function buildContainerMounts(
   pod: Pod,
   container: Container,
   { volumes, env }: { volumes: ReadonlyMap<string, string>; env: ReadonlyMap<string, string> },
@@ -39,7 +39,7 @@ export function mountsOf(
   return (container.volumeMounts ?? []).map((mount) => {
     const hostPath = volumes.get(mount.name);
     if (hostPath === undefined) throw new Fault('KUBELET_CONFIG', `volume "${mount.name}" is not mounted yet`, 'later');
-    const subPath = mount.subPathExpr ? expandAll(mount.subPathExpr, env) : mount.subPath;
+    const subPath = mount.subPathExpr ? expandSubPathExpr(mount.subPathExpr, env) : mount.subPath;
     if (subPath?.startsWith('/') || subPath?.split('/').includes('..'))
       throw new Fault('KUBELET_CONFIG', `subPath "${subPath}" must be a path below the volume, without ".."`, 'later');
     const propagation = mount.mountPropagation;

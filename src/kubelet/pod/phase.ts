@@ -36,7 +36,7 @@ const hasStartedOnce = ({ current, previous }: ContainerFacts): boolean =>
  * schedulers treat a finished Pod's resources as free while its sidecar may still be working. It must not be later,
  * because a Job waits for the final phase of a deleted Pod, even one whose containers never started.
  */
-export function phaseOf({ pod, machine, containers, initialized, ending }: PodFacts): string {
+export function computePodPhase({ pod, machine, containers, initialized, ending }: PodFacts): string {
   // Succeeded and Failed are final, whichever component wrote them.
   if (isPodTerminal(pod)) return pod.status?.phase ?? 'Failed';
   const main = containers.filter(({ isInit, isEphemeral }) => !isInit && !isEphemeral);

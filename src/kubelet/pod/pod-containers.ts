@@ -9,41 +9,41 @@ import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { RuntimeView } from '../runtime-view.ts';
 import { resolveContainer } from '../spec/resolve.ts';
-import { isItsTurn } from './container-order.ts';
-import { runHook } from './hooks.ts';
+import { mayStopContainerNow } from './container-order.ts';
+import { runLifecycleHook } from './hooks.ts';
 import { MountWatch } from './mount-watch.ts';
-import { runContainer } from './start-container.ts';
-import { endBegunBefore, Stop } from './stop-container.ts';
-import type { KubeletParts } from '../parts.ts';
-import type { Tracked } from './tracked.ts';
+import { pullAndStartContainer } from './start-container.ts';
+import { ContainerStopper, resumedGraceDeadlineMs } from './stop-container.ts';
+import type { KubeletDependencies } from '../parts.ts';
+import type { TrackedContainer } from './tracked.ts';
 import type { PodSandbox } from './pod-sandbox.ts';
-import { labelsOf, type PodSide } from './pod-side.ts';
-import { startProbes } from './probes.ts';
+import { type PodWorkerContext, runtimeLabelsOfPod } from './pod-side.ts';
+import { startContainerProbes } from './probes.ts';
 
 /** The timeout of a postStart hook, after which its container is given up. Kubernetes has no such limit, and hangs. */
 const POST_START_MS_MAX = 600_000;
 const GRACE_SECONDS_DEFAULT = 30;
 /** The minimum grace period. As in Kubernetes, a container gets its stop signal even if its Pod has no grace period. */
-export const GRACE_SECONDS_MIN = 1;
+export const CONTAINER_GRACE_SECONDS_MIN = 1;
 
 export class PodContainers {
-  readonly #kubelet: KubeletParts;
-  readonly #pod: PodSide;
+  readonly #kubelet: KubeletDependencies;
+  readonly #pod: PodWorkerContext;
   readonly #sandbox: PodSandbox;
   readonly #mounts: MountWatch;
   /** The wall-clock deadline in ms of a termination that began before this process started. */
   readonly #dueMs: number | undefined;
 
-  constructor(kubelet: KubeletParts, pod: PodSide, sandbox: PodSandbox) {
+  constructor(kubelet: KubeletDependencies, pod: PodWorkerContext, sandbox: PodSandbox) {
     this.#kubelet = kubelet;
     this.#pod = pod;
     this.#sandbox = sandbox;
     this.#mounts = new MountWatch(kubelet, pod, sandbox);
-    this.#dueMs = endBegunBefore(pod.pod);
+    this.#dueMs = resumedGraceDeadlineMs(pod.pod);
   }
 
   /** Resumes what was in progress in an earlier process of this node. */
-  resume(tracked: Tracked): void {
+  resume(tracked: TrackedContainer): void {
     const { state, current } = tracked;
     if (state.value === 'running' && current) {
       this.#mounts.adopt(tracked);
@@ -85,7 +85,7 @@ export class PodContainers {
    * Handles a container that was removed without this node's knowledge (`docker rm -f`), and whose exit was not
    * reported.
    */
-  #vanished(tracked: Tracked): void {
+  #vanished(tracked: TrackedContainer): void {
     if (!tracked.current || tracked.current.state === 'exited') return;
     this.exited(tracked, {
       ...tracked.current,
@@ -108,13 +108,13 @@ export class PodContainers {
   }
 
   /** Applies a new container spec. A container whose image has changed is recreated, whatever its restart policy. */
-  takeSpec(tracked: Tracked, spec: Container): void {
+  takeSpec(tracked: TrackedContainer, spec: Container): void {
     const isImageNew = tracked.spec.image !== spec.image;
     tracked.spec = resolveContainer(spec);
     if (isImageNew) this.#replaceIfChanged(tracked);
   }
 
-  #replaceIfChanged(tracked: Tracked): void {
+  #replaceIfChanged(tracked: TrackedContainer): void {
     const { spec, state, current } = tracked;
     if (tracked.isEphemeral || (tracked.isInit && !tracked.isSidecar)) return;
     const isOld = state.value === 'running' && current?.image !== spec.image;
@@ -125,7 +125,7 @@ export class PodContainers {
     this.#pod.send(tracked, { type: 'CHANGED', message });
   }
 
-  perform(tracked: Tracked, intent: ContainerIntent): void {
+  perform(tracked: TrackedContainer, intent: ContainerIntent): void {
     switch (intent.kind) {
       case 'run':
         this.#pod.tasks.make(() => this.#start(tracked, intent.attempt));
@@ -154,7 +154,7 @@ export class PodContainers {
     }
   }
 
-  async #start(tracked: Tracked, attempt: number): Promise<void> {
+  async #start(tracked: TrackedContainer, attempt: number): Promise<void> {
     const sandbox = this.#sandbox.state;
     if (!sandbox) {
       // The sandbox was lost since the intent was issued. The whole Pod starts over, or ends here if it is stopping.
@@ -164,7 +164,7 @@ export class PodContainers {
     const { allocated } = tracked;
     const { promise: dismissed, resolve } = Promise.withResolvers<undefined>();
     tracked.dismiss = () => resolve(undefined);
-    const result = await runContainer(this.#kubelet, {
+    const result = await pullAndStartContainer(this.#kubelet, {
       pod: this.#pod.pod,
       spec: { ...tracked.spec, resources: allocated },
       attempt,
@@ -174,7 +174,7 @@ export class PodContainers {
       volumes: () => this.#sandbox.volumes,
       checkVolumes: () => this.#mounts.beforeStart(tracked),
       devices: () => this.#sandbox.devices(),
-      labels: labelsOf(this.#kubelet, this.#pod.pod),
+      labels: runtimeLabelsOfPod(this.#kubelet, this.#pod.pod),
       wasPulling:
         tracked.state.context.reason.startsWith('ErrImage') || tracked.state.context.reason === 'ImagePullBackOff',
       dismissed,
@@ -211,7 +211,7 @@ export class PodContainers {
   }
 
   /** Records a new attempt that the runtime has created. */
-  #take(tracked: Tracked, state: RuntimeContainerState): void {
+  #take(tracked: TrackedContainer, state: RuntimeContainerState): void {
     if (tracked.current?.state === 'exited') tracked.previous = tracked.current;
     tracked.current = state;
     tracked.knownAtMs = this.#kubelet.clock.monotonicMs();
@@ -220,7 +220,7 @@ export class PodContainers {
   }
 
   /** Runs a started container's postStart hook, and then starts its probes. A failed hook stops the container. */
-  async #begin(tracked: Tracked, current: RuntimeContainerState): Promise<void> {
+  async #begin(tracked: TrackedContainer, current: RuntimeContainerState): Promise<void> {
     const isThis = (): boolean =>
       !this.#pod.closed && tracked.current?.id === current.id && tracked.state.value === 'running';
     const hook = tracked.spec.lifecycle?.postStart;
@@ -229,7 +229,7 @@ export class PodContainers {
       let failure: string | undefined;
       try {
         const options = { container: current, podIp, limitMs: POST_START_MS_MAX };
-        await runHook(this.#kubelet, hook, options);
+        await runLifecycleHook(this.#kubelet, hook, options);
       } catch (error) {
         failure = errorMessageOf(error);
       }
@@ -250,16 +250,16 @@ export class PodContainers {
   }
 
   /** The running container whose processes an ephemeral container targets. */
-  #targetOf({ spec, isEphemeral }: Tracked): string | undefined {
+  #targetOf({ spec, isEphemeral }: TrackedContainer): string | undefined {
     const name = isEphemeral ? (spec as EphemeralContainer).targetContainerName : undefined;
     const target = name ? this.#pod.containers.find((one) => one.spec.name === name)?.current : undefined;
     return target?.state === 'running' ? target.id : undefined;
   }
 
-  #probe(tracked: Tracked, current: RuntimeContainerState): void {
+  #probe(tracked: TrackedContainer, current: RuntimeContainerState): void {
     tracked.prober?.stop();
     const { clock, runtime, prober } = this.#kubelet;
-    tracked.prober = startProbes({
+    tracked.prober = startContainerProbes({
       clock,
       runtime,
       prober,
@@ -297,7 +297,7 @@ export class PodContainers {
     });
   }
 
-  #stop(tracked: Tracked, why: string): void {
+  #stop(tracked: TrackedContainer, why: string): void {
     const { current } = tracked;
     // The container is still being created. #start stops the resulting container, or reports that none was created.
     if (current?.state !== 'running') {
@@ -311,25 +311,25 @@ export class PodContainers {
       metadata.deletionGracePeriodSeconds ?? tracked.probeGraceSeconds ?? spec?.terminationGracePeriodSeconds;
     tracked.probeGraceSeconds = undefined;
     tracked.stop?.cancel();
-    tracked.stop = new Stop(this.#kubelet, {
+    tracked.stop = new ContainerStopper(this.#kubelet, {
       spec: tracked.spec,
       container: current,
       causeSaved: this.#pod.stops.saved,
-      graceMs: Math.max(Number(grace ?? GRACE_SECONDS_DEFAULT), GRACE_SECONDS_MIN) * 1000,
+      graceMs: Math.max(Number(grace ?? GRACE_SECONDS_DEFAULT), CONTAINER_GRACE_SECONDS_MIN) * 1000,
       leftMs: this.#dueMs === undefined ? undefined : this.#dueMs - this.#kubelet.clock.wallMs(),
       podIp: this.#pod.reports.facts().podIp ?? this.#kubelet.config.hostIp,
-      isItsTurn: () => why !== '' || isItsTurn(this.#pod.containers, tracked),
+      isItsTurn: () => why !== '' || mayStopContainerNow(this.#pod.containers, tracked),
       event: (type, reason, message) => this.#pod.reports.event(type, reason, message, tracked),
       gone: () => this.#vanished(tracked),
     });
   }
 
-  exited(tracked: Tracked, state: RuntimeContainerState): void {
+  exited(tracked: TrackedContainer, state: RuntimeContainerState): void {
     tracked.current = state;
     this.#ended(tracked, state);
   }
 
-  #ended(tracked: Tracked, state: RuntimeContainerState, why?: { reason: string; message: string }): void {
+  #ended(tracked: TrackedContainer, state: RuntimeContainerState, why?: { reason: string; message: string }): void {
     tracked.prober?.stop();
     tracked.stop?.cancel();
     tracked.stop = undefined;

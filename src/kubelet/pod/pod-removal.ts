@@ -3,28 +3,28 @@ import { isApiError } from '#src/api/api-error.ts';
 import { formatTime } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
-import type { KubeletParts } from '../parts.ts';
+import type { KubeletDependencies } from '../parts.ts';
 import type { PodSandbox } from './pod-sandbox.ts';
 import type { PodTasks } from './pod-tasks.ts';
-import { loseSandbox, type Tracked } from './tracked.ts';
+import { resetAfterSandboxLoss, type TrackedContainer } from './tracked.ts';
 
 const FORGET_RETRY_MS = 1000;
 
 /** A copy of the Pod as if it had been deleted in the API. */
-export function deletedPod(pod: Pod, graceSeconds: number, wallMs: number): Pod {
+export function markPodDeleted(pod: Pod, graceSeconds: number, wallMs: number): Pod {
   const { metadata } = pod;
   const deletionGracePeriodSeconds = Math.min(metadata.deletionGracePeriodSeconds ?? Infinity, graceSeconds);
   return { ...pod, metadata: { ...metadata, deletionTimestamp: formatTime(wallMs), deletionGracePeriodSeconds } };
 }
 
 export class PodRemoval {
-  readonly #kubelet: KubeletParts;
+  readonly #kubelet: KubeletDependencies;
   readonly #sandbox: PodSandbox;
   readonly #tasks: PodTasks;
   #timer: Timer | undefined;
   #stopped = false;
 
-  constructor(kubelet: KubeletParts, sandbox: PodSandbox, tasks: PodTasks) {
+  constructor(kubelet: KubeletDependencies, sandbox: PodSandbox, tasks: PodTasks) {
     this.#kubelet = kubelet;
     this.#sandbox = sandbox;
     this.#tasks = tasks;
@@ -39,9 +39,9 @@ export class PodRemoval {
     if (isEvicted && !this.#sandbox.isReady) await this.#sandbox.cleanUp();
   }
 
-  async dropSandbox(containers: readonly Tracked[]): Promise<void> {
+  async dropSandbox(containers: readonly TrackedContainer[]): Promise<void> {
     const end = this.#sandbox.forget();
-    for (const tracked of containers) loseSandbox(tracked);
+    for (const tracked of containers) resetAfterSandboxLoss(tracked);
     await end();
   }
 
@@ -52,7 +52,7 @@ export class PodRemoval {
 
   /** Deletes the Pod from the API, retrying until it gets a response, and then calls `forgotten`. */
   async forget(pod: Pod, forgotten: () => void): Promise<void> {
-    if (await deleteFromApi(this.#kubelet, pod)) forgotten();
+    if (await deletePodFromApi(this.#kubelet, pod)) forgotten();
     else if (!this.#stopped)
       this.#timer = this.#kubelet.clock.after(FORGET_RETRY_MS, () =>
         this.#tasks.run(() => this.forget(pod, forgotten)),
@@ -69,7 +69,7 @@ export class PodRemoval {
  * Deletes a Pod from the API with a grace period of 0, once nothing of it is left on its node. Returns false if the API
  * does not respond, so that the caller must retry.
  */
-export async function deleteFromApi({ client, log }: KubeletParts, { metadata }: Pod): Promise<boolean> {
+export async function deletePodFromApi({ client, log }: KubeletDependencies, { metadata }: Pod): Promise<boolean> {
   const { namespace = '', name = '', uid = '' } = metadata;
   try {
     await client.delete({ group: '', version: 'v1', resource: 'pods' }, name, {

@@ -5,13 +5,13 @@ import type { Pod, PodStatus } from '#src/api/objects/pod.ts';
 import { ipv6AddressFor } from '#src/api/second-family.ts';
 import type { SandboxState } from '#src/base/ports/runtime.ts';
 import { allocatableOf } from '../config.ts';
-import type { KubeletParts } from '../parts.ts';
-import type { PodFacts, References } from '../spec/environment.ts';
-import { type Ending, podStatus, type ResizeView, sameStatus } from './status.ts';
-import { isInitialized, type Tracked, viewOf } from './tracked.ts';
+import type { KubeletDependencies } from '../parts.ts';
+import type { DownwardApiValues, PodReferences } from '../spec/environment.ts';
+import { buildPodStatus, isSamePodStatus, type PodTerminationReason, type ResizeView } from './status.ts';
+import { isPodInitialized, toContainerView, type TrackedContainer } from './tracked.ts';
 
 /** Accessors for the Pod that the reports are about; they are called again for each report. */
-export interface Subject {
+export interface PodReportSource {
   pod: () => Pod;
   sandbox: () => SandboxState | undefined;
 }
@@ -27,15 +27,15 @@ function hasRestarted(before: PodStatus | undefined, { containerStatuses = [] }:
 }
 
 export class PodReports {
-  readonly #kubelet: KubeletParts;
-  readonly #subject: Subject;
+  readonly #kubelet: KubeletDependencies;
+  readonly #subject: PodReportSource;
 
-  constructor(kubelet: KubeletParts, subject: Subject) {
+  constructor(kubelet: KubeletDependencies, subject: PodReportSource) {
     this.#kubelet = kubelet;
     this.#subject = subject;
   }
 
-  event(type: 'Normal' | 'Warning', reason: string, message: string, tracked?: Tracked): void {
+  event(type: 'Normal' | 'Warning', reason: string, message: string, tracked?: TrackedContainer): void {
     const kind = tracked?.isInit ? 'initContainers' : tracked?.isEphemeral ? 'ephemeralContainers' : 'containers';
     this.#kubelet.events.record(
       { ...this.#subject.pod(), apiVersion: 'v1', kind: 'Pod' },
@@ -43,7 +43,7 @@ export class PodReports {
     );
   }
 
-  facts(): PodFacts {
+  facts(): DownwardApiValues {
     const { hostIp, nodeName, diskBytes = 0, secondPods } = this.#kubelet.config;
     const { cpuMillis, memoryBytes } = allocatableOf(this.#kubelet.config);
     const isOnHost = this.#subject.pod().spec?.hostNetwork === true;
@@ -58,29 +58,29 @@ export class PodReports {
     return { podIp: own, secondIp, hostIp, nodeName, allocatable };
   }
 
-  references(options?: { isLocal: boolean }): References {
+  references(options?: { isLocal: boolean }): PodReferences {
     return this.#kubelet.references(this.#subject.pod().metadata.namespace ?? '', options);
   }
 
   /** Sends the Pod's new status to the API, and returns the Pod with that status; undefined if nothing has changed. */
   status(seen: {
     machine: string;
-    containers: readonly Tracked[];
-    ending: Ending | undefined;
+    containers: readonly TrackedContainer[];
+    ending: PodTerminationReason | undefined;
     isWithdrawn: boolean;
     resize: ResizeView;
   }): Pod | undefined {
     const pod = this.#subject.pod();
-    const status = podStatus(
+    const status = buildPodStatus(
       {
         pod,
         machine: seen.machine,
-        containers: seen.containers.map(viewOf),
+        containers: seen.containers.map(toContainerView),
         podIp: this.facts().podIp,
         secondIp: this.facts().secondIp,
         hostIp: this.#kubelet.config.hostIp,
         hasSandbox: this.#subject.sandbox()?.state === 'ready',
-        initialized: isInitialized(seen.containers),
+        initialized: isPodInitialized(seen.containers),
         ending: seen.ending,
         isWithdrawn: seen.isWithdrawn,
         resize: seen.resize,
@@ -88,7 +88,7 @@ export class PodReports {
       },
       this.#kubelet.engine.idScheme,
     );
-    if (sameStatus(pod.status, status)) return undefined;
+    if (isSamePodStatus(pod.status, status)) return undefined;
     const next = { ...pod, status };
     this.#kubelet.statusWriter.write(next, hasRestarted(pod.status, status));
     return next;

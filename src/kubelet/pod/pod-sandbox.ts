@@ -5,15 +5,15 @@ import type { Timer } from '#src/base/ports/clock.ts';
 import type { SandboxState } from '#src/base/ports/runtime.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { NO_DEVICES, type PodDevices } from '../devices.ts';
-import type { KubeletParts } from '../parts.ts';
+import type { KubeletDependencies } from '../parts.ts';
 import { lostSandboxes, type RuntimeView } from '../runtime-view.ts';
-import { refusedField } from '../spec/refused-fields.ts';
-import { usedVolumes } from '../spec/resolve.ts';
-import { isStatic } from '../static-pods.ts';
+import { findUnsupportedPodField } from '../spec/refused-fields.ts';
+import { requiredVolumeNames } from '../spec/resolve.ts';
+import { isStaticPod } from '../static-pods.ts';
 import { createPodTokens, type PodTokens } from '../volumes/tokens.ts';
-import { labelsOf, type PodSide } from './pod-side.ts';
-import { getImage } from '../pull.ts';
-import { sandboxSpec } from '../spec/sandbox-spec.ts';
+import { type PodWorkerContext, runtimeLabelsOfPod } from './pod-side.ts';
+import { ensurePodImage } from '../pull.ts';
+import { buildSandboxSpec } from '../spec/sandbox-spec.ts';
 import { mountVolumes, type MountedVolumes, type VolumeSources } from '../volumes/volumes.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
@@ -50,8 +50,8 @@ const CONNECT_MS_MAX = 600_000;
 const LAST_SENT_MS = 500;
 
 export class PodSandbox {
-  readonly #kubelet: KubeletParts;
-  readonly #pod: PodSide;
+  readonly #kubelet: KubeletDependencies;
+  readonly #pod: PodWorkerContext;
   #state: SandboxState | undefined;
   /**
    * The Pod's lost sandboxes. Their exited containers are kept for their logs (`kubectl logs --previous`) until the
@@ -66,7 +66,7 @@ export class PodSandbox {
   readonly #tokens: PodTokens;
 
   /** `seen` holds everything that the runtime has of this Pod. */
-  constructor(kubelet: KubeletParts, pod: PodSide, seen: RuntimeView) {
+  constructor(kubelet: KubeletDependencies, pod: PodWorkerContext, seen: RuntimeView) {
     this.#kubelet = kubelet;
     this.#pod = pod;
     const [newest, ...others] = seen.sandboxes.toSorted(
@@ -143,7 +143,7 @@ export class PodSandbox {
   }
 
   #makeFolder(): Promise<void> {
-    return this.#kubelet.volumes.makePodFolder({ podUid: this.#pod.uid, isStatic: isStatic(this.#pod.pod) });
+    return this.#kubelet.volumes.makePodFolder({ podUid: this.#pod.uid, isStatic: isStaticPod(this.#pod.pod) });
   }
 
   /**
@@ -158,7 +158,7 @@ export class PodSandbox {
     const from: VolumeSources = {
       facts: side.reports.facts(),
       references,
-      getImage: (image, policy) => getImage(this.#kubelet, { pod, image, policy, references, event }),
+      getImage: (image, policy) => ensurePodImage(this.#kubelet, { pod, image, policy, references, event }),
       tokens: this.#tokens,
       csi: this.#kubelet.csi,
       folders: this.#kubelet.folders,
@@ -185,7 +185,7 @@ export class PodSandbox {
 
   /** True if a volume could not be mounted for a Pod that has its sandbox. */
   get lacksVolumes(): boolean {
-    return [...usedVolumes(this.#pod.pod)].some((name) => !this.#mounted.paths.has(name));
+    return [...requiredVolumeNames(this.#pod.pod)].some((name) => !this.#mounted.paths.has(name));
   }
 
   /**
@@ -227,12 +227,12 @@ export class PodSandbox {
     const { pod, uid } = this.#pod;
     try {
       await this.#endEarlier();
-      const refused = refusedField(pod, this.#kubelet.engine.containers);
+      const refused = findUnsupportedPodField(pod, this.#kubelet.engine.containers);
       if (refused !== undefined)
         throw new Fault(refused.startsWith('spec.volumes') ? 'KUBELET_VOLUME' : 'KUBELET_SANDBOX', refused, 'never');
       const podIp = pod.spec?.hostNetwork ? undefined : addresses.take(uid);
       const nameServer = await config.nameServer?.();
-      const spec = sandboxSpec(pod, {
+      const spec = buildSandboxSpec(pod, {
         attempt,
         podIp,
         secondPods: config.secondPods,
@@ -241,7 +241,7 @@ export class PodSandbox {
         answersNames: config.answersNames?.() ?? true,
         nameServer,
         handler: await this.#handler(),
-        labels: labelsOf(this.#kubelet, this.#pod.pod),
+        labels: runtimeLabelsOfPod(this.#kubelet, this.#pod.pod),
       });
       await this.#makeFolder();
       this.#devices = await this.#kubelet.devices.prepare(pod);

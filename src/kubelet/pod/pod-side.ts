@@ -2,30 +2,30 @@
 import type { ContainerEvent } from '#actors/container/container.ts';
 import type { PodEvent } from '#actors/pod/pod.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import type { KubeletParts } from '../parts.ts';
-import { isStatic } from '../static-pods.ts';
+import type { KubeletDependencies } from '../parts.ts';
+import { isStaticPod } from '../static-pods.ts';
 import type { PodReports } from './pod-reports.ts';
 import type { PodTasks } from './pod-tasks.ts';
-import type { Ending } from './status.ts';
+import type { PodTerminationReason } from './status.ts';
 import type { StopRecord } from './stop-record.ts';
-import type { Tracked } from './tracked.ts';
+import type { TrackedContainer } from './tracked.ts';
 
-export interface PodSide {
+export interface PodWorkerContext {
   readonly uid: string;
   readonly pod: Pod;
-  readonly containers: readonly Tracked[];
+  readonly containers: readonly TrackedContainer[];
   /** True once the worker has finished and nothing is left to do. */
   readonly closed: boolean;
   /** The state of the Pod's state machine. */
   readonly phase: string;
   readonly reports: PodReports;
   readonly tasks: PodTasks;
-  readonly ending: PodEnding;
+  readonly ending: EarlyPodTermination;
   readonly stops: StopRecord;
   /** Sends an event to the Pod's state machine. */
   dispatch(event: PodEvent): void;
   /** Sends an event to a container's state machine. */
-  send(tracked: Tracked, event: ContainerEvent): void;
+  send(tracked: TrackedContainer, event: ContainerEvent): void;
   /** Re-evaluates the other containers, which may be waiting for what has just happened. */
   progress(): void;
   /** Reports the Pod's status, which may have changed. */
@@ -33,7 +33,7 @@ export interface PodSide {
 }
 
 /** The labels by which the runtime's sandboxes and containers are found again. */
-export function labelsOf({ config }: KubeletParts, { metadata }: Pod): Record<string, string> {
+export function runtimeLabelsOfPod({ config }: KubeletDependencies, { metadata }: Pod): Record<string, string> {
   return {
     'io.kubernetes.pod.uid': metadata.uid ?? '',
     'io.kubernetes.pod.name': metadata.name ?? '',
@@ -43,7 +43,7 @@ export function labelsOf({ config }: KubeletParts, { metadata }: Pod): Record<st
   };
 }
 
-export const EVICTED = 'Evicted';
+export const POD_EVICTED_REASON = 'Evicted';
 /** The states of the Pod's state machine in which the Pod has ended, or is about to. */
 const ENDED = ['finished', 'terminating', 'cleaning', 'cleaningLater', 'gone'];
 
@@ -54,41 +54,41 @@ interface Stoppable {
 }
 
 /** Terminates a Pod early: because its deadline has passed, the node is under pressure, or the node rejects it. */
-export class PodEnding {
-  readonly #pod: PodSide;
+export class EarlyPodTermination {
+  readonly #pod: PodWorkerContext;
   readonly #containers: Stoppable;
-  #reason: Ending | undefined;
+  #reason: PodTerminationReason | undefined;
 
-  constructor(pod: PodSide, containers: Stoppable) {
+  constructor(pod: PodWorkerContext, containers: Stoppable) {
     this.#pod = pod;
     this.#containers = containers;
     this.#reason = pod.stops.pod?.ending;
   }
 
   /** The reason why the Pod is terminated early. */
-  get reason(): Ending | undefined {
+  get reason(): PodTerminationReason | undefined {
     return this.#reason;
   }
 
   /** Terminates the Pod. Returns false if that is not possible now, between two sandboxes; the caller retries later. */
-  expire(ending: Ending, graceSeconds?: number): boolean {
+  expire(ending: PodTerminationReason, graceSeconds?: number): boolean {
     if (ENDED.includes(this.#pod.phase)) return true;
     if (this.#pod.phase === 'lost') return false;
     // The termination of a static Pod is not recorded: it starts again with its node, since no controller would replace
     // it.
-    if (this.#reason === undefined && !isStatic(this.#pod.pod)) this.#pod.stops.recordPod(ending, graceSeconds);
+    if (this.#reason === undefined && !isStaticPod(this.#pod.pod)) this.#pod.stops.recordPod(ending, graceSeconds);
     this.#reason ??= ending;
     this.#pod.dispatch({ type: 'EXPIRED' });
     const isEnding = this.#pod.phase.startsWith('expir');
     if (isEnding) {
       const { reason, message } = this.#reason;
-      this.#pod.reports.event(reason === EVICTED ? 'Warning' : 'Normal', reason, message);
+      this.#pod.reports.event(reason === POD_EVICTED_REASON ? 'Warning' : 'Normal', reason, message);
     }
     return isEnding;
   }
 
   /** Terminates the Pod for a reason of the node. It then counts as failed, whatever its containers' exit codes are. */
-  endEarly(ending: Ending, graceSeconds: number): void {
+  endEarly(ending: PodTerminationReason, graceSeconds: number): void {
     if (this.#reason === undefined && this.expire(ending, graceSeconds)) this.#containers.shorten(graceSeconds);
   }
 

@@ -21,22 +21,22 @@ import { isPodTerminal } from '#src/api/pod-state.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { RuntimeView } from '../runtime-view.ts';
-import { nextSteps } from './container-order.ts';
-import { type Deadline, DEADLINE_EXCEEDED, watchDeadline } from './deadline.ts';
-import { Journal } from './journal.ts';
-import { deletedPod, PodRemoval } from './pod-removal.ts';
-import type { Claimed, KubeletParts } from '../parts.ts';
+import { planContainerSteps } from './container-order.ts';
+import { DEADLINE_EXCEEDED, type PodDeadlineWatch, watchPodDeadline } from './deadline.ts';
+import { PodTransitionJournal } from './journal.ts';
+import { markPodDeleted, PodRemoval } from './pod-removal.ts';
+import type { KubeletDependencies, ReservedResources } from '../parts.ts';
 import { PodReports } from './pod-reports.ts';
 import { PodTasks } from './pod-tasks.ts';
-import { type SizeLimits, watchSizeLimits } from './size-limits.ts';
-import { viewOf, PodResize, type WorkerView } from './resize.ts';
-import { isInitialized, stopTracking, trackContainer, trackContainers, type Tracked } from './tracked.ts';
-import { GRACE_SECONDS_MIN, PodContainers } from './pod-containers.ts';
-import { EVICTED, PodEnding, type PodSide } from './pod-side.ts';
+import { type StorageLimitWatch, watchStorageLimits } from './size-limits.ts';
+import { describePodWorker, PodResize, type PodWorkerView } from './resize.ts';
+import { isPodInitialized, stopTracking, trackContainer, trackContainers, type TrackedContainer } from './tracked.ts';
+import { CONTAINER_GRACE_SECONDS_MIN, PodContainers } from './pod-containers.ts';
+import { EarlyPodTermination, POD_EVICTED_REASON, type PodWorkerContext } from './pod-side.ts';
 import { PodSandbox } from './pod-sandbox.ts';
 import { StopRecord } from './stop-record.ts';
-import { isTaken } from '../admission.ts';
-import { isStatic } from '../static-pods.ts';
+import { tryAdmitPod } from '../admission.ts';
+import { isStaticPod } from '../static-pods.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 
 const NOT_CLEANED: ExpiringProblemKind = {
@@ -46,23 +46,23 @@ const NOT_CLEANED: ExpiringProblemKind = {
   expiresMs: 60_000,
 };
 
-export class PodWorker implements PodSide {
+export class PodWorker implements PodWorkerContext {
   readonly uid: string;
   /** True if the node has admitted this Pod, in this process or before a restart. */
   isAdmitted: boolean;
-  readonly #kubelet: KubeletParts;
+  readonly #kubelet: KubeletDependencies;
   #pod: Pod;
   #state: MachineState<PodContext>;
   readonly #sandbox: PodSandbox;
-  readonly containers: Tracked[] = [];
+  readonly containers: TrackedContainer[] = [];
   readonly #parts: PodContainers;
   readonly #resize: PodResize;
-  readonly #deadline: Deadline;
-  readonly #sizeLimits: SizeLimits;
-  readonly #journal: Journal;
+  readonly #deadline: PodDeadlineWatch;
+  readonly #sizeLimits: StorageLimitWatch;
+  readonly #journal: PodTransitionJournal;
   readonly reports: PodReports;
   #timer: Timer | undefined;
-  readonly ending: PodEnding;
+  readonly ending: EarlyPodTermination;
   readonly stops: StopRecord;
   readonly tasks: PodTasks;
   readonly #removal: PodRemoval;
@@ -72,12 +72,12 @@ export class PodWorker implements PodSide {
   #goneFromApi = false;
   #isWithdrawn = false;
 
-  constructor(kubelet: KubeletParts, pod: Pod, seen: RuntimeView) {
+  constructor(kubelet: KubeletDependencies, pod: Pod, seen: RuntimeView) {
     this.#kubelet = kubelet;
     this.#pod = pod;
     this.uid = pod.metadata.uid ?? '';
     this.stops = new StopRecord(kubelet, this.uid);
-    this.#journal = new Journal(kubelet.clock);
+    this.#journal = new PodTransitionJournal(kubelet.clock);
     this.reports = new PodReports(kubelet, { pod: () => this.#pod, sandbox: () => this.#sandbox.state });
     this.tasks = new PodTasks(kubelet.log, pod.metadata.name ?? '');
     this.#sandbox = new PodSandbox(kubelet, this, seen);
@@ -85,21 +85,21 @@ export class PodWorker implements PodSide {
     const sandbox = this.#sandbox.state;
     this.isAdmitted = seen.sandboxes.length > 0 || pod.status?.startTime !== undefined;
     this.#parts = new PodContainers(kubelet, this, this.#sandbox);
-    this.ending = new PodEnding(this, this.#parts);
+    this.ending = new EarlyPodTermination(this, this.#parts);
     this.#resize = new PodResize(kubelet, this);
-    this.#deadline = watchDeadline(
+    this.#deadline = watchPodDeadline(
       kubelet.clock,
       () => this.#pod,
       () => this.ending.expire(DEADLINE_EXCEEDED),
     );
-    this.#sizeLimits = watchSizeLimits({
+    this.#sizeLimits = watchStorageLimits({
       ...kubelet,
       pod: () => this.#pod,
       containers: () => this.#running(),
       // The eviction has no grace period, because all Pods share the disk.
       evict: ({ signal, message }) => {
         kubelet.metrics.evicted(signal);
-        this.ending.endEarly({ reason: EVICTED, message }, 0);
+        this.ending.endEarly({ reason: POD_EVICTED_REASON, message }, 0);
       },
     });
     this.containers.push(...trackContainers({ pod, sandboxId: sandbox?.id, seen, stops: this.stops }));
@@ -108,7 +108,7 @@ export class PodWorker implements PodSide {
       finished: isPodTerminal(pod),
       expiring: this.ending.reason !== undefined,
       sandbox: { state: sandbox?.state ?? 'absent', attempt: sandbox?.attempt ?? 0 },
-      initialized: isInitialized(this.containers),
+      initialized: isPodInitialized(this.containers),
       anyContainer: seen.containers.length > 0,
     });
   }
@@ -146,7 +146,8 @@ export class PodWorker implements PodSide {
     const { deletionTimestamp, deletionGracePeriodSeconds: grace = Infinity } = pod.metadata;
     if (deletionTimestamp !== undefined && before === undefined) this.dispatch({ type: 'DELETE' });
     // A shorter grace period also applies to containers that were already stopping for another reason.
-    if (deletionTimestamp !== undefined && grace < graceBefore) this.#parts.shorten(Math.max(grace, GRACE_SECONDS_MIN));
+    if (deletionTimestamp !== undefined && grace < graceBefore)
+      this.#parts.shorten(Math.max(grace, CONTAINER_GRACE_SECONDS_MIN));
     this.#heedPhase();
     this.report();
     this.#deadline.look();
@@ -163,11 +164,11 @@ export class PodWorker implements PodSide {
     this.#goneFromApi = true;
     // A static Pod gets its normal grace period, since removing its file is the usual way to stop it. Any other Pod
     // disappears at once only by a forced delete.
-    const graceSeconds = isStatic(this.#pod) ? Number(this.#pod.spec?.terminationGracePeriodSeconds ?? 1) : 1;
-    this.#pod = deletedPod(this.#pod, graceSeconds, this.#kubelet.clock.wallMs());
+    const graceSeconds = isStaticPod(this.#pod) ? Number(this.#pod.spec?.terminationGracePeriodSeconds ?? 1) : 1;
+    this.#pod = markPodDeleted(this.#pod, graceSeconds, this.#kubelet.clock.wallMs());
     this.dispatch({ type: 'DELETE' });
     // The Pod may already have been terminating with its full grace period.
-    this.#parts.shorten(Math.max(graceSeconds, GRACE_SECONDS_MIN));
+    this.#parts.shorten(Math.max(graceSeconds, CONTAINER_GRACE_SECONDS_MIN));
   }
 
   /** Updates the Pod from a runtime listing, after a runtime event or a periodic resync. */
@@ -186,7 +187,7 @@ export class PodWorker implements PodSide {
     }
   }
 
-  claimed(): Claimed {
+  claimed(): ReservedResources {
     return this.#resize.claimed();
   }
 
@@ -224,7 +225,7 @@ export class PodWorker implements PodSide {
     return this.#pod;
   }
 
-  containerNamed(name: string): Tracked | undefined {
+  containerNamed(name: string): TrackedContainer | undefined {
     return this.containers.find((tracked) => tracked.spec.name === name);
   }
 
@@ -260,8 +261,8 @@ export class PodWorker implements PodSide {
     await this.#removal.cleanUp();
   }
 
-  view(): WorkerView {
-    return viewOf(this, this.#journal);
+  view(): PodWorkerView {
+    return describePodWorker(this, this.#journal);
   }
 
   get closed(): boolean {
@@ -308,7 +309,7 @@ export class PodWorker implements PodSide {
   }
 
   /** Sends an event to a container's state machine. */
-  send(tracked: Tracked, event: ContainerEvent): void {
+  send(tracked: TrackedContainer, event: ContainerEvent): void {
     if (this.#closed) return;
     const { state, intents, changed } = containerStepper.step(tracked.state, event);
     if (changed) this.#journal.note(`${tracked.spec.name}.${event.type}`, tracked.state.value, state.value);
@@ -341,7 +342,7 @@ export class PodWorker implements PodSide {
   /** Acts on a container's change, which may affect the Pod and the other containers. */
   progress(): void {
     this.#parts.proceed();
-    const { start = [], stop = [], event: podEvent } = nextSteps(this.#state.value, this.containers);
+    const { start = [], stop = [], event: podEvent } = planContainerSteps(this.#state.value, this.containers);
     for (const tracked of start) this.send(tracked, { type: 'START' });
     for (const tracked of stop) this.send(tracked, { type: 'STOP' });
     if (podEvent !== undefined) this.dispatch({ type: podEvent });
@@ -393,12 +394,13 @@ export class PodWorker implements PodSide {
   }
 
   async #prepare(attempt: number): Promise<void> {
-    const isMade = (this.isAdmitted || (await isTaken(this.#kubelet, this))) && (await this.#sandbox.prepare(attempt));
+    const isMade =
+      (this.isAdmitted || (await tryAdmitPod(this.#kubelet, this))) && (await this.#sandbox.prepare(attempt));
     if (!this.#closed) this.dispatch({ type: isMade ? 'PREPARED' : 'FAILED' });
   }
 
   async #retire(): Promise<void> {
-    await this.#removal.retire((this.ending.reason ?? this.#pod.status)?.reason === EVICTED);
+    await this.#removal.retire((this.ending.reason ?? this.#pod.status)?.reason === POD_EVICTED_REASON);
     this.report();
   }
 

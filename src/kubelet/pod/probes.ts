@@ -5,7 +5,7 @@ import type { Prober } from '#src/base/ports/prober.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { httpTargetOf, portNumberOf, type ResolvedContainer } from '../spec/resolve.ts';
-import { runCommand } from './run-command.ts';
+import { runContainerCommand } from './run-command.ts';
 
 export type ProbeKind = 'startup' | 'liveness' | 'readiness';
 
@@ -54,7 +54,7 @@ interface Options {
 }
 
 async function runExec(options: Options, command: string[], timeoutMs: number): Promise<void> {
-  const { exitCode, output, isLate } = await runCommand(options, {
+  const { exitCode, output, isLate } = await runContainerCommand(options, {
     containerId: options.containerId,
     command,
     timeoutMs,
@@ -93,7 +93,7 @@ async function once(options: Options, probe: Probe): Promise<string | undefined>
 }
 
 /** Whether a probe failed because the engine is down. That says nothing about the container, which may be healthy. */
-async function isEngineAway({ runtime }: Options, error: unknown): Promise<boolean> {
+async function isEngineDown({ runtime }: Options, error: unknown): Promise<boolean> {
   if (!isFault(error, 'RUNTIME_UNAVAILABLE')) return false;
   return await runtime.ping(ENGINE_MS).then(
     () => false,
@@ -110,7 +110,7 @@ const isImpossible = (error: unknown): boolean =>
   ['RUNTIME_START_FAILED', 'RUNTIME_REFUSED', 'RUNTIME_NOT_FOUND'].some((code) => isFault(error, code));
 
 /** Starts probing a container. A kind of probe that is not configured counts as passed. */
-export function startProbes(options: Options): ContainerProbes {
+export function startContainerProbes(options: Options): ContainerProbes {
   const { clock, container, report } = options;
   const timers = new Map<ProbeKind, Timer>();
   let stopped = false;
@@ -130,7 +130,7 @@ export function startProbes(options: Options): ContainerProbes {
       try {
         warning = await once(options, probe);
       } catch (error) {
-        const isAway = await isEngineAway(options, error);
+        const isAway = await isEngineDown(options, error);
         failure = { message: errorMessageOf(error), isAway, counts: !isAway && !isImpossible(error) };
       }
       if (stopped || (ending && kind !== 'readiness')) return;

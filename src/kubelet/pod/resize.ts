@@ -5,27 +5,27 @@
 import { stateText } from '#src/base/state-texts.ts';
 import { isSemanticallyEqual, withImpliedValues } from '#src/api/always-written.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { Claimed, KubeletParts } from '../parts.ts';
-import { resourcesOf } from '../spec/environment.ts';
-import { claimedBy, refusalOf, sumOf } from './claimed-resources.ts';
-import type { Journal, Transition } from './journal.ts';
-import type { PodSide } from './pod-side.ts';
+import type { KubeletDependencies, ReservedResources } from '../parts.ts';
+import { containerRuntimeResources } from '../spec/environment.ts';
+import { checkResizeFits, reservedResourcesOf, sumReservedResources } from './claimed-resources.ts';
+import type { PodJournalEntry, PodTransitionJournal } from './journal.ts';
+import type { PodWorkerContext } from './pod-side.ts';
 import type { ResizeView } from './status.ts';
-import { isMain, type Tracked } from './tracked.ts';
+import { isMainContainer, type TrackedContainer } from './tracked.ts';
 
 /** Amounts are compared, not their spellings. */
 const RESOURCES = 'io.k8s.api.core.v1.ResourceRequirements';
 
-const counts = (tracked: Tracked): boolean => isMain(tracked) || tracked.isSidecar;
+const counts = (tracked: TrackedContainer): boolean => isMainContainer(tracked) || tracked.isSidecar;
 
 export class PodResize {
-  readonly #kubelet: KubeletParts;
-  readonly #pod: PodSide;
+  readonly #kubelet: KubeletDependencies;
+  readonly #pod: PodWorkerContext;
   #pending: ResizeView['pending'];
   readonly #errors = new Map<string, string>();
   readonly #applying = new Set<string>();
 
-  constructor(kubelet: KubeletParts, pod: PodSide) {
+  constructor(kubelet: KubeletDependencies, pod: PodWorkerContext) {
     this.#kubelet = kubelet;
     this.#pod = pod;
   }
@@ -40,8 +40,10 @@ export class PodResize {
   }
 
   /** The node's resources that are allocated to this Pod. */
-  claimed(): Claimed {
-    return sumOf(this.#pod.containers.filter(counts).map(({ allocated }) => claimedBy(allocated)));
+  claimed(): ReservedResources {
+    return sumReservedResources(
+      this.#pod.containers.filter(counts).map(({ allocated }) => reservedResourcesOf(allocated)),
+    );
   }
 
   /** Re-evaluates the resize, since the Pod's desired resources may have changed, or an earlier request may fit now. */
@@ -51,15 +53,15 @@ export class PodResize {
     this.#pending = undefined;
     if (wants.length > 0) {
       const { cpuMillis, memoryBytes } = this.#kubelet.config;
-      const wanted = sumOf(own.map(({ spec }) => claimedBy(spec.resources ?? {})));
+      const wanted = sumReservedResources(own.map(({ spec }) => reservedResourcesOf(spec.resources ?? {})));
       const others = this.#kubelet.workers.claimedByOthers(this.#pod.uid);
-      this.#pending = refusalOf(wanted, others, { cpuMillis, memoryBytes });
+      this.#pending = checkResizeFits(wanted, others, { cpuMillis, memoryBytes });
       if (!this.#pending) for (const tracked of wants) tracked.allocated = tracked.spec.resources ?? {};
     }
     for (const tracked of own) this.#give(tracked);
   }
 
-  #give(tracked: Tracked): void {
+  #give(tracked: TrackedContainer): void {
     const { spec, allocated, applied, current, state } = tracked;
     if (state.value !== 'running' || current?.state !== 'running' || applied === undefined) return;
     if (this.#applying.has(current.id)) return;
@@ -87,7 +89,7 @@ export class PodResize {
       try {
         await this.#kubelet.runtime.resizeContainer(
           current.id,
-          resourcesOf(this.#pod.pod, { ...spec, resources: allocated }),
+          containerRuntimeResources(this.#pod.pod, { ...spec, resources: allocated }),
         );
         this.#errors.delete(spec.name);
         if (tracked.current?.id === current.id) tracked.applied = allocated;
@@ -103,18 +105,21 @@ export class PodResize {
   }
 }
 
-export interface WorkerView {
+export interface PodWorkerView {
   kind: 'pod';
   namespace: string;
   name: string;
   uid: string;
   state: string;
   waitsFor: string;
-  transitions: Transition[];
+  transitions: PodJournalEntry[];
 }
 
 /** The human-readable report of a Pod's worker (`kontiki actors`). */
-export function viewOf({ pod, uid, phase, containers }: PodSide, { transitions }: Journal): WorkerView {
+export function describePodWorker(
+  { pod, uid, phase, containers }: PodWorkerContext,
+  { transitions }: PodTransitionJournal,
+): PodWorkerView {
   const waiting = containers.filter((tracked) => !['running', 'done'].includes(tracked.state.value));
   return {
     kind: 'pod',

@@ -5,7 +5,7 @@ import type { Runtime } from '#src/base/ports/runtime.ts';
 
 const OUTPUT_CHARACTERS_MAX = 10 * 1024;
 
-export interface CommandResult {
+export interface ContainerCommandResult {
   exitCode: number;
   /** The beginning of the command's stdout and stderr. */
   output: string;
@@ -14,10 +14,10 @@ export interface CommandResult {
 }
 
 /** Runs a command in a container. Rejects if the command cannot start or the engine aborts the session. */
-export async function runCommand(
+export async function runContainerCommand(
   { runtime, clock }: { runtime: Pick<Runtime, 'exec'>; clock: Clock },
   { containerId, command, timeoutMs }: { containerId: string; command: string[]; timeoutMs: number },
-): Promise<CommandResult> {
+): Promise<ContainerCommandResult> {
   const session = await runtime.exec(containerId, { command, tty: false, stdin: false, timeoutMs });
   let output = '';
   let isLate = false;

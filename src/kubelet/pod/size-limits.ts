@@ -14,7 +14,7 @@ import { podLimitBytes } from '../spec/resolve.ts';
 /** The check interval, the same as in Kubernetes' eviction manager. */
 const CHECK_MS = 10_000;
 
-export interface SizeLimits {
+export interface StorageLimitWatch {
   start(): void;
   stop(): void;
 }
@@ -36,14 +36,14 @@ const volumeLimits = ({ spec }: Pod): Limit[] =>
 const containerLimits = ({ spec }: Pod): Limit[] =>
   (spec?.containers ?? []).flatMap(({ name, resources }) => limitOf(name, resources?.limits?.['ephemeral-storage']));
 
-export interface Excess {
+export interface StorageLimitExcess {
   /** The Kubernetes eviction signal for the limit. */
   signal: 'emptydirfs.limit' | 'ephemeralcontainerfs.limit' | 'ephemeralpodfs.limit';
   /** The message for the Pod's status. */
   message: string;
 }
 
-export function watchSizeLimits(options: {
+export function watchStorageLimits(options: {
   clock: Clock;
   log: Log;
   runtime: Runtime;
@@ -51,15 +51,15 @@ export function watchSizeLimits(options: {
   pod: () => Pod;
   /** The ids of running containers, by name. */
   containers: () => Map<string, string>;
-  evict: (excess: Excess) => void;
-}): SizeLimits {
+  evict: (excess: StorageLimitExcess) => void;
+}): StorageLimitWatch {
   const { clock, log, runtime, pod } = options;
   let stopped = false;
 
   const volumeBytes = async (name: string): Promise<number> =>
     await options.volumes.emptyDirBytes({ podUid: pod().metadata.uid ?? '', name });
 
-  async function check(): Promise<Excess | undefined> {
+  async function check(): Promise<StorageLimitExcess | undefined> {
     for (const { name, text, bytes } of volumeLimits(pod()))
       if ((await volumeBytes(name)) > bytes)
         return {

@@ -3,14 +3,14 @@ import { formatGoDuration } from '#src/api/human-duration.ts';
 import type { Container } from '#src/api/objects/container.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
-import { wrongImageName } from '../image-name.ts';
-import type { KubeletParts } from '../parts.ts';
-import { getImage } from '../pull.ts';
-import { containerSpec, type SpecSources } from './container-spec.ts';
+import { invalidImageNameMessage } from '../image-name.ts';
+import type { KubeletDependencies } from '../parts.ts';
+import { ensurePodImage } from '../pull.ts';
+import { buildContainerSpec, type ContainerSpecSources } from './container-spec.ts';
 
 type Note = (type: 'Normal' | 'Warning', reason: string, message: string) => void;
 
-interface RunOptions extends SpecSources {
+interface RunOptions extends ContainerSpecSources {
   sandboxId: string;
   /** True if the previous try also failed while pulling the image. */
   wasPulling: boolean;
@@ -32,7 +32,7 @@ interface RunOptions extends SpecSources {
  * The result of a start. `leftover` is the id of a container that was created and could not be removed; the next try
  * must remove it first.
  */
-export type RunResult = { leftover?: string | undefined } & (
+export type ContainerStartOutcome = { leftover?: string | undefined } & (
   | { ok: true; state: RuntimeContainerState }
   /**
    * The start failed. `ended` is set if the container was created but its command could not be started, which counts as
@@ -54,11 +54,14 @@ function policyOf(spec: Container): 'Always' | 'IfNotPresent' | 'Never' {
  * Pulls the image, then creates and starts the container. Never throws: a failure is returned with Kubernetes' reason
  * and message.
  */
-export async function runContainer(kubelet: KubeletParts, options: RunOptions): Promise<RunResult> {
+export async function pullAndStartContainer(
+  kubelet: KubeletDependencies,
+  options: RunOptions,
+): Promise<ContainerStartOutcome> {
   const { runtime } = kubelet;
   const { spec, event } = options;
   const image = spec.image ?? '';
-  const wrongName = wrongImageName(image);
+  const wrongName = invalidImageNameMessage(image);
   if (wrongName !== undefined) {
     event('Warning', 'InspectFailed', wrongName);
     event('Warning', 'Failed', 'Error: InvalidImageName');
@@ -71,7 +74,7 @@ export async function runContainer(kubelet: KubeletParts, options: RunOptions): 
   try {
     const policy = policyOf(spec);
     const begun = kubelet.clock.monotonicMs();
-    const found = await Promise.race([getImage(kubelet, { ...options, image, policy }), options.dismissed]);
+    const found = await Promise.race([ensurePodImage(kubelet, { ...options, image, policy }), options.dismissed]);
     if (!found) return { ok: false, reason: '', message: '', leftover };
     const { pulled, bytes, user, engineImage } = found;
     const took = formatGoDuration(kubelet.clock.monotonicMs() - begun);
@@ -87,7 +90,7 @@ export async function runContainer(kubelet: KubeletParts, options: RunOptions): 
     };
     step = 'config';
     await options.checkVolumes();
-    const wanted = await containerSpec(options, {
+    const wanted = await buildContainerSpec(options, {
       imageUser: user,
       memoryBytes: kubelet.config.memoryBytes,
       defaults: kubelet.config.containers,
@@ -135,7 +138,7 @@ export async function runContainer(kubelet: KubeletParts, options: RunOptions): 
  * so the engine's record counts as the end of this attempt.
  */
 async function endedAtStart(
-  kubelet: KubeletParts,
+  kubelet: KubeletDependencies,
   id: string,
   error: unknown,
 ): Promise<RuntimeContainerState | undefined> {
@@ -145,7 +148,7 @@ async function endedAtStart(
 }
 
 /** Removes a container that may already be gone. */
-async function discard(kubelet: KubeletParts, id: string): Promise<void> {
+async function discard(kubelet: KubeletDependencies, id: string): Promise<void> {
   try {
     await kubelet.runtime.removeContainer(id);
   } catch (error) {
@@ -157,7 +160,7 @@ function failure(
   options: RunOptions,
   step: 'pull' | 'config' | 'create' | 'start',
   error: unknown,
-): RunResult & { ok: false } {
+): ContainerStartOutcome & { ok: false } {
   const { spec, event, wasPulling } = options;
   const message = errorMessageOf(error);
   const image = spec.image ?? '';

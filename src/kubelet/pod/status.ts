@@ -15,7 +15,7 @@ import type {
 import { qosClassOf } from '#src/api/pod-qos.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
-import { phaseOf } from './phase.ts';
+import { computePodPhase } from './phase.ts';
 
 const POD_MESSAGE_BYTES_MAX = 12 * 1024;
 
@@ -40,7 +40,7 @@ export interface ContainerView {
 }
 
 /** The reason why a node terminates a Pod early. */
-export interface Ending {
+export interface PodTerminationReason {
   reason: string;
   message: string;
   /**
@@ -63,7 +63,7 @@ export interface PodView {
   initialized: boolean;
   resize: ResizeView;
   /** The reason why the node has terminated the Pod early. */
-  ending: Ending | undefined;
+  ending: PodTerminationReason | undefined;
   /** True if the node is shutting down, so that the Pod must get no more traffic. */
   isWithdrawn?: boolean;
   nowMs: number;
@@ -110,7 +110,7 @@ function withShortMessages(status: ContainerStatus, containerCount: number): Con
  * Builds a container's status. `scheme` is the runtime's name, which prefixes the container id (`docker://…`).
  * `hasInit` is true if the Pod has init containers, which the waiting reason shows until the container has started.
  */
-export function containerStatus(view: ContainerView, scheme: string, hasInit: boolean): ContainerStatus {
+export function buildContainerStatus(view: ContainerView, scheme: string, hasInit: boolean): ContainerStatus {
   const { spec, current, previous, machine } = view;
   const withScheme = (state: ApiContainerState): ApiContainerState =>
     state.terminated?.containerID
@@ -265,14 +265,17 @@ function mergeConditions(before: PodCondition[], wanted: Wanted[], view: PodView
   ];
 }
 
-const reasonAndMessage = ({ reason, message }: Ending): Pick<Ending, 'reason' | 'message'> => ({ reason, message });
+const reasonAndMessage = ({
+  reason,
+  message,
+}: PodTerminationReason): Pick<PodTerminationReason, 'reason' | 'message'> => ({ reason, message });
 
-export function podStatus(view: PodView, scheme: string): PodStatus {
+export function buildPodStatus(view: PodView, scheme: string): PodStatus {
   const before = view.pod.status ?? {};
-  const phase = phaseOf(view);
+  const phase = computePodPhase(view);
   const hasInit = view.containers.some((c) => c.isInit);
   const statusOf = (c: ContainerView): ContainerStatus =>
-    withShortMessages(containerStatus(c, scheme, hasInit), view.containers.length);
+    withShortMessages(buildContainerStatus(c, scheme, hasInit), view.containers.length);
   const init = view.containers.filter((c) => c.isInit).map(statusOf);
   const ephemeral = view.containers.filter((c) => c.isEphemeral).map((c) => ({ ...statusOf(c), ready: false }));
   const generation = view.pod.metadata.generation;
@@ -301,7 +304,7 @@ export function podStatus(view: PodView, scheme: string): PodStatus {
   };
 }
 
-export function sameStatus(a: PodStatus | undefined, b: PodStatus): boolean {
+export function isSamePodStatus(a: PodStatus | undefined, b: PodStatus): boolean {
   return isSemanticallyEqual('io.k8s.api.core.v1.PodStatus', a, b);
 }
 

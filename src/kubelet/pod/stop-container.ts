@@ -7,9 +7,9 @@ import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { RuntimeContainerState } from '#src/base/ports/runtime.ts';
-import type { KubeletParts } from '../parts.ts';
+import type { KubeletDependencies } from '../parts.ts';
 import type { ResolvedContainer } from '../spec/resolve.ts';
-import { runHook } from './hooks.ts';
+import { runLifecycleHook } from './hooks.ts';
 
 const NOT_STOPPED: ExpiringProblemKind = {
   part: 'container-runtime',
@@ -49,14 +49,14 @@ interface StopOptions {
  * stopped. Undefined for a Pod that was deleted while the node was down: it has not been signalled yet, and gets its
  * full grace period. The two cases differ in `observedGeneration`, because a delete increments the generation.
  */
-export function endBegunBefore({ metadata, status }: Pod): number | undefined {
+export function resumedGraceDeadlineMs({ metadata, status }: Pod): number | undefined {
   const { deletionTimestamp, generation = Infinity } = metadata;
   if (deletionTimestamp === undefined || (status?.observedGeneration ?? 0) < generation) return undefined;
   return Date.parse(deletionTimestamp);
 }
 
-export class Stop {
-  readonly #kubelet: KubeletParts;
+export class ContainerStopper {
+  readonly #kubelet: KubeletDependencies;
   readonly #options: StopOptions;
   #state: 'preStop' | 'waiting' | 'asked' | 'killed' | 'over' = 'preStop';
   /** The end of the grace period, in monotonic ms. */
@@ -68,7 +68,7 @@ export class Stop {
   #isUnaware = false;
   #again: Timer | undefined;
 
-  constructor(kubelet: KubeletParts, options: StopOptions) {
+  constructor(kubelet: KubeletDependencies, options: StopOptions) {
     this.#kubelet = kubelet;
     this.#options = options;
     this.#graceMs = options.graceMs;
@@ -128,7 +128,7 @@ export class Stop {
     if (hook) {
       const limitMs = this.#endMs - this.#kubelet.clock.monotonicMs();
       try {
-        await runHook(this.#kubelet, hook, { container, podIp, limitMs });
+        await runLifecycleHook(this.#kubelet, hook, { container, podIp, limitMs });
       } catch (error) {
         event('Warning', 'FailedPreStopHook', `PreStopHook failed: ${errorMessageOf(error)}`);
       }

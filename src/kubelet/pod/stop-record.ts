@@ -6,8 +6,8 @@
 import { isStopCause, type StopCause } from '#actors/container/outcome.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
-import type { KubeletParts } from '../parts.ts';
-import type { Ending } from './status.ts';
+import type { KubeletDependencies } from '../parts.ts';
+import type { PodTerminationReason } from './status.ts';
 
 const NOT_SAVED: ExpiringProblemKind = {
   part: 'kubelet',
@@ -24,18 +24,18 @@ export interface ContainerStop {
 }
 
 interface Stops {
-  pod?: { ending: Ending; graceSeconds?: number | undefined };
+  pod?: { ending: PodTerminationReason; graceSeconds?: number | undefined };
   /** The last stop of each container, keyed by container name. */
   containers: Record<string, ContainerStop>;
 }
 
 export class StopRecord {
-  readonly #kubelet: KubeletParts;
+  readonly #kubelet: KubeletDependencies;
   readonly #podUid: string;
   readonly #stops: Stops;
   #saved: Promise<void> = Promise.resolve();
 
-  constructor(kubelet: KubeletParts, podUid: string) {
+  constructor(kubelet: KubeletDependencies, podUid: string) {
     this.#kubelet = kubelet;
     this.#podUid = podUid;
     this.#stops = parseStops(kubelet.podNotes.get(podUid));
@@ -61,7 +61,7 @@ export class StopRecord {
     this.#save();
   }
 
-  recordPod(ending: Ending, graceSeconds: number | undefined): void {
+  recordPod(ending: PodTerminationReason, graceSeconds: number | undefined): void {
     this.#stops.pod = { ending, graceSeconds };
     this.#save();
   }

@@ -15,10 +15,10 @@ import type { RuntimeView } from '../runtime-view.ts';
 import { resolveContainer, type ResolvedContainer } from '../spec/resolve.ts';
 import type { ContainerProbes } from './probes.ts';
 import type { ContainerView } from './status.ts';
-import type { Stop } from './stop-container.ts';
+import type { ContainerStopper } from './stop-container.ts';
 import type { StopRecord } from './stop-record.ts';
 
-export interface Tracked {
+export interface TrackedContainer {
   spec: ResolvedContainer;
   isInit: boolean;
   /** True for an init container with restartPolicy Always (KEP-753). */
@@ -42,7 +42,7 @@ export interface Tracked {
   /** The timer for the container's next attempt. */
   timer: Timer | undefined;
   /** The stop of the container, while it is in progress. */
-  stop: Stop | undefined;
+  stop: ContainerStopper | undefined;
   /** Cancels the start of the container. Set while the container is being created. */
   dismiss: (() => void) | undefined;
   /** The grace period of the probe that has just reached its failure threshold, which replaces the Pod's. */
@@ -53,10 +53,10 @@ export interface Tracked {
   leftover: string | undefined;
 }
 
-export type Role = 'init' | 'main' | 'ephemeral';
+export type ContainerRole = 'init' | 'main' | 'ephemeral';
 
 /** The inputs from which the state of a Pod's containers is derived. */
-export interface TrackedFrom {
+export interface ContainerTrackingInput {
   pod: Pod;
   sandboxId: string | undefined;
   seen: RuntimeView;
@@ -64,7 +64,7 @@ export interface TrackedFrom {
 }
 
 /** All containers of a Pod in the order in which they start. */
-export function trackContainers(from: TrackedFrom): Tracked[] {
+export function trackContainers(from: ContainerTrackingInput): TrackedContainer[] {
   const { initContainers = [], containers = [], ephemeralContainers = [] } = from.pod.spec ?? {};
   return [
     ...initContainers.map((spec) => trackContainer(spec, 'init', from)),
@@ -74,14 +74,14 @@ export function trackContainers(from: TrackedFrom): Tracked[] {
 }
 
 /** Stops tracking a container when the node stops. The container keeps running. */
-export function stopTracking({ timer, stop, prober }: Tracked): void {
+export function stopTracking({ timer, stop, prober }: TrackedContainer): void {
   timer?.cancel();
   stop?.cancel();
   prober?.stop();
 }
 
 /** Derives a container's tracked state from the runtime and from its status in the API. */
-export function trackContainer(spec: Container, role: Role, from: TrackedFrom): Tracked {
+export function trackContainer(spec: Container, role: ContainerRole, from: ContainerTrackingInput): TrackedContainer {
   const { pod, seen } = from;
   const isInit = role === 'init';
   const isEphemeral = role === 'ephemeral';
@@ -120,7 +120,7 @@ export function trackContainer(spec: Container, role: Role, from: TrackedFrom): 
   const granted = current?.state === 'running' ? stored?.resources : undefined;
   // The reported readiness survives a restart of the node, so that a Service keeps its endpoint until a probe fails.
   const reported = isTheSameRun(stored, current) ? stored : undefined;
-  const tracked: Tracked = {
+  const tracked: TrackedContainer = {
     spec: resolveContainer(spec),
     isInit,
     isSidecar,
@@ -159,7 +159,7 @@ export function trackContainer(spec: Container, role: Role, from: TrackedFrom): 
 }
 
 /** Whether a later container has already started in this sandbox, so that this init container is done. */
-function isPassed({ name }: Container, { pod, sandboxId, seen }: TrackedFrom): boolean {
+function isPassed({ name }: Container, { pod, sandboxId, seen }: ContainerTrackingInput): boolean {
   const order = [...(pod.spec?.initContainers ?? []), ...(pod.spec?.containers ?? [])].map((one) => one.name);
   const later = order.slice(order.indexOf(name) + 1);
   return seen.containers.some((state) => state.sandboxId === sandboxId && later.includes(state.name));
@@ -238,7 +238,7 @@ function policyOf(
  * Resets a container after its sandbox is lost. Containers that run again start over and keep their restart count;
  * containers that run only once, or have finished for good, stay as they are.
  */
-export function loseSandbox(tracked: Tracked): void {
+export function resetAfterSandboxLoss(tracked: TrackedContainer): void {
   // The container has finished for good under its restart policy, so a new sandbox does not run it again.
   if (!tracked.isInit && tracked.state.value === 'done' && tracked.current) return;
   // An ephemeral container runs only once, and ended with its sandbox.
@@ -264,33 +264,33 @@ export function loseSandbox(tracked: Tracked): void {
 }
 
 /** Whether every init container has succeeded, or the main containers have already started. */
-export function isInitialized(containers: readonly Tracked[]): boolean {
+export function isPodInitialized(containers: readonly TrackedContainer[]): boolean {
   return (
     containers.every((tracked) => {
       if (!tracked.isInit) return true;
       if (tracked.isSidecar) return tracked.current?.state === 'running' && tracked.started;
-      return hasSucceeded(tracked);
-    }) || containers.some((tracked) => isMain(tracked) && tracked.current !== undefined)
+      return hasContainerSucceeded(tracked);
+    }) || containers.some((tracked) => isMainContainer(tracked) && tracked.current !== undefined)
   );
 }
 
 /** Whether the container has finished for good, and successfully. */
-export function hasSucceeded({ state, current }: Tracked): boolean {
+export function hasContainerSucceeded({ state, current }: TrackedContainer): boolean {
   return (
     state.value === 'done' && current?.state === 'exited' && isSuccessfulExit(state.context.stopCause, current.exitCode)
   );
 }
 
-export function isOver(tracked: Tracked): boolean {
+export function isContainerInactive(tracked: TrackedContainer): boolean {
   return tracked.state.value === 'done' || tracked.state.value === 'waiting';
 }
 
 /** Returns true for a main container. The Pod ends when all of those have ended. */
-export function isMain(tracked: Tracked): boolean {
+export function isMainContainer(tracked: TrackedContainer): boolean {
   return !tracked.isInit && !tracked.isEphemeral;
 }
 
-export function viewOf(tracked: Tracked): ContainerView {
+export function toContainerView(tracked: TrackedContainer): ContainerView {
   const { attempt, reason, message, stopCause } = tracked.state.context;
   return {
     spec: tracked.spec,

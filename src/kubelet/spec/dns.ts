@@ -29,7 +29,7 @@ function configured({ spec }: Pod): ResolverSettings | undefined {
  * serve ClusterFirst, the default policy. `address` is the address of the nodes' own DNS server, if it differs from
  * that of its Service.
  */
-export function dnsOf(
+export function resolvePodDns(
   pod: Pod,
   services: readonly Service[],
   answersNames = true,

@@ -11,13 +11,13 @@ import type { ClaimReferences } from '../volumes/claims.ts';
 import { valueInEnvFile } from './env-file.ts';
 
 /** Reads the objects that a Pod refers to; a missing object is undefined. */
-export interface References extends ClaimReferences, CsiReferences {
+export interface PodReferences extends ClaimReferences, CsiReferences {
   configMap(name: string): Promise<ConfigMap | undefined>;
   secret(name: string): Promise<Secret | undefined>;
   services(): Service[];
 }
 
-export interface PodFacts {
+export interface DownwardApiValues {
   podIp: string | undefined;
   /** The Pod's address in the second IP family; absent if it has none. */
   secondIp?: string | undefined;
@@ -48,8 +48,8 @@ function valueOf(bytes: Uint8Array, source: string): Value {
 
 export interface EnvironmentSources {
   pod: Pod;
-  facts: PodFacts;
-  references: References;
+  facts: DownwardApiValues;
+  references: PodReferences;
   /** Reads a file in one of the Pod's volumes; undefined if it does not exist. */
   readFile: (volume: string, path: string) => Promise<Uint8Array | undefined>;
 }
@@ -59,7 +59,7 @@ function missing(what: string): never {
 }
 
 /** The value of a Downward API field (KEP-24) from the Pod's own metadata, spec or status. */
-export function fieldOf(pod: Pod, path: string, facts: PodFacts): string {
+export function downwardApiField(pod: Pod, path: string, facts: DownwardApiValues): string {
   const keyed = /^metadata\.(labels|annotations)\['(.+)'\]$/.exec(path);
   if (keyed) return pod.metadata[keyed[1] as 'labels' | 'annotations']?.[keyed[2] ?? ''] ?? '';
   switch (path) {
@@ -97,10 +97,10 @@ function mapLines(map: Record<string, string> | undefined): string {
 }
 
 /** The value of a resource field such as `limits.cpu`, divided by its divisor and rounded up. */
-export function resourceOf(
+export function downwardApiResource(
   container: Container,
   { resource, divisor = '1' }: { resource: string; divisor?: string },
-  facts: PodFacts,
+  facts: DownwardApiValues,
 ): string {
   const [kind, ...rest] = resource.split('.');
   const name = rest.join('.');
@@ -112,7 +112,7 @@ export function resourceOf(
   return String(Math.ceil(quantityMilliValue(parseQuantity(value)) / quantityMilliValue(parseQuantity(unit))));
 }
 
-export function containerOf({ spec }: Pod, name: string | undefined): Container | undefined {
+export function findPodContainer({ spec }: Pod, name: string | undefined): Container | undefined {
   return [...(spec?.containers ?? []), ...(spec?.initContainers ?? [])].find((one) => one.name === name);
 }
 
@@ -121,9 +121,13 @@ async function valueFrom(
   container: Container,
   { pod, facts, references, readFile }: EnvironmentSources,
 ): Promise<Value | undefined> {
-  if (from.fieldRef) return fieldOf(pod, from.fieldRef.fieldPath, facts);
+  if (from.fieldRef) return downwardApiField(pod, from.fieldRef.fieldPath, facts);
   if (from.resourceFieldRef)
-    return resourceOf(containerOf(pod, from.resourceFieldRef.containerName) ?? container, from.resourceFieldRef, facts);
+    return downwardApiResource(
+      findPodContainer(pod, from.resourceFieldRef.containerName) ?? container,
+      from.resourceFieldRef,
+      facts,
+    );
   if (from.configMapKeyRef) {
     const { name = '', key, optional } = from.configMapKeyRef;
     const map = await references.configMap(name);
@@ -188,7 +192,10 @@ function serviceVariables(pod: Pod, services: Service[]): Map<string, string> {
  * Builds a container's variables from Services, then envFrom, then env; later ones win.
  * Faults: KUBELET_CONFIG (CreateContainerConfigError), KUBELET_NOT_TEXT (CreateContainerError).
  */
-export async function environmentOf(container: Container, sources: EnvironmentSources): Promise<Map<string, string>> {
+export async function buildContainerEnvironment(
+  container: Container,
+  sources: EnvironmentSources,
+): Promise<Map<string, string>> {
   const { pod, references } = sources;
   const result = serviceVariables(pod, references.services());
   /** The source of each variable that is not text. A later entry may still replace such a variable. */
@@ -217,7 +224,7 @@ export async function environmentOf(container: Container, sources: EnvironmentSo
   for (const variable of container.env ?? []) {
     const value = variable.valueFrom
       ? await valueFrom(variable.valueFrom, container, sources)
-      : expand(variable.value ?? '', result);
+      : expandEnvReferences(variable.value ?? '', result);
     if (value !== undefined) set(variable.name, value);
   }
   for (const [name, source] of binary)
@@ -230,7 +237,7 @@ export async function environmentOf(container: Container, sources: EnvironmentSo
 }
 
 /** The resources of a container. A container without its own limit may use as much as its Pod as a whole (KEP-2837). */
-export function resourcesOf(pod: Pod, container: Container): ContainerResources {
+export function containerRuntimeResources(pod: Pod, container: Container): ContainerResources {
   const { requests } = container.resources ?? {};
   const limits = { ...pod.spec?.resources?.limits, ...container.resources?.limits };
   return {
@@ -249,16 +256,16 @@ export function resourcesOf(pod: Pod, container: Container): ContainerResources 
 const REFERENCE = /\$\$|\$\(([^)]*)\)/g;
 
 /** Expands `$(NAME)` in commands, arguments and values, as Kubernetes' expansion.go does. Pure. */
-export function expand(value: string, known: ReadonlyMap<string, string>): string {
+export function expandEnvReferences(value: string, known: ReadonlyMap<string, string>): string {
   return value.replaceAll(REFERENCE, (match: string, name: string | undefined) =>
     match === '$$' ? '$' : (known.get(name ?? '') ?? match),
   );
 }
 
 /** Expands a subPathExpr, in which an unknown name is an error. Faults: KUBELET_CONFIG. */
-export function expandAll(value: string, known: ReadonlyMap<string, string>): string {
+export function expandSubPathExpr(value: string, known: ReadonlyMap<string, string>): string {
   for (const [match, name] of value.matchAll(REFERENCE))
     if (match !== '$$' && !known.has(name ?? ''))
       throw new Fault('KUBELET_CONFIG', `missing value for "${name}" in subPathExpr "${value}"`, 'later');
-  return expand(value, known);
+  return expandEnvReferences(value, known);
 }

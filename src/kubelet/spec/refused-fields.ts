@@ -11,7 +11,7 @@ const CORE = 'io.k8s.api.core.v1.';
 /**
  * A message about the first unsupported field, such as `spec.hostUsers: …`; undefined if the whole Pod is supported.
  */
-export function refusedField(pod: Pod, containers: RuntimeInfo['containers']): string | undefined {
+export function findUnsupportedPodField(pod: Pod, containers: RuntimeInfo['containers']): string | undefined {
   const level = containers === 'hostProcess' ? enforcedPodSecurityLevel(pod) : undefined;
   if (level !== undefined) return `metadata.annotations[${ISOLATION_ANNOTATION}]: ${processRuntimeRejection(level)}`;
   return refusedIn(pod.spec, { type: 'PodSpec', path: 'spec', containers });

@@ -8,7 +8,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { parseQuantity, quantityWholeValue } from '#src/api/quantity.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { ProbeTarget } from '#src/base/ports/prober.ts';
-import { expand } from './environment.ts';
+import { expandEnvReferences } from './environment.ts';
 
 /**
  * A resolved container spec. The kubelet's components that run containers accept only this type, so that none can use
@@ -31,15 +31,18 @@ export function resolveContainer(container: Container): ResolvedContainer {
   const resolved: ResolvedContainer = {
     ...container,
     isResolved: true,
-    terminationMessagePath: absolutePath(container.terminationMessagePath || MESSAGE_PATH),
+    terminationMessagePath: normalizeContainerPath(container.terminationMessagePath || MESSAGE_PATH),
   };
   if (volumeMounts) {
     // Of two mounts at the same path only the later is kept, because it would hide the other.
-    const byPath = new Map(volumeMounts.map((mount) => [absolutePath(mount.mountPath), mount]));
+    const byPath = new Map(volumeMounts.map((mount) => [normalizeContainerPath(mount.mountPath), mount]));
     resolved.volumeMounts = [...byPath].map(([mountPath, mount]) => ({ ...mount, mountPath }));
   }
   if (volumeDevices)
-    resolved.volumeDevices = volumeDevices.map((one) => ({ ...one, devicePath: absolutePath(one.devicePath) }));
+    resolved.volumeDevices = volumeDevices.map((one) => ({
+      ...one,
+      devicePath: normalizeContainerPath(one.devicePath),
+    }));
   if (securityContext?.capabilities)
     resolved.securityContext = { ...securityContext, capabilities: resolveCapabilities(securityContext.capabilities) };
   for (const kind of ['startupProbe', 'livenessProbe', 'readinessProbe'] as const) {
@@ -54,7 +57,7 @@ export function resolveContainer(container: Container): ResolvedContainer {
 }
 
 /** Normalizes a container path; a relative path starts at the container's root. */
-export function absolutePath(path: string): string {
+export function normalizeContainerPath(path: string): string {
   const parts: string[] = [];
   for (const part of path.split('/')) {
     if (part === '..') parts.pop();
@@ -81,7 +84,7 @@ function resolveCapabilities(given: Capabilities): Capabilities {
 function withExpandedCommand(probe: Probe, { env = [] }: Container): Probe {
   if (!probe.exec?.command) return probe;
   const written = new Map(env.map(({ name, value = '' }) => [name, value]));
-  return { ...probe, exec: { command: probe.exec.command.map((word) => expand(word, written)) } };
+  return { ...probe, exec: { command: probe.exec.command.map((word) => expandEnvReferences(word, written)) } };
 }
 
 /** Replaces port names by their numbers. A name that matches none of the container's ports is left unchanged. */
@@ -117,7 +120,7 @@ export function httpTargetOf(get: HTTPGetAction, podIp: string): ProbeTarget & {
 }
 
 /** The names of the volumes that the Pod's containers need in order to start. */
-export function usedVolumes({ spec }: Pod): Set<string> {
+export function requiredVolumeNames({ spec }: Pod): Set<string> {
   const containers = [
     ...(spec?.initContainers ?? []),
     ...(spec?.containers ?? []),

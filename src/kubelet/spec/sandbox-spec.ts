@@ -6,8 +6,8 @@ import { ipv6AddressFor } from '#src/api/second-family.ts';
 import { CLUSTER_DOMAIN } from '#src/api/well-known.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { HostPort, SandboxSpec } from '#src/base/ports/runtime.ts';
-import { isAlone } from './single-container.ts';
-import { dnsOf } from './dns.ts';
+import { canRunWithoutSandbox } from './single-container.ts';
+import { resolvePodDns } from './dns.ts';
 
 /** The kernel's limit on the length of a hostname. */
 const HOSTNAME_MAX = 64;
@@ -71,7 +71,7 @@ function hostPortsOf({ spec }: Pod): HostPort[] {
 }
 
 /** Builds the SandboxSpec of a Pod. Faults: KUBELET_SANDBOX, KUBELET_SYSCTL, with Kubernetes' messages. */
-export function sandboxSpec(
+export function buildSandboxSpec(
   pod: Pod,
   from: {
     attempt: number;
@@ -90,7 +90,7 @@ export function sandboxSpec(
   },
 ): SandboxSpec {
   const { spec, metadata } = pod;
-  const dns = dnsOf(pod, from.services, from.answersNames, from.nameServer);
+  const dns = resolvePodDns(pod, from.services, from.answersNames, from.nameServer);
   const sysctls = sysctlsOf(pod);
   const hostPorts = hostPortsOf(pod);
   const seLinux = spec?.securityContext?.seLinuxOptions;
@@ -117,7 +117,7 @@ export function sandboxSpec(
     ...(from.handler ? { runtimeHandler: from.handler } : {}),
     ...(seLinux ? { seLinux } : {}),
     ...(hostPorts.length > 0 ? { hostPorts } : {}),
-    ...(isAlone(pod) ? { isAlone: true } : {}),
+    ...(canRunWithoutSandbox(pod) ? { isAlone: true } : {}),
     labels: from.labels,
   };
 }

@@ -32,7 +32,7 @@ export interface ContainerDefaults {
  * Builds a container's security settings. `imageUser` is the image's default user, as `name-or-number[:group]`. Faults:
  * KUBELET_CONFIG.
  */
-export function securityOf(
+export function resolveContainerSecurity(
   pod: Pod,
   container: Container,
   { imageUser, defaults }: { imageUser: string; defaults?: ContainerDefaults | undefined },

@@ -4,7 +4,7 @@
  */
 import type { Container } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { absolutePath } from './resolve.ts';
+import { normalizeContainerPath } from './resolve.ts';
 
 /**
  * The capabilities that require a sandbox container. A container that may change its network expects its changes to
@@ -12,7 +12,7 @@ import { absolutePath } from './resolve.ts';
  */
 const TOO_MIGHTY = /^(CAP_)?(NET_ADMIN|SYS_ADMIN|ALL)$/i;
 
-export function isAlone({ spec }: Pod): boolean {
+export function canRunWithoutSandbox({ spec }: Pod): boolean {
   const [container, ...others] = spec?.containers ?? [];
   if (!spec || !container || others.length > 0 || (spec.initContainers ?? []).length > 0) return false;
   const asksMore =
@@ -37,6 +37,6 @@ function canWait(
     !capabilities?.add?.some((name) => TOO_MIGHTY.test(name)) &&
     seccompProfile?.type !== 'Localhost' &&
     appArmorProfile?.type !== 'Localhost' &&
-    !volumeMounts?.some(({ mountPath }) => ['/', '/dev'].includes(absolutePath(mountPath)))
+    !volumeMounts?.some(({ mountPath }) => ['/', '/dev'].includes(normalizeContainerPath(mountPath)))
   );
 }

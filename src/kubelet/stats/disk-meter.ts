@@ -20,7 +20,7 @@ export interface VolumeStats {
   usedBytes: number;
 }
 
-export interface PodDisk {
+export interface PodDiskUsage {
   atMs: number;
   /** The bytes used by each container, keyed by container name. */
   containers: Map<string, { writtenBytes?: number; logBytes: number }>;
@@ -36,12 +36,12 @@ interface Measured {
 }
 
 export interface DiskMeter {
-  measure(asked: Measured): Promise<PodDisk>;
+  measure(asked: Measured): Promise<PodDiskUsage>;
   /** Measures only the PersistentVolumeClaim volumes, bypassing the cache. Used for alerts about full volumes. */
   claims(asked: Omit<Measured, 'containerIds'>): Promise<VolumeStats[]>;
 }
 
-const isMade = ({ configMap, secret, downwardAPI, projected, emptyDir }: Volume): boolean =>
+const isKubeletManaged = ({ configMap, secret, downwardAPI, projected, emptyDir }: Volume): boolean =>
   [configMap, secret, downwardAPI, projected, emptyDir].some((source) => source !== undefined);
 
 interface DiskSources {
@@ -51,7 +51,7 @@ interface DiskSources {
 }
 
 export function createDiskMeter({ runtime, volumes: places, clock }: DiskSources): DiskMeter {
-  const known = new Map<string, { untilMs: number; disk: Promise<PodDisk> }>();
+  const known = new Map<string, { untilMs: number; disk: Promise<PodDiskUsage> }>();
 
   /** Turns a failed measurement into undefined: an unresponsive or deleted volume has no statistics. */
   const orNothing = async <T>(asked: Promise<T> | undefined): Promise<T | undefined> =>
@@ -70,7 +70,7 @@ export function createDiskMeter({ runtime, volumes: places, clock }: DiskSources
       const path = volumePaths.get(volume.name);
       const claim = claimNameOf(pod, volume);
       // A hostPath directory does not count towards the Pod's usage.
-      if (path === undefined || !isWanted(claim) || (claim === undefined && !isMade(volume))) continue;
+      if (path === undefined || !isWanted(claim) || (claim === undefined && !isKubeletManaged(volume))) continue;
       // A block volume has no file system to measure.
       if (devices.has(volume.name)) continue;
       const space = await orNothing(places.diskSpace?.(path));
@@ -83,8 +83,8 @@ export function createDiskMeter({ runtime, volumes: places, clock }: DiskSources
     return found;
   }
 
-  async function measure(asked: Measured): Promise<PodDisk> {
-    const containers: PodDisk['containers'] = new Map();
+  async function measure(asked: Measured): Promise<PodDiskUsage> {
+    const containers: PodDiskUsage['containers'] = new Map();
     for (const [name, id] of asked.containerIds) {
       const parts = await orNothing(runtime.diskParts?.(id));
       if (parts !== undefined) containers.set(name, parts);
@@ -111,7 +111,7 @@ export interface MeasuredPod {
   volumePaths: Map<string, string>;
 }
 
-export interface DiskRoom {
+export interface DiskCapacity {
   bytes: number;
   availableBytes: number;
   /** The total number of inodes; 0 if inodes are not counted. */
@@ -120,11 +120,11 @@ export interface DiskRoom {
 }
 
 /** The free resources of the machine. */
-export interface HostRoom {
+export interface HostFreeResources {
   memoryAvailableBytes: number;
   /** The disk with the node's data. */
-  disk?: DiskRoom;
+  disk?: DiskCapacity;
   /** The disk with the container engine's images and containers; absent if it is the node's data disk, or unknown. */
-  imageDisk?: DiskRoom;
+  imageDisk?: DiskCapacity;
   pids?: { max: number; used: number };
 }

@@ -2,8 +2,8 @@
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { UsageReport } from '#src/api/usage.ts';
 import type { ContainerUsage, InterfaceTraffic, RuntimeContainerState } from '#src/base/ports/runtime.ts';
-import type { HostRoom, PodDisk } from './disk-meter.ts';
-import type { OwnUsage } from './usage.ts';
+import type { HostFreeResources, PodDiskUsage } from './disk-meter.ts';
+import type { NodeOwnUsage } from './usage.ts';
 
 export interface ContainerStats {
   state: RuntimeContainerState;
@@ -16,15 +16,15 @@ export interface PodStats {
   /** The traffic of the Pod's network; undefined if it has the network of the host, or none. */
   network: InterfaceTraffic[] | undefined;
   /** The disk space of the Pod; absent if it was not requested. */
-  disk?: PodDisk;
+  disk?: PodDiskUsage;
 }
 
 /** The subset of a node's statistics for which history is recorded. */
 export interface MeasuredNode {
   atMs: number;
   machine: { cpuMillis: number; memoryBytes: number };
-  own: OwnUsage | undefined;
-  disk: HostRoom['disk'] | undefined;
+  own: NodeOwnUsage | undefined;
+  disk: HostFreeResources['disk'] | undefined;
   network: InterfaceTraffic[] | undefined;
   pods: PodStats[];
 }
@@ -32,7 +32,7 @@ export interface MeasuredNode {
 export interface NodeStats extends MeasuredNode {
   nodeName: string;
   startedAtMs: number;
-  imageDisk: HostRoom['imageDisk'] | undefined;
+  imageDisk: HostFreeResources['imageDisk'] | undefined;
   /** The average usage between two samples. */
   report: UsageReport;
 }

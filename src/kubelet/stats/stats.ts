@@ -4,10 +4,10 @@
  * taken only on request.
  */
 import type { InterfaceTraffic, Runtime } from '#src/base/ports/runtime.ts';
-import type { DiskMeter, HostRoom, MeasuredPod } from './disk-meter.ts';
+import type { DiskMeter, HostFreeResources, MeasuredPod } from './disk-meter.ts';
 import type { NodeStats, PodStats } from './measurements.ts';
-import { summaryOf } from './summary.ts';
-import { cadvisorText, resourceText } from './text.ts';
+import { buildStatsSummary } from './summary.ts';
+import { formatCadvisorMetrics, formatResourceMetrics } from './text.ts';
 import type { UsageMeter } from './usage.ts';
 
 export interface StatsOptions {
@@ -18,7 +18,7 @@ export interface StatsOptions {
   nodeName: string;
   startedAtMs: number;
   machine: NodeStats['machine'];
-  room: (() => Promise<HostRoom>) | undefined;
+  room: (() => Promise<HostFreeResources>) | undefined;
 }
 
 export async function collectStats(options: StatsOptions, { withDisk } = { withDisk: false }): Promise<NodeStats> {
@@ -54,7 +54,7 @@ export async function collectStats(options: StatsOptions, { withDisk } = { withD
 }
 
 /** Creates the handler for statistics requests. The handler returns undefined for any other path. */
-export function createStats(
+export function createStatsHandler(
   options: StatsOptions,
 ): (path: string) => Promise<{ type: string; body: string } | undefined> {
   return async (path) => {
@@ -62,9 +62,9 @@ export function createStats(
     if (wanted === '/stats/summary')
       return {
         type: 'application/json',
-        body: JSON.stringify(summaryOf(await collectStats(options, { withDisk: true }))),
+        body: JSON.stringify(buildStatsSummary(await collectStats(options, { withDisk: true }))),
       };
-    const texts = { '/metrics/cadvisor': cadvisorText, '/metrics/resource': resourceText };
+    const texts = { '/metrics/cadvisor': formatCadvisorMetrics, '/metrics/resource': formatResourceMetrics };
     if (wanted !== '/metrics/cadvisor' && wanted !== '/metrics/resource') return undefined;
     const type = 'text/plain; version=0.0.4; charset=utf-8';
     return { type, body: texts[wanted](await collectStats(options)) };

@@ -122,7 +122,7 @@ const diskPart = (time: string, { bytes, availableBytes, inodes, inodesFree }: D
   inodes,
 });
 
-export function summaryOf(stats: NodeStats): object {
+export function buildStatsSummary(stats: NodeStats): object {
   const { own, disk, imageDisk, report, machine } = stats;
   const time = formatTime(stats.atMs);
   const node = own && usagePart(time, { ...own, cpuNanos: report.node?.cpuNanos });

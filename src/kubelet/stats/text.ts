@@ -22,11 +22,11 @@ const MICROS = 1_000_000;
 const CPU_PERIOD_MICROS = 100_000;
 
 /** Receives metric samples one at a time. An undefined value was not measured and is omitted. */
-export interface Figures {
+export interface MetricSampleSink {
   add(family: readonly [string, Family['type'], string], labels: Labels, value: number | undefined): void;
 }
 
-class Text implements Figures {
+class Text implements MetricSampleSink {
   readonly #families = new Map<string, Family>();
   readonly #atMs: number;
 
@@ -100,7 +100,7 @@ const SEEN = ['container_last_seen', 'gauge', 'Last time a container was seen by
 const sum = (values: readonly (number | undefined)[]): number | undefined =>
   values.includes(undefined) ? undefined : values.reduce<number>((total, value) => total + (value ?? 0), 0);
 
-function addUsage(text: Figures, labels: Labels, usages: readonly ContainerUsage[]): void {
+function addUsage(text: MetricSampleSink, labels: Labels, usages: readonly ContainerUsage[]): void {
   const cpu = sum(usages.map(({ cpuMicros }) => cpuMicros));
   text.add(CPU, { cpu: 'total', ...labels }, cpu === undefined ? undefined : cpu / MICROS);
   text.add(WORKING_SET, labels, sum(usages.map(({ memoryBytes }) => memoryBytes)));
@@ -114,7 +114,7 @@ function addUsage(text: Figures, labels: Labels, usages: readonly ContainerUsage
  * Adds disk I/O metrics per device, which is how dashboards select them, or one total if the engine reports no
  * breakdown.
  */
-function addDisk(text: Figures, labels: Labels, usages: readonly ContainerUsage[]): void {
+function addDisk(text: MetricSampleSink, labels: Labels, usages: readonly ContainerUsage[]): void {
   const all = usages.flatMap(({ devices = [] }) => devices);
   const names = [...new Set(all.map(({ device }) => device))];
   for (const part of ['readBytes', 'writtenBytes', 'reads', 'writes'] as const)
@@ -129,7 +129,7 @@ function addDisk(text: Figures, labels: Labels, usages: readonly ContainerUsage[
     text.add(DISK[part], { device: '', ...labels }, sum(usages.map(({ disk }) => disk?.[part])));
 }
 
-function addTraffic(text: Figures, labels: Labels, interfaces: readonly InterfaceTraffic[]): void {
+function addTraffic(text: MetricSampleSink, labels: Labels, interfaces: readonly InterfaceTraffic[]): void {
   const ways = { receive: 'received', transmit: 'sent' } as const;
   for (const [way, side] of Object.entries(ways) as ['receive' | 'transmit', 'received' | 'sent'][])
     for (const [what, words] of [
@@ -167,7 +167,7 @@ function podLabels(pod: Pod): Labels {
   return { ...NOBODY, id: `/kubepods/${qos === 'guaranteed' ? '' : `${qos}/`}pod${uid}`, namespace, pod: name };
 }
 
-function addLimits(text: Figures, labels: Labels, { pod }: PodStats, name: string): void {
+function addLimits(text: MetricSampleSink, labels: Labels, { pod }: PodStats, name: string): void {
   const { spec } = pod;
   const found = [...(spec?.containers ?? []), ...(spec?.initContainers ?? [])].find((one) => one.name === name);
   const { limits = {}, requests = {} } = found?.resources ?? {};
@@ -187,13 +187,13 @@ function addLimits(text: Figures, labels: Labels, { pod }: PodStats, name: strin
   text.add(['container_spec_memory_limit_bytes', 'gauge', 'Memory limit for the container.'], labels, memory);
 }
 
-export function cadvisorText(stats: NodeStats): string {
+export function formatCadvisorMetrics(stats: NodeStats): string {
   const text = new Text(stats.atMs);
-  emitCadvisor(stats, text);
+  emitCadvisorMetrics(stats, text);
   return text.toString();
 }
 
-export function emitCadvisor(stats: MeasuredNode, text: Figures): void {
+export function emitCadvisorMetrics(stats: MeasuredNode, text: MetricSampleSink): void {
   const { own, machine, disk, network } = stats;
   const root = { ...NOBODY, id: '/' };
   if (own) {
@@ -257,7 +257,7 @@ export function emitCadvisor(stats: MeasuredNode, text: Figures): void {
   );
 }
 
-export function resourceText(stats: NodeStats): string {
+export function formatResourceMetrics(stats: NodeStats): string {
   const text = new Text(stats.atMs);
   const cpu = (of: string): readonly [string, 'counter', string] => [
     `${of}_cpu_usage_seconds_total`,

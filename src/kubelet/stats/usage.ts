@@ -11,7 +11,7 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import type { ContainerUsage, Runtime, RuntimeContainerState } from '#src/base/ports/runtime.ts';
 
 /** The resources that the machine, or this program's share of it, has used. */
-export interface OwnUsage {
+export interface NodeOwnUsage {
   cpuMicros: number;
   memoryBytes: number;
   /** True if these numbers include the usage of containers. */
@@ -19,37 +19,37 @@ export interface OwnUsage {
 }
 
 /** How long a usage report is cached. */
-export const FRESH_MS = 5_000;
+export const USAGE_CACHE_MS = 5_000;
 /** The time between two samples, when there is no earlier one to compare with. */
-export const SPAN_MS = 1_000;
+export const USAGE_SAMPLE_GAP_MS = 1_000;
 /** The longest averaging window. An average over a longer time says little about current usage. */
-export const WINDOW_MS_MAX = 60_000;
+export const USAGE_WINDOW_MS_MAX = 60_000;
 
-export interface Sample {
+export interface UsageSample {
   monotonicMs: number;
   wallMs: number;
-  own: OwnUsage | undefined;
+  own: NodeOwnUsage | undefined;
   containers: (RuntimeContainerState & { used: ContainerUsage })[];
 }
 
 export interface UsageMeter {
   report(): Promise<UsageReport>;
   /** Returns the latest report and the sample from which it was computed. */
-  latest(): Promise<{ report: UsageReport; sample: Sample }>;
+  latest(): Promise<{ report: UsageReport; sample: UsageSample }>;
 }
 
 export function createUsageMeter(options: {
   runtime: Pick<Runtime, 'listContainers' | 'usage'>;
   clock: Clock;
   log: Log;
-  own?: (() => OwnUsage) | undefined;
+  own?: (() => NodeOwnUsage) | undefined;
 }): UsageMeter {
   const { clock, runtime } = options;
-  let last: Sample | undefined;
+  let last: UsageSample | undefined;
   let ready: { atMs: number; report: UsageReport } | undefined;
   let running: Promise<UsageReport> | undefined;
 
-  async function sample(): Promise<Sample> {
+  async function sample(): Promise<UsageSample> {
     const containers = await measureContainers().catch((error: unknown) => {
       // The node can still be measured without its containers.
       options.log.debug('containers cannot be measured', { error: errorMessageOf(error) });
@@ -58,7 +58,7 @@ export function createUsageMeter(options: {
     return { monotonicMs: clock.monotonicMs(), wallMs: clock.wallMs(), own: options.own?.(), containers };
   }
 
-  async function measureContainers(): Promise<Sample['containers']> {
+  async function measureContainers(): Promise<UsageSample['containers']> {
     const states = (await runtime.listContainers()).filter(({ state }) => state === 'running');
     const used = new Map((await runtime.usage(states.map(({ id }) => id))).map((one) => [one.containerId, one]));
     return states.flatMap((state) => {
@@ -69,18 +69,18 @@ export function createUsageMeter(options: {
 
   async function measure(): Promise<UsageReport> {
     let before = last;
-    if (before === undefined || clock.monotonicMs() - before.monotonicMs > WINDOW_MS_MAX) {
+    if (before === undefined || clock.monotonicMs() - before.monotonicMs > USAGE_WINDOW_MS_MAX) {
       before = await sample();
-      await pause(clock, SPAN_MS);
+      await pause(clock, USAGE_SAMPLE_GAP_MS);
     }
     last = await sample();
-    const report = compare(before, last);
+    const report = averageUsageBetween(before, last);
     ready = { atMs: last.monotonicMs, report };
     return report;
   }
 
   async function fresh(): Promise<UsageReport> {
-    if (ready !== undefined && clock.monotonicMs() - ready.atMs < FRESH_MS) return ready.report;
+    if (ready !== undefined && clock.monotonicMs() - ready.atMs < USAGE_CACHE_MS) return ready.report;
     running ??= measure().finally(() => (running = undefined));
     return await running;
   }
@@ -95,7 +95,7 @@ export function createUsageMeter(options: {
 }
 
 /** Computes the average usage between two samples. Pure. */
-export function compare(before: Sample, now: Sample): UsageReport {
+export function averageUsageBetween(before: UsageSample, now: UsageSample): UsageReport {
   const windowMs = Math.max(1, Math.round(now.monotonicMs - before.monotonicMs));
   const earlier = new Map(before.containers.map(({ id, used }) => [id, used.cpuMicros]));
   const pods = new Map<string, UsageReport['pods'][number]>();
@@ -122,8 +122,8 @@ export function compare(before: Sample, now: Sample): UsageReport {
 }
 
 function ownUsage(
-  { own: before }: Sample,
-  { own }: Sample,
+  { own: before }: UsageSample,
+  { own }: UsageSample,
   { windowMs, sum }: { windowMs: number; sum: CpuMemoryUsage },
 ): CpuMemoryUsage | undefined {
   if (own === undefined || before === undefined) return undefined;

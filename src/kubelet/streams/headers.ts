@@ -83,7 +83,7 @@ const SHAPES: Readonly<Record<keyof Headers, FieldChecks>> = {
   dial: { ...PLACE, uid: NAME, port: (port) => typeof port === 'number', tls: optionalCheck(isFlag) },
 };
 
-export function checkedHeader<T extends keyof Headers>(method: T, header: unknown): Headers[T] {
+export function validateStreamHeader<T extends keyof Headers>(method: T, header: unknown): Headers[T] {
   const field = findInvalidField(header, SHAPES[method]);
   if (field === undefined) return header as Headers[T];
   const why = `a stream of ${method} begins with a header whose field '${field}' is missing or not what it must be`;
@@ -91,7 +91,7 @@ export function checkedHeader<T extends keyof Headers>(method: T, header: unknow
 }
 
 /** Returns true if the value is a terminal size in the format that kubectl sends. */
-export function isSize(value: unknown): value is { Width?: number; Height?: number } {
+export function isTerminalSize(value: unknown): value is { Width?: number; Height?: number } {
   const side = optionalCheck((length) => isNonNegativeInteger(length) && (length as number) <= SIDE_MAX);
   return findInvalidField(value, { Width: side, Height: side }) === undefined;
 }

@@ -30,7 +30,7 @@ import type { Volumes } from '#src/base/ports/volumes.ts';
 import type { NodeCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import type { CsiVolume } from '../csi/mount-calls.ts';
-import { type CsiReferences, csiVolumeOf, grownVolumeOf } from '../csi/volume-source.ts';
+import { type CsiReferences, csiVolumeOf, expandedCsiVolumeOf } from '../csi/volume-source.ts';
 import type { CsiVolumes } from '../csi/volumes.ts';
 
 const NOT_REMOVED: ExpiringProblemKind = {
@@ -43,7 +43,7 @@ const NOT_REMOVED: ExpiringProblemKind = {
 /** The retry delay after a directory could not be removed or the API server did not respond. */
 const REMOVE_RETRY_MS = 10_000;
 
-export interface ClaimPlace {
+export interface ClaimMountContext {
   pod: Pod;
   nodeName: string;
   references: ClaimReferences & CsiReferences;
@@ -58,10 +58,10 @@ export interface ClaimReferences {
 }
 
 /** The path of a claim's volume on this host. Faults: KUBELET_VOLUME, RUNTIME_VOLUME. */
-export async function openClaim(
+export async function openClaimVolume(
   volumes: Volumes,
   name: string,
-  place: ClaimPlace & { isReadOnly: boolean; publish: (volume: CsiVolume) => Promise<string>; client: Client },
+  place: ClaimMountContext & { isReadOnly: boolean; publish: (volume: CsiVolume) => Promise<string>; client: Client },
 ): Promise<string> {
   const { pod, nodeName, references } = place;
   const refuse = (why: string, retry: Fault['retry'] = 'later'): never => {
@@ -114,7 +114,7 @@ export async function openClaim(
       ...(fsGroup === undefined ? {} : { fsGroup }),
       mustExist: isMarked(volume),
     });
-    // This is not awaited, so that Pods can start without a quorum. `tendClaim` retries on failure.
+    // This is not awaited, so that Pods can start without a quorum. `reconcileMountedClaim` retries on failure.
     void markUsed(volume, place.client);
     return made.hostPath;
   } catch (error) {
@@ -130,7 +130,7 @@ export async function openClaim(
  * Returns true if another Pod on this node has the claim mounted. A Pod with a fixed nodeName bypasses the scheduler,
  * which would have kept it off this node.
  */
-function isUsedByOthers({ pod, neighbours }: ClaimPlace, claim: string): boolean {
+function isUsedByOthers({ pod, neighbours }: ClaimMountContext, claim: string): boolean {
   return (neighbours?.() ?? []).some(
     ({ pod: other, volumePaths }) =>
       other.metadata.uid !== pod.metadata.uid &&
@@ -172,15 +172,15 @@ async function markUsed(volume: PersistentVolume, client: Client): Promise<void>
  * Reconciles a claim that a Pod uses: finishes the work that the Pod's start did not wait for, and applies later
  * changes.
  */
-export async function tendClaim(
+export async function reconcileMountedClaim(
   name: string,
-  place: ClaimPlace & { csi?: CsiVolumes | undefined; client: Client },
+  place: ClaimMountContext & { csi?: CsiVolumes | undefined; client: Client },
 ): Promise<void> {
   const { references, nodeName, client } = place;
   const volumeName = (await references.claim(name))?.spec?.volumeName ?? '';
   const volume = volumeName === '' ? undefined : await references.volume(volumeName);
   if (volume !== undefined && isHere(volume, nodeName)) void markUsed(volume, client);
-  await growClaim(name, place);
+  await expandClaimVolume(name, place);
 }
 
 /** Returns true if the PersistentVolume is a local-path directory on this node. */
@@ -188,9 +188,9 @@ const isHere = ({ spec }: PersistentVolume, nodeName: string): boolean =>
   spec?.csi?.driver === LOCAL_PATH_DRIVER && spec.csi.volumeAttributes?.[LOCAL_PATH_NODE_ATTRIBUTE] === nodeName;
 
 /** Expands the file system of a claim's volume, while it is in use, after the volume has been enlarged. */
-export async function growClaim(
+export async function expandClaimVolume(
   name: string,
-  place: ClaimPlace & { csi?: CsiVolumes | undefined; client: Client },
+  place: ClaimMountContext & { csi?: CsiVolumes | undefined; client: Client },
 ): Promise<void> {
   const { pod, references, csi, client } = place;
   const claim = await references.claim(name);
@@ -199,7 +199,7 @@ export async function growClaim(
   const volume = await references.volume(claim.spec?.volumeName ?? '');
   const size = volume?.spec?.capacity?.['storage'];
   if (volume === undefined || size === undefined) return;
-  await csi.expand(await grownVolumeOf(volume, pod, references), quantityWholeValue(parseQuantity(size)));
+  await csi.expand(await expandedCsiVolumeOf(volume, pod, references), quantityWholeValue(parseQuantity(size)));
   const conditions = (claim.status?.conditions ?? []).filter(
     ({ type }) => type !== RESIZE_PENDING_CONDITION && type !== 'Resizing',
   );
@@ -253,12 +253,12 @@ export function createVolumeRemover(options: {
     } catch (error) {
       log.warn('failed to remove a volume; retrying', { volume: name, error: errorMessageOf(error) }, NOT_REMOVED);
       timer?.cancel();
-      timer = clock.after(REMOVE_RETRY_MS, look);
+      timer = clock.after(REMOVE_RETRY_MS, removeDueVolumes);
     } finally {
       busy.delete(uid);
     }
   };
-  const look = (): void => {
+  const removeDueVolumes = (): void => {
     for (const volume of volumes.list()) if (isDue(volume)) void remove(volume);
   };
   volumes.onChange((type, volume) => {

@@ -6,7 +6,7 @@ import type { Volume } from '#src/api/objects/volume.ts';
 import type { VolumeName, Volumes } from '#src/base/ports/volumes.ts';
 
 /** Returns the host path of a leftover volume; undefined if there is none or it is no longer usable. */
-export async function leftVolume(
+export async function findLeftoverVolume(
   volumes: Volumes,
   { at, volume, nowMs }: { at: VolumeName; volume: Volume; nowMs: number },
 ): Promise<string | undefined> {

@@ -9,7 +9,7 @@ import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { ContainerMount } from '#src/base/ports/runtime.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
 
-export const NOT_SHOWN: ExpiringProblemKind = {
+export const HOST_PATHS_INCOMPLETE: ExpiringProblemKind = {
   part: 'host-paths',
   effect: 'Collectors and backup agents that read host paths miss Pods of this node.',
   afterMs: 0,
@@ -26,18 +26,18 @@ const plain = (path: string): string =>
     .filter((part) => part !== '' && part !== '.')
     .join('/')}`;
 
-export interface OwnFolders {
+export interface NodeHostFolders {
   /** Maps a Pod's hostPath to the path at which this node stores that folder. */
   pathOf(path: string): string;
   /** Returns a container's mounts plus the extra mounts that overlay them with this node's folders. */
   cover(mounts: ContainerMount[]): Promise<ContainerMount[]>;
 }
 
-export function createOwnFolders(options: {
+export function createNodeHostFolders(options: {
   pathOf: (path: string) => string;
   volumes: Pick<Volumes, 'openHostPath'>;
   log: Log;
-}): OwnFolders {
+}): NodeHostFolders {
   const { pathOf, volumes, log } = options;
   const reported = new Set<string>();
 
@@ -51,7 +51,11 @@ export function createOwnFolders(options: {
       return true;
     } catch (error) {
       if (!reported.has(path))
-        log.warn(`Pods do not see the files of this node at ${path}`, { error: errorMessageOf(error) }, NOT_SHOWN);
+        log.warn(
+          `Pods do not see the files of this node at ${path}`,
+          { error: errorMessageOf(error) },
+          HOST_PATHS_INCOMPLETE,
+        );
       reported.add(path);
       return false;
     }

@@ -10,9 +10,9 @@ import { errorMessageOf } from '#src/base/fault.ts';
 import { createKeyedSerializer } from '#src/base/in-sequence.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { PluginFolder } from '#src/base/ports/plugins.ts';
-import { createSweeper } from '../devices.ts';
+import { createPodResourceSweeper } from '../devices.ts';
 import type { ClaimReferences } from './claims.ts';
-import { NOT_SHOWN } from './own-folders.ts';
+import { HOST_PATHS_INCOMPLETE } from './own-folders.ts';
 
 const FOLDERS = /^\/var\/lib\/kubelet(\/pods)?\/?$/;
 
@@ -22,7 +22,7 @@ interface Note {
   target: string;
 }
 
-export interface ShownVolumes {
+export interface ExposedVolumes {
   /**
    * Mounts a Pod's volumes in the kubelet's folder. `paths` has each volume's path on this host. Resolves immediately
    * unless the Pod is a backup agent, which might not see mounts that are added after it starts. A failure is reported
@@ -38,7 +38,7 @@ export interface ShownVolumes {
  * Returns true if the Pod mounts the kubelet's folder, as backup agents do. Volume drivers mount it too, but with
  * Bidirectional propagation, so they are excluded.
  */
-export const isAgent = ({ spec }: Pod): boolean =>
+export const isBackupAgent = ({ spec }: Pod): boolean =>
   (spec?.volumes ?? []).some(
     ({ name, hostPath }) =>
       FOLDERS.test(hostPath?.path ?? '') &&
@@ -47,12 +47,12 @@ export const isAgent = ({ spec }: Pod): boolean =>
       ),
   );
 
-export function createShownVolumes(options: {
+export function createExposedVolumes(options: {
   folder: PluginFolder | undefined;
   log: Log;
   pods: () => Pod[];
   references: (namespace: string) => ClaimReferences;
-}): ShownVolumes {
+}): ExposedVolumes {
   const { folder, log, pods, references } = options;
   const inSequence = createKeyedSerializer();
   /**
@@ -78,7 +78,7 @@ export function createShownVolumes(options: {
     const all = await known();
     for (const volume of pod.spec?.volumes ?? []) {
       const source = paths.get(volume.name);
-      const place = source === undefined ? undefined : await placeOf(pod, volume, references(namespace));
+      const place = source === undefined ? undefined : await kubeletPathOf(pod, volume, references(namespace));
       const note: Note = { shownPodUid: uid, target: `pods/${uid}/volumes/${place}` };
       if (source === undefined || place === undefined || all.has(note.target)) continue;
       // An emptyDir is already stored at the target, unless an earlier release created it.
@@ -101,7 +101,11 @@ export function createShownVolumes(options: {
       });
     } catch (error) {
       if (!hasReported)
-        log.warn('backup agents do not find the volumes of Pods', { error: errorMessageOf(error) }, NOT_SHOWN);
+        log.warn(
+          'backup agents do not find the volumes of Pods',
+          { error: errorMessageOf(error) },
+          HOST_PATHS_INCOMPLETE,
+        );
       hasReported = true;
     }
   };
@@ -116,7 +120,7 @@ export function createShownVolumes(options: {
       for (const note of all.values()) if (note.shownPodUid === podUid) await hideOne(note, all);
     });
   };
-  const sweep = createSweeper({ log, failure: 'a volume stays mounted for backup agents', takeBack: hide });
+  const sweep = createPodResourceSweeper({ log, failure: 'a volume stays mounted for backup agents', takeBack: hide });
 
   return {
     async show(pod, paths) {
@@ -124,8 +128,8 @@ export function createShownVolumes(options: {
       const { uid = '' } = pod.metadata;
       const isNew = !present.has(uid);
       present.set(uid, { pod, paths });
-      if (isNew && isAgent(pod)) await Promise.all([...present.keys()].map(tryToShow));
-      else if (pods().some(isAgent)) void tryToShow(uid);
+      if (isNew && isBackupAgent(pod)) await Promise.all([...present.keys()].map(tryToShow));
+      else if (pods().some(isBackupAgent)) void tryToShow(uid);
     },
     // If unmounting fails, the sweep retries it, so the Pod does not have to wait.
     async hide(podUid) {
@@ -144,7 +148,7 @@ export function createShownVolumes(options: {
  * Returns the path that Kubernetes' kubelet would give the volume; undefined if it has none, or its driver already
  * mounts it there.
  */
-async function placeOf(pod: Pod, volume: Volume, references: ClaimReferences): Promise<string | undefined> {
+async function kubeletPathOf(pod: Pod, volume: Volume, references: ClaimReferences): Promise<string | undefined> {
   if (volume.emptyDir) return `kubernetes.io~empty-dir/${volume.name}`;
   const claimName = claimNameOf(pod, volume);
   const name = claimName === undefined ? undefined : (await references.claim(claimName))?.spec?.volumeName;

@@ -49,7 +49,10 @@ export function createPodTokens(host: {
   const { client, clock } = host;
   const kept = new Map<string, Kept>();
 
-  async function ask(pod: Pod, { audience = '', expirationSeconds }: ServiceAccountTokenProjection): Promise<Kept> {
+  async function requestToken(
+    pod: Pod,
+    { audience = '', expirationSeconds }: ServiceAccountTokenProjection,
+  ): Promise<Kept> {
     const { name = '', namespace = '', uid = '' } = pod.metadata;
     const seconds = expirationSeconds ?? EXPIRATION_SECONDS_DEFAULT;
     const askedAtMs = clock.monotonicMs();
@@ -84,7 +87,7 @@ export function createPodTokens(host: {
       const isClockSteady = Math.abs(clock.wallMs() - nowMs - (known?.offsetMs ?? 0)) <= CLOCK_STEP_MS_MAX;
       if (known !== undefined && nowMs < known.renewAtMs && isClockSteady) return known.token;
       try {
-        const fresh = await ask(pod, source);
+        const fresh = await requestToken(pod, source);
         kept.set(key, fresh);
         return fresh.token;
       } catch (error) {

@@ -12,16 +12,23 @@ import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import type { VolumeFile, Volumes } from '#src/base/ports/volumes.ts';
 import { type Client, isUnanswered } from '#src/client/client.ts';
 import type { CsiVolume } from '../csi/mount-calls.ts';
-import { inlineVolumeOf } from '../csi/volume-source.ts';
+import { inlineCsiVolumeOf } from '../csi/volume-source.ts';
 import type { CsiVolumes } from '../csi/volumes.ts';
-import { containerOf, decodeBase64, fieldOf, type PodFacts, type References, resourceOf } from '../spec/environment.ts';
-import { memoryVolumeBytes, usedVolumes } from '../spec/resolve.ts';
-import { openClaim, tendClaim } from './claims.ts';
-import { leftVolume } from './leftover-volumes.ts';
-import type { OwnFolders } from './own-folders.ts';
+import {
+  decodeBase64,
+  downwardApiField,
+  downwardApiResource,
+  type DownwardApiValues,
+  findPodContainer,
+  type PodReferences,
+} from '../spec/environment.ts';
+import { memoryVolumeBytes, requiredVolumeNames } from '../spec/resolve.ts';
+import { openClaimVolume, reconcileMountedClaim } from './claims.ts';
+import { findLeftoverVolume } from './leftover-volumes.ts';
+import type { NodeHostFolders } from './own-folders.ts';
 import type { PodTokens } from './tokens.ts';
 
-export type Files = Record<string, VolumeFile>;
+export type VolumeFilesByPath = Record<string, VolumeFile>;
 
 const DEFAULT_MODE = 0o644;
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -32,8 +39,8 @@ function select(
   mode: number,
   optional: boolean,
   source: string,
-): Files {
-  const files: Files = {};
+): VolumeFilesByPath {
+  const files: VolumeFilesByPath = {};
   if (!items) {
     for (const [key, content] of Object.entries(data)) files[key] = { content, mode };
     return files;
@@ -47,7 +54,11 @@ function select(
   return files;
 }
 
-async function configMapFiles(source: ConfigMapProjection, mode: number, references: References): Promise<Files> {
+async function configMapFiles(
+  source: ConfigMapProjection,
+  mode: number,
+  references: PodReferences,
+): Promise<VolumeFilesByPath> {
   const map = await references.configMap(source.name ?? '');
   if (!map) {
     if (source.optional) return {};
@@ -59,7 +70,11 @@ async function configMapFiles(source: ConfigMapProjection, mode: number, referen
   return select(data, source.items, mode, source.optional ?? false, 'config');
 }
 
-async function secretFiles(source: SecretProjection, mode: number, references: References): Promise<Files> {
+async function secretFiles(
+  source: SecretProjection,
+  mode: number,
+  references: PodReferences,
+): Promise<VolumeFilesByPath> {
   const secret = await references.secret(source.name ?? '');
   if (!secret) {
     if (source.optional) return {};
@@ -69,14 +84,19 @@ async function secretFiles(source: SecretProjection, mode: number, references: R
   return select(data, source.items, mode, source.optional ?? false, 'secret');
 }
 
-function downwardFiles(items: DownwardAPIVolumeFile[], mode: number, pod: Pod, facts: PodFacts): Files {
-  const files: Files = {};
+function downwardFiles(
+  items: DownwardAPIVolumeFile[],
+  mode: number,
+  pod: Pod,
+  facts: DownwardApiValues,
+): VolumeFilesByPath {
+  const files: VolumeFilesByPath = {};
   for (const item of items) {
     let value = '';
-    if (item.fieldRef) value = fieldOf(pod, item.fieldRef.fieldPath, facts);
+    if (item.fieldRef) value = downwardApiField(pod, item.fieldRef.fieldPath, facts);
     else if (item.resourceFieldRef) {
-      const container = containerOf(pod, item.resourceFieldRef.containerName) ?? pod.spec?.containers[0];
-      if (container) value = resourceOf(container, item.resourceFieldRef, facts);
+      const container = findPodContainer(pod, item.resourceFieldRef.containerName) ?? pod.spec?.containers[0];
+      if (container) value = downwardApiResource(container, item.resourceFieldRef, facts);
     }
     files[item.path] = { content: bytes(value), mode: item.mode ?? mode };
   }
@@ -84,7 +104,7 @@ function downwardFiles(items: DownwardAPIVolumeFile[], mode: number, pod: Pod, f
 }
 
 /** Returns the files of a volume that is built from API objects; undefined for other kinds of volume. */
-async function filesOf(volume: Volume, pod: Pod, from: VolumeSources): Promise<Files | undefined> {
+async function filesOf(volume: Volume, pod: Pod, from: VolumeSources): Promise<VolumeFilesByPath | undefined> {
   const { facts, references } = from;
   if (volume.configMap)
     return await configMapFiles(volume.configMap, volume.configMap.defaultMode ?? DEFAULT_MODE, references);
@@ -101,7 +121,7 @@ async function filesOf(volume: Volume, pod: Pod, from: VolumeSources): Promise<F
     return downwardFiles(volume.downwardAPI.items ?? [], volume.downwardAPI.defaultMode ?? DEFAULT_MODE, pod, facts);
   if (!volume.projected) return undefined;
   const mode = volume.projected.defaultMode ?? DEFAULT_MODE;
-  const files: Files = {};
+  const files: VolumeFilesByPath = {};
   for (const source of volume.projected.sources ?? []) {
     if (source.configMap) Object.assign(files, await configMapFiles(source.configMap, mode, references));
     if (source.secret) Object.assign(files, await secretFiles(source.secret, mode, references));
@@ -130,14 +150,14 @@ function ownerOf({ spec }: Pod): { owner?: number } {
 
 /** The sources of the files in volumes. */
 export interface VolumeSources {
-  facts: PodFacts;
-  references: References;
+  facts: DownwardApiValues;
+  references: PodReferences;
   tokens: PodTokens;
   client: Client;
   /** The volumes of CSI drivers; absent if there are no drivers here. */
   csi?: CsiVolumes | undefined;
   /** Maps hostPaths to this node's own folders. If absent, the Pod gets each hostPath unchanged. */
-  folders?: Pick<OwnFolders, 'pathOf'>;
+  folders?: Pick<NodeHostFolders, 'pathOf'>;
   /** Lists the Pods of this node with their mounted paths by volume name; absent if that information is unavailable. */
   neighbours?: () => readonly { pod: Pod; volumePaths: ReadonlyMap<string, string> }[];
   /** Makes an image available on this node for the Pod, according to the pull policy. */
@@ -155,7 +175,7 @@ export interface MountedVolumes {
   /** Host path by volume name. */
   paths: Map<string, string>;
   /** The files that were written, by volume name: unchanged ones are not written again. */
-  written: Map<string, Files>;
+  written: Map<string, VolumeFilesByPath>;
 }
 
 export interface MountResult extends MountedVolumes {
@@ -174,7 +194,7 @@ export async function mountVolumes(
   before?: MountedVolumes,
 ): Promise<MountResult> {
   const result: MountResult = { paths: new Map(before?.paths), written: new Map(before?.written), failures: [] };
-  const used = usedVolumes(pod);
+  const used = requiredVolumeNames(pod);
   for (const volume of pod.spec?.volumes ?? []) {
     try {
       await mountVolume(volumes, { volume, pod, from, result });
@@ -201,14 +221,16 @@ async function mountVolume(
     ...(fsGroup === undefined ? {} : { fsGroup }),
     ...(pod.spec?.hostUsers === false ? { userNamespace: true } : {}),
   };
-  let files: Files | undefined;
+  let files: VolumeFilesByPath | undefined;
   try {
     files = await filesOf(volume, pod, from);
   } catch (error) {
     const isNew = !paths.has(name) && from.nowMs !== undefined;
     const at = { podUid: common.podUid, name };
     const left =
-      isNew && isUnanswered(error) ? await leftVolume(volumes, { at, volume, nowMs: from.nowMs!() }) : undefined;
+      isNew && isUnanswered(error)
+        ? await findLeftoverVolume(volumes, { at, volume, nowMs: from.nowMs!() })
+        : undefined;
     if (left === undefined) throw error;
     // The files are not recorded as written, so the next sync that reaches the API server updates them.
     paths.set(name, left);
@@ -224,10 +246,11 @@ async function mountVolume(
   }
   const claimName = claimNameOf(pod, volume);
   if (paths.has(name)) {
-    if (claimName !== undefined) await tendClaim(claimName, { ...from, pod, nodeName: from.facts.nodeName });
+    if (claimName !== undefined)
+      await reconcileMountedClaim(claimName, { ...from, pod, nodeName: from.facts.nodeName });
     return;
   }
-  const inline = await inlineVolumeOf(volume, pod, from.references);
+  const inline = await inlineCsiVolumeOf(volume, pod, from.references);
   if (inline !== undefined) paths.set(name, await publish(from, inline));
   else if (claimName === undefined)
     paths.set(
@@ -237,7 +260,7 @@ async function mountVolume(
   else {
     const isReadOnly = volume.persistentVolumeClaim?.readOnly === true;
     const place = { ...from, pod, nodeName: from.facts.nodeName, isReadOnly, publish: publish.bind(undefined, from) };
-    paths.set(name, await openClaim(volumes, claimName, place));
+    paths.set(name, await openClaimVolume(volumes, claimName, place));
   }
 }
 
@@ -289,7 +312,7 @@ async function makeVolume(
   return path;
 }
 
-function isSame(files: Files, before: Files | undefined): boolean {
+function isSame(files: VolumeFilesByPath, before: VolumeFilesByPath | undefined): boolean {
   const names = Object.keys(files);
   if (before === undefined || names.length !== Object.keys(before).length) return false;
   return names.every((name) => {

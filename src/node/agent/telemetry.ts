@@ -4,7 +4,7 @@
  */
 import type { Client } from '#src/client/client.ts';
 import type { Kubelet } from '#src/kubelet/kubelet.ts';
-import type { KnownPlaces } from '#src/kubelet/figures.ts';
+import type { KnownSeriesCounts } from '#src/kubelet/figures.ts';
 import { createLoop } from '#src/base/loop.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
@@ -55,7 +55,7 @@ export function agentTelemetryOf(
       settings: async () => (await ask('logs.settings')) as SettingsAnswer,
     }),
     async figures(known) {
-      const { node, kubelet: places } = known as { node: number; kubelet: KnownPlaces };
+      const { node, kubelet: places } = known as { node: number; kubelet: KnownSeriesCounts };
       return {
         node: metrics.figures(node),
         kubelet: await kubelet.figures(places),

@@ -10,7 +10,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log } from '#src/base/ports/log.ts';
 import type { ExpiringProblemKind } from '#src/base/ports/problems.ts';
 import type { ReportedFigures } from '#src/kubelet/figures.ts';
-import { emitCadvisor } from '#src/kubelet/stats/text.ts';
+import { emitCadvisorMetrics } from '#src/kubelet/stats/text.ts';
 import { labelsOf, type Metadata, readPage, withNumbers } from '../scrape/exposition.ts';
 import { PageSeries } from '../scrape/page-series.ts';
 import { SCRAPE_LIMITS } from '../scrape/target.ts';
@@ -211,7 +211,7 @@ class OwnSeries {
       if (sample) samples.push(sample);
     }
     samples.push(...this.#present.gone());
-    emitCadvisor(kubelet.node, {
+    emitCadvisorMetrics(kubelet.node, {
       add: ([name, type, help], labels, value) => {
         if (LEFT_OUT.test(name)) return;
         this.#containers.add(name, labels, value);

@@ -18,7 +18,7 @@ import { prepareCri } from '#src/drivers/cri/prepare.ts';
 import { connectEngine, createDockerRuntime } from '#src/drivers/docker/docker.ts';
 import { resolveDockerEngineAddress } from '#src/drivers/docker/engine-address.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
-import { runCommand } from '#src/kubelet/pod/run-command.ts';
+import { runContainerCommand } from '#src/kubelet/pod/run-command.ts';
 import { isLong } from '#test/lab/sim/seeds.ts';
 import { hasContainerd, startContainerd } from '#test/support/containerd.ts';
 import { hasEngine } from '#test/support/engine.ts';
@@ -100,7 +100,8 @@ async function cutEverywhere(t: ExecutionContext, runtime: ContainerEngine, cutt
     signal: () => runtime.signalContainer(id, 'SIGCONT'),
     logs: async () => await textOf(await runtime.logs(id, logOptions({ tailLines: 3 }))),
     exec: async () => await readAll(await runtime.exec(id, { command, tty: false, stdin: false })),
-    probe: () => runCommand({ runtime, clock: createClock() }, { containerId: id, command, timeoutMs: 30_000 }),
+    probe: () =>
+      runContainerCommand({ runtime, clock: createClock() }, { containerId: id, command, timeoutMs: 30_000 }),
     async attach() {
       const session = await runtime.attach(id, { tty: false, stdin: false });
       await session.output.pump(() => session.cancel());

@@ -7,8 +7,8 @@ import type { Node } from '#src/api/objects/node.ts';
 import type { Peers } from '#src/base/ports/peers.ts';
 import { isSameDisk } from '#src/host/free-resources.ts';
 import { createImageDirectoryCache } from '#src/host/image-directory.ts';
-import type { Bid } from '#src/kubelet/eviction/local-nodes.ts';
-import { evictionOrder, isDiskNarrow, shortagesOf } from '#src/kubelet/eviction/pressure.ts';
+import type { EvictionBid } from '#src/kubelet/eviction/local-nodes.ts';
+import { detectResourcePressure, evictionOrder, needsImageCleanup } from '#src/kubelet/eviction/pressure.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 import { app, bench, condition, type Bench } from '#test/kubelet/bench.ts';
@@ -182,7 +182,7 @@ test("the engine's image directory is queried at intervals, and a hanging query 
 
 test('nodes on one machine coordinate to evict only one Pod, and a node evicts on its own if the other never does', async (t) => {
   /** The eviction bid that the machine's other node responds with. */
-  let other: Bid | null = null;
+  let other: EvictionBid | null = null;
   const asked: unknown[] = [];
   const peers = {
     self: 'n1',
@@ -246,26 +246,26 @@ test('evictionOrder ranks by usage above request, then priority, then the excess
 
 test('the eviction threshold is 1 GiB free on a large disk, 10 % on a small disk, and 5 % of process ids', (t) => {
   const disk = (bytes: number, availableBytes: number): string[] => [
-    ...shortagesOf({ ...enough, disk: { bytes, availableBytes, inodes: 100, inodesFree: 50 } }).keys(),
+    ...detectResourcePressure({ ...enough, disk: { bytes, availableBytes, inodes: 100, inodesFree: 50 } }).keys(),
   ];
   t.deepEqual(disk(1_000_000 * MIB, 2000 * MIB), []);
   t.deepEqual(disk(1_000_000 * MIB, 1000 * MIB), ['disk']);
   t.deepEqual(disk(1000 * MIB, 99 * MIB), ['disk']);
-  t.deepEqual([...shortagesOf({ ...enough, pids: { max: 1000, used: 951 } }).keys()], ['pids']);
-  t.deepEqual([...shortagesOf({ ...enough, pids: { max: 1000, used: 950 } }).keys()], []);
+  t.deepEqual([...detectResourcePressure({ ...enough, pids: { max: 1000, used: 951 } }).keys()], ['pids']);
+  t.deepEqual([...detectResourcePressure({ ...enough, pids: { max: 1000, used: 950 } }).keys()], []);
 });
 
 test('the image disk has its own space and inode thresholds, unless it is the same disk as the data disk', (t) => {
   const disk = { bytes: 1000 * MIB, availableBytes: 900 * MIB, inodes: 1000, inodesFree: 900 };
   const full = { ...disk, inodesFree: 49 };
   t.deepEqual(
-    [...shortagesOf({ ...enough, disk, imageDisk: full }).entries()],
+    [...detectResourcePressure({ ...enough, disk, imageDisk: full }).entries()],
     [['imageDisk', 'The node was low on resource: inodes. Threshold quantity: 50, available: 49. ']],
   );
-  t.true(isDiskNarrow({ ...enough, disk, imageDisk: { ...disk, inodesFree: 99 } }));
-  t.true(isDiskNarrow({ ...enough, disk: full }));
-  t.false(isDiskNarrow({ ...enough, disk: full, imageDisk: disk }));
-  t.false(isDiskNarrow(enough));
+  t.true(needsImageCleanup({ ...enough, disk, imageDisk: { ...disk, inodesFree: 99 } }));
+  t.true(needsImageCleanup({ ...enough, disk: full }));
+  t.false(needsImageCleanup({ ...enough, disk: full, imageDisk: disk }));
+  t.false(needsImageCleanup(enough));
 
   t.true(isSameDisk({ device: 1, room: disk }, { device: 1, room: full }), 'something was written meanwhile');
   t.true(isSameDisk({ device: 1, room: disk }, { device: 2, room: disk }), 'subvolumes');

@@ -4,16 +4,16 @@
 import test from 'ava';
 import type { Pod } from '#src/api/objects/pod.ts';
 import type { KubeletConfig } from '#src/kubelet/config.ts';
-import { countedVolumes } from '#src/kubelet/counted-volumes.ts';
-import { countedRuntime } from '#src/kubelet/metrics/counted-runtime.ts';
-import { watchStarts } from '#src/kubelet/metrics/pod-starts.ts';
-import { keptConditions, keptResources } from '#src/kubelet/node-conditions.ts';
+import { withVolumeMetrics } from '#src/kubelet/counted-volumes.ts';
+import { withRuntimeMetrics } from '#src/kubelet/metrics/counted-runtime.ts';
+import { createPodStartTimer } from '#src/kubelet/metrics/pod-starts.ts';
+import { foreignNodeConditions, patchedExtendedResources } from '#src/kubelet/node-conditions.ts';
 import { createNodeImageList } from '#src/kubelet/node-images.ts';
 import { createDiskMeter } from '#src/kubelet/stats/disk-meter.ts';
 import { createKubeletMetrics } from '#src/kubelet/metrics/kubelet-metrics.ts';
 import type { Volumes } from '#src/base/ports/volumes.ts';
-import { nodeText } from '#src/kubelet/metrics/node-text.ts';
-import { settingsOf } from '#src/kubelet/serving.ts';
+import { renderKubeletMetrics } from '#src/kubelet/metrics/node-text.ts';
+import { toKubeletConfiguration } from '#src/kubelet/serving.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 
@@ -33,7 +33,7 @@ const has = (text: string, line: string): boolean => text.split('\n').includes(l
 test("engine calls and their failures are counted under Kubernetes' metric names, and an image pull triggers a notification", async (t) => {
   const metrics = createKubeletMetrics(createWorld().clock());
   let news = 0;
-  const runtime = countedRuntime(
+  const runtime = withRuntimeMetrics(
     fake({
       listImages: () => Promise.reject(new Error('no engine')),
       ensureImage: (_image, policy) =>
@@ -46,7 +46,7 @@ test("engine calls and their failures are counted under Kubernetes' metric names
   t.is(news, 0);
   await runtime.ensureImage('a', 'Always');
   t.is(news, 1);
-  const volumes = countedVolumes({ makeEmptyDir: () => Promise.resolve({ hostPath: '/x' }) } as unknown as Volumes, {
+  const volumes = withVolumeMetrics({ makeEmptyDir: () => Promise.resolve({ hostPath: '/x' }) } as unknown as Volumes, {
     metrics,
     pluginOf: () => 'kubernetes.io/empty-dir',
   });
@@ -73,7 +73,7 @@ test('kubelet metrics report the current Pods, containers and volumes, and the u
   });
   const common = { podUid: 'u1', attempt: 0, createdAtMs: 0, labels: {} };
   const container = { ...common, sandboxId: 's', name: 'c', image: 'i', imageId: 'i' };
-  const text = await nodeText({
+  const text = await renderKubeletMetrics({
     own: metrics.own,
     nodeName: 'n1',
     pods: [{ pod, volumePaths: new Map([['data', '/volumes/data']]) }],
@@ -106,7 +106,7 @@ test('kubelet metrics report the current Pods, containers and volumes, and the u
 test("a Pod's start duration is recorded once, from when the node first saw the Pod until its status is Running", (t) => {
   const world = createWorld();
   const seen: object[] = [];
-  const starts = watchStarts(world.clock(), { podStarted: (seconds) => void seen.push(seconds) });
+  const starts = createPodStartTimer(world.clock(), { podStarted: (seconds) => void seen.push(seconds) });
   starts.look({ ...pod, status: { phase: 'Running' } });
   t.deepEqual(seen, [], 'one that ran before');
   starts.begin('u1');
@@ -142,7 +142,7 @@ test("settingsOf reports the kubelet's settings under Kubernetes' field names", 
     leaseRenewMs: 10_000,
     leaseDurationSeconds: 40,
   };
-  t.like(settingsOf(config as KubeletConfig, 10_250), {
+  t.like(toKubeletConfiguration(config as KubeletConfig, 10_250), {
     port: 10_250,
     maxPods: 110,
     nodeStatusUpdateFrequency: '10s',
@@ -152,10 +152,10 @@ test("settingsOf reports the kubelet's settings under Kubernetes' field names", 
 
 test('the kubelet preserves extended resources and conditions that others wrote into the Node status', (t) => {
   const capacity = { cpu: '2', 'example.com/dongle': '4', 'node.kubernetes.io/x': '1', 'ephemeral-storage': '1Ki' };
-  t.deepEqual(keptResources({ capacity }), { 'example.com/dongle': '4' });
+  t.deepEqual(patchedExtendedResources({ capacity }), { 'example.com/dongle': '4' });
   const conditions = ['Ready', 'KernelDeadlock', 'KontikiLimited'].map((type) => ({ type, status: 'False' }));
   t.deepEqual(
-    keptConditions({ conditions }).map(({ type }) => type),
+    foreignNodeConditions({ conditions }).map(({ type }) => type),
     ['KernelDeadlock'],
   );
 });

@@ -1,6 +1,6 @@
 /** Tests of when the kubelet runs probes. */
 import test from 'ava';
-import { startProbes } from '#src/kubelet/pod/probes.ts';
+import { startContainerProbes } from '#src/kubelet/pod/probes.ts';
 import { resolveContainer } from '#src/kubelet/spec/resolve.ts';
 import type { Prober } from '#src/base/ports/prober.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
@@ -22,7 +22,7 @@ for (const [title, startedAtMs, firstAtMs] of cases)
       unhealthy: () => t.fail(),
       warn: () => t.fail(),
     };
-    startProbes({
+    startContainerProbes({
       clock,
       prober,
       runtime: {} as Runtime,
@@ -53,7 +53,7 @@ test("an exec probe that times out is cancelled and reported with Kubernetes' Ev
     return session;
   };
   const said = new Promise<string>((resolve) => {
-    startProbes({
+    startContainerProbes({
       clock,
       prober: {} as Prober,
       runtime: { exec } as unknown as Runtime,

@@ -2,7 +2,7 @@
 import test from 'ava';
 import type { Container } from '#src/api/objects/container.ts';
 import { app, bench, condition, first, PODS, type Bench } from '#test/kubelet/bench.ts';
-import { refusalOf } from '#src/kubelet/pod/claimed-resources.ts';
+import { checkResizeFits } from '#src/kubelet/pod/claimed-resources.ts';
 
 const sized = (cpu: string, memory: string, more: Partial<Container> = {}): Container =>
   app({ resources: { requests: { cpu, memory }, limits: { cpu, memory } }, ...more });
@@ -101,7 +101,7 @@ test("a resize beyond the node's capacity is Infeasible, and one that only lacks
   const wanted = { cpuMillis: 3000, memoryBytes: 1 };
   const capacity = { cpuMillis: 2000, memoryBytes: 10 };
   const none = { cpuMillis: 0, memoryBytes: 0 };
-  t.like(refusalOf(wanted, none, capacity), { reason: 'Infeasible' });
-  t.is(refusalOf(capacity, none, capacity), undefined);
-  t.like(refusalOf(capacity, { cpuMillis: 0, memoryBytes: 1 }, capacity), { reason: 'Deferred' });
+  t.like(checkResizeFits(wanted, none, capacity), { reason: 'Infeasible' });
+  t.is(checkResizeFits(capacity, none, capacity), undefined);
+  t.like(checkResizeFits(capacity, { cpuMillis: 0, memoryBytes: 1 }, capacity), { reason: 'Deferred' });
 });

@@ -3,7 +3,7 @@ import test from 'ava';
 import type { Container } from '#src/api/objects/container.ts';
 import type { Pod, PodSpec } from '#src/api/objects/pod.ts';
 import { valueInEnvFile } from '#src/kubelet/spec/env-file.ts';
-import { environmentOf, type EnvironmentSources } from '#src/kubelet/spec/environment.ts';
+import { buildContainerEnvironment, type EnvironmentSources } from '#src/kubelet/spec/environment.ts';
 import { memoryVolumeBytes, resolveContainer } from '#src/kubelet/spec/resolve.ts';
 import { app, bench, first } from '../bench.ts';
 
@@ -58,7 +58,10 @@ test('an emptyDir in memory is no larger than its own limit and the memory limit
 function variablesOf(container: Partial<Container>, bytes: number[]): Promise<Map<string, string>> {
   const secret = { data: { K: new Uint8Array(bytes).toBase64() } };
   const references = { services: () => [], secret: () => Promise.resolve(secret) };
-  return environmentOf(app(container), { pod: { metadata: {} }, references } as unknown as EnvironmentSources);
+  return buildContainerEnvironment(app(container), {
+    pod: { metadata: {} },
+    references,
+  } as unknown as EnvironmentSources);
 }
 const envFrom = [{ secretRef: { name: 's' } }];
 

@@ -1,7 +1,7 @@
 import test from 'ava';
 import type { Container } from '#src/api/objects/container.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
-import { isAlone } from '#src/kubelet/spec/single-container.ts';
+import { canRunWithoutSandbox } from '#src/kubelet/spec/single-container.ts';
 
 const container = { name: 'web', image: 'web:1' };
 const podOf = (spec: Partial<Pod['spec']>, of: Partial<Container> = {}): Pod => ({
@@ -22,7 +22,7 @@ test('a Pod runs as a single container unless it has other containers or needs m
     ['debugged', podOf({ ephemeralContainers: [{ name: 'debug' }] })],
     ['privileged on the network of the host', podOf({ hostNetwork: true }, { securityContext: { privileged: true } })],
   ];
-  for (const [what, pod] of alone) t.true(isAlone(pod), what);
+  for (const [what, pod] of alone) t.true(canRunWithoutSandbox(pod), what);
   const others: [string, Pod][] = [
     ['two', podOf({ containers: [container, { ...container, name: 'log' }] })],
     ['an init container', podOf({ initContainers: [{ ...container, name: 'first' }] })],
@@ -41,5 +41,5 @@ test('a Pod runs as a single container unless it has other containers or needs m
       podOf({}, mounted(path)),
     ]),
   ];
-  for (const [what, pod] of others) t.false(isAlone(pod), what);
+  for (const [what, pod] of others) t.false(canRunWithoutSandbox(pod), what);
 });

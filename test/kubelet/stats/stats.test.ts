@@ -5,8 +5,8 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { cgroupUsage, rejectMemoryLimitBelowUsage } from '#src/drivers/engines/cgroup.ts';
 import { parseTraffic } from '#src/drivers/engines/traffic.ts';
 import type { NodeStats } from '#src/kubelet/stats/measurements.ts';
-import { summaryOf } from '#src/kubelet/stats/summary.ts';
-import { cadvisorText, resourceText } from '#src/kubelet/stats/text.ts';
+import { buildStatsSummary } from '#src/kubelet/stats/summary.ts';
+import { formatCadvisorMetrics, formatResourceMetrics } from '#src/kubelet/stats/text.ts';
 
 const DEV = `Inter-|   Receive                                                |  Transmit
  face |bytes    packets errs drop fifo frame compressed multicast|bytes    packets errs drop fifo colls carrier compressed
@@ -94,7 +94,7 @@ const series = (text: string, name: string): string[] =>
   text.split('\n').filter((line) => line.startsWith(`${name}{`) || line.startsWith(`${name} `));
 
 test("cadvisorText reports the machine, the Pod and its container with cAdvisor's metric names and labels", (t) => {
-  const text = cadvisorText(stats);
+  const text = formatCadvisorMetrics(stats);
   const cpu = series(text, 'container_cpu_usage_seconds_total');
   t.is(cpu.length, 3);
   t.is(
@@ -125,7 +125,7 @@ test("cadvisorText reports the machine, the Pod and its container with cAdvisor'
 });
 
 test('resourceText reports nodes, Pods and containers under separate metric names', (t) => {
-  const text = resourceText(stats);
+  const text = formatResourceMetrics(stats);
   t.deepEqual(series(text, 'container_cpu_usage_seconds_total'), [
     `container_cpu_usage_seconds_total{container="c",namespace="shop",pod="web-1"} 1.5 ${AT}`,
   ]);
@@ -137,7 +137,7 @@ test('resourceText reports nodes, Pods and containers under separate metric name
 
 test('summaryOf builds the stats summary and omits unmeasured values instead of reporting zero', (t) => {
   const time = '2026-12-20T12:00:00Z';
-  t.like(summaryOf(stats), {
+  t.like(buildStatsSummary(stats), {
     node: {
       nodeName: 'n1',
       startTime: '2026-12-20T10:00:00Z',
@@ -166,7 +166,7 @@ test('summaryOf builds the stats summary and omits unmeasured values instead of 
       },
     ],
   } as never);
-  const bare = summaryOf({ ...stats, own: undefined, disk: undefined, imageDisk: undefined, pods: [] }) as {
+  const bare = buildStatsSummary({ ...stats, own: undefined, disk: undefined, imageDisk: undefined, pods: [] }) as {
     node: object;
   };
   t.deepEqual(Object.keys(bare.node), ['nodeName', 'startTime']);

@@ -1,7 +1,13 @@
 /** Tests of a node's resource usage, which is the average between two samples that are taken on request. */
 import test from 'ava';
 import { validateUsageReport } from '#src/api/usage.ts';
-import { createUsageMeter, FRESH_MS, SPAN_MS, WINDOW_MS_MAX, type OwnUsage } from '#src/kubelet/stats/usage.ts';
+import {
+  createUsageMeter,
+  USAGE_CACHE_MS,
+  USAGE_SAMPLE_GAP_MS,
+  USAGE_WINDOW_MS_MAX,
+  type NodeOwnUsage,
+} from '#src/kubelet/stats/usage.ts';
 import type { SandboxSpec } from '#src/base/ports/runtime.ts';
 import { createWorld } from '#src/lab/sim/clock.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
@@ -9,7 +15,7 @@ import { createSimRuntimeHost, endContainer } from '#src/lab/sim/runtime-host.ts
 import { createSimRuntime } from '#src/lab/sim/runtime.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 
-async function bench(own?: () => OwnUsage) {
+async function bench(own?: () => NodeOwnUsage) {
   const world = createWorld();
   const clock = world.clock();
   const host = createSimRuntimeHost(world);
@@ -35,16 +41,16 @@ test('the first usage request waits for two samples, and later requests get the 
   await runFor(world, 100_000);
   const begunMs = world.nowMs();
   const first = await ask();
-  t.true(world.nowMs() - begunMs >= SPAN_MS);
+  t.true(world.nowMs() - begunMs >= USAGE_SAMPLE_GAP_MS);
   t.deepEqual(first.pods, [{ uid: 'p1', containers: [{ name: 'main', ...BUSY }] }]);
   t.is(first.node, undefined);
 
-  await runFor(world, FRESH_MS / 2);
+  await runFor(world, USAGE_CACHE_MS / 2);
   t.is((await ask()).atMs, first.atMs);
-  await runFor(world, FRESH_MS);
+  await runFor(world, USAGE_CACHE_MS);
   const later = await ask();
   t.true(later.atMs > first.atMs);
-  t.true(later.windowMs >= FRESH_MS && later.windowMs < 2 * FRESH_MS, 'compared with the sample before');
+  t.true(later.windowMs >= USAGE_CACHE_MS && later.windowMs < 2 * USAGE_CACHE_MS, 'compared with the sample before');
   t.deepEqual(later.pods, first.pods);
 });
 
@@ -52,8 +58,8 @@ test('usage is sampled afresh instead of averaged when the previous sample is mo
   const { world, start, ask } = await bench();
   await settle(world, start('p1', 'main'));
   await ask();
-  await runFor(world, WINDOW_MS_MAX + 1);
-  t.true((await ask()).windowMs < 2 * SPAN_MS);
+  await runFor(world, USAGE_WINDOW_MS_MAX + 1);
+  t.true((await ask()).windowMs < 2 * USAGE_SAMPLE_GAP_MS);
 });
 
 test('usage of a container that started between two samples counts from its start, and an exited container is omitted', async (t) => {
@@ -70,7 +76,7 @@ test('usage of a container that started between two samples counts from its star
 
 test("a node's usage is that of its process plus its containers, or that of the whole machine", async (t) => {
   for (const isWhole of [false, true]) {
-    const own = (): OwnUsage => ({ cpuMicros: b.clock.monotonicMs() * 100, memoryBytes: 1000, isWhole });
+    const own = (): NodeOwnUsage => ({ cpuMicros: b.clock.monotonicMs() * 100, memoryBytes: 1000, isWhole });
     const b = await bench(own);
     await settle(b.world, b.start('p1', 'main'));
     const { node } = await b.ask();

@@ -3,7 +3,7 @@ import test from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
 import type { PodStats } from '#src/kubelet/stats/measurements.ts';
 import { usageQueries } from '#src/page/object/usage-queries.ts';
-import { emitCadvisor, type Figures } from '#src/kubelet/stats/text.ts';
+import { emitCadvisorMetrics, type MetricSampleSink } from '#src/kubelet/stats/text.ts';
 import { emitMachine } from '#src/telemetry/own/machine.ts';
 import { machineLabels } from '#src/telemetry/own/own.ts';
 import { evaluate, QUERY_LIMITS } from '#src/telemetry/promql/promql.ts';
@@ -40,12 +40,12 @@ function seriesOfNode(): Series[] {
       one.times.push(seconds * 1000);
       one.values.push(value);
     };
-    const figures: Figures = {
+    const figures: MetricSampleSink = {
       add: ([name], labels, value) => add({ job: 'kubelet', ...labels, __name__: name }, value),
     };
     const machine = { cpuMillis: 2000, memoryBytes: 100 * MB };
     const none = { own: undefined, disk: undefined, network: undefined };
-    emitCadvisor({ ...none, atMs: seconds * 1000, machine, pods: PODS.map(podAt(seconds)) }, figures);
+    emitCadvisorMetrics({ ...none, atMs: seconds * 1000, machine, pods: PODS.map(podAt(seconds)) }, figures);
     const ticks = seconds * 100;
     const texts = {
       // One CPU: a quarter in user mode, a quarter in the kernel, and the rest idle or waiting.

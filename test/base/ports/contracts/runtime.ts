@@ -4,7 +4,7 @@ import { createServer } from 'node:net';
 import { promisify } from 'node:util';
 import type { ExecutionContext } from 'ava';
 import { createClock } from '#src/drivers/clock.ts';
-import { runCommand } from '#src/kubelet/pod/run-command.ts';
+import { runContainerCommand } from '#src/kubelet/pod/run-command.ts';
 import { createProber } from '#src/drivers/probes/probes.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import type {
@@ -234,7 +234,7 @@ export function runtimeContract(declare: Declare, name: string, open: (t: Execut
   }) => {
     const { id: containerId } = await run(runtime, shell('sleep 300'));
     const within = (timeoutMs: number, ...command: string[]) =>
-      runCommand({ runtime, clock: createClock() }, { containerId, command, timeoutMs });
+      runContainerCommand({ runtime, clock: createClock() }, { containerId, command, timeoutMs });
     t.like(await within(WAIT_MS, '/bin/sh', '-c', 'echo out; exit 126'), {
       exitCode: 126,
       output: 'out\n',

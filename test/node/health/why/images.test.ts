@@ -4,7 +4,7 @@
  */
 import test from 'ava';
 import { PRESENT_IMAGE_NOTE } from '#src/base/image-reference.ts';
-import { isRegistryAway } from '#src/kubelet/images.ts';
+import { isRegistryUnavailable } from '#src/kubelet/images.ts';
 import { imageRemedy, startRemedy } from '#src/node/health/why/container-remedies.ts';
 
 const image = 'registry.example.com/team/app:1';
@@ -41,7 +41,7 @@ for (const [said, want, isAway] of [
 ] as const)
   test(`imageRemedy gives advice for the pull error: ${said.slice(0, 60)}`, (t) => {
     t.regex(imageRemedy(`Back-off pulling image "${image}": ErrImagePull: ${said}`, { image, node: 'n1' }) ?? '', want);
-    t.is(isRegistryAway(said), isAway);
+    t.is(isRegistryUnavailable(said), isAway);
   });
 
 test('imageRemedy gives no advice for an unknown pull error, even if the image name contains a known error keyword', (t) => {
