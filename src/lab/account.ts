@@ -5,16 +5,16 @@
  */
 
 /** A log record in which a node reports its own Raft role. */
-export interface RoleNote {
+export interface RoleLogRecord {
   atMs: number;
   member: string;
   role: string;
   term: number;
 }
 
-export interface Account {
+export interface LeadershipEvidence {
   /** The role records of all nodes. */
-  notes: readonly RoleNote[];
+  notes: readonly RoleLogRecord[];
   /** Every attempt to write, with the time of its acknowledgement. */
   writes: readonly { askedMs: number; ackedMs?: number }[];
   /** The faults that happened, with their victims. */
@@ -23,7 +23,7 @@ export interface Account {
   toMs: number;
 }
 
-export interface Reigns {
+export interface LeadershipHistory {
   /** The leaders, each with the time at which it became leader. */
   leaders: [member: string, sinceMs: number][];
   /** The intervals from the loss of a leader to the election of the next. */
@@ -40,14 +40,20 @@ export interface Reigns {
  * How long writes may go unacknowledged before the time counts as a gap. A busy machine or a slow disk causes delays of
  * a few hundred ms.
  */
-export const SILENCE_MS = 500;
+export const WRITE_STALL_MS = 500;
 
-export function reignsIn({ notes, writes, faults, fromMs, toMs }: Account): Reigns {
+export function deriveLeadershipHistory({
+  notes,
+  writes,
+  faults,
+  fromMs,
+  toMs,
+}: LeadershipEvidence): LeadershipHistory {
   const sorted = notes.toSorted((a, b) => a.atMs - b.atMs);
   const elected = sorted.filter(({ role, atMs }) => role === 'leader' && atMs <= toMs);
   const acks = writes.flatMap(({ ackedMs = [] }) => ackedMs).sort((a, b) => a - b);
-  const leaders: Reigns['leaders'] = [];
-  const failovers: Reigns['failovers'] = [];
+  const leaders: LeadershipHistory['leaders'] = [];
+  const failovers: LeadershipHistory['failovers'] = [];
   for (const [i, next] of elected.entries()) {
     const last = elected[i - 1];
     if (last?.member !== next.member) leaders.push([next.member, next.atMs]);
@@ -75,7 +81,7 @@ export function reignsIn({ notes, writes, faults, fromMs, toMs }: Account): Reig
 }
 
 function silences(
-  writes: Account['writes'],
+  writes: LeadershipEvidence['writes'],
   acks: readonly number[],
   { fromMs, toMs }: { fromMs: number; toMs: number },
 ): [number, number][] {
@@ -86,7 +92,7 @@ function silences(
       while (next < asked.length && (asked[next] ?? 0) < ackedMs) next += 1;
       const waitsFromMs = asked[next] ?? Infinity;
       const untilMs = all[i + 1] ?? toMs;
-      return untilMs - waitsFromMs > SILENCE_MS ? [[waitsFromMs, untilMs]] : [];
+      return untilMs - waitsFromMs > WRITE_STALL_MS ? [[waitsFromMs, untilMs]] : [];
     },
   );
 }

@@ -5,8 +5,14 @@
  * do not depend on the number or speed of workers.
  */
 import { Fault } from '#src/base/fault.ts';
-import { type Experiment, type Outcome, type Run, type Variant, worldOf } from './experiment.ts';
-import { LEADERLESS_MAX, measuresOf, outcomesOf, pairedDifference, summaryOf } from './results.ts';
+import { type Experiment, type LabVariant, type Outcome, type Run, worldOfVariant } from './experiment.ts';
+import {
+  LEADERLESS_RUNS_MAX,
+  measuredOutcomesOf,
+  pairedDifference,
+  reportedMeasures,
+  summarizeMeasure,
+} from './results.ts';
 
 /** The least number of pairs for an early stop: with fewer, a narrow interval can be chance. */
 const PAIRS_MIN = 20;
@@ -113,9 +119,9 @@ export class Campaign {
     const results = { experiment: this.experiment, outcomes: this.#counted };
     const measured = this.experiment.variants.filter(({ name }) => !this.#countedVerdicts.isAgainst(name));
     const [first, ...others] = measured;
-    const [measure] = measuresOf(results);
+    const [measure] = reportedMeasures(results);
     if (first === undefined || measure === undefined || others.length === 0) return false;
-    const scale = Math.abs(summaryOf(outcomesOf(results, first.name), measure).mean);
+    const scale = Math.abs(summarizeMeasure(measuredOutcomesOf(results, first.name), measure).mean);
     return others.every(({ name }) => {
       const { low, high, count } = pairedDifference(results, { first: first.name, second: name, measure });
       return count >= PAIRS_MIN && (high - low) / 2 <= this.precision * scale;
@@ -128,12 +134,12 @@ class Verdicts {
   readonly #counts = new Map<string, number>();
 
   isAgainst(variant: string): boolean {
-    return (this.#counts.get(variant) ?? 0) >= LEADERLESS_MAX;
+    return (this.#counts.get(variant) ?? 0) >= LEADERLESS_RUNS_MAX;
   }
 
   add({ variant, ending }: Outcome): void {
     if (ending === 'measured') return;
-    this.#counts.set(variant, ending === 'leaderless' ? (this.#counts.get(variant) ?? 0) + 1 : LEADERLESS_MAX);
+    this.#counts.set(variant, ending === 'leaderless' ? (this.#counts.get(variant) ?? 0) + 1 : LEADERLESS_RUNS_MAX);
   }
 }
 
@@ -144,19 +150,19 @@ function* runsOf(experiment: Experiment): Generator<Run, void, void> {
   for (let i = 0; i < most; i += 1)
     for (const variant of variants)
       if (i < huntsOf(variant, safety.count))
-        yield { ...playedBy(experiment, variant), seed: safety.first + i, hunt: { tier, profile } };
+        yield { ...worldAndVariantOf(experiment, variant), seed: safety.first + i, hunt: { tier, profile } };
   for (let i = 0; i < seeds.count; i += 1)
-    for (const variant of variants) yield { ...playedBy(experiment, variant), seed: seeds.first + i };
+    for (const variant of variants) yield { ...worldAndVariantOf(experiment, variant), seed: seeds.first + i };
 }
 
 /**
  * Returns the world and the variant of a run. The variant's own `world` is removed, so that the run holds it only once.
  */
-export function playedBy(experiment: Experiment, variant: Variant): Pick<Run, 'world' | 'variant'> {
+export function worldAndVariantOf(experiment: Experiment, variant: LabVariant): Pick<Run, 'world' | 'variant'> {
   const { world: _own, ...rest } = variant;
-  return { world: worldOf(experiment, variant), variant: rest };
+  return { world: worldOfVariant(experiment, variant), variant: rest };
 }
 
-function huntsOf({ rules, core, mutations }: Variant, count: number | undefined): number {
+function huntsOf({ rules, core, mutations }: LabVariant, count: number | undefined): number {
   return count ?? (rules !== undefined || core !== undefined || mutations.length > 0 ? HUNTS : 0);
 }

@@ -4,12 +4,12 @@
  * link.
  */
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
-import type { Distribution, FaultPlan, NetworkOf, World } from './experiment.ts';
-import type { FaultKind } from './faults.ts';
+import type { DelayDistribution, ExperimentWorld, FaultPlan, NetworkSpec } from './experiment.ts';
+import type { InjectedFaultKind } from './faults.ts';
 
-export interface PlannedFault {
+export interface TimedFault {
   atMs: number;
-  kind: FaultKind;
+  kind: InjectedFaultKind;
   victims: string[];
   lastsMs: number;
   amount: number;
@@ -17,7 +17,7 @@ export interface PlannedFault {
   part: number;
 }
 
-export interface Request {
+export interface LoadRequest {
   atMs: number;
   kind: 'write' | 'read';
   key: number;
@@ -26,17 +26,17 @@ export interface Request {
 }
 
 /** The most requests in one run. More would take hours. */
-export const REQUESTS_MAX = 1_000_000;
+export const RUN_REQUESTS_MAX = 1_000_000;
 
 /**
  * Draws the faults of a run. Each timeline entry has its own random stream, so adding an entry does not change the
  * others.
  */
-export function faultsOf(world: World, seed: number): PlannedFault[] {
+export function drawTimedFaults(world: ExperimentWorld, seed: number): TimedFault[] {
   const { faults, durationMs } = world;
   const planned = faults.flatMap((plan, at) =>
     momentsOf(plan, durationMs)
-      .map((moment, turn): PlannedFault => {
+      .map((moment, turn): TimedFault => {
         const prng = createPrng(seed, `lab/fault/${at}/${turn}`);
         const within = plan.everyMs === undefined ? 0 : Math.max(0, plan.everyMs - plan.lastsMs);
         const atMs = moment + (prng.below(1_000_000) / 1_000_000) * within;
@@ -44,13 +44,13 @@ export function faultsOf(world: World, seed: number): PlannedFault[] {
         return {
           atMs,
           kind,
-          victims: drawn(plan.victims, namesIn(world), prng),
+          victims: drawn(plan.victims, memberOrSiteNames(world), prng),
           lastsMs: plan.lastsMs,
           amount: plan.amount,
           part: prng.below(1_000_000) / 1_000_000,
         };
       })
-      .flatMap((fault) => cutsOf(fault, plan, namesIn(world))),
+      .flatMap((fault) => cutsOf(fault, plan, memberOrSiteNames(world))),
   );
   return planned.sort((a, b) => a.atMs - b.atMs);
 }
@@ -59,7 +59,7 @@ export function faultsOf(world: World, seed: number): PlannedFault[] {
  * Expands a partition into a cut between every pair of members that share no group. Other faults are returned
  * unchanged.
  */
-function cutsOf(fault: PlannedFault, { groups }: FaultPlan, names: readonly string[]): PlannedFault[] {
+function cutsOf(fault: TimedFault, { groups }: FaultPlan, names: readonly string[]): TimedFault[] {
   if (fault.kind !== 'split' && fault.kind !== 'bridge') return [fault];
   const [middle = ''] = fault.victims;
   const others = names.filter((name) => name !== middle);
@@ -74,7 +74,7 @@ function cutsOf(fault: PlannedFault, { groups }: FaultPlan, names: readonly stri
     names
       .slice(at + 1)
       .filter((b) => !reaches(a, b))
-      .map((b): PlannedFault => ({ ...fault, kind: 'cut', victims: [a, b] })),
+      .map((b): TimedFault => ({ ...fault, kind: 'cut', victims: [a, b] })),
   );
 }
 
@@ -84,7 +84,7 @@ function momentsOf({ atMs = 0, everyMs }: FaultPlan, durationMs: number): number
 }
 
 /** Returns the names of a world's sites, or of its members if it has no sites. */
-export const namesIn = ({ members, sites }: Pick<World, 'members' | 'sites'>): string[] =>
+export const memberOrSiteNames = ({ members, sites }: Pick<ExperimentWorld, 'members' | 'sites'>): string[] =>
   sites?.map(({ name }) => name) ?? Array.from({ length: members }, (_, i) => `n${i + 1}`);
 
 function drawn(victims: readonly string[], names: readonly string[], prng: Prng): string[] {
@@ -95,12 +95,15 @@ function drawn(victims: readonly string[], names: readonly string[], prng: Prng)
 }
 
 /** Generates the client requests of a run. Their times do not depend on how fast earlier requests complete. */
-export function* requestsOf({ load, members, durationMs }: World, seed: number): Generator<Request, void, void> {
+export function* drawLoadRequests(
+  { load, members, durationMs }: ExperimentWorld,
+  seed: number,
+): Generator<LoadRequest, void, void> {
   const prng = createPrng(seed, 'lab/load');
   const perSecond = load.writesPerSecond + load.readsPerSecond;
   if (perSecond <= 0) return;
   let atMs = 0;
-  for (let i = 0; i < REQUESTS_MAX; i += 1) {
+  for (let i = 0; i < RUN_REQUESTS_MAX; i += 1) {
     atMs += (-Math.log(1 - prng.uint32() / 2 ** 32) * 1000) / perSecond;
     if (atMs >= durationMs) return;
     const kind = prng.uint32() / 2 ** 32 < load.writesPerSecond / perSecond ? 'write' : 'read';
@@ -109,7 +112,7 @@ export function* requestsOf({ load, members, durationMs }: World, seed: number):
 }
 
 /** Delay and loss of a message, by link and time. */
-export interface LinkConditions {
+export interface SeededLinkConditions {
   delayMs(from: number, to: number, nowMs: number): number;
   isLost(from: number, to: number, nowMs: number): boolean;
 }
@@ -117,30 +120,35 @@ export interface LinkConditions {
 /** The number of time slots per ms. Two messages on one link in the same slot have the same delay. */
 const SLOTS_PER_MS = 100;
 
-export function linkConditionsOf({ network }: Pick<World, 'network'>, seed: number): LinkConditions {
-  const own = new Map((network.links ?? []).map((link) => [placeOf(link.from) * 64 + placeOf(link.to), link]));
-  const conditionsOf = (link: number): Omit<NetworkOf, 'links'> =>
+export function createLinkConditions(
+  { network }: Pick<ExperimentWorld, 'network'>,
+  seed: number,
+): SeededLinkConditions {
+  const own = new Map(
+    (network.links ?? []).map((link) => [memberIndexOf(link.from) * 64 + memberIndexOf(link.to), link]),
+  );
+  const conditionsOf = (link: number): Omit<NetworkSpec, 'links'> =>
     own.size === 0 ? network : (own.get(link) ?? network);
   return {
     delayMs(from, to, nowMs) {
       const link = from * 64 + to;
       const { delayMs, jitterMs, delay } = conditionsOf(link);
-      if (delay !== undefined) return drawnDelay(delay, noise(seed, link, nowMs));
-      return delayMs + (jitterMs === 0 ? 0 : jitterMs * noise(seed, link, nowMs));
+      if (delay !== undefined) return delayQuantile(delay, linkNoise(seed, link, nowMs));
+      return delayMs + (jitterMs === 0 ? 0 : jitterMs * linkNoise(seed, link, nowMs));
     },
     isLost(from, to, nowMs) {
       const link = from * 64 + to;
       const { loss } = conditionsOf(link);
-      return loss > 0 && noise(seed + 1, link ^ 0x5bd1, nowMs) < loss;
+      return loss > 0 && linkNoise(seed + 1, link ^ 0x5bd1, nowMs) < loss;
     },
   };
 }
 
 /** Returns the zero-based index of a member in its group. */
-const placeOf = (member: string): number => Number(member.slice(1)) - 1;
+const memberIndexOf = (member: string): number => Number(member.slice(1)) - 1;
 
 /** Returns the quantile of a delay distribution: the delay below which the fraction `part` of all delays falls. */
-export function drawnDelay(delay: Distribution, part: number): number {
+export function delayQuantile(delay: DelayDistribution, part: number): number {
   if ('uniform' in delay) return delay.uniform[0] + part * (delay.uniform[1] - delay.uniform[0]);
   if ('measured' in delay) return delay.measured[Math.floor(part * delay.measured.length)] ?? 0;
   if ('normal' in delay) return Math.max(0, delay.normal[0] + delay.normal[1] * normalQuantile(part));
@@ -176,7 +184,7 @@ function normalBelow(z: number): number {
 }
 
 /** A number in [0, 1) that depends on the arguments alone: the last steps of MurmurHash3, twice. */
-export function noise(seed: number, link: number, nowMs: number): number {
+export function linkNoise(seed: number, link: number, nowMs: number): number {
   const slot = Math.floor(nowMs * SLOTS_PER_MS);
   return mix(mix(mix(seed | 0) ^ link) ^ (slot | 0) ^ Math.floor(slot / 2 ** 32)) / 2 ** 32;
 }

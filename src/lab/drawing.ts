@@ -3,66 +3,74 @@
  * points from the upper left corner. Pure.
  */
 
-export type Shape =
-  | { type: 'line'; from: Point; to: Point; ink: Ink; width?: number; dash?: readonly number[] }
-  | { type: 'path'; points: readonly Point[]; ink: Ink; dash: readonly number[]; title: string }
-  | { type: 'dot'; at: Point; ink: Ink }
-  | { type: 'box'; at: Point; width: number; height: number; ink: Ink }
-  | { type: 'text'; at: Point; text: string; anchor: 'start' | 'middle' | 'end'; ink?: Ink; isUpwards?: true };
-export type Point = readonly [x: number, y: number];
+export type DrawingShape =
+  | { type: 'line'; from: DrawingPoint; to: DrawingPoint; ink: DrawingColour; width?: number; dash?: readonly number[] }
+  | { type: 'path'; points: readonly DrawingPoint[]; ink: DrawingColour; dash: readonly number[]; title: string }
+  | { type: 'dot'; at: DrawingPoint; ink: DrawingColour }
+  | { type: 'box'; at: DrawingPoint; width: number; height: number; ink: DrawingColour }
+  | {
+      type: 'text';
+      at: DrawingPoint;
+      text: string;
+      anchor: 'start' | 'middle' | 'end';
+      ink?: DrawingColour;
+      isUpwards?: true;
+    };
+export type DrawingPoint = readonly [x: number, y: number];
 /** A colour: `#rrggbb`, or 'text' or 'grid', which a page with a dark background draws differently. */
-export type Ink = 'text' | 'grid' | `#${string}`;
+export type DrawingColour = 'text' | 'grid' | `#${string}`;
 
 export interface Drawing {
   width: number;
   height: number;
   /** The text alternative, for screen readers. */
   label: string;
-  shapes: readonly Shape[];
+  shapes: readonly DrawingShape[];
 }
 
 const FONT_SIZE = 12;
 const DOT = 3.5;
 const INKS = { text: '#111111', grid: '#dddddd' } as const;
-const coloured = (ink: Ink): string => (ink === 'text' || ink === 'grid' ? INKS[ink] : ink);
-const told = (value: number): string => String(Math.round(value * 10) / 10);
+const coloured = (ink: DrawingColour): string => (ink === 'text' || ink === 'grid' ? INKS[ink] : ink);
+const formatCoordinate = (value: number): string => String(Math.round(value * 10) / 10);
 
-export const escape = (text: string): string =>
+export const escapeMarkup = (text: string): string =>
   text.replaceAll('&', '&amp;').replaceAll('<', '&lt;').replaceAll('>', '&gt;').replaceAll('"', '&quot;');
 
 /**
  * Renders a drawing as SVG. Set `isAlone` for a standalone file; otherwise the page's style sheet colours the text and
  * the grid.
  */
-export function svgOf({ width, height, label, shapes }: Drawing, { isAlone = false } = {}): string {
-  const stroke = (ink: Ink): string => (ink === 'grid' && !isAlone ? 'class="grid"' : `stroke="${coloured(ink)}"`);
+export function renderSvg({ width, height, label, shapes }: Drawing, { isAlone = false } = {}): string {
+  const stroke = (ink: DrawingColour): string =>
+    ink === 'grid' && !isAlone ? 'class="grid"' : `stroke="${coloured(ink)}"`;
   const drawn = shapes.map((shape) => {
     if (shape.type === 'line') {
       const { from, to, ink, width: thick = 1, dash = [] } = shape;
-      const ends = `x1="${told(from[0])}" y1="${told(from[1])}" x2="${told(to[0])}" y2="${told(to[1])}"`;
+      const ends = `x1="${formatCoordinate(from[0])}" y1="${formatCoordinate(from[1])}" x2="${formatCoordinate(to[0])}" y2="${formatCoordinate(to[1])}"`;
       return `<line ${ends} ${stroke(ink)} stroke-width="${thick}"${dashed(dash)}/>`;
     }
     if (shape.type === 'path') {
-      const points = shape.points.map(([x, y]) => `${told(x)},${told(y)}`).join(' ');
-      const title = `<title>${escape(shape.title)}</title>`;
+      const points = shape.points.map(([x, y]) => `${formatCoordinate(x)},${formatCoordinate(y)}`).join(' ');
+      const title = `<title>${escapeMarkup(shape.title)}</title>`;
       return `<polyline fill="none" ${stroke(shape.ink)} stroke-width="2"${dashed(shape.dash)} points="${points}">${title}</polyline>`;
     }
     if (shape.type === 'dot')
-      return `<circle cx="${told(shape.at[0])}" cy="${told(shape.at[1])}" r="${DOT}" fill="${coloured(shape.ink)}"/>`;
+      return `<circle cx="${formatCoordinate(shape.at[0])}" cy="${formatCoordinate(shape.at[1])}" r="${DOT}" fill="${coloured(shape.ink)}"/>`;
     if (shape.type === 'box')
-      return `<rect x="${told(shape.at[0])}" y="${told(shape.at[1])}" width="${told(shape.width)}" height="${told(shape.height)}" fill="${coloured(shape.ink)}"/>`;
+      return `<rect x="${formatCoordinate(shape.at[0])}" y="${formatCoordinate(shape.at[1])}" width="${formatCoordinate(shape.width)}" height="${formatCoordinate(shape.height)}" fill="${coloured(shape.ink)}"/>`;
     const { at, anchor, ink, isUpwards } = shape;
-    const x = told(at[0]);
-    const y = told(at[1]);
+    const x = formatCoordinate(at[0]);
+    const y = formatCoordinate(at[1]);
     const place = isUpwards === true ? `transform="translate(${x} ${y}) rotate(-90)"` : `x="${x}" y="${y}"`;
     // The page's style sheet sets the text colour, and only an inline style overrides it.
     const fill = ink === undefined ? (isAlone ? ` fill="${INKS.text}"` : '') : ` style="fill:${coloured(ink)}"`;
-    return `<text ${place} text-anchor="${anchor}"${fill}>${escape(shape.text)}</text>`;
+    return `<text ${place} text-anchor="${anchor}"${fill}>${escapeMarkup(shape.text)}</text>`;
   });
   const head = isAlone
     ? `<svg xmlns="http://www.w3.org/2000/svg" width="${width}" height="${height}" font-family="Helvetica, Arial, sans-serif" font-size="${FONT_SIZE}"`
     : '<svg';
-  return `${head} viewBox="0 0 ${width} ${height}" role="img" aria-label="${escape(label)}">${drawn.join('')}</svg>`;
+  return `${head} viewBox="0 0 ${width} ${height}" role="img" aria-label="${escapeMarkup(label)}">${drawn.join('')}</svg>`;
 }
 
 const dashed = (dash: readonly number[]): string => (dash.length === 0 ? '' : ` stroke-dasharray="${dash.join(' ')}"`);
@@ -71,9 +79,9 @@ const dashed = (dash: readonly number[]): string => (dash.length === 0 ? '' : ` 
  * Renders a drawing as a single PDF page of the same size (PDF 1.4, ISO 32000). It uses Helvetica, which every PDF
  * reader has.
  */
-export function pdfOf({ width, height, label, shapes }: Drawing): Uint8Array {
-  const flip = ([x, y]: Point): string => `${told(x)} ${told(height - y)}`;
-  const colour = (ink: Ink, operator: 'RG' | 'rg'): string => {
+export function renderPdf({ width, height, label, shapes }: Drawing): Uint8Array {
+  const flip = ([x, y]: DrawingPoint): string => `${formatCoordinate(x)} ${formatCoordinate(height - y)}`;
+  const colour = (ink: DrawingColour, operator: 'RG' | 'rg'): string => {
     const hex = coloured(ink);
     const parts = [1, 3, 5].map((at) => (parseInt(hex.slice(at, at + 2), 16) / 255).toFixed(3));
     return `${parts.join(' ')} ${operator}`;
@@ -95,7 +103,7 @@ export function pdfOf({ width, height, label, shapes }: Drawing): Uint8Array {
     }
     if (shape.type === 'box') {
       const corner = flip([shape.at[0], shape.at[1] + shape.height]);
-      return `${colour(shape.ink, 'rg')} ${corner} ${told(shape.width)} ${told(shape.height)} re f`;
+      return `${colour(shape.ink, 'rg')} ${corner} ${formatCoordinate(shape.width)} ${formatCoordinate(shape.height)} re f`;
     }
     const text = latin(shape.text);
     const back = { start: 0, middle: 0.5, end: 1 }[shape.anchor] * widthOf(text);
@@ -147,7 +155,7 @@ const ANY_WIDTH = 556;
 const SPARE = 1.12;
 
 /** The width of a text in points, or a little more. */
-export const roomFor = (text: string): number => SPARE * widthOf(text);
+export const estimateTextWidth = (text: string): number => SPARE * widthOf(text);
 
 const widthOf = (text: string): number =>
   [...text].reduce((sum, one) => sum + (WIDTHS[one.charCodeAt(0) - 32] ?? ANY_WIDTH), 0) * (FONT_SIZE / 1000);

@@ -1,32 +1,32 @@
 /**
  * The data of an experiment: one set of conditions (the world), the variants that are compared under it, and the seeds.
  */
-import type { FaultKind } from './faults.ts';
+import type { InjectedFaultKind } from './faults.ts';
 
 /** The conditions that are the same for every variant of a seed. Times are virtual milliseconds since the load began. */
-export interface World {
+export interface ExperimentWorld {
   /**
    * The simulated system: only consensus, log and store; whole nodes with their Pods; a federation of clusters; or only
    * the scheduler with a workload.
    */
-  tier: (typeof TIERS)[number];
+  tier: (typeof EXPERIMENT_TIERS)[number];
   /** The clusters of the 'federation' tier, each in its own site. */
-  sites?: readonly SiteOf[];
+  sites?: readonly SiteSpec[];
   /**
    * The Deployment that runs on whole nodes. `cpu` is each Pod's request in millicores, `quota` the maximum number of
    * Pods in its namespace, and `rollouts` the number of times that its template is changed.
    */
   pods: { replicas: number; cpu: number; quota?: number; rollouts?: number };
   /** The workload of the 'scheduler' tier. */
-  workload?: WorkloadOf;
+  workload?: SchedulerWorkloadSpec;
   /** The number of voters, which are named n1 to n9. */
   members: number;
   /** The member that leads when the load begins; absent: whichever was elected. */
   leader?: string;
-  network: NetworkOf;
+  network: NetworkSpec;
   /** The duration of a disk sync. */
   disk: { syncMs: number };
-  load: Load;
+  load: ClientLoadSpec;
   faults: FaultPlan[];
   /** The time for the election of the first leader, the same for all variants. */
   warmupMs: number;
@@ -35,33 +35,33 @@ export interface World {
 }
 
 /** Delay and loss in one direction between two members, or two sites. */
-export interface NetworkOf {
+export interface NetworkSpec {
   /** The minimum delay, or the median delay if `delay` is set. */
   delayMs: number;
   /** The maximum extra delay, which is uniformly distributed. */
   jitterMs: number;
   loss: number;
-  delay?: Distribution;
+  delay?: DelayDistribution;
   /** Links that differ from the others. */
-  links?: readonly LinkOf[];
+  links?: readonly LinkSpec[];
 }
 
 /**
  * A distribution of times in ms: uniform (minimum and maximum), normal (mean and standard deviation), long-tailed
  * (median and 99th percentile), or measured values in ascending order.
  */
-export type Distribution =
+export type DelayDistribution =
   | { uniform: readonly [number, number] }
   | { normal: readonly [number, number] }
   | { longTailed: readonly [number, number] }
   | { measured: readonly number[] };
 
-export interface LinkOf extends Omit<NetworkOf, 'links'> {
+export interface LinkSpec extends Omit<NetworkSpec, 'links'> {
   from: string;
   to: string;
 }
 
-export interface WorkloadOf {
+export interface SchedulerWorkloadSpec {
   /** The paths of the Pod and node files. If absent, Pods and nodes are generated from the seed. */
   pods?: string;
   nodes?: string;
@@ -74,13 +74,13 @@ export interface WorkloadOf {
   ask: number;
 }
 
-export interface SiteOf {
+export interface SiteSpec {
   name: string;
   /** The number of nodes in the site's cluster. */
   nodes: number;
 }
 
-export interface Load {
+export interface ClientLoadSpec {
   writesPerSecond: number;
   readsPerSecond: number;
   /** `local` reads return the state of the queried node, which may be stale. */
@@ -92,7 +92,7 @@ export interface Load {
 /** One entry of the fault timeline: a fault at a given time, or one fault per period at a time drawn from the seed. */
 export interface FaultPlan {
   /** The kind of fault. If several are listed, one is drawn from the seed. */
-  kinds: FaultKind[];
+  kinds: InjectedFaultKind[];
   /**
    * Names of members, or `leader`, `follower`, `any`, `all`. The seed draws the member for `any`; `leader` is the leader at the
    * time of the fault.
@@ -108,7 +108,7 @@ export interface FaultPlan {
 }
 
 /** The faults that an experiment's file can plan; `kontiki lab init` lists them in this order. */
-export const EXPERIMENT_FAULTS: readonly FaultKind[] = [
+export const EXPERIMENT_FAULTS: readonly InjectedFaultKind[] = [
   'kill',
   'power',
   'pause',
@@ -133,17 +133,17 @@ export const EXPERIMENT_FAULTS: readonly FaultKind[] = [
  * The consensus implementation under test: `kontiki` (only its Raft), the path of a module, or a program with its
  * arguments.
  */
-export type CoreChoice = string | { run: string[] };
+export type ConsensusCoreChoice = string | { run: string[] };
 
 /** One configuration under test: settings, rules or a policy. */
-export interface Variant {
+export interface LabVariant {
   name: string;
   /** Settings by name. */
   settings: Record<string, number | string>;
   /** The path of a module with rules; undefined: the rules of this release. */
   rules: string | undefined;
   /** A custom protocol that replaces Kontiki's replicas; undefined uses Kontiki's replicas. */
-  core?: CoreChoice | undefined;
+  core?: ConsensusCoreChoice | undefined;
   /** For whole nodes: the path of a module with a scheduling policy (actors/scheduler/policy.ts); undefined: the built-in rules. */
   policy?: string | undefined;
   /** For whole nodes: the path of a module with guards, actions or delays of controllers (actors/lifecycles.ts). */
@@ -153,16 +153,18 @@ export interface Variant {
   /** The variant's value for each field of `vary`. */
   factors: Record<string, string>;
   /** The variant's own world, if `vary` names fields of the world; absent means the experiment's world. */
-  world?: World;
+  world?: ExperimentWorld;
 }
 
 /** Returns the world in which a variant runs. */
-export const worldOf = ({ world }: Pick<Experiment, 'world'>, variant: Variant | undefined): World =>
-  variant?.world ?? world;
+export const worldOfVariant = (
+  { world }: Pick<Experiment, 'world'>,
+  variant: LabVariant | undefined,
+): ExperimentWorld => variant?.world ?? world;
 
-export interface Expectation {
+export interface ExperimentExpectation {
   measure: string;
-  of: Statistic;
+  of: ExpectationStatistic;
   /** The variant to which the expectation applies; undefined means every variant. */
   variant: string | undefined;
   below?: number;
@@ -171,59 +173,59 @@ export interface Expectation {
   lessThan?: string;
   moreThan?: string;
 }
-export const STATISTICS = ['mean', 'median', 'p90', 'p99', 'max', 'min'] as const;
-export type Statistic = (typeof STATISTICS)[number];
+export const EXPECTATION_STATISTICS = ['mean', 'median', 'p90', 'p99', 'max', 'min'] as const;
+export type ExpectationStatistic = (typeof EXPECTATION_STATISTICS)[number];
 
 /**
  * The settings of safety runs, in which every variant is exposed to the simulator's random faults before anything is
  * measured (docs/developers/simulator.md).
  */
-export interface Hunt {
-  tier: (typeof HUNT_TIERS)[number];
-  profile: (typeof PROFILES)[number];
+export interface SafetyRunSpec {
+  tier: (typeof SAFETY_RUN_TIERS)[number];
+  profile: (typeof SAFETY_RUN_PROFILES)[number];
   first: number;
   /**
    * The number of safety runs per variant. If undefined, only variants with their own rules or planted bugs get a few.
    */
   count: number | undefined;
 }
-export const HUNT_TIERS = ['consensus', 'nodes'] as const;
-export const TIERS = [...HUNT_TIERS, 'federation', 'scheduler'] as const;
-export const PROFILES = ['calm', 'flaky', 'hostile'] as const;
+export const SAFETY_RUN_TIERS = ['consensus', 'nodes'] as const;
+export const EXPERIMENT_TIERS = [...SAFETY_RUN_TIERS, 'federation', 'scheduler'] as const;
+export const SAFETY_RUN_PROFILES = ['calm', 'flaky', 'hostile'] as const;
 
 export interface Experiment {
   name: string;
   question: string;
-  world: World;
-  variants: Variant[];
-  safety: Hunt;
+  world: ExperimentWorld;
+  variants: LabVariant[];
+  safety: SafetyRunSpec;
   seeds: { first: number; count: number };
   /** Measures that are shown first, in this order. */
   measures: string[];
-  expectations: Expectation[];
+  expectations: ExperimentExpectation[];
 }
 
 /** One variant with one seed. */
 export interface Run {
-  world: World;
-  variant: Variant;
+  world: ExperimentWorld;
+  variant: LabVariant;
   seed: number;
   /** Set for a safety run, in which the simulator draws the faults and nothing is measured. */
-  hunt?: Pick<Hunt, 'tier' | 'profile'>;
+  hunt?: Pick<SafetyRunSpec, 'tier' | 'profile'>;
 }
 
 /**
  * How a run ended. Only `measured` runs count. `unsafe`: the run violated a safety property. `stuck`: there was no
  * progress although all faults had ended. `not-started`: the nodes never ran, which says nothing about the variant.
  */
-export type Ending = 'measured' | 'unsafe' | 'stuck' | 'leaderless' | 'broken-rule' | 'hung' | 'not-started';
+export type RunEnding = 'measured' | 'unsafe' | 'stuck' | 'leaderless' | 'broken-rule' | 'hung' | 'not-started';
 
 export interface Outcome {
   variant: string;
   /** Set for a safety run, which only says whether the variant is safe. */
   isHunt?: true;
   seed: number;
-  ending: Ending;
+  ending: RunEnding;
   /** The reasons why the run does not count, if it does not. */
   why: string[];
   /** The measured values, keyed by the name of the measure. */

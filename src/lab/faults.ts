@@ -4,7 +4,7 @@
  * `consensusFaultKinds` (sim/consensus/knobs.ts), `NODE_FAULTS` (sim/lab/nodes-run.ts) and `LOCAL_FAULTS`
  * (cli/lab/local-cluster.ts).
  */
-export const FAULTS = {
+export const FAULT_DESCRIPTIONS = {
   // Process faults.
   kill: 'the process dies at once; its links close',
   stop: 'the process is told to end, as by SIGTERM: a leader hands over first',
@@ -82,13 +82,13 @@ export const FAULTS = {
   'last-heartbeat':
     'the followers get different parts of the last entries, then all a heartbeat, and before the next one the power goes',
 } as const;
-export type FaultKind = keyof typeof FAULTS;
+export type InjectedFaultKind = keyof typeof FAULT_DESCRIPTIONS;
 
 /** Maps the fault names in cases recorded by earlier releases to the current names. */
-const FORMER_NAMES: Readonly<Record<string, FaultKind>> = {
+const FORMER_NAMES: Readonly<Record<string, InjectedFaultKind>> = {
   'cut-pair': 'cut',
   'wall-jump': 'clock-jump',
   'no-streams': 'no-snapshots',
 };
 
-export const presentName = (kind: string): string => FORMER_NAMES[kind] ?? kind;
+export const currentFaultName = (kind: string): string => FORMER_NAMES[kind] ?? kind;

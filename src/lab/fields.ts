@@ -11,10 +11,10 @@ import { parseOneDocument } from '#src/base/yaml-document.ts';
 const BYTES_MAX = 1024 * 1024;
 const MISTAKES_TOLD = 20;
 
-export class Source {
+export class YamlSource {
   readonly path: string;
   readonly text: string;
-  readonly root: Field;
+  readonly root: YamlField;
   readonly #lines: LineCounter;
   readonly #mistakes: string[] = [];
 
@@ -32,7 +32,7 @@ export class Source {
     this.#lines = lines;
     for (const { offset, message } of errors) this.fail(offset, '', message);
     this.end();
-    this.root = new Field(this, '', document.contents as Node | null, 0);
+    this.root = new YamlField(this, '', document.contents as Node | null, 0);
   }
 
   fail(offset: number, field: string, message: string): void {
@@ -56,8 +56,8 @@ export class Source {
   }
 }
 
-export class Field {
-  readonly source: Source;
+export class YamlField {
+  readonly source: YamlSource;
   /** The path of the field: `faults[2].for`. */
   readonly name: string;
   readonly node: Node | null | undefined;
@@ -65,14 +65,14 @@ export class Field {
   /** Where the field's name begins in the text. */
   readonly #nameOffset: number;
   /** Fields that override those in the text. */
-  readonly #replaced: ReadonlyMap<string, Field>;
+  readonly #replaced: ReadonlyMap<string, YamlField>;
 
   constructor(
-    source: Source,
+    source: YamlSource,
     name: string,
     node: Node | null | undefined,
     offset: number,
-    replaced: ReadonlyMap<string, Field> = new Map(),
+    replaced: ReadonlyMap<string, YamlField> = new Map(),
   ) {
     this.#replaced = replaced;
     this.#nameOffset = offset;
@@ -87,8 +87,14 @@ export class Field {
   }
 
   /** Returns a copy of this map in which `name` is replaced by `field`. */
-  with(name: string, field: Field): Field {
-    return new Field(this.source, this.name, this.node, this.#nameOffset, new Map([...this.#replaced, [name, field]]));
+  with(name: string, field: YamlField): YamlField {
+    return new YamlField(
+      this.source,
+      this.name,
+      this.node,
+      this.#nameOffset,
+      new Map([...this.#replaced, [name, field]]),
+    );
   }
 
   get isList(): boolean {
@@ -110,14 +116,15 @@ export class Field {
 
   /** The value as a short name: `1s kill leader`. */
   get short(): string {
-    const tell = (value: unknown): string => {
-      if (Array.isArray(value)) return value.map(tell).join(value.some((one) => typeof one === 'object') ? ', ' : ' ');
+    const formatValue = (value: unknown): string => {
+      if (Array.isArray(value))
+        return value.map(formatValue).join(value.some((one) => typeof one === 'object') ? ', ' : ' ');
       if (typeof value !== 'object' || value === null) return String(value);
       return Object.entries(value)
-        .map(([key, one]) => (key === 'at' ? tell(one) : `${key} ${tell(one)}`))
+        .map(([key, one]) => (key === 'at' ? formatValue(one) : `${key} ${formatValue(one)}`))
         .join(' ');
     };
-    return tell(isScalar(this.node) ? this.node.value : this.node?.toJSON());
+    return formatValue(isScalar(this.node) ? this.node.value : this.node?.toJSON());
   }
 
   /** The value as text, for messages. */
@@ -127,20 +134,21 @@ export class Field {
   }
 
   /** Returns the fields of a map by name, and reports unknown fields as errors. */
-  fields<K extends string>(known: readonly K[]): Record<K, Field> {
+  fields<K extends string>(known: readonly K[]): Record<K, YamlField> {
     const found = this.entries();
     for (const [name, field] of found)
       if (!(known as readonly string[]).includes(name))
         field.refuse(`is not known here${nearest(name, known)}; known are ${known.join(', ')}`);
-    const missing = (name: string): Field => new Field(this.source, this.#nameOf(name), undefined, this.#offset);
-    return Object.fromEntries(known.map((name) => [name, found.get(name) ?? missing(name)])) as Record<K, Field>;
+    const missing = (name: string): YamlField =>
+      new YamlField(this.source, this.#nameOf(name), undefined, this.#offset);
+    return Object.fromEntries(known.map((name) => [name, found.get(name) ?? missing(name)])) as Record<K, YamlField>;
   }
 
-  entries(): Map<string, Field> {
+  entries(): Map<string, YamlField> {
     return new Map([...this.#written(), ...this.#replaced]);
   }
 
-  #written(): Map<string, Field> {
+  #written(): Map<string, YamlField> {
     if (!this.isGiven) return new Map();
     if (!isMap(this.node)) {
       this.fail(`is ${this.told}; it must hold fields, each as 'name: value'`);
@@ -150,16 +158,18 @@ export class Field {
       (this.node as YAMLMap).items.map((pair) => {
         const { key, value } = pair as Pair<Node, Node | null>;
         const name = String(isScalar(key) ? key.value : key);
-        return [name, new Field(this.source, this.#nameOf(name), value, key.range?.[0] ?? this.#offset)];
+        return [name, new YamlField(this.source, this.#nameOf(name), value, key.range?.[0] ?? this.#offset)];
       }),
     );
   }
 
   /** The items of a list. A single value counts as a list of one item. */
-  items(): Field[] {
+  items(): YamlField[] {
     if (!this.isGiven) return [];
     if (!isSeq(this.node)) return [this];
-    return this.node.items.map((item, i) => new Field(this.source, `${this.name}[${i}]`, item as Node, this.#offset));
+    return this.node.items.map(
+      (item, i) => new YamlField(this.source, `${this.name}[${i}]`, item as Node, this.#offset),
+    );
   }
 
   text(fallback: string): string {

@@ -1,12 +1,12 @@
 /** The measures of an experiment. Smaller values are better unless a measure says otherwise. */
 
-export interface Measure {
+export interface MeasureDefinition {
   unit: string;
   meaning: string;
   better?: 'more';
 }
 
-export const MEASURES: Readonly<Record<string, Measure>> = {
+export const EXPERIMENT_MEASURES: Readonly<Record<string, MeasureDefinition>> = {
   failoverMs: { unit: 'ms', meaning: 'from the moment a leader is lost to the next one, each time' },
   leaderlessMs: { unit: 'ms', meaning: 'time of a run in which nobody led a majority' },
   failovers: { unit: '', meaning: 'times that the leader was lost' },

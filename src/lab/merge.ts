@@ -3,11 +3,11 @@
  * variants of a single result, paired by seed.
  */
 import { Fault } from '#src/base/fault.ts';
-import type { Variant } from './experiment.ts';
-import type { Results } from './results.ts';
+import type { LabVariant } from './experiment.ts';
+import type { ExperimentResults } from './results.ts';
 
 /** Faults: LAB_RESULTS when the worlds differ. */
-export function merged(given: readonly { name: string; results: Results }[]): Results {
+export function mergeResults(given: readonly { name: string; results: ExperimentResults }[]): ExperimentResults {
   const all = given.map(({ name, results }, i) => ({ name: ownName(name, i, given), results }));
   const [first] = all;
   if (first === undefined) throw new Fault('LAB_RESULTS', 'there are no results to compare', 'never');
@@ -24,7 +24,7 @@ export function merged(given: readonly { name: string; results: Results }[]): Re
   // Puts the same variant of all results side by side.
   const most = Math.max(...all.map(({ results }) => results.experiment.variants.length));
   const variants = Array.from({ length: most }, (_, i) =>
-    all.flatMap(({ name, results }): Variant[] => {
+    all.flatMap(({ name, results }): LabVariant[] => {
       const variant = results.experiment.variants[i];
       return variant === undefined ? [] : [{ ...variant, name: named(name, variant.name), factors: {} }];
     }),
@@ -42,7 +42,7 @@ export function merged(given: readonly { name: string; results: Results }[]): Re
       ...all.map(({ name, results }) =>
         Object.fromEntries(Object.entries(results.cases).map(([variant, one]) => [named(name, variant), one])),
       ),
-    ) as Results['cases'],
+    ) as ExperimentResults['cases'],
     tookMs: all.reduce((sum, { results }) => sum + results.tookMs, 0),
   };
 }

@@ -1,9 +1,15 @@
 /** Draws results: lines with their intervals, means, distributions and grids. Pure. */
-import { type Drawing, type Ink, type Point, roomFor, type Shape } from './drawing.ts';
-import { tell } from './results.ts';
-import { ascending, type Interval, quantile } from './statistics.ts';
+import {
+  type Drawing,
+  type DrawingColour,
+  type DrawingPoint,
+  type DrawingShape,
+  estimateTextWidth,
+} from './drawing.ts';
+import { formatMeasurement } from './results.ts';
+import { type ConfidenceInterval, quantileOfSorted, sortAscending } from './statistics.ts';
 
-export interface Series {
+export interface PlotSeries {
   name: string;
   points: readonly (readonly [x: number, y: number])[];
   /** The interval of each point, drawn as a bar. */
@@ -30,23 +36,23 @@ const DASHES = [[], [8, 4], [2, 3], [10, 3, 2, 3], [4, 7], [16, 4], [8, 3, 2, 3,
 const POINTS_MAX = 400;
 const TICKS = 5;
 
-export const colourOf = (at: number): Ink => COLOURS[at % COLOURS.length] ?? '#808080';
-export const dashOf = (at: number): readonly number[] => DASHES[at % DASHES.length] ?? [];
+export const seriesColour = (at: number): DrawingColour => COLOURS[at % COLOURS.length] ?? '#808080';
+export const seriesDashPattern = (at: number): readonly number[] => DASHES[at % DASHES.length] ?? [];
 
 /** Builds a cumulative distribution: for each value, the fraction of all values that are less than or equal to it. */
-export function distribution(name: string, values: readonly number[]): Series {
-  const sorted = ascending(values);
+export function cumulativeSeries(name: string, values: readonly number[]): PlotSeries {
+  const sorted = sortAscending(values);
   const count = Math.min(POINTS_MAX, sorted.length);
   const points = Array.from({ length: count }, (_, i) => {
     const part = count === 1 ? 1 : i / (count - 1);
-    return [quantile(sorted, part), part] as const;
+    return [quantileOfSorted(sorted, part), part] as const;
   });
   return { name, points };
 }
 
 /** Draws several lines in one plot, with a legend below. `log` is for the horizontal axis, if all its values are above 0. */
-export function lines(
-  series: readonly Series[],
+export function plotLines(
+  series: readonly PlotSeries[],
   { x, y, log = false, yMax, yMin = 0 }: { x: string; y: string; log?: boolean; yMax?: number; yMin?: number },
 ): Drawing | undefined {
   const all = series.flatMap(({ points }) => points);
@@ -64,26 +70,26 @@ export function lines(
   const placeX = (value: number): number => LEFT + ((scaled(value) - low) / (high - low || 1)) * (WIDTH - LEFT - RIGHT);
   const placeY = (value: number): number =>
     HEIGHT - BOTTOM - ((value - bottom) / (top - bottom || 1)) * (HEIGHT - BOTTOM - TOP);
-  const shapes: Shape[] = [
-    ...ticksOf(low, high, isLog).flatMap((value) => upright(placeX(value), tell(value))),
-    ...ticksOf(bottom, top, false).flatMap((value): Shape[] => [
+  const shapes: DrawingShape[] = [
+    ...ticksOf(low, high, isLog).flatMap((value) => upright(placeX(value), formatMeasurement(value))),
+    ...ticksOf(bottom, top, false).flatMap((value): DrawingShape[] => [
       { type: 'line', from: [LEFT, placeY(value)], to: [WIDTH - RIGHT, placeY(value)], ink: 'grid' },
-      { type: 'text', at: [LEFT - 6, placeY(value) + 4], text: tell(value), anchor: 'end' },
+      { type: 'text', at: [LEFT - 6, placeY(value) + 4], text: formatMeasurement(value), anchor: 'end' },
     ]),
-    ...series.flatMap(({ name, points, bars = [] }, i): Shape[] => [
+    ...series.flatMap(({ name, points, bars = [] }, i): DrawingShape[] => [
       {
         type: 'path',
-        points: points.map(([a, b]): Point => [placeX(a), placeY(b)]),
-        ink: colourOf(i),
-        dash: dashOf(i),
+        points: points.map(([a, b]): DrawingPoint => [placeX(a), placeY(b)]),
+        ink: seriesColour(i),
+        dash: seriesDashPattern(i),
         title: name,
       },
-      ...(points.length <= TICKS * 4 ? points : []).flatMap(([a, b], at): Shape[] => {
+      ...(points.length <= TICKS * 4 ? points : []).flatMap(([a, b], at): DrawingShape[] => {
         const [from = b, to = b] = bars[at] ?? [];
         const x1 = placeX(a);
-        const ink = colourOf(i);
+        const ink = seriesColour(i);
         const ends = [from, to].filter(Number.isFinite).map((value) => placeY(Math.min(value, top)));
-        const bar: Shape[] = ends.length < 2 || from === to ? [] : barOf([x1, ends[0]!], [x1, ends[1]!], ink);
+        const bar: DrawingShape[] = ends.length < 2 || from === to ? [] : barOf([x1, ends[0]!], [x1, ends[1]!], ink);
         return bars.length === 0 ? [] : [{ type: 'dot', at: [x1, placeY(b)], ink }, ...bar];
       }),
     ]),
@@ -100,15 +106,15 @@ export function lines(
 }
 
 /** Draws a vertical grid line, with its label, at a value of the horizontal axis. */
-const upright = (x: number, text: string, bottom = HEIGHT - BOTTOM): Shape[] => [
+const upright = (x: number, text: string, bottom = HEIGHT - BOTTOM): DrawingShape[] => [
   { type: 'line', from: [x, TOP], to: [x, bottom], ink: 'grid' },
   { type: 'text', at: [x, bottom + 16], text, anchor: 'middle' },
 ];
 
 /** Draws an error bar: a line with a short cap at each end. */
-function barOf([x1, y1]: Point, [x2, y2]: Point, ink: Ink): Shape[] {
+function barOf([x1, y1]: DrawingPoint, [x2, y2]: DrawingPoint, ink: DrawingColour): DrawingShape[] {
   const [dx, dy] = x1 === x2 ? [4, 0] : [0, 4];
-  const line = (from: Point, to: Point): Shape => ({ type: 'line', from, to, ink, width: 1.5 });
+  const line = (from: DrawingPoint, to: DrawingPoint): DrawingShape => ({ type: 'line', from, to, ink, width: 1.5 });
   return [
     line([x1, y1], [x2, y2]),
     line([x1 - dx, y1 - dy], [x1 + dx, y1 + dy]),
@@ -116,16 +122,23 @@ function barOf([x1, y1]: Point, [x2, y2]: Point, ink: Ink): Shape[] {
   ];
 }
 
-function legendOf(names: readonly string[]): { height: number; shapes: Shape[] } {
+function legendOf(names: readonly string[]): { height: number; shapes: DrawingShape[] } {
   let x = LEFT;
   let y = HEIGHT + 14;
-  const shapes = names.flatMap((name, i): Shape[] => {
-    const width = SAMPLE + 8 + roomFor(name) + 18;
+  const shapes = names.flatMap((name, i): DrawingShape[] => {
+    const width = SAMPLE + 8 + estimateTextWidth(name) + 18;
     if (x > LEFT && x + width > WIDTH) [x, y] = [LEFT, y + ROW];
     const start = x;
     x += width;
     return [
-      { type: 'line', from: [start, y - 4], to: [start + SAMPLE, y - 4], ink: colourOf(i), width: 2, dash: dashOf(i) },
+      {
+        type: 'line',
+        from: [start, y - 4],
+        to: [start + SAMPLE, y - 4],
+        ink: seriesColour(i),
+        width: 2,
+        dash: seriesDashPattern(i),
+      },
       { type: 'text', at: [start + SAMPLE + 8, y], text: name, anchor: 'start' },
     ];
   });
@@ -133,24 +146,27 @@ function legendOf(names: readonly string[]): { height: number; shapes: Shape[] }
 }
 
 /** Plots the mean of each variant with its interval, one row per variant. */
-export function means(rows: readonly { name: string; interval: Interval }[], x: string): Drawing | undefined {
+export function plotMeans(
+  rows: readonly { name: string; interval: ConfidenceInterval }[],
+  x: string,
+): Drawing | undefined {
   const ends = rows.flatMap(({ interval: { mean, low, high } }) => [mean, low, high]).filter(Number.isFinite);
   if (ends.length === 0) return undefined;
-  const left = 16 + Math.min(WIDTH / 2, most(rows.map(({ name }) => roomFor(name))));
+  const left = 16 + Math.min(WIDTH / 2, most(rows.map(({ name }) => estimateTextWidth(name))));
   const low = Math.min(0, least(ends));
   const high = most(ends) || 1;
   const bottom = TOP + rows.length * ROW + 4;
   const place = (value: number): number => left + ((value - low) / (high - low || 1)) * (WIDTH - left - RIGHT);
-  const shapes: Shape[] = [
-    ...ticksOf(low, high, false).flatMap((value) => upright(place(value), tell(value), bottom)),
-    ...rows.flatMap(({ name, interval }, i): Shape[] => {
+  const shapes: DrawingShape[] = [
+    ...ticksOf(low, high, false).flatMap((value) => upright(place(value), formatMeasurement(value), bottom)),
+    ...rows.flatMap(({ name, interval }, i): DrawingShape[] => {
       const y = TOP + (i + 0.5) * ROW;
-      const text: Shape = { type: 'text', at: [left - 8, y + 4], text: name, anchor: 'end' };
+      const text: DrawingShape = { type: 'text', at: [left - 8, y + 4], text: name, anchor: 'end' };
       if (!Number.isFinite(interval.mean)) return [text];
       const bar = Number.isFinite(interval.low)
-        ? barOf([place(interval.low), y], [place(interval.high), y], colourOf(i))
+        ? barOf([place(interval.low), y], [place(interval.high), y], seriesColour(i))
         : [];
-      return [text, ...bar, { type: 'dot', at: [place(interval.mean), y], ink: colourOf(i) }];
+      return [text, ...bar, { type: 'dot', at: [place(interval.mean), y], ink: seriesColour(i) }];
     }),
     { type: 'text', at: [(WIDTH + left) / 2, bottom + 34], text: x, anchor: 'middle' },
   ];
@@ -158,14 +174,14 @@ export function means(rows: readonly { name: string; interval: Interval }[], x: 
 }
 
 /** Adds a caption below a drawing, for a file that is viewed without its report. */
-export function captioned(drawing: Drawing, caption: string): Drawing {
+export function addCaption(drawing: Drawing, caption: string): Drawing {
   const rows: string[] = [];
   for (const word of caption.split(' ')) {
     const longer = `${rows.at(-1)} ${word}`;
-    if (rows.length > 0 && roomFor(longer) <= drawing.width - 2 * RIGHT) rows[rows.length - 1] = longer;
+    if (rows.length > 0 && estimateTextWidth(longer) <= drawing.width - 2 * RIGHT) rows[rows.length - 1] = longer;
     else rows.push(word);
   }
-  const texts = rows.map((text, i): Shape => ({
+  const texts = rows.map((text, i): DrawingShape => ({
     type: 'text',
     at: [RIGHT, drawing.height + ROW + i * CAPTION_ROW],
     text,
@@ -198,7 +214,7 @@ function ticksOf(low: number, high: number, isLog: boolean): number[] {
   );
 }
 
-export interface Grid {
+export interface HeatMapGrid {
   across: { name: string; values: readonly string[] };
   down: { name: string; values: readonly string[] };
   /** Values row by row; undefined: not measured. */
@@ -207,17 +223,17 @@ export interface Grid {
 }
 
 /** Draws a grid with a number in each cell; larger values are darker. */
-export function heatMap({ across, down, cells, unit }: Grid): Drawing {
+export function plotHeatMap({ across, down, cells, unit }: HeatMapGrid): Drawing {
   const known = cells.flat().filter((value) => value !== undefined);
   const low = least(known);
   const high = most(known);
   const width = (WIDTH - 2 * LEFT) / across.values.length;
   const height = 34;
   const parts = cells.flatMap((row, y) =>
-    row.flatMap((value, x): Shape[] => {
+    row.flatMap((value, x): DrawingShape[] => {
       const part = value === undefined || high === low ? 0 : (value - low) / (high - low);
-      const at: Point = [2 * LEFT + x * width, 24 + y * height];
-      const text = value === undefined ? '–' : tell(value);
+      const at: DrawingPoint = [2 * LEFT + x * width, 24 + y * height];
+      const text = value === undefined ? '–' : formatMeasurement(value);
       return [
         { type: 'box', at, width: width - 2, height: height - 2, ink: value === undefined ? '#eeeeee' : shade(part) },
         {
@@ -230,13 +246,13 @@ export function heatMap({ across, down, cells, unit }: Grid): Drawing {
       ];
     }),
   );
-  const heads = across.values.map((text, x): Shape => ({
+  const heads = across.values.map((text, x): DrawingShape => ({
     type: 'text',
     at: [2 * LEFT + (x + 0.5) * width, 16],
     text,
     anchor: 'middle',
   }));
-  const sides = down.values.map((text, y): Shape => ({
+  const sides = down.values.map((text, y): DrawingShape => ({
     type: 'text',
     at: [2 * LEFT - 8, 28 + (y + 0.5) * height],
     text,
@@ -244,12 +260,12 @@ export function heatMap({ across, down, cells, unit }: Grid): Drawing {
   }));
   const bottom = 24 + down.values.length * height;
   const label = `${across.name} across, ${down.name} down${unit === '' ? '' : `, in ${unit}`}`;
-  const caption: Shape = { type: 'text', at: [WIDTH / 2, bottom + 16], text: label, anchor: 'middle' };
+  const caption: DrawingShape = { type: 'text', at: [WIDTH / 2, bottom + 16], text: label, anchor: 'middle' };
   return { width: WIDTH, height: bottom + 24, label, shapes: [...parts, ...heads, ...sides, caption] };
 }
 
 /** Returns a colour between light blue (0) and dark blue (1). */
-function shade(part: number): Ink {
+function shade(part: number): DrawingColour {
   const [light, dark] = [
     [230, 241, 250],
     [20, 84, 130],

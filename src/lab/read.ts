@@ -1,29 +1,29 @@
 /** Reads an experiment's file (docs/developers/laboratory.md), with the allowed values and the default of each field. */
-import { drawnDelay, namesIn, REQUESTS_MAX } from './chance.ts';
+import { delayQuantile, memberOrSiteNames, RUN_REQUESTS_MAX } from './chance.ts';
 import {
-  type CoreChoice,
-  type Distribution,
-  type Expectation,
+  type ClientLoadSpec,
+  type ConsensusCoreChoice,
+  type DelayDistribution,
+  EXPECTATION_STATISTICS,
   type Experiment,
   EXPERIMENT_FAULTS,
+  EXPERIMENT_TIERS,
+  type ExperimentExpectation,
+  type ExperimentWorld,
   type FaultPlan,
-  type Hunt,
-  HUNT_TIERS,
-  type LinkOf,
-  type Load,
-  type NetworkOf,
-  PROFILES,
-  type SiteOf,
-  STATISTICS,
-  TIERS,
-  type Variant,
-  type WorkloadOf,
-  type World,
+  type LabVariant,
+  type LinkSpec,
+  type NetworkSpec,
+  SAFETY_RUN_PROFILES,
+  SAFETY_RUN_TIERS,
+  type SafetyRunSpec,
+  type SchedulerWorkloadSpec,
+  type SiteSpec,
 } from './experiment.ts';
-import { type Field, Source } from './fields.ts';
-import { MEASURES } from './measures.ts';
-import { quantile } from './statistics.ts';
-import { refuseOthers, type Subject } from './tiers.ts';
+import { type YamlField, YamlSource } from './fields.ts';
+import { EXPERIMENT_MEASURES } from './measures.ts';
+import { quantileOfSorted } from './statistics.ts';
+import { type LabCapabilities, rejectOtherTierFields } from './tiers.ts';
 
 const MEMBERS_MAX = 9;
 const DURATION_MS_MAX = 24 * 3_600_000;
@@ -47,13 +47,13 @@ const WORLD_FIELDS = [
   'warmup',
   'duration',
 ] as const;
-type WorldFields = Record<(typeof WORLD_FIELDS)[number], Field>;
+type WorldFields = Record<(typeof WORLD_FIELDS)[number], YamlField>;
 /** The world fields that have subfields. */
 const PARTED = ['pods', 'workload', 'network', 'disk', 'load'];
 
 /** Parses an experiment's file. Faults: LAB_FILE, listing every error with its line. */
-export function readExperiment(path: string, text: string, subject: Subject): Experiment {
-  const source = new Source(path, text);
+export function readExperiment(path: string, text: string, subject: LabCapabilities): Experiment {
+  const source = new YamlSource(path, text);
   const { root } = source;
   const top = root.fields([
     'name',
@@ -73,12 +73,12 @@ export function readExperiment(path: string, text: string, subject: Subject): Ex
     'expect',
   ]);
   const drafts = variantsOf(top, subject);
-  const tier = top.tier.choice(TIERS, 'consensus');
-  refuseOthers(top, tier, subject);
+  const tier = top.tier.choice(EXPERIMENT_TIERS, 'consensus');
+  rejectOtherTierFields(top, tier, subject);
   const plain = drafts.map(({ varied: _varied, ...variant }) => variant);
-  const read = (fields: WorldFields): World => worldFrom(fields, { tier, variants: plain, subject });
+  const read = (fields: WorldFields): ExperimentWorld => worldFrom(fields, { tier, variants: plain, subject });
   const world = read(top);
-  const variants = drafts.map(({ varied, ...variant }): Variant => {
+  const variants = drafts.map(({ varied, ...variant }): LabVariant => {
     if (varied.length === 0) return variant;
     const own = varied.reduce<WorldFields>((fields, [path, field]) => replaced(fields, path, field), top);
     return { ...variant, world: read(own) };
@@ -99,12 +99,16 @@ export function readExperiment(path: string, text: string, subject: Subject): Ex
 
 function worldFrom(
   top: WorldFields,
-  { tier, variants, subject }: { tier: World['tier']; variants: readonly Variant[]; subject: Subject },
-): World {
+  {
+    tier,
+    variants,
+    subject,
+  }: { tier: ExperimentWorld['tier']; variants: readonly LabVariant[]; subject: LabCapabilities },
+): ExperimentWorld {
   const members = top.members.number(3, { min: 1, max: MEMBERS_MAX, whole: true });
   const sites = tier === 'federation' ? { sites: readSites(top.sites) } : {};
-  const names = namesIn({ members, ...sites });
-  const world: World = {
+  const names = memberOrSiteNames({ members, ...sites });
+  const world: ExperimentWorld = {
     tier,
     pods: podsOf(top.pods, tier),
     members,
@@ -119,15 +123,15 @@ function worldFrom(
     durationMs: top.duration.duration(10_000, { minMs: 1, maxMs: DURATION_MS_MAX }),
   };
   const requests = ((world.load.writesPerSecond + world.load.readsPerSecond) * world.durationMs) / 1000;
-  if (requests > REQUESTS_MAX)
+  if (requests > RUN_REQUESTS_MAX)
     top.load.fail(
-      `makes ${Math.round(requests)} requests in ${world.durationMs} ms; a run has at most ${REQUESTS_MAX}`,
+      `makes ${Math.round(requests)} requests in ${world.durationMs} ms; a run has at most ${RUN_REQUESTS_MAX}`,
     );
   return world;
 }
 
 /** Returns the fields with a new value for one field, or for a subfield such as `network.delay`. */
-function replaced(fields: WorldFields, path: string, value: Field): WorldFields {
+function replaced(fields: WorldFields, path: string, value: YamlField): WorldFields {
   const [name, part] = path.split('.') as [keyof WorldFields, string | undefined];
   return { ...fields, [name]: part === undefined ? value : fields[name].with(part, value) };
 }
@@ -137,9 +141,9 @@ const isOfWorld = (path: string): boolean => {
   return (WORLD_FIELDS as readonly string[]).includes(name) && (part === undefined || PARTED.includes(name));
 };
 
-function workloadOf(field: Field, subject: Subject): WorkloadOf {
+function workloadOf(field: YamlField, subject: LabCapabilities): SchedulerWorkloadSpec {
   const { pods, nodes, order, ask } = field.fields(['pods', 'nodes', 'order', 'ask']);
-  const file = (one: Field): string => locatedFile(one, subject) ?? '';
+  const file = (one: YamlField): string => locatedFile(one, subject) ?? '';
   if (pods.isGiven !== nodes.isGiven)
     field.fail("needs both files, 'pods' and 'nodes', or neither: then they are drawn");
   return {
@@ -150,7 +154,7 @@ function workloadOf(field: Field, subject: Subject): WorkloadOf {
   };
 }
 
-function locatedFile(field: Field, { locate }: Subject): string | undefined {
+function locatedFile(field: YamlField, { locate }: LabCapabilities): string | undefined {
   const path = field.text('');
   const found = path === '' ? undefined : locate(path);
   if (found === undefined) field.fail(`is '${path}', and there is no such file beside the experiment`);
@@ -159,7 +163,7 @@ function locatedFile(field: Field, { locate }: Subject): string | undefined {
 
 const nameOf = (path: string): string => path.replace(/^.*[\\/]/, '').replace(/\.ya?ml$/, '');
 
-function podsOf(field: Field, tier: World['tier']): World['pods'] {
+function podsOf(field: YamlField, tier: ExperimentWorld['tier']): ExperimentWorld['pods'] {
   const { replicas, cpu, quota, rollouts } = field.fields(['replicas', 'cpu', 'quota', 'rollouts']);
   for (const one of [quota, rollouts]) if (one.isGiven && tier === 'federation') one.refuse("belongs to 'tier: nodes'");
   const count = replicas.number(6, { min: 1, max: 500, whole: true });
@@ -172,23 +176,23 @@ function podsOf(field: Field, tier: World['tier']): World['pods'] {
 }
 
 /** Returns a warm-up time that is long enough for the first election of the slowest variant. */
-function warmupFor(variants: readonly Variant[]): number {
+function warmupFor(variants: readonly LabVariant[]): number {
   return Math.max(1000, ...variants.map(({ settings }) => 6 * Number(settings['electionMs'] ?? 0)));
 }
 
 const DELAY_MS_MAX = 60_000;
 
 function networkOf(
-  network: Field,
-  { names, tier, subject }: { names: readonly string[]; tier: World['tier']; subject: Subject },
-): NetworkOf {
+  network: YamlField,
+  { names, tier, subject }: { names: readonly string[]; tier: ExperimentWorld['tier']; subject: LabCapabilities },
+): NetworkSpec {
   const { links, ...fields } = network.fields(['delay', 'jitter', 'loss', 'links']);
   const common = conditionsOf(fields, { delayMs: 0.3, jitterMs: 0.2, loss: 0 }, subject);
   if (tier === 'federation') {
     if (links.isGiven) links.refuse("belongs to 'tier: consensus': sites have equal links");
     if (common.delay !== undefined) fields.delay.fail('must be a time: sites know no other delays');
   }
-  const own = links.items().flatMap((field): LinkOf[] => {
+  const own = links.items().flatMap((field): LinkSpec[] => {
     const { between, from, to, ...rest } = field.fields(['between', 'from', 'to', 'delay', 'jitter', 'loss']);
     const conditions = conditionsOf(rest, common, subject);
     const [a = '', b = ''] = (between.isGiven ? between.items() : [from, to]).map((one) => one.choice(names, ''));
@@ -205,10 +209,10 @@ function networkOf(
 }
 
 function conditionsOf(
-  { delay, jitter, loss }: Record<'delay' | 'jitter' | 'loss', Field>,
-  others: Omit<NetworkOf, 'links'>,
-  subject: Subject,
-): Omit<NetworkOf, 'links'> {
+  { delay, jitter, loss }: Record<'delay' | 'jitter' | 'loss', YamlField>,
+  others: Omit<NetworkSpec, 'links'>,
+  subject: LabCapabilities,
+): Omit<NetworkSpec, 'links'> {
   const lost = loss.number(others.loss, { min: 0, max: 0.9 });
   if (delay.isMap) {
     if (jitter.isGiven) jitter.refuse('cannot be beside such a delay, which says how it varies');
@@ -224,13 +228,13 @@ function conditionsOf(
   };
 }
 
-const medianOf = (delay: Distribution): number => drawnDelay(delay, 0.5);
+const medianOf = (delay: DelayDistribution): number => delayQuantile(delay, 0.5);
 
 /**
  * Reads a delay distribution: `{ uniform: [1ms, 5ms] }`, `{ normal: [5ms, 1ms] }`, `{ longTailed: [5ms, 80ms] }` or `{
  * file: delays.csv }`.
  */
-function distributionOf(field: Field, subject: Subject): Distribution {
+function distributionOf(field: YamlField, subject: LabCapabilities): DelayDistribution {
   const given = field.fields(['uniform', 'normal', 'longTailed', 'file']);
   const named = Object.entries(given).filter(([, one]) => one.isGiven);
   const [[kind, values] = ['', field]] = named;
@@ -250,7 +254,7 @@ function distributionOf(field: Field, subject: Subject): Distribution {
 const MEASURED_MAX = 2000;
 
 /** Reads a file of measured delays, with one number of milliseconds on each line. */
-function measuredIn(field: Field, subject: Subject): number[] {
+function measuredIn(field: YamlField, subject: LabCapabilities): number[] {
   const path = locatedFile(field, subject);
   if (path === undefined || subject.read === undefined) return [1];
   const lines = subject.read(path).split(/\r?\n/);
@@ -265,10 +269,10 @@ function measuredIn(field: Field, subject: Subject): number[] {
   if (values.length === 0) field.fail('is a file without numbers');
   const sorted = values.sort((a, b) => a - b);
   if (sorted.length <= MEASURED_MAX) return sorted;
-  return Array.from({ length: MEASURED_MAX }, (_, i) => quantile(sorted, (i + 0.5) / MEASURED_MAX));
+  return Array.from({ length: MEASURED_MAX }, (_, i) => quantileOfSorted(sorted, (i + 0.5) / MEASURED_MAX));
 }
 
-function loadOf(field: Field): Load {
+function loadOf(field: YamlField): ClientLoadSpec {
   const load = field.fields(['writesPerSecond', 'readsPerSecond', 'reads', 'valueBytes', 'keys']);
   const rate = { min: 0, max: 100_000 };
   return {
@@ -281,7 +285,7 @@ function loadOf(field: Field): Load {
 }
 
 /** Reads one fault: `kill: leader`, or `draw: [kill, pause]` with `whom`, and its times. */
-function faultOf(field: Field, own: readonly string[], tier: World['tier']): FaultPlan {
+function faultOf(field: YamlField, own: readonly string[], tier: ExperimentWorld['tier']): FaultPlan {
   const members = tier === 'federation' ? own : ['leader', 'follower', ...own];
   const fault = field.fields(['at', 'every', 'for', 'by', 'loss', 'draw', 'whom', ...EXPERIMENT_FAULTS]);
   const named = EXPERIMENT_FAULTS.filter((kind) => fault[kind].isGiven);
@@ -320,7 +324,7 @@ function faultOf(field: Field, own: readonly string[], tier: World['tier']): Fau
  * Reads groups such as `[n1 n2, n2 n3]`. Members can reach each other if they share a group; a member in no group is
  * isolated.
  */
-function groupsOf(field: Field, names: readonly string[]): string[][] {
+function groupsOf(field: YamlField, names: readonly string[]): string[][] {
   const groups = field
     .items()
     .map((group) =>
@@ -332,7 +336,7 @@ function groupsOf(field: Field, names: readonly string[]): string[][] {
   return groups;
 }
 
-function seedsOf(field: Field): Experiment['seeds'] {
+function seedsOf(field: YamlField): Experiment['seeds'] {
   if (field.isMap) {
     const { first, count } = field.fields(['first', 'count']);
     return {
@@ -343,21 +347,21 @@ function seedsOf(field: Field): Experiment['seeds'] {
   return { first: 1, count: field.number(20, { min: 0, max: SEEDS_MAX, whole: true }) };
 }
 
-function huntOf(field: Field): Hunt {
+function huntOf(field: YamlField): SafetyRunSpec {
   const hunt = field.fields(['tier', 'profile', 'seeds', 'first']);
   return {
-    tier: hunt.tier.choice(HUNT_TIERS, 'consensus'),
-    profile: hunt.profile.choice(PROFILES, 'hostile'),
+    tier: hunt.tier.choice(SAFETY_RUN_TIERS, 'consensus'),
+    profile: hunt.profile.choice(SAFETY_RUN_PROFILES, 'hostile'),
     first: hunt.first.number(1, { min: 0, max: 2 ** 31, whole: true }),
     count: hunt.seeds.isGiven ? hunt.seeds.number(1, { min: 0, max: SEEDS_MAX, whole: true }) : undefined,
   };
 }
 
-function measureOf(field: Field): string {
-  return field.choice(Object.keys(MEASURES), 'leaderlessMs');
+function measureOf(field: YamlField): string {
+  return field.choice(Object.keys(EXPERIMENT_MEASURES), 'leaderlessMs');
 }
 
-function expectationOf(field: Field, variants: readonly Variant[]): Expectation {
+function expectationOf(field: YamlField, variants: readonly LabVariant[]): ExperimentExpectation {
   const given = field.fields(['measure', 'of', 'variant', 'below', 'above', 'lessThan', 'moreThan']);
   const names = variants.map(({ name }) => name);
   const bounds = { min: -1e12, max: 1e12 };
@@ -367,7 +371,7 @@ function expectationOf(field: Field, variants: readonly Variant[]): Expectation 
     field.fail("compares two variants: 'variant' must name the first");
   return {
     measure: measureOf(given.measure),
-    of: given.of.choice(STATISTICS, 'mean'),
+    of: given.of.choice(EXPECTATION_STATISTICS, 'mean'),
     variant: given.variant.isGiven ? given.variant.choice(names, names[0] ?? '') : undefined,
     ...(given.below.isGiven ? { below: given.below.number(0, bounds) } : {}),
     ...(given.above.isGiven ? { above: given.above.number(0, bounds) } : {}),
@@ -379,12 +383,12 @@ function expectationOf(field: Field, variants: readonly Variant[]): Expectation 
 // ── what is tried ───────────────────────────────────────────────────────────────────────────────
 
 /** A variant together with the world fields that it overrides. */
-type Draft = Variant & { varied: (readonly [path: string, value: Field])[] };
+type Draft = LabVariant & { varied: (readonly [path: string, value: YamlField])[] };
 
 /** The variants: listed one by one, or every combination of the values in `vary`. Settings at the top apply to all of them. */
 function variantsOf(
-  top: Record<'settings' | 'rules' | 'core' | 'policy' | 'lifecycle' | 'vary' | 'variants', Field>,
-  subject: Subject,
+  top: Record<'settings' | 'rules' | 'core' | 'policy' | 'lifecycle' | 'vary' | 'variants', YamlField>,
+  subject: LabCapabilities,
 ): Draft[] {
   const base = {
     settings: settingsOf(top.settings, subject),
@@ -421,12 +425,17 @@ function variantsOf(
 }
 
 /** Returns the default name for an experiment's only variant. */
-const plainName = ({ settings, rules, core, policy, lifecycle }: Variant): string =>
+const plainName = ({ settings, rules, core, policy, lifecycle }: LabVariant): string =>
   (rules ?? core ?? policy ?? lifecycle) === undefined && Object.keys(settings).length === 0 ? TODAY : 'as written';
 
 const MODULES = ['rules', 'core', 'policy', 'lifecycle'];
 
-function varied(one: Draft, axis: string, given: { short: string | undefined; value: Field }, subject: Subject): Draft {
+function varied(
+  one: Draft,
+  axis: string,
+  given: { short: string | undefined; value: YamlField },
+  subject: LabCapabilities,
+): Draft {
   const { value } = given;
   const core = axis === 'core' ? coreOf(value, subject) : undefined;
   const isModule = MODULES.includes(axis);
@@ -447,9 +456,9 @@ const moduleName = (path: string): string =>
   /\.[mc]?[jt]s#(\w+)$/.exec(path)?.[1] ?? nameOf(path).replace(/\.[mc]?[jt]s$/, '');
 
 function variantOf(
-  field: Field,
-  base: Pick<Variant, 'settings' | 'rules' | 'core' | 'policy' | 'lifecycle'>,
-  subject: Subject,
+  field: YamlField,
+  base: Pick<LabVariant, 'settings' | 'rules' | 'core' | 'policy' | 'lifecycle'>,
+  subject: LabCapabilities,
 ): Draft {
   const given = field.fields([
     'name',
@@ -482,7 +491,7 @@ function variantOf(
 }
 
 /** Reads the path of a module. A `#name` suffix selects one of its exports. */
-function rulesOf(field: Field, subject: Subject): string | undefined {
+function rulesOf(field: YamlField, subject: LabCapabilities): string | undefined {
   const text = field.text(TODAY);
   if (text === TODAY) return undefined;
   const [, path = text, name] = /^(.*\.[mc]?[jt]s)(?:#(\w+))?$/.exec(text) ?? [];
@@ -496,7 +505,7 @@ function rulesOf(field: Field, subject: Subject): string | undefined {
  * Reads the consensus implementation: the path of a module, `kontiki`, or a program such as `{ run: [python3,
  * my_raft.py] }`.
  */
-function coreOf(field: Field, subject: Subject): CoreChoice | undefined {
+function coreOf(field: YamlField, subject: LabCapabilities): ConsensusCoreChoice | undefined {
   if (!field.isMap) return field.text(TODAY) === OWN_CORE ? OWN_CORE : rulesOf(field, subject);
   const { run } = field.fields(['run']);
   const words = run.items().map((word) => word.text(''));
@@ -505,7 +514,7 @@ function coreOf(field: Field, subject: Subject): CoreChoice | undefined {
 }
 const OWN_CORE = 'kontiki';
 
-function settingsOf(field: Field, subject: Subject): Variant['settings'] {
+function settingsOf(field: YamlField, subject: LabCapabilities): LabVariant['settings'] {
   const known = field.fields(Object.keys(subject.settings));
   return Object.fromEntries(
     Object.entries(known)
@@ -514,7 +523,7 @@ function settingsOf(field: Field, subject: Subject): Variant['settings'] {
   );
 }
 
-function settingOf(field: Field, name: string, subject: Subject): number | string {
+function settingOf(field: YamlField, name: string, subject: LabCapabilities): number | string {
   const bounds = subject.settings[name];
   if (bounds === undefined) return 0;
   if ('min' in bounds) return field.number(bounds.min, bounds);
@@ -525,13 +534,13 @@ function settingOf(field: Field, name: string, subject: Subject): number | strin
 const SITES_MAX = 7;
 const NODES_MAX = 5;
 const NAME = /^[a-z][a-z0-9]{0,20}$/;
-const DEFAULT: readonly SiteOf[] = ['amsterdam', 'berlin', 'cairo'].map((name) => ({ name, nodes: 1 }));
+const DEFAULT: readonly SiteSpec[] = ['amsterdam', 'berlin', 'cairo'].map((name) => ({ name, nodes: 1 }));
 
 /**
  * Reads the sites of a federation experiment: each cluster's name and number of nodes, as in `{ amsterdam: 3, berlin: 1
  * }`.
  */
-function readSites(field: Field): readonly SiteOf[] {
+function readSites(field: YamlField): readonly SiteSpec[] {
   if (!field.isGiven) return DEFAULT;
   const sites = [...field.entries()].map(([name, nodes]) => {
     if (!NAME.test(name) || name === 'any' || name === 'all')

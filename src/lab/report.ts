@@ -1,44 +1,60 @@
 /** Writes the results of an experiment as one HTML page that needs no network and no script. Pure. */
-import { type Drawing, escape, svgOf } from './drawing.ts';
-import { MEASURES } from './measures.ts';
-import { captioned, distribution, heatMap, lines, means, type Series } from './plots.ts';
-import { differenceRows, expectedText, isAsExpected, leaderRows, originLines, rowsOf, verdictLines } from './text.ts';
-import { verdictOn, intervalOf, measuresOf, outcomesOf, summaryOf, valuesOf, type Results } from './results.ts';
-import type { Variant } from './experiment.ts';
+import { type Drawing, escapeMarkup, renderSvg } from './drawing.ts';
+import { EXPERIMENT_MEASURES } from './measures.ts';
+import { addCaption, cumulativeSeries, plotHeatMap, plotLines, plotMeans, type PlotSeries } from './plots.ts';
+import {
+  expectationHeadline,
+  experimentVerdictLines,
+  leaderTableRows,
+  meetsExpectations,
+  pairedDifferenceRows,
+  provenanceLines,
+  resultTableRows,
+} from './text.ts';
+import {
+  disqualifyingOutcome,
+  meanIntervalOfMeasure,
+  reportedMeasures,
+  measuredOutcomesOf,
+  summarizeMeasure,
+  allMeasureValues,
+  type ExperimentResults,
+} from './results.ts';
+import type { LabVariant } from './experiment.ts';
 
 /** Renders the HTML report. `again` is the command that repeats the experiment; `source` is the text of its file. */
-export function reportOf(results: Results, { again, source }: { again: string; source: string }): string {
+export function reportOf(results: ExperimentResults, { again, source }: { again: string; source: string }): string {
   const { experiment, outcomes, version, tookMs } = results;
   const { first, count } = experiment.seeds;
-  const names = experiment.variants.filter(({ name }) => verdictOn(results, name) === undefined);
+  const names = experiment.variants.filter(({ name }) => disqualifyingOutcome(results, name) === undefined);
   const virtualS = outcomes.reduce((sum, one) => sum + one.virtualMs, 0) / 1000;
   const sections = [
-    `<h1>${escape(experiment.name)}</h1>`,
-    experiment.question === '' ? '' : `<p class="question">${escape(experiment.question)}</p>`,
+    `<h1>${escapeMarkup(experiment.name)}</h1>`,
+    experiment.question === '' ? '' : `<p class="question">${escapeMarkup(experiment.question)}</p>`,
     headline(results),
-    `<pre>${escape(verdictLines(results).join('\n'))}</pre>`,
-    ...figuresOf(results).map(figure),
+    `<pre>${escapeMarkup(experimentVerdictLines(results).join('\n'))}</pre>`,
+    ...buildReportFigures(results).map(figure),
     '<h2>Figures</h2>',
-    table(rowsOf(results)),
-    ...(names.length > 1 ? ['<h2>In pairs of one seed</h2>', table(differenceRows(results))] : []),
+    table(resultTableRows(results)),
+    ...(names.length > 1 ? ['<h2>In pairs of one seed</h2>', table(pairedDifferenceRows(results))] : []),
     leadersTable(results),
     '<h2>Again</h2>',
-    `<pre>${escape(again)}</pre>`,
-    `<pre>${escape(originLines(results).join('\n'))}</pre>`,
-    `<p>Kontiki ${escape(version)}; seeds ${first} to ${first + count - 1}; ${outcomes.length} runs, ${virtualS.toFixed(0)} s of virtual time in ${(tookMs / 1000).toFixed(1)} s.</p>`,
-    `<details><summary>The experiment</summary><pre>${escape(source)}</pre></details>`,
+    `<pre>${escapeMarkup(again)}</pre>`,
+    `<pre>${escapeMarkup(provenanceLines(results).join('\n'))}</pre>`,
+    `<p>Kontiki ${escapeMarkup(version)}; seeds ${first} to ${first + count - 1}; ${outcomes.length} runs, ${virtualS.toFixed(0)} s of virtual time in ${(tookMs / 1000).toFixed(1)} s.</p>`,
+    `<details><summary>The experiment</summary><pre>${escapeMarkup(source)}</pre></details>`,
   ];
   return `<!doctype html>
-<html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>${escape(experiment.name)}</title>
+<html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>${escapeMarkup(experiment.name)}</title>
 <style>${STYLE}</style></head><body><main>
 ${sections.filter((one) => one !== '').join('\n')}
 </main></body></html>
 `;
 }
 
-function headline(results: Results): string {
-  const text = expectedText(results);
-  return text === undefined ? '' : `<p class="${isAsExpected(results) ? 'good' : 'bad'}">${text}</p>`;
+function headline(results: ExperimentResults): string {
+  const text = expectationHeadline(results);
+  return text === undefined ? '' : `<p class="${meetsExpectations(results) ? 'good' : 'bad'}">${text}</p>`;
 }
 
 const STYLE = `:root{color-scheme:light dark;--ink:#111;--paper:#fff;--line:#ddd;--box:#f4f4f4;--good:#00603f;--bad:#a33b00}
@@ -49,16 +65,17 @@ table{border-collapse:collapse;display:block;overflow-x:auto}td,th{padding:.2rem
 pre{background:var(--box);padding:.7rem;overflow-x:auto;white-space:pre-wrap}.question{font-size:1.2rem}.good{color:var(--good);font-weight:600}.bad{color:var(--bad);font-weight:600}`;
 
 const figure = ({ title, text, drawing }: Figure): string =>
-  `<h2>${escape(title)}</h2><p>${escape(text)}</p>${svgOf(drawing)}`;
+  `<h2>${escapeMarkup(title)}</h2><p>${escapeMarkup(text)}</p>${renderSvg(drawing)}`;
 
 /** Renders a table of how often each member became leader, and which member led first, for each variant. */
-function leadersTable(results: Results): string {
-  const rows = leaderRows(results);
+function leadersTable(results: ExperimentResults): string {
+  const rows = leaderTableRows(results);
   return rows.length < 2 ? '' : `<h2>Who led</h2>${table(rows)}`;
 }
 
 function table([head = [], ...rows]: string[][]): string {
-  const cells = (row: string[], tag: string): string => row.map((cell) => `<${tag}>${escape(cell)}</${tag}>`).join('');
+  const cells = (row: string[], tag: string): string =>
+    row.map((cell) => `<${tag}>${escapeMarkup(cell)}</${tag}>`).join('');
   return `<table><tr>${cells(head, 'th')}</tr>${rows.map((row) => `<tr>${cells(row, 'td')}</tr>`).join('')}</table>`;
 }
 
@@ -75,22 +92,27 @@ const MEASURES_MAX = 4;
 const SLOTS = 200;
 
 /** The figures of a result. Pure. */
-export function figuresOf(results: Results): Figure[] {
+export function buildReportFigures(results: ExperimentResults): Figure[] {
   const names = results.experiment.variants
-    .filter(({ name }) => verdictOn(results, name) === undefined)
+    .filter(({ name }) => disqualifyingOutcome(results, name) === undefined)
     .map(({ name }) => name);
-  const measures = measuresOf(results).slice(0, MEASURES_MAX);
+  const measures = reportedMeasures(results).slice(0, MEASURES_MAX);
   const figures = measures.flatMap((measure) => {
-    const { unit = '', meaning, better } = MEASURES[measure] ?? {};
+    const { unit = '', meaning, better } = EXPERIMENT_MEASURES[measure] ?? {};
     const what =
       meaning === undefined ? '' : `Measured: ${meaning}. ${better === 'more' ? 'Higher' : 'Lower'} is better. `;
     const meansText = `${what}Dots are means, and bars their 95 % confidence intervals.`;
     const label = unit === '' ? measure : `${measure} (${unit})`;
-    const rows = names.map((name) => ({ name, interval: intervalOf(outcomesOf(results, name), measure) }));
-    const series = names.map((name) => distribution(name, valuesOf(outcomesOf(results, name), measure)));
+    const rows = names.map((name) => ({
+      name,
+      interval: meanIntervalOfMeasure(measuredOutcomesOf(results, name), measure),
+    }));
+    const series = names.map((name) =>
+      cumulativeSeries(name, allMeasureValues(measuredOutcomesOf(results, name), measure)),
+    );
     const isMany = series.some(({ points }) => points.length > 1);
     const spread = isMany
-      ? lines(series, { x: label, y: 'fraction of values at or below', log: true, yMax: 1 })
+      ? plotLines(series, { x: label, y: 'fraction of values at or below', log: true, yMax: 1 })
       : undefined;
     const curves = curvesOf(results, measure, label);
     const grid = curves === undefined ? gridOf(results, measure) : undefined;
@@ -101,7 +123,7 @@ export function figuresOf(results: Results): Figure[] {
         name: measure,
         title: `Mean ${measure}`,
         text: meansText,
-        drawing: curves === undefined ? means(rows, label) : undefined,
+        drawing: curves === undefined ? plotMeans(rows, label) : undefined,
       },
       {
         name: `${measure}-distribution`,
@@ -120,12 +142,12 @@ export function figuresOf(results: Results): Figure[] {
  * Returns the figures as standalone files for a paper, each with a caption that names the experiment and the content.
  * Pure.
  */
-export function figureFilesOf(results: Results): Pick<Figure, 'name' | 'drawing'>[] {
+export function buildFigureFiles(results: ExperimentResults): Pick<Figure, 'name' | 'drawing'>[] {
   const { name: experiment, seeds } = results.experiment;
   const source = `Experiment ${experiment}, ${seeds.count} ${seeds.count === 1 ? 'seed' : 'seeds'}.`;
-  return figuresOf(results).map(({ name, title, text, drawing }) => ({
+  return buildReportFigures(results).map(({ name, title, text, drawing }) => ({
     name,
-    drawing: captioned(drawing, `${title}. ${text} ${source}`),
+    drawing: addCaption(drawing, `${title}. ${text} ${source}`),
   }));
 }
 
@@ -140,7 +162,7 @@ function numberIn(text: string): number | undefined {
  * Plots curves. A field that varies over at least three numbers is the horizontal axis, and each combination of the
  * other fields is a line.
  */
-function curvesOf(results: Results, measure: string, y: string): Drawing | undefined {
+function curvesOf(results: ExperimentResults, measure: string, y: string): Drawing | undefined {
   const { variants } = results.experiment;
   const axes = Object.keys(variants[0]?.factors ?? {});
   const valuesAlong = (axis: string): string[] => [...new Set(variants.map(({ factors }) => factors[axis] ?? ''))];
@@ -149,17 +171,17 @@ function curvesOf(results: Results, measure: string, y: string): Drawing | undef
     return values.length > 2 && values.every((value) => numberIn(value) !== undefined);
   });
   if (axis === undefined) return undefined;
-  const othersOf = ({ factors }: Variant): string =>
+  const othersOf = ({ factors }: LabVariant): string =>
     Object.entries(factors)
       .filter(([name]) => name !== axis)
       .map(([name, value]) => (['rules', 'policy', 'lifecycle'].includes(name) ? value : `${name}=${value}`))
       .join(' ');
-  const series = [...Map.groupBy(variants, othersOf)].flatMap(([name, alike]): Series[] => {
+  const series = [...Map.groupBy(variants, othersOf)].flatMap(([name, alike]): PlotSeries[] => {
     const points = alike
-      .filter((one) => verdictOn(results, one.name) === undefined)
+      .filter((one) => disqualifyingOutcome(results, one.name) === undefined)
       .map((one) => ({
         x: numberIn(one.factors[axis] ?? '') ?? 0,
-        ...intervalOf(outcomesOf(results, one.name), measure),
+        ...meanIntervalOfMeasure(measuredOutcomesOf(results, one.name), measure),
       }))
       .filter(({ mean }) => Number.isFinite(mean))
       .sort((a, b) => a.x - b.x);
@@ -173,11 +195,11 @@ function curvesOf(results: Results, measure: string, y: string): Drawing | undef
     ];
   });
   const isTime = valuesAlong(axis).some((value) => /[a-z]$/.test(value)) || axis.endsWith('Ms');
-  return lines(series, { x: isTime ? `${axis} (ms)` : axis, y, log: true });
+  return plotLines(series, { x: isTime ? `${axis} (ms)` : axis, y, log: true });
 }
 
 /** A grid with the mean for each pair of values, when exactly two fields vary. */
-function gridOf(results: Results, measure: string): Drawing | undefined {
+function gridOf(results: ExperimentResults, measure: string): Drawing | undefined {
   const { variants } = results.experiment;
   const axes = Object.keys(variants[0]?.factors ?? {});
   const [across, down] = axes;
@@ -186,27 +208,27 @@ function gridOf(results: Results, measure: string): Drawing | undefined {
   const cells = valuesAlong(down).map((y) =>
     valuesAlong(across).map((x) => {
       const found = variants.find(({ factors }) => factors[across] === x && factors[down] === y);
-      if (found === undefined || verdictOn(results, found.name) !== undefined) return undefined;
-      const { mean } = summaryOf(outcomesOf(results, found.name), measure);
+      if (found === undefined || disqualifyingOutcome(results, found.name) !== undefined) return undefined;
+      const { mean } = summarizeMeasure(measuredOutcomesOf(results, found.name), measure);
       return Number.isNaN(mean) ? undefined : mean;
     }),
   );
-  return heatMap({
+  return plotHeatMap({
     across: { name: across, values: valuesAlong(across) },
     down: { name: down, values: valuesAlong(down) },
     cells,
-    unit: MEASURES[measure]?.unit ?? '',
+    unit: EXPERIMENT_MEASURES[measure]?.unit ?? '',
   });
 }
 
 /** Plots, over time, the fraction of runs that had no leader or were missing Pods. */
 function timeLine(
-  results: Results,
+  results: ExperimentResults,
   names: readonly string[],
 ): Omit<Figure, 'drawing'> & { drawing: Drawing | undefined } {
   const { durationMs, tier } = results.experiment.world;
-  const series = names.map((name): Series => {
-    const outcomes = outcomesOf(results, name);
+  const series = names.map((name): PlotSeries => {
+    const outcomes = measuredOutcomesOf(results, name);
     const counts = new Float64Array(SLOTS);
     for (const { gaps = [] } of outcomes) {
       // A run counts once per time slot, even if it has two gaps in that slot.
@@ -230,6 +252,6 @@ function timeLine(
     name: 'over-time',
     title,
     text: `The fraction of each variant's runs in which ${what} at that moment.`,
-    drawing: isEmpty ? undefined : lines(series, axes),
+    drawing: isEmpty ? undefined : plotLines(series, axes),
   };
 }

@@ -1,8 +1,16 @@
 /** Evaluates the outcomes of all runs: by variant, in pairs, and against the expectations. Pure. */
-import type { Ending, Expectation, Experiment, Outcome, Statistic } from './experiment.ts';
-import { ascending, grouped95, interval95, mean, quantile, statisticOf, type Interval } from './statistics.ts';
+import type { ExpectationStatistic, Experiment, ExperimentExpectation, Outcome, RunEnding } from './experiment.ts';
+import {
+  sortAscending,
+  groupedConfidenceInterval95,
+  confidenceInterval95,
+  arithmeticMean,
+  quantileOfSorted,
+  computeStatistic,
+  type ConfidenceInterval,
+} from './statistics.ts';
 
-export interface Results {
+export interface ExperimentResults {
   experiment: Experiment;
   outcomes: Outcome[];
   /** The version of the program. */
@@ -13,11 +21,11 @@ export interface Results {
   /** The number of runs that were planned, when the experiment was ended early. */
   planned?: number;
   /** The information needed to reproduce the results; absent in results from earlier releases. */
-  origin?: Origin;
+  origin?: ExperimentProvenance;
 }
 
 /** The information that others need to reproduce an experiment. */
-export interface Origin {
+export interface ExperimentProvenance {
   /** The commit of the program; undefined if unknown. */
   commit?: string | undefined;
   /** Simulated runs repeat exactly, runs on real processes do not. */
@@ -38,7 +46,7 @@ export interface ShrunkCase {
   run: unknown;
 }
 
-export interface Summary {
+export interface MeasureSummary {
   measure: string;
   count: number;
   mean: number;
@@ -50,27 +58,31 @@ export interface Summary {
 }
 
 /** The measured outcomes of a variant. */
-export const outcomesOf = ({ outcomes }: Pick<Results, 'outcomes'>, variant: string): Outcome[] =>
+export const measuredOutcomesOf = ({ outcomes }: Pick<ExperimentResults, 'outcomes'>, variant: string): Outcome[] =>
   outcomes.filter((one) => one.variant === variant && one.isHunt !== true);
 
 /**
  * Returns the outcome that disqualifies a variant, or undefined if there is none. One leaderless run is a valid result;
  * several disqualify the variant.
  */
-export function verdictOn(results: Pick<Results, 'outcomes'>, variant: string): Outcome | undefined {
+export function disqualifyingOutcome(
+  results: Pick<ExperimentResults, 'outcomes'>,
+  variant: string,
+): Outcome | undefined {
   const outcomes = results.outcomes.filter((one) => one.variant === variant);
-  const failed = (ending: Ending): Outcome | undefined => outcomes.find((one) => one.ending === ending);
+  const failed = (ending: RunEnding): Outcome | undefined => outcomes.find((one) => one.ending === ending);
   const leaderless = outcomes.filter(({ ending }) => ending === 'leaderless');
-  const isNever = leaderless.length >= LEADERLESS_MAX || leaderless.length === outcomesOf(results, variant).length;
+  const isNever =
+    leaderless.length >= LEADERLESS_RUNS_MAX || leaderless.length === measuredOutcomesOf(results, variant).length;
   const never = isNever ? leaderless[0] : undefined;
   const isAbsent = outcomes.length > 0 && outcomes.every(({ ending }) => ending === 'not-started');
   if (isAbsent) return outcomes[0];
   return failed('unsafe') ?? failed('broken-rule') ?? failed('hung') ?? failed('stuck') ?? never;
 }
-export const LEADERLESS_MAX = 3;
+export const LEADERLESS_RUNS_MAX = 3;
 
 /** All values of a measure; some measures have several per run. */
-export function valuesOf(outcomes: readonly Outcome[], measure: string): number[] {
+export function allMeasureValues(outcomes: readonly Outcome[], measure: string): number[] {
   return outcomes.flatMap(({ samples, values }) => {
     const many = samples[measure];
     const one = values[measure];
@@ -79,19 +91,19 @@ export function valuesOf(outcomes: readonly Outcome[], measure: string): number[
 }
 
 /** Returns a run's value for a measure, or the mean if the measure has several values per run. */
-export function valueOf({ samples, values }: Outcome, measure: string): number | undefined {
+export function measureValueOfRun({ samples, values }: Outcome, measure: string): number | undefined {
   const many = samples[measure];
   if (many === undefined) return values[measure];
-  return many.length === 0 ? undefined : mean(many);
+  return many.length === 0 ? undefined : arithmeticMean(many);
 }
 
-export function summaryOf(outcomes: readonly Outcome[], measure: string): Summary {
-  const sorted = ascending(valuesOf(outcomes, measure));
-  const at = (part: number): number => quantile(sorted, part);
+export function summarizeMeasure(outcomes: readonly Outcome[], measure: string): MeasureSummary {
+  const sorted = sortAscending(allMeasureValues(outcomes, measure));
+  const at = (part: number): number => quantileOfSorted(sorted, part);
   return {
     measure,
     count: sorted.length,
-    mean: mean(sorted),
+    mean: arithmeticMean(sorted),
     median: at(0.5),
     p90: at(0.9),
     p99: at(0.99),
@@ -101,18 +113,21 @@ export function summaryOf(outcomes: readonly Outcome[], measure: string): Summar
 }
 
 /** The mean of all values with its interval. Runs are independent of each other; values of the same run are not. */
-export const intervalOf = (outcomes: readonly Outcome[], measure: string): Interval =>
-  grouped95(outcomes.map((one) => valuesOf([one], measure)));
+export const meanIntervalOfMeasure = (outcomes: readonly Outcome[], measure: string): ConfidenceInterval =>
+  groupedConfidenceInterval95(outcomes.map((one) => allMeasureValues([one], measure)));
 
 /**
  * Returns the measures that the experiment lists. If it lists none, returns every measure of any run, except those that
  * are always zero.
  */
-export function measuresOf({ experiment, outcomes }: Pick<Results, 'experiment' | 'outcomes'>): string[] {
+export function reportedMeasures({
+  experiment,
+  outcomes,
+}: Pick<ExperimentResults, 'experiment' | 'outcomes'>): string[] {
   if (experiment.measures.length > 0) return experiment.measures;
   const measured = outcomes.filter(({ isHunt }) => isHunt !== true);
   const found = new Set(measured.flatMap(({ samples, values }) => [...Object.keys(samples), ...Object.keys(values)]));
-  return [...found].filter((measure) => valuesOf(measured, measure).some((value) => value !== 0));
+  return [...found].filter((measure) => allMeasureValues(measured, measure).some((value) => value !== 0));
 }
 
 /**
@@ -120,39 +135,40 @@ export function measuresOf({ experiment, outcomes }: Pick<Results, 'experiment' 
  * had the same conditions.
  */
 export function pairedDifference(
-  results: Pick<Results, 'outcomes'>,
+  results: Pick<ExperimentResults, 'outcomes'>,
   { first, second, measure }: { first: string; second: string; measure: string },
-): Interval {
-  const before = new Map(outcomesOf(results, first).map((one) => [one.seed, valueOf(one, measure)]));
-  const differences = outcomesOf(results, second).flatMap((one) => {
+): ConfidenceInterval {
+  const before = new Map(measuredOutcomesOf(results, first).map((one) => [one.seed, measureValueOfRun(one, measure)]));
+  const differences = measuredOutcomesOf(results, second).flatMap((one) => {
     const a = before.get(one.seed);
-    const b = valueOf(one, measure);
+    const b = measureValueOfRun(one, measure);
     return a === undefined || b === undefined ? [] : [b - a];
   });
-  return interval95(differences);
+  return confidenceInterval95(differences);
 }
 
 /** With fewer equal values than this, chance explains them with a probability above 5 % (a sign test). */
 const EQUAL_MIN = 6;
 
 /** Returns true if the interval is meaningful: one run, or a few equal ones, do not show how much others would differ. */
-export const isTelling = ({ low, high, count }: Interval): boolean => count >= (low === high ? EQUAL_MIN : 2);
+export const isIntervalMeaningful = ({ low, high, count }: ConfidenceInterval): boolean =>
+  count >= (low === high ? EQUAL_MIN : 2);
 
 /**
  * Returns whether the second variant has `less` or `more` than the first; undefined if the interval does not
  * distinguish them.
  */
-export function verdictOf(difference: Interval): 'less' | 'more' | undefined {
-  if (!isTelling(difference)) return undefined;
+export function significantDirection(difference: ConfidenceInterval): 'less' | 'more' | undefined {
+  if (!isIntervalMeaningful(difference)) return undefined;
   return difference.high < 0 ? 'less' : difference.low > 0 ? 'more' : undefined;
 }
 
-export interface Judgement {
+export interface ExpectationResult {
   text: string;
   holds: boolean;
 }
 
-export function judge(results: Results): Judgement[] {
+export function checkExpectations(results: ExperimentResults): ExpectationResult[] {
   const { experiment } = results;
   return experiment.expectations.flatMap((expectation) =>
     experiment.variants
@@ -161,29 +177,33 @@ export function judge(results: Results): Judgement[] {
   );
 }
 
-function judgeOne(results: Results, variant: string, expectation: Expectation): Judgement[] {
+function judgeOne(
+  results: ExperimentResults,
+  variant: string,
+  expectation: ExperimentExpectation,
+): ExpectationResult[] {
   const { measure, of, below, above, lessThan, moreThan } = expectation;
-  const outcomes = outcomesOf(results, variant);
-  const found = statisticOf(valuesOf(outcomes, measure), of);
-  const judged: Judgement[] = [];
-  const told = `${variant}: ${nameOf(of, measure)} is ${tell(found)}`;
+  const outcomes = measuredOutcomesOf(results, variant);
+  const found = computeStatistic(allMeasureValues(outcomes, measure), of);
+  const judged: ExpectationResult[] = [];
+  const told = `${variant}: ${nameOf(of, measure)} is ${formatMeasurement(found)}`;
   if (below !== undefined) judged.push({ text: `${told}, expected below ${below}`, holds: found < below });
   if (above !== undefined) judged.push({ text: `${told}, expected above ${above}`, holds: found > above });
   for (const [other, sign] of [[lessThan, -1] as const, [moreThan, 1] as const]) {
     if (other === undefined) continue;
     const difference = pairedDifference(results, { first: other, second: variant, measure });
     const { mean: by, low, high } = difference;
-    const holds = verdictOf(difference) === (sign < 0 ? 'less' : 'more');
-    const text = `${variant}: mean ${measure} differs from ${other} by ${tell(by)} (95 %: ${tell(low)} to ${tell(high)})`;
+    const holds = significantDirection(difference) === (sign < 0 ? 'less' : 'more');
+    const text = `${variant}: mean ${measure} differs from ${other} by ${formatMeasurement(by)} (95 %: ${formatMeasurement(low)} to ${formatMeasurement(high)})`;
     judged.push({ text: `${text}, expected ${sign < 0 ? 'less' : 'more'}`, holds });
   }
   return judged;
 }
 
-const nameOf = (of: Statistic, measure: string): string => `${of} ${measure}`;
+const nameOf = (of: ExpectationStatistic, measure: string): string => `${of} ${measure}`;
 
 /** Formats a number with about three significant digits. */
-export function tell(value: number): string {
+export function formatMeasurement(value: number): string {
   if (!Number.isFinite(value)) return Number.isNaN(value) ? '–' : value > 0 ? '∞' : '-∞';
   const size = Math.abs(value);
   if (Number.isInteger(value)) return String(value);

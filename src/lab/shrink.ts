@@ -3,9 +3,9 @@
  * requests, fewer members, a more reliable network. This works with any target. Safety runs are shrunk by
  * sim/consensus/run.ts.
  */
-import { smallest } from '#src/lab/sim/engine.ts';
-import { faultsOf } from './chance.ts';
-import type { FaultPlan, Outcome, Run, World } from './experiment.ts';
+import { shrinkFailingCase } from '#src/lab/sim/engine.ts';
+import { drawTimedFaults } from './chance.ts';
+import type { ExperimentWorld, FaultPlan, Outcome, Run } from './experiment.ts';
 import type { ShrunkCase } from './results.ts';
 
 const RUNS_MAX = 60;
@@ -21,7 +21,7 @@ export async function shrinkRun(
   const kind = kindOf(first);
   let outcome = first;
   let runs = 0;
-  const world = await smallest<World, FaultPlan>(spelledOut(run), {
+  const world = await shrinkFailingCase<ExperimentWorld, FaultPlan>(spelledOut(run), {
     async fails(smaller) {
       if (runs >= RUNS_MAX || isOver()) return undefined;
       runs += 1;
@@ -45,8 +45,8 @@ export async function shrinkRun(
 const kindOf = ({ why }: Outcome): string => why[0]?.split(':')[0] ?? '';
 
 /** Writes each planned fault as an entry of its own, so that single ones can be left out. */
-function spelledOut({ world, seed }: Run): World {
-  const faults = faultsOf(world, seed).map(({ kind, victims, atMs, lastsMs, amount }) => ({
+function spelledOut({ world, seed }: Run): ExperimentWorld {
+  const faults = drawTimedFaults(world, seed).map(({ kind, victims, atMs, lastsMs, amount }) => ({
     kinds: [kind],
     victims,
     atMs,
@@ -56,7 +56,7 @@ function spelledOut({ world, seed }: Run): World {
   return { ...world, faults };
 }
 
-const SIMPLER: ((world: World) => World)[] = [
+const SIMPLER: ((world: ExperimentWorld) => ExperimentWorld)[] = [
   (world) => ({ ...world, durationMs: Math.max(100, Math.round(world.durationMs / 2)) }),
   ({ load, ...world }) => ({ ...world, load: { ...load, writesPerSecond: load.writesPerSecond / 2 } }),
   ({ load, ...world }) => ({ ...world, load: { ...load, readsPerSecond: load.readsPerSecond / 2 } }),

@@ -1,14 +1,14 @@
 /** The texts that `kontiki lab init` writes: a complete experiment, and a module with a rule to change. */
 import { EXPERIMENT_FAULTS } from './experiment.ts';
-import { FAULTS } from './faults.ts';
-import { MEASURES } from './measures.ts';
+import { FAULT_DESCRIPTIONS } from './faults.ts';
+import { EXPERIMENT_MEASURES } from './measures.ts';
 
 function listed(entries: [string, string][]): string {
   const width = Math.max(...entries.map(([name]) => name.length));
   return entries.map(([name, meaning]) => `#   ${name.padEnd(width)} ${meaning}`).join('\n');
 }
 
-export const starterFile = (
+export const starterExperimentText = (
   rules: string,
 ): string => `# An experiment: one world, what is tried in it, and what is measured. Run it with
 #   kontiki lab compare THIS-FILE --html report.html
@@ -23,7 +23,7 @@ load: { writesPerSecond: 50, readsPerSecond: 20 }
 duration: 20s
 
 # A time line: 'at' a moment, or 'every' so often at a moment that the seed draws. There are:
-${listed(EXPERIMENT_FAULTS.map((kind) => [kind, FAULTS[kind]]))}
+${listed(EXPERIMENT_FAULTS.map((kind) => [kind, FAULT_DESCRIPTIONS[kind]]))}
 # and the victims n1 to n9, leader, follower, any, all.
 faults:
   - { every: 2s, power: leader, for: 1s }
@@ -35,7 +35,7 @@ vary:
 seeds: 20
 
 # Measured are:
-${listed(Object.entries(MEASURES).map(([name, { meaning }]) => [name, meaning]))}
+${listed(Object.entries(EXPERIMENT_MEASURES).map(([name, { meaning }]) => [name, meaning]))}
 measures: [failoverMs, elections, writeMs]
 
 # What you think that comes out.
@@ -43,7 +43,7 @@ expect:
   - { measure: failoverMs, of: p99, below: 1000 }
 `;
 
-export const STARTER_RULES = `/**
+export const STARTER_RULES_MODULE = `/**
  * The rules that differ from today's. Each is a function of the member that asks; leave one out, and it stays as it is.
  * All of them, with today's: src/consensus/raft/rules.ts.
  */

@@ -1,19 +1,19 @@
 /** Means, quantiles and 95 % intervals. Pure. */
-import type { Statistic } from './experiment.ts';
+import type { ExpectationStatistic } from './experiment.ts';
 
-export interface Interval {
+export interface ConfidenceInterval {
   mean: number;
   low: number;
   high: number;
   count: number;
 }
 
-export function mean(values: readonly number[]): number {
+export function arithmeticMean(values: readonly number[]): number {
   return values.length === 0 ? NaN : values.reduce((sum, value) => sum + value, 0) / values.length;
 }
 
 /** A quantile, interpolated between the two nearest values of `sorted`, which is in ascending order. */
-export function quantile(sorted: readonly number[], part: number): number {
+export function quantileOfSorted(sorted: readonly number[], part: number): number {
   if (sorted.length === 0) return NaN;
   const at = (sorted.length - 1) * part;
   const low = sorted[Math.floor(at)] ?? NaN;
@@ -21,21 +21,27 @@ export function quantile(sorted: readonly number[], part: number): number {
   return low + (high - low) * (at - Math.floor(at));
 }
 
-export const ascending = (values: readonly number[]): number[] => [...values].sort((a, b) => a - b);
+export const sortAscending = (values: readonly number[]): number[] => [...values].sort((a, b) => a - b);
 
-const PARTS: Record<Exclude<Statistic, 'mean'>, number> = { min: 0, median: 0.5, p90: 0.9, p99: 0.99, max: 1 };
+const PARTS: Record<Exclude<ExpectationStatistic, 'mean'>, number> = {
+  min: 0,
+  median: 0.5,
+  p90: 0.9,
+  p99: 0.99,
+  max: 1,
+};
 
-export function statisticOf(values: readonly number[], of: Statistic): number {
-  return of === 'mean' ? mean(values) : quantile(ascending(values), PARTS[of]);
+export function computeStatistic(values: readonly number[], of: ExpectationStatistic): number {
+  return of === 'mean' ? arithmeticMean(values) : quantileOfSorted(sortAscending(values), PARTS[of]);
 }
 
 /** Returns the 95 % confidence interval of the mean, by Student's t. A single value gives an unbounded interval. */
-export function interval95(values: readonly number[]): Interval {
+export function confidenceInterval95(values: readonly number[]): ConfidenceInterval {
   const count = values.length;
-  const middle = mean(values);
+  const middle = arithmeticMean(values);
   if (count < 2) return { mean: middle, low: -Infinity, high: Infinity, count };
   const variance = values.reduce((sum, value) => sum + (value - middle) ** 2, 0) / (count - 1);
-  const half = student975(count - 1) * Math.sqrt(variance / count);
+  const half = studentTQuantile975(count - 1) * Math.sqrt(variance / count);
   return { mean: middle, low: middle - half, high: middle + half, count };
 }
 
@@ -44,19 +50,19 @@ export function interval95(values: readonly number[]): Interval {
  * width depends on the differences between groups, so a hundred values from one run count no more than one run (the
  * variance of a ratio, by linearization).
  */
-export function grouped95(groups: readonly (readonly number[])[]): Interval {
+export function groupedConfidenceInterval95(groups: readonly (readonly number[])[]): ConfidenceInterval {
   const filled = groups.filter(({ length }) => length > 0);
   const all = filled.flat();
-  const middle = mean(all);
+  const middle = arithmeticMean(all);
   const count = filled.length;
   if (count < 2) return { mean: middle, low: -Infinity, high: Infinity, count };
   const off = filled.reduce((sum, group) => sum + group.reduce((part, value) => part + value - middle, 0) ** 2, 0);
-  const half = (student975(count - 1) * Math.sqrt((off * count) / (count - 1))) / all.length;
+  const half = (studentTQuantile975(count - 1) * Math.sqrt((off * count) / (count - 1))) / all.length;
   return { mean: middle, low: middle - half, high: middle + half, count };
 }
 
 /** The 97.5 % point of Student's t: exact for 1 and 2 degrees of freedom, else Cornish and Fisher's series. */
-export function student975(degrees: number): number {
+export function studentTQuantile975(degrees: number): number {
   if (degrees === 1) return 12.7062;
   if (degrees === 2) return 4.3027;
   const z = 1.959964;

@@ -1,62 +1,64 @@
 /** Writes results as tables for a terminal, and as CSV for other programs. */
-import { MEASURES } from './measures.ts';
-import type { Interval } from './statistics.ts';
-import { worldOf, type Outcome, type World } from './experiment.ts';
+import { EXPERIMENT_MEASURES } from './measures.ts';
+import type { ConfidenceInterval } from './statistics.ts';
+import { worldOfVariant, type Outcome, type ExperimentWorld } from './experiment.ts';
 import {
-  intervalOf,
-  isTelling,
-  judge,
-  measuresOf,
-  outcomesOf,
+  meanIntervalOfMeasure,
+  isIntervalMeaningful,
+  checkExpectations,
+  reportedMeasures,
+  measuredOutcomesOf,
   pairedDifference,
-  summaryOf,
-  valuesOf,
-  tell,
-  verdictOf,
-  verdictOn,
-  type Results,
+  summarizeMeasure,
+  allMeasureValues,
+  formatMeasurement,
+  significantDirection,
+  disqualifyingOutcome,
+  type ExperimentResults,
 } from './results.ts';
 
-const unitOf = (measure: string): string => MEASURES[measure]?.unit ?? '';
+const unitOf = (measure: string): string => EXPERIMENT_MEASURES[measure]?.unit ?? '';
 
 /** One row per variant and measure. */
-export function rowsOf(results: Results): string[][] {
+export function resultTableRows(results: ExperimentResults): string[][] {
   const rows = [
     ['VARIANT', 'MEASURE', 'UNIT', 'MEAN', '95 % INTERVAL', 'MEDIAN', 'P90', 'P99', 'MAX', 'COUNT', 'RUNS'],
   ];
   for (const { name } of results.experiment.variants) {
-    const outcomes = outcomesOf(results, name);
-    if (verdictOn(results, name) !== undefined) continue;
-    for (const measure of measuresOf(results)) {
-      const { count, ...summary } = summaryOf(outcomes, measure);
+    const outcomes = measuredOutcomesOf(results, name);
+    if (disqualifyingOutcome(results, name) !== undefined) continue;
+    for (const measure of reportedMeasures(results)) {
+      const { count, ...summary } = summarizeMeasure(outcomes, measure);
       if (count === 0) continue;
-      const interval = intervalOf(outcomes, measure);
-      const cells = [summary.median, summary.p90, summary.p99, summary.max].map((value) => tell(value));
-      const mean = [unitOf(measure), tell(summary.mean), spanOf(interval)];
+      const interval = meanIntervalOfMeasure(outcomes, measure);
+      const cells = [summary.median, summary.p90, summary.p99, summary.max].map((value) => formatMeasurement(value));
+      const mean = [unitOf(measure), formatMeasurement(summary.mean), spanOf(interval)];
       rows.push([name, measure, ...mean, ...cells, String(count), String(interval.count)]);
     }
   }
   return rows;
 }
 
-const spanOf = (interval: Interval): string =>
-  isTelling(interval) ? `${tell(interval.low)} to ${tell(interval.high)}` : '–';
+const spanOf = (interval: ConfidenceInterval): string =>
+  isIntervalMeaningful(interval) ? `${formatMeasurement(interval.low)} to ${formatMeasurement(interval.high)}` : '–';
 
 /** Returns table rows with the difference between each variant and the first, paired by seed. */
-export function differenceRows(results: Results): string[][] {
-  const [first, ...others] = results.experiment.variants.filter(({ name }) => verdictOn(results, name) === undefined);
+export function pairedDifferenceRows(results: ExperimentResults): string[][] {
+  const [first, ...others] = results.experiment.variants.filter(
+    ({ name }) => disqualifyingOutcome(results, name) === undefined,
+  );
   const rows = [['VARIANT', 'MEASURE', `AGAINST ${first?.name ?? ''}`, '95 % INTERVAL', 'PAIRS', '']];
   if (first === undefined) return rows;
   for (const { name } of others) {
-    for (const measure of measuresOf(results)) {
+    for (const measure of reportedMeasures(results)) {
       const difference = pairedDifference(results, { first: first.name, second: name, measure });
       const { mean, low, high, count } = difference;
       const isSame = low === 0 && high === 0;
       // Measures that were not requested are shown only when they differ.
       if (count === 0 || (isSame && !results.experiment.measures.includes(measure))) continue;
       const sign = mean > 0 ? '+' : '';
-      const verdict = isSame ? 'equal in all pairs' : (verdictOf(difference) ?? 'not told apart');
-      const by = `${sign}${tell(mean)} ${unitOf(measure)}`.trim();
+      const verdict = isSame ? 'equal in all pairs' : (significantDirection(difference) ?? 'not told apart');
+      const by = `${sign}${formatMeasurement(mean)} ${unitOf(measure)}`.trim();
       rows.push([name, measure, by, spanOf(difference), String(count), verdict]);
     }
   }
@@ -64,9 +66,9 @@ export function differenceRows(results: Results): string[][] {
 }
 
 /** Returns the verdict lines that are printed below the tables. */
-export function verdictLines(results: Results): string[] {
+export function experimentVerdictLines(results: ExperimentResults): string[] {
   const lines = results.experiment.variants.flatMap(({ name }) => {
-    const fault = verdictOn(results, name);
+    const fault = disqualifyingOutcome(results, name);
     const hunts = results.outcomes.filter((one) => one.variant === name && one.isHunt === true).length;
     if (fault !== undefined) return faultLines(results, fault);
     const isCorrect = hunts === 0 ? [] : [`✔ ${name}: ${hunts} runs under random faults show a correct store`];
@@ -78,12 +80,15 @@ export function verdictLines(results: Results): string[] {
     ...early,
     ...lateFaults(results),
     ...lines,
-    ...judge(results).map(({ text, holds }) => `${holds ? '✔' : '✘'} ${text}`),
+    ...checkExpectations(results).map(({ text, holds }) => `${holds ? '✔' : '✘'} ${text}`),
   ];
 }
 
 /** Explains why a variant is disqualified, and how to replay the failure. */
-function faultLines({ cases, experiment }: Results, { variant, ending, seed, why, isHunt }: Outcome): string[] {
+function faultLines(
+  { cases, experiment }: ExperimentResults,
+  { variant, ending, seed, why, isHunt }: Outcome,
+): string[] {
   const shrunk = cases[variant];
   const hunted = `again: lab run FILE, with 'first: ${seed}' and 'seeds: 1' under 'safety'`;
   const measured = `step by step: lab trace FILE --seed ${seed} --variant '${variant}'`;
@@ -97,20 +102,22 @@ function faultLines({ cases, experiment }: Results, { variant, ending, seed, why
 }
 
 /** Returns true if the variants share no seeds, as can happen with results that were measured separately. */
-export function isUnpaired(results: Results): boolean {
-  const [first, ...others] = results.experiment.variants.filter(({ name }) => verdictOn(results, name) === undefined);
+export function hasNoCommonSeeds(results: ExperimentResults): boolean {
+  const [first, ...others] = results.experiment.variants.filter(
+    ({ name }) => disqualifyingOutcome(results, name) === undefined,
+  );
   if (first === undefined || others.length === 0) return false;
-  const seeds = new Set(outcomesOf(results, first.name).map(({ seed }) => seed));
-  return !others.some(({ name }) => outcomesOf(results, name).some(({ seed }) => seeds.has(seed)));
+  const seeds = new Set(measuredOutcomesOf(results, first.name).map(({ seed }) => seed));
+  return !others.some(({ name }) => measuredOutcomesOf(results, name).some(({ seed }) => seeds.has(seed)));
 }
 
 /** Lists the faults that are planned for after the end of the run. */
-function lateFaults({ experiment }: Results): string[] {
-  const worlds = new Set(experiment.variants.map((variant) => worldOf(experiment, variant)));
+function lateFaults({ experiment }: ExperimentResults): string[] {
+  const worlds = new Set(experiment.variants.map((variant) => worldOfVariant(experiment, variant)));
   return [...new Set([...worlds].flatMap(lateIn))];
 }
 
-function lateIn(world: World): string[] {
+function lateIn(world: ExperimentWorld): string[] {
   const late = world.faults.filter(
     ({ atMs = 0, everyMs = 0 }) => atMs >= world.durationMs || atMs + everyMs > world.durationMs,
   );
@@ -121,16 +128,16 @@ function lateIn(world: World): string[] {
 }
 
 /** Notes on conditions that influence the figures and are not visible in them. */
-function notesOn(results: Results, name: string): string[] {
-  const outcomes = outcomesOf(results, name);
+function notesOn(results: ExperimentResults, name: string): string[] {
+  const outcomes = measuredOutcomesOf(results, name);
   const sum = (...measures: string[]): number =>
     outcomes.reduce((all, { values }) => all + measures.reduce((part, one) => part + (values[one] ?? 0), 0), 0);
-  const shown = measuresOf(results);
+  const shown = reportedMeasures(results);
   const missed = shown.includes('missedFaults') ? 0 : sum('missedFaults');
   const idle = shown.includes('idleFaults') ? 0 : sum('idleFaults');
   const { measures, world } = results.experiment;
   const silent = shown.includes('writeMs') ? sum('refusedWrites', 'unknownWrites') : 0;
-  const empty = outcomes.length === 0 ? [] : measures.filter((one) => valuesOf(outcomes, one).length === 0);
+  const empty = outcomes.length === 0 ? [] : measures.filter((one) => allMeasureValues(outcomes, one).length === 0);
   const isUnanswered = world.load.writesPerSecond > 0 && outcomes.length > 0 && sum('writes') === 0;
   return [
     ...(missed > 0 ? [`! ${name}: faults that found no victim, since nobody led: ${missed}`] : []),
@@ -146,12 +153,14 @@ function notesOn(results: Results, name: string): string[] {
 /**
  * Returns table rows that show how many runs began with each member as leader, and how often each member became leader.
  */
-export function leaderRows({ experiment, outcomes }: Results): string[][] {
+export function leaderTableRows({ experiment, outcomes }: ExperimentResults): string[][] {
   const members = [...new Set(outcomes.flatMap(({ leaders = [] }) => leaders.map(([member]) => member)))].sort();
   const rows = [['VARIANT', '', ...members]];
   if (members.length === 0) return rows;
   for (const { name } of experiment.variants) {
-    const runs = outcomesOf({ outcomes }, name).flatMap(({ leaders = [] }) => (leaders.length === 0 ? [] : [leaders]));
+    const runs = measuredOutcomesOf({ outcomes }, name).flatMap(({ leaders = [] }) =>
+      leaders.length === 0 ? [] : [leaders],
+    );
     const count = (of: (leaders: [string, number][]) => readonly string[]): string[] =>
       members.map((member) => String(runs.flatMap(of).filter((one) => one === member).length));
     // The initial leader is the last member that became leader before the load began.
@@ -163,7 +172,7 @@ export function leaderRows({ experiment, outcomes }: Results): string[][] {
 }
 
 /** Describes where the results come from: the version, machine and files. */
-export function originLines({ origin, version }: Results): string[] {
+export function provenanceLines({ origin, version }: ExperimentResults): string[] {
   if (origin === undefined) return [];
   const { commit, machine, hashes, target } = origin;
   const { system, processor, cores, memoryGib, node } = machine;
@@ -175,7 +184,7 @@ export function originLines({ origin, version }: Results): string[] {
 }
 
 /** Formats a CSV with one row for each value, for a histogram or a custom statistical test. */
-export function samplesOf({ experiment, outcomes }: Results): string {
+export function formatSamplesCsv({ experiment, outcomes }: ExperimentResults): string {
   const factors = [...new Set(experiment.variants.flatMap((variant) => Object.keys(variant.factors)))];
   const rows = [['variant', ...factors, 'seed', 'measure', 'unit', 'value']];
   for (const found of outcomes) {
@@ -193,20 +202,20 @@ export function samplesOf({ experiment, outcomes }: Results): string {
 }
 
 /** Returns the headline above the results; undefined if there were no expectations and nothing went wrong. */
-export function expectedText(results: Results): string | undefined {
-  if (!isAsExpected(results)) return 'Not as expected';
+export function expectationHeadline(results: ExperimentResults): string | undefined {
+  if (!meetsExpectations(results)) return 'Not as expected';
   return results.experiment.expectations.length === 0 ? undefined : 'As expected';
 }
 
-export const isAsExpected = (results: Results): boolean =>
-  judge(results).every(({ holds }) => holds) &&
-  results.experiment.variants.every(({ name }) => verdictOn(results, name) === undefined);
+export const meetsExpectations = (results: ExperimentResults): boolean =>
+  checkExpectations(results).every(({ holds }) => holds) &&
+  results.experiment.variants.every(({ name }) => disqualifyingOutcome(results, name) === undefined);
 
 /**
  * Formats a CSV with one row per run. A measure with several values appears as mean, median, maximum and count. Rows of
  * runs that do not count have no values, so that column means are correct.
  */
-export function csvOf({ experiment, outcomes: all }: Results): string {
+export function formatRunsCsv({ experiment, outcomes: all }: ExperimentResults): string {
   const outcomes = all.filter(({ isHunt }) => isHunt !== true);
   const factors = [...new Set(experiment.variants.flatMap((variant) => Object.keys(variant.factors)))];
   const values = [...new Set(outcomes.flatMap((one) => Object.keys(one.values)))];
@@ -220,7 +229,7 @@ export function csvOf({ experiment, outcomes: all }: Results): string {
     const one = isCounted ? found : { ...found, values: {}, samples: {} };
     const variant = experiment.variants.find(({ name }) => name === one.variant);
     const many = samples.flatMap((name) => {
-      const summary = summaryOf([one], name);
+      const summary = summarizeMeasure([one], name);
       return parts.map((part) => (summary.count === 0 ? '' : String(summary[part])));
     });
     rows.push([

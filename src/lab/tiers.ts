@@ -1,18 +1,18 @@
 /** The capabilities of the code under test, and which fields of an experiment's file belong to which tier. */
-import { EXPERIMENT_FAULTS, type World } from './experiment.ts';
-import type { FaultKind } from './faults.ts';
-import type { Field } from './fields.ts';
+import { EXPERIMENT_FAULTS, type ExperimentWorld } from './experiment.ts';
+import type { InjectedFaultKind } from './faults.ts';
+import type { YamlField } from './fields.ts';
 
-type Tier = World['tier'];
+type Tier = ExperimentWorld['tier'];
 
 /** The allowed values of a setting: a numeric range or a list of choices. */
 export type SettingBounds =
-  | { min: number; max: number; tier?: World['tier'] }
-  | { choices: readonly string[]; tier?: World['tier'] }
+  | { min: number; max: number; tier?: ExperimentWorld['tier'] }
+  | { choices: readonly string[]; tier?: ExperimentWorld['tier'] }
   | readonly string[];
 
 /** The features that the code under test has, by name. */
-export interface Subject {
+export interface LabCapabilities {
   /**
    * The settings that can be varied. Those with `tier` apply to complete nodes or to federations; the others apply to a
    * replica.
@@ -22,9 +22,9 @@ export interface Subject {
   /** Returns true for the name of a program with a hidden planted bug; absent if there are none. */
   isProgram?: (name: string) => boolean;
   /** The faults of the tier of nodes. */
-  nodeFaults: readonly FaultKind[];
+  nodeFaults: readonly InjectedFaultKind[];
   /** The faults of sites; absent if there are none. */
-  siteFaults?: readonly FaultKind[];
+  siteFaults?: readonly InjectedFaultKind[];
   /** Resolves the path of a file that the experiment names; undefined when it does not exist. */
   locate: (path: string) => string | undefined;
   /** Reads a file at a path returned by `locate`. If this is absent, an experiment cannot use data files. */
@@ -54,10 +54,10 @@ const isTierField = (name: string): name is TierField => Object.hasOwn(FIELDS, n
  * Rejects fields that only another tier uses, because they would have no effect and identical variants would be
  * compared.
  */
-export function refuseOthers(
-  top: Record<TierField | 'vary' | 'variants' | 'settings', Field>,
+export function rejectOtherTierFields(
+  top: Record<TierField | 'vary' | 'variants' | 'settings', YamlField>,
   tier: Tier,
-  { nodeFaults, siteFaults = [], settings }: Subject,
+  { nodeFaults, siteFaults = [], settings }: LabCapabilities,
 ): void {
   const tiersOf = (name: string): readonly Tier[] | undefined => {
     const [field = ''] = name.split('.');
@@ -82,6 +82,6 @@ export function refuseOthers(
   const faults = tier === 'nodes' ? nodeFaults : siteFaults;
   for (const fault of top.faults.items())
     for (const [name, field] of fault.entries())
-      if (EXPERIMENT_FAULTS.includes(name as FaultKind) && !faults.includes(name as FaultKind))
+      if (EXPERIMENT_FAULTS.includes(name as InjectedFaultKind) && !faults.includes(name as InjectedFaultKind))
         field.refuse(`is no fault of 'tier: ${tier}', which has ${faults.join(', ')}`);
 }

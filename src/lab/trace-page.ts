@@ -2,16 +2,23 @@
  * Renders a trace as a self-contained HTML page: a sequence diagram next to the members' states, which can be stepped
  * through in both directions. Pure.
  */
-import { escape } from './drawing.ts';
-import { CUT_SHORT, type MemberState, type Row, rowsOf, type RunTrace, tellState } from './trace.ts';
+import { escapeMarkup } from './drawing.ts';
+import {
+  formatTracedState,
+  type RunTrace,
+  TRACE_TRUNCATED_NOTE,
+  type TracedMemberState,
+  type TraceRow,
+  traceRowsOf,
+} from './trace.ts';
 
 const ROW = 20;
 const COLUMN = 176;
 const MARGIN = 90;
 
-export function tracePage(trace: RunTrace): string {
+export function renderTracePage(trace: RunTrace): string {
   const { members, title, isCut } = trace;
-  const rows = rowsOf(trace);
+  const rows = traceRowsOf(trace);
   const height = yOf(rows.length + 1);
   const width = MARGIN + members.length * COLUMN;
   const sentAt = new Map(rows.flatMap(({ step, isArrival }, i) => (isArrival ? [] : [[step, i] as const])));
@@ -22,19 +29,19 @@ export function tracePage(trace: RunTrace): string {
   const lifelines = members.map((_, i) => `<line class="life" x1="${xOf(i)}" x2="${xOf(i)}" y1="0" y2="${height}"/>`);
   // The member state change of each row, which the page's script accumulates.
   const changes = rows.map(({ step }) =>
-    step.type === 'state' ? [members.indexOf(step.member), tellState(step.state), classOf(step.state)] : 0,
+    step.type === 'state' ? [members.indexOf(step.member), formatTracedState(step.state), classOf(step.state)] : 0,
   );
   const faults = rows.flatMap(({ step }, i) => (step.type === 'fault' ? [i] : []));
   const verdict = rows.findLastIndex(({ step }) => step.type === 'fault' && step.isVerdict === true);
   const data = { changes, faults, verdict, times: rows.map(({ atMs }) => atMs.toFixed(2)) };
-  const heads = members.map((id) => `<th>${escape(id)}</th>`).join('');
+  const heads = members.map((id) => `<th>${escapeMarkup(id)}</th>`).join('');
   return `<!doctype html>
-<html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>${escape(title)}</title><style>${STYLE}</style></head><body>
-<header><div class="bar"><h1>${escape(title)}</h1><nav>${CONTROLS.map(([key, label, meaning]) => `<button data-key="${key}" title="${meaning}">${label}</button>`).join('')}<output id="place"></output></nav></div>
+<html lang="en"><head><meta charset="utf-8"><meta name="viewport" content="width=device-width"><title>${escapeMarkup(title)}</title><style>${STYLE}</style></head><body>
+<header><div class="bar"><h1>${escapeMarkup(title)}</h1><nav>${CONTROLS.map(([key, label, meaning]) => `<button data-key="${key}" title="${meaning}">${label}</button>`).join('')}<output id="place"></output></nav></div>
 <table><tr><th>ms</th>${heads}</tr><tr id="states"><td></td>${members.map(() => '<td></td>').join('')}</tr></table></header>
 <svg width="${width}" height="${height}" id="steps"><defs><marker id="arrow" viewBox="0 0 8 8" refX="8" refY="4" markerWidth="7" markerHeight="7" orient="auto"><path d="M0 0L8 4L0 8z"/></marker></defs>
 <rect id="here" x="0" y="0" width="${width}" height="${ROW}"/>${lifelines.join('')}${arrows.join('')}${marks.join('\n')}</svg>
-${isCut ? `<p>${escape(CUT_SHORT)}</p>` : ''}
+${isCut ? `<p>${escapeMarkup(TRACE_TRUNCATED_NOTE)}</p>` : ''}
 <script>const data=${JSON.stringify(data).replaceAll('<', '\\u003c')},ROW=${ROW};
 ${SCRIPT}</script></body></html>
 `;
@@ -51,11 +58,11 @@ interface Place {
   width: number;
 }
 
-function arrowOf({ step, isArrival }: Row, { i, members, sentAt }: Place): string {
+function arrowOf({ step, isArrival }: TraceRow, { i, members, sentAt }: Place): string {
   if (step.type !== 'message') return '';
   const from = xOf(members.indexOf(step.from));
   const to = xOf(members.indexOf(step.to));
-  const title = `<title>${escape(step.text)}</title>`;
+  const title = `<title>${escapeMarkup(step.text)}</title>`;
   if (isArrival)
     return `<line class="sent" x1="${from}" y1="${yOf(sentAt)}" x2="${to}" y2="${yOf(i)}" marker-end="url(#arrow)">${title}</line>`;
   if (step.arrivesMs !== undefined) return '';
@@ -63,16 +70,16 @@ function arrowOf({ step, isArrival }: Row, { i, members, sentAt }: Place): strin
   return `<line class="lost" x1="${from}" y1="${yOf(i)}" x2="${end}" y2="${yOf(i) + 6}">${title}</line>`;
 }
 
-function markOf({ atMs, step, isArrival }: Row, { i, members, width }: Place): string {
+function markOf({ atMs, step, isArrival }: TraceRow, { i, members, width }: Place): string {
   const y = yOf(i);
   const time = `<text class="time" x="${MARGIN - 12}" y="${y + 4}">${atMs.toFixed(2)}</text>`;
   if (step.type === 'fault') {
     const sign = step.isVerdict === true ? '✘' : '⚡';
-    return `${time}<rect class="fault" x="${MARGIN}" y="${y - 9}" width="${width - MARGIN}" height="18"/><text x="${MARGIN + 6}" y="${y + 4}">${sign} ${escape(step.text)}</text>`;
+    return `${time}<rect class="fault" x="${MARGIN}" y="${y - 9}" width="${width - MARGIN}" height="18"/><text x="${MARGIN + 6}" y="${y + 4}">${sign} ${escapeMarkup(step.text)}</text>`;
   }
   if (step.type === 'state') {
     const x = xOf(members.indexOf(step.member));
-    return `${time}<circle class="${classOf(step.state)}" cx="${x}" cy="${y}" r="5"/><text class="on" x="${x + 9}" y="${y + 4}">${escape(tellState(step.state))}</text>`;
+    return `${time}<circle class="${classOf(step.state)}" cx="${x}" cy="${y}" r="5"/><text class="on" x="${x + 9}" y="${y + 4}">${escapeMarkup(formatTracedState(step.state))}</text>`;
   }
   if (isArrival) return time;
   const from = xOf(members.indexOf(step.from));
@@ -82,7 +89,7 @@ function markOf({ atMs, step, isArrival }: Row, { i, members, width }: Place): s
       ? `<text class="lost" x="${from + side * 56}" y="${y + 10}" text-anchor="middle">✗</text>`
       : '';
   const anchor = side > 0 ? 'start' : 'end';
-  return `${time}${lost}<text class="message" x="${from + side * 7}" y="${y - 3}" text-anchor="${anchor}">${escape(step.text)}</text>`;
+  return `${time}${lost}<text class="message" x="${from + side * 7}" y="${y - 3}" text-anchor="${anchor}">${escapeMarkup(step.text)}</text>`;
 }
 
 /** The page's controls, each as key, button label and description. */
@@ -96,7 +103,7 @@ const CONTROLS = [
   ['End', '▶|', 'to the last step (End)'],
 ] as const;
 
-const classOf = (state: MemberState | undefined): string => state?.role ?? 'down';
+const classOf = (state: TracedMemberState | undefined): string => state?.role ?? 'down';
 
 const STYLE = `:root{color-scheme:light dark;--ink:#111;--paper:#fff;--quiet:#595959;--line:#ccc;--here:#fff1a8;--fault:#ffe0cc;--sent:#0072b2;--lost:#b84a00}
 @media(prefers-color-scheme:dark){:root{--ink:#e6e6e6;--paper:#16181c;--quiet:#a5a9b2;--line:#43474f;--here:#4a4416;--fault:#5a2f17;--sent:#56b4e9;--lost:#ff9b66}}

@@ -1,5 +1,12 @@
 /** Moves through a trace in a terminal, step by step in both directions, and draws the screen. Pure. */
-import { CUT_SHORT, type Row, rowsOf, type RunTrace, tellRow, tellState } from './trace.ts';
+import {
+  formatTracedState,
+  formatTraceRow,
+  type RunTrace,
+  TRACE_TRUNCATED_NOTE,
+  type TraceRow,
+  traceRowsOf,
+} from './trace.ts';
 
 /**
  * The number of screen lines that are not steps: the title, the members with their states, the rest of a long step, and
@@ -12,15 +19,15 @@ const CELL_MIN = 8;
 const FAR = 20;
 const KEYS = '← → a step · Page Up, Down: 20 · n N next, previous fault · v the verdict · g G first, last · q ends';
 
-export class TraceWalk {
+export class TraceViewer {
   readonly #trace: RunTrace;
-  readonly #rows: Row[];
+  readonly #rows: TraceRow[];
   /** The selected step. */
   at = 0;
 
   constructor(trace: RunTrace) {
     this.#trace = trace;
-    this.#rows = rowsOf(trace);
+    this.#rows = traceRowsOf(trace);
     // The trace of a failed run opens at the failure.
     this.#jump((row) => row.step.type === 'fault' && row.step.isVerdict === true, 1);
   }
@@ -28,7 +35,7 @@ export class TraceWalk {
   /** Handles a key, given by its terminal name. Returns false if the user has quit. */
   press(key: string): boolean {
     const last = this.#rows.length - 1;
-    const isFault = ({ step }: Row): boolean => step.type === 'fault';
+    const isFault = ({ step }: TraceRow): boolean => step.type === 'fault';
     if (key === 'q' || key === 'escape' || key === 'ctrl+c') return false;
     if (key === 'right' || key === 'down' || key === 'space') this.#go(this.at + 1);
     if (key === 'left' || key === 'up') this.#go(this.at - 1);
@@ -62,12 +69,12 @@ export class TraceWalk {
     const first = Math.max(0, Math.min(this.at - Math.floor(room / 2), this.#rows.length - room));
     const steps = this.#rows.slice(first, first + room).map((row, i) => {
       const mark = first + i === this.at ? '▶' : ' ';
-      return `${mark}${row.atMs.toFixed(2).padStart(10)}  ${tellRow(row)}`;
+      return `${mark}${row.atMs.toFixed(2).padStart(10)}  ${formatTraceRow(row)}`;
     });
-    const place = `${Math.min(this.#rows.length, this.at + 1)} of ${this.#rows.length}${isCut ? `; ${CUT_SHORT}` : ''}`;
+    const place = `${Math.min(this.#rows.length, this.at + 1)} of ${this.#rows.length}${isCut ? `; ${TRACE_TRUNCATED_NOTE}` : ''}`;
     const rule = '─'.repeat(width);
     const here = this.#rows[this.at];
-    const rest = here === undefined ? '' : tellRow(here).slice(width - HEAD);
+    const rest = here === undefined ? '' : formatTraceRow(here).slice(width - HEAD);
     const lines = [
       `${title} · ${place}`,
       columns((id) => id),
@@ -85,7 +92,7 @@ export class TraceWalk {
   #states(): Map<string, string> {
     const states = new Map<string, string>();
     for (const { step } of this.#rows.slice(0, this.at + 1))
-      if (step.type === 'state') states.set(step.member, tellState(step.state));
+      if (step.type === 'state') states.set(step.member, formatTracedState(step.state));
     return states;
   }
 
@@ -93,7 +100,7 @@ export class TraceWalk {
     this.at = Math.max(0, Math.min(this.#rows.length - 1, to));
   }
 
-  #jump(holds: (row: Row) => boolean, by: 1 | -1): void {
+  #jump(holds: (row: TraceRow) => boolean, by: 1 | -1): void {
     for (let to = this.at + by; to >= 0 && to < this.#rows.length; to += by) {
       const row = this.#rows[to];
       if (row !== undefined && holds(row)) return this.#go(to);

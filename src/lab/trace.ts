@@ -1,6 +1,6 @@
 /** One run, step by step: the messages between members, and the state of each. Pure. Read next: trace-walk.ts. */
 
-export interface MemberState {
+export interface TracedMemberState {
   role: string;
   term: number;
   leader: string | undefined;
@@ -12,9 +12,9 @@ export interface MemberState {
 }
 
 /** One step of a trace. Times are in ms since the faults and load began, and negative before that. */
-export type Step =
+export type TraceStep =
   | { type: 'message'; atMs: number; from: string; to: string; text: string; arrivesMs: number | undefined }
-  | { type: 'state'; atMs: number; member: string; state: MemberState | undefined }
+  | { type: 'state'; atMs: number; member: string; state: TracedMemberState | undefined }
   /** `isVerdict` marks the failure that ended the run. */
   | { type: 'fault'; atMs: number; text: string; isVerdict?: true };
 
@@ -22,7 +22,7 @@ export interface RunTrace {
   format: 'kontiki-trace-1';
   title: string;
   members: string[];
-  steps: Step[];
+  steps: TraceStep[];
   /** True if the trace reached its size limit, so that later steps are missing. */
   isCut: boolean;
 }
@@ -31,14 +31,14 @@ export interface RunTrace {
  * One displayed row of a trace. A message's arrival has its own row, so that arrows point downwards in the direction of
  * time.
  */
-export interface Row {
+export interface TraceRow {
   atMs: number;
-  step: Step;
+  step: TraceStep;
   isArrival: boolean;
 }
 
-export function rowsOf({ steps }: RunTrace): Row[] {
-  const rows = steps.flatMap((step): Row[] => {
+export function traceRowsOf({ steps }: RunTrace): TraceRow[] {
+  const rows = steps.flatMap((step): TraceRow[] => {
     const row = { atMs: step.atMs, step, isArrival: false };
     return step.type === 'message' && step.arrivesMs !== undefined
       ? [row, { atMs: step.arrivesMs, step, isArrival: true }]
@@ -47,7 +47,7 @@ export function rowsOf({ steps }: RunTrace): Row[] {
   return rows.sort((a, b) => a.atMs - b.atMs);
 }
 
-export function tellState(state: MemberState | undefined): string {
+export function formatTracedState(state: TracedMemberState | undefined): string {
   if (state === undefined) return 'down';
   const { role, term, commitIndex, lastIndex, shown } = state;
   if (shown !== undefined) return Object.values(shown).join(' ');
@@ -55,26 +55,26 @@ export function tellState(state: MemberState | undefined): string {
 }
 
 /** Describes a row in words. */
-export function tellRow({ step, isArrival }: Row): string {
+export function formatTraceRow({ step, isArrival }: TraceRow): string {
   if (step.type === 'fault') return `${step.isVerdict === true ? '✘' : '⚡'} ${step.text}`;
-  if (step.type === 'state') return `${step.member} is ${tellState(step.state)}`;
+  if (step.type === 'state') return `${step.member} is ${formatTracedState(step.state)}`;
   if (isArrival) return `${step.to} ← ${step.from}  ${step.text}`;
   return `${step.from} → ${step.to}  ${step.text}${step.arrivesMs === undefined ? '  ✗ lost' : ''}`;
 }
 
-export const CUT_SHORT = '… and more: choose a shorter time with --from and --to';
+export const TRACE_TRUNCATED_NOTE = '… and more: choose a shorter time with --from and --to';
 const CELL = 22;
 
 /** The trace as text, with a column for the state of each member. */
-export function traceText(trace: RunTrace): string {
+export function formatRunTrace(trace: RunTrace): string {
   const states = new Map<string, string>(trace.members.map((id) => [id, '']));
   const lines = [`${'ms'.padStart(10)}  ${trace.members.map((id) => id.padEnd(CELL)).join('')}what`];
-  for (const row of rowsOf(trace)) {
+  for (const row of traceRowsOf(trace)) {
     const { atMs, step } = row;
-    if (step.type === 'state') states.set(step.member, tellState(step.state));
+    if (step.type === 'state') states.set(step.member, formatTracedState(step.state));
     const columns = trace.members.map((id) => (states.get(id) ?? '').padEnd(CELL)).join('');
-    lines.push(`${atMs.toFixed(2).padStart(10)}  ${columns}${tellRow(row)}`);
+    lines.push(`${atMs.toFixed(2).padStart(10)}  ${columns}${formatTraceRow(row)}`);
   }
-  if (trace.isCut) lines.push(CUT_SHORT);
+  if (trace.isCut) lines.push(TRACE_TRUNCATED_NOTE);
   return lines.join('\n');
 }

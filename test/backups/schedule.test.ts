@@ -2,7 +2,7 @@
 import test from 'ava';
 import { openBackup } from '#src/backups/backup.ts';
 import { describeBackups } from '#src/cli/local/backups.ts';
-import { ApiClient } from '#src/lab/sim/api-client.ts';
+import { SimApiClient } from '#src/lab/sim/api-client.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { settle } from '#test/support/virtual.ts';
 
@@ -15,11 +15,11 @@ function settingsOf(text: string): object {
 
 class Operator {
   readonly stage: Stage;
-  readonly #client: ApiClient;
+  readonly #client: SimApiClient;
 
   constructor(stage: Stage) {
     this.stage = stage;
-    this.#client = new ApiClient(stage.cluster, 'operator');
+    this.#client = new SimApiClient(stage.cluster, 'operator');
   }
 
   async send(method: string, path: string, body?: unknown): Promise<unknown> {

@@ -4,7 +4,7 @@ import { templateHash } from '#actors/deployment/template-hash.ts';
 import { FNV_START, fnvBytes, fnvBytes64, fnvStep, fnvText } from '#src/base/fnv1a.ts';
 import { DeepHash, HASH_START, mixNumber, mixString } from '#src/consensus/store/hash.ts';
 import { clusterTieBreaker } from '#src/federation/placement/division.ts';
-import { createTrace } from '#src/lab/sim/state-checks.ts';
+import { createEventTraceHash } from '#src/lab/sim/state-checks.ts';
 import { chosen } from '#src/network/announcements.ts';
 import { hash32 } from '#src/server/apiserver/fairness/configuration.ts';
 import { hashOf } from '#src/server/apiserver/paths.ts';
@@ -61,7 +61,7 @@ test("the hash of a series' labels is unchanged", (t) => {
 });
 
 test("the hash of a simulation's trace is unchanged", (t) => {
-  const trace = createTrace();
+  const trace = createEventTraceHash();
   trace.text('größe');
   trace.number(1.5);
   trace.bytes(Uint8Array.of(1, 255));

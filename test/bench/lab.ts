@@ -8,7 +8,7 @@ import { availableParallelism } from 'node:os';
 import { runCampaignOnWorkers } from '#src/cli/lab/workers.ts';
 import { Campaign } from '#src/lab/campaign.ts';
 import type { Experiment } from '#src/lab/experiment.ts';
-import { outcomesOf, summaryOf } from '#src/lab/results.ts';
+import { measuredOutcomesOf, summarizeMeasure } from '#src/lab/results.ts';
 import { row } from './load.ts';
 
 const FAILURES_A_RUN = 100;
@@ -42,8 +42,8 @@ export async function labBench({ quick }: { quick: boolean }): Promise<void> {
   let cpuMs = 0;
   await runCampaignOnWorkers(campaign, { spent: (ms) => (cpuMs += ms) });
   const seconds = (performance.now() - startedMs) / 1000;
-  const outcomes = outcomesOf(campaign, 'today');
-  const failures = summaryOf(outcomes, 'failoverMs').count;
+  const outcomes = measuredOutcomesOf(campaign, 'today');
+  const failures = summarizeMeasure(outcomes, 'failoverMs').count;
   const virtualS = outcomes.reduce((sum, one) => sum + one.virtualMs, 0) / 1000;
   row(['cores', 'runs/s', 'virtual s/s', 'leader failures/min', 'on 2 free cores', 'goal']);
   row([

@@ -6,10 +6,10 @@ import test from 'ava';
 import type { Node } from '#src/api/objects/node.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { isConditionTrue } from '#src/api/object.ts';
-import type { Incarnation } from '#src/lab/sim/node.ts';
+import type { SimNodeProcess } from '#src/lab/sim/node.ts';
 import { Stage } from './stage.ts';
 
-async function started(seed: number): Promise<{ stage: Stage; name: string; leader: Incarnation; terms: number }> {
+async function started(seed: number): Promise<{ stage: Stage; name: string; leader: SimNodeProcess; terms: number }> {
   const stage = new Stage({ seed, nodes: 3 });
   await stage.cluster.up();
   await stage.pass(3000);
@@ -75,7 +75,7 @@ test("a hundred concurrent long LISTs do not stall the leader's event loop", asy
 });
 
 /** Keeps the node busy with back-to-back event-loop turns of `turnMs` each. Returns a function that stops the load. */
-function keepBusy({ clock }: Incarnation, turnMs: number): () => void {
+function keepBusy({ clock }: SimNodeProcess, turnMs: number): () => void {
   const turn = (): void => {
     if (clock.loaded) clock.after(1, turn);
   };

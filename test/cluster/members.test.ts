@@ -3,7 +3,7 @@
  * commands.
  */
 import test from 'ava';
-import { apiPort } from '#src/lab/sim/node.ts';
+import { simApiPort } from '#src/lab/sim/node.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { settle } from '#test/support/virtual.ts';
 import { isLong } from '../lab/sim/seeds.ts';
@@ -229,7 +229,7 @@ test('a node whose API address changed gets a serving certificate for the new ad
     await stage.restart(cluster.node(name), (config) => (config.api = { ...config.api, host }));
     await stage.until('ready', () => stage.status(name)?.ready === true);
     const { http, authorityPem } = cluster.client('operator');
-    const url = `https://${host}:${apiPort}/readyz`;
+    const url = `https://${host}:${simApiPort}/readyz`;
     const asked = http.fetch({ url, method: 'GET', timeoutMs: 5000, bodyBytesMax: 65_536, authorityPem });
     t.is((await settle(cluster.world, asked)).status, 200);
   }

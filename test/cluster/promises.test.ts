@@ -8,14 +8,14 @@ import type { Peers } from '#src/base/ports/peers.ts';
 import { createSimHost } from '#src/cli/sim/event-loop.ts';
 import { putClusterRecord } from '#src/cluster/record-data.ts';
 import { describeFaultTolerance } from '#src/cluster/voters.ts';
-import type { RunningNode } from '#src/lab/sim/consensus/group-state.ts';
+import type { RunningGroupNode } from '#src/lab/sim/consensus/group-state.ts';
 import { fullDisk } from '#src/node/disk-space.ts';
 import { createOverview, type Overview } from '#src/node/overview.ts';
 import type { NodeStatus } from '#src/node/node.ts';
 import type { SimHost } from '#src/lab/sim/engine.ts';
 import { SimGroup } from '#src/lab/sim/consensus/group.ts';
-import type { Knobs } from '#src/lab/sim/consensus/knobs.ts';
-import { calmQuality } from '#src/lab/sim/consensus/network.ts';
+import type { ConsensusKnobs } from '#src/lab/sim/consensus/knobs.ts';
+import { calmPeerNetworkQuality } from '#src/lab/sim/consensus/network.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
 import { isLong, seedsOf } from '../lab/sim/seeds.ts';
@@ -27,12 +27,12 @@ const ANSWER_MS = 12_000;
 /** How long a write must go unanswered before it counts as waiting. */
 const SILENCE_MS = 4000;
 
-const knobsFor = (voters: number): Knobs => ({
+const knobsFor = (voters: number): ConsensusKnobs => ({
   voters,
   safetyMs: 0,
   replica: { snapshotEntries: 200, trailingEntries: 20 },
   walSegmentBytes: 64 * 1024,
-  quality: calmQuality,
+  quality: calmPeerNetworkQuality,
   clocks: { wallOffsetMs: 0, driftPpm: 0 },
   syncMs: 1,
   faultEveryMs: 0,
@@ -98,7 +98,7 @@ class State {
   }
 
   /** Builds the status that the node reports to the overview, as src/node/status.ts does. */
-  #statusOf({ id, process }: RunningNode): NodeStatus {
+  #statusOf({ id, process }: RunningGroupNode): NodeStatus {
     const { full, spaceBytes } = process.disk.faults;
     const isDiskFull = fullDisk(full ? 0 : spaceBytes) !== undefined;
     const replica = { ...process.replica.members.status(), ...(isDiskFull ? { isDiskFull } : {}) };
@@ -114,7 +114,7 @@ class State {
     const request = (to: string): Promise<unknown> => {
       const there = this.group.nodes.get(to);
       return there && this.#isOpen(leader.id, to)
-        ? Promise.resolve(this.#statusOf(there as RunningNode))
+        ? Promise.resolve(this.#statusOf(there as RunningGroupNode))
         : Promise.reject(new Fault('WIRE_TIMEOUT', `${to} did not answer`, 'later'));
     };
     const ask = createOverview({

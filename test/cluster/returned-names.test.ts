@@ -6,7 +6,7 @@ import test, { type ExecutionContext } from 'ava';
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { DiskMedium } from '#src/lab/sim/disk.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
-import { createWorkload } from '#src/lab/sim/workload.ts';
+import { createClusterWorkload } from '#src/lab/sim/workload.ts';
 import { isLong } from '../lab/sim/seeds.ts';
 import { Stage } from './stage.ts';
 
@@ -39,7 +39,7 @@ for (const seed of isLong ? [21, 22, 23] : [21]) {
     const stage = new Stage({ seed, nodes: 3 });
     const { cluster } = stage;
     await cluster.up();
-    const workload = createWorkload(cluster, { writers: 3, readers: 1, watchers: 1, thinkMs: 100 });
+    const workload = createClusterWorkload(cluster, { writers: 3, readers: 1, watchers: 1, thinkMs: 100 });
     workload.start();
     const [victim = ''] = stage.followers.filter((name) => name !== 'n1');
     for (const life of [2, 3]) {

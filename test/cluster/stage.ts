@@ -1,6 +1,6 @@
 /** A test harness with whole nodes in virtual time, and an operator who sends requests to them. */
-import type { AdminClient } from '#src/lab/sim/api-client.ts';
-import { apiPort, describeNodes, type SimNode } from '#src/lab/sim/node.ts';
+import type { SimAdminClient } from '#src/lab/sim/api-client.ts';
+import { describeSimNodes, simApiPort, type SimNode } from '#src/lab/sim/node.ts';
 import { createSimCluster, type SimCluster, type SimClusterOptions } from '#src/lab/sim/cluster.ts';
 import type { ReplicaStatus } from '#src/consensus/replica/replica.ts';
 import type { NodeStatus } from '#src/node/node.ts';
@@ -16,7 +16,7 @@ const LOOK_MS = 5;
 
 const byName = (a: string, b: string): number => (a < b ? -1 : 1);
 
-type Credentials = Pick<AdminClient, 'authorityPem' | 'certificatePem' | 'privateKeyPem'>;
+type Credentials = Pick<SimAdminClient, 'authorityPem' | 'certificatePem' | 'privateKeyPem'>;
 
 export class Stage {
   readonly cluster: SimCluster;
@@ -86,7 +86,7 @@ export class Stage {
     };
     if (!(await this.cluster.until(isSo, withinMs)))
       throw new Error(
-        `not ${what} within ${withinMs} ms: ${this.members}\n${describeNodes([...this.cluster.nodes, ...this.cluster.agents])}`,
+        `not ${what} within ${withinMs} ms: ${this.members}\n${describeSimNodes([...this.cluster.nodes, ...this.cluster.agents])}`,
       );
   }
 
@@ -168,7 +168,7 @@ export class Stage {
     const { http } = client;
     const { authorityPem, certificatePem, privateKeyPem } = this.credentials ?? client;
     return http.fetch({
-      url: `https://${this.cluster.node(node).host}:${apiPort}${path}`,
+      url: `https://${this.cluster.node(node).host}:${simApiPort}${path}`,
       method,
       headers: { 'content-type': 'application/json' },
       ...(content === undefined ? {} : { body: new TextEncoder().encode(JSON.stringify(content)) }),

@@ -6,7 +6,7 @@ import { NODE_TESTS } from '#src/cli/check/node-tests.ts';
 import { SEARCH_WORLDS } from '#src/cli/sim/worlds.ts';
 import { TODAYS_RULES } from '#src/consensus/raft/rules.ts';
 import { PROBLEMS_FILE } from '#src/host/problems-file.ts';
-import { FAULTS } from '#src/lab/faults.ts';
+import { FAULT_DESCRIPTIONS } from '#src/lab/faults.ts';
 import { RULES } from '#src/network/ingress/annotation-rules.ts';
 import { handlingOf, PREFIX } from '#src/network/ingress/annotations.ts';
 import { parseNodeConfig } from '#src/node/config.ts';
@@ -119,7 +119,7 @@ test('simulation.md lists the simulated worlds of the search, and every fault th
   t.deepEqual(sorted(firstColumn('simulation', 'Worlds of the search')), sorted(Object.keys(SEARCH_WORLDS)));
   const faults = firstColumn('simulation', 'Faults').filter((name) => name !== 'nodes');
   t.true(faults.length >= 5);
-  for (const name of faults) t.true(name in FAULTS, `${name} is not a fault`);
+  for (const name of faults) t.true(name in FAULT_DESCRIPTIONS, `${name} is not a fault`);
 });
 
 test('experiments.md has every rule, verdict and included experiment', (t) => {

@@ -14,7 +14,7 @@ import { type AdmitRequest, FEDERATION_PROTOCOL, parseAdmitRequest } from '#src/
 import { type FederationSelfRecord, membershipEndReason } from '#src/federation/own-records.ts';
 import { memberRecords, SHARED_MEMBERS_PREFIX, SHARED_REMOVED_PREFIX } from '#src/federation/shared-records.ts';
 import { toleratedClusterFailures } from '#src/federation/status.ts';
-import { createWorld, type NodeClock } from '#src/lab/sim/clock.ts';
+import { createSimWorld, type NodeClock } from '#src/lab/sim/clock.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 import { found } from './founded.ts';
 
@@ -86,7 +86,7 @@ test('a cluster removed from a federation is recorded as removed, and rejoins un
 });
 
 test('parseAdmitRequest and parseInvitation validate each field of input from other clusters', (t) => {
-  const clock = createWorld().clock();
+  const clock = createSimWorld().clock();
   const good = request('s', 'b', clock);
   t.deepEqual(parseAdmitRequest(JSON.parse(JSON.stringify(good))), good);
   const wrong: [object | null, RegExp][] = [

@@ -5,11 +5,11 @@ import type { FederationAdmissionContext } from '#src/federation/admission.ts';
 import { openClusterDisk } from '#src/federation/disk/cluster-disk.ts';
 import { openFederationMember, type FederationMember } from '#src/federation/member.ts';
 import { FEDERATION_TIMES } from '#src/federation/settings.ts';
-import { createWorld, type NodeClock, type World } from '#src/lab/sim/clock.ts';
-import { PlainNetwork } from '#src/lab/sim/consensus/network.ts';
+import { createSimWorld, type NodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
+import { SimPeerNetwork } from '#src/lab/sim/consensus/network.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
-import { createTrace } from '#src/lab/sim/state-checks.ts';
+import { createEventTraceHash } from '#src/lab/sim/state-checks.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { memoryReplica, type MemoryReplica } from '#test/support/memory-replica.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
@@ -17,7 +17,7 @@ import { runFor, settle } from '#test/support/virtual.ts';
 export const DISK = '/disk/';
 
 export interface Founded extends FederationAdmissionContext {
-  world: World;
+  world: SimWorld;
   clock: NodeClock;
   member: FederationMember;
   random: ReturnType<typeof createSimRandom>;
@@ -26,13 +26,13 @@ export interface Founded extends FederationAdmissionContext {
 
 /** Starts the federation's only member. Pass `cluster` to restart the member on the store of an earlier run. */
 export async function found(cluster: MemoryReplica = memoryReplica({ keepsLog: false })): Promise<Founded> {
-  const world = createWorld();
+  const world = createSimWorld();
   const clock = world.clock();
   const prng = createPrng(7);
   const random = createSimRandom(prng);
   const { proposer, reader } = cluster;
   const disk = await openClusterDisk({ proposer, reader, term: 1, prefix: DISK });
-  const network = new PlainNetwork({ world, prng, trace: createTrace() });
+  const network = new SimPeerNetwork({ world, prng, trace: createEventTraceHash() });
   const member = await settle(
     world,
     openFederationMember({

@@ -9,7 +9,7 @@ import { createDeviceDrivers } from '#src/kubelet/devices.ts';
 import type { Plugins } from '#src/base/ports/plugins.ts';
 import type { Client } from '#src/client/client.ts';
 import type { NodeClock } from '#src/lab/sim/clock.ts';
-import { endContainer } from '#src/lab/sim/runtime-host.ts';
+import { exitSimContainer } from '#src/lab/sim/runtime-host.ts';
 import { memoryPlugins } from '#test/support/csi-driver.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { app, bench } from './bench.ts';
@@ -73,7 +73,7 @@ test('a container gets the CDI devices of the claims it names, and they are unpr
   b.boot();
   await b.pass(5_000);
   const [all] = [...b.host.containers].find(([, { spec }]) => spec.name === 'all') ?? [''];
-  endContainer(b.host, all, 1);
+  exitSimContainer(b.host, all, 1);
   await b.pass(20_000);
   const again = [...b.host.containers.values()].find(({ spec }) => spec.name === 'all' && spec.attempt === 1);
   t.deepEqual(again?.spec.cdiDevices, ['example.com/gpu=a', 'example.com/gpu=b'], 'after a restart of the node, too');

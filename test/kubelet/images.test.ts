@@ -23,7 +23,7 @@ import { createImageExchange, fullName, isRegistryUnavailable } from '#src/kubel
 import { type LoadedImage, withLoadedImages } from '#src/client/loaded-images.ts';
 import type { KubeletDependencies } from '#src/kubelet/parts.ts';
 import { ensurePodImage, type PodImageRequest } from '#src/kubelet/pull.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { chunked, fileEntry, tinyImage, type TinyImage } from '#test/support/image-archives.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 
@@ -147,7 +147,7 @@ function cluster() {
       },
     } as unknown as Peers;
     const own = engine(registry);
-    const parts = { runtime: own.runtime, clock: createWorld().clock(), log: memoryLog(), client };
+    const parts = { runtime: own.runtime, clock: createSimWorld().clock(), log: memoryLog(), client };
     const images = createImageExchange({ ...parts, peers });
     /** Returns the id of the image that a container would start with. */
     const start = async (

@@ -12,7 +12,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import type { Client } from '#src/client/client.ts';
 import type { ContainerEngine } from '#src/drivers/engines/pod-files.ts';
 import type { NodeClock } from '#src/lab/sim/clock.ts';
-import { endContainer, loseSandbox } from '#src/lab/sim/runtime-host.ts';
+import { exitSimContainer, loseSimSandbox } from '#src/lab/sim/runtime-host.ts';
 import { app, bench, condition, first, PODS } from './bench.ts';
 
 test('the kubelet registers its Node with labels, capacity and Ready, and renews its Lease', async (t) => {
@@ -507,7 +507,7 @@ test('a container that exited while the node was down is restarted, with its exi
   await create({ containers: [app()] });
   await pass(2000);
   crash();
-  endContainer(host, running()[0] ?? '', 9);
+  exitSimContainer(host, running()[0] ?? '', 9);
   await pass(1000);
   boot();
   await pass(2000);
@@ -545,7 +545,7 @@ test('a lost sandbox is recreated with all its containers, and restartCount keep
   const { create, pass, pod, host, reasons } = await bench(t);
   await create({ containers: [app()] });
   await pass(2000);
-  loseSandbox(host, [...host.sandboxes.keys()][0] ?? '');
+  loseSimSandbox(host, [...host.sandboxes.keys()][0] ?? '');
   await pass(3000);
   const seen = await pod();
   t.is(condition(seen, 'Ready'), 'True');
@@ -556,7 +556,7 @@ test('a lost sandbox is recreated with all its containers, and restartCount keep
   t.deepEqual(last(), ['exited', 'running']);
   const { containerID = '' } = first(seen)?.lastState?.terminated ?? {};
   t.true(host.containers.has(containerID.split('://')[1] ?? ''));
-  loseSandbox(host, [...host.sandboxes.keys()][1] ?? '');
+  loseSimSandbox(host, [...host.sandboxes.keys()][1] ?? '');
   await pass(3000);
   t.deepEqual(last(), ['exited', 'running']);
   t.is(host.sandboxes.size, 2);
@@ -614,7 +614,7 @@ test('a Pod with restartPolicy Never fails when its sandbox is lost and is not r
   const { create, pass, pod, host, running } = await bench(t);
   await create({ restartPolicy: 'Never', containers: [app()] });
   await pass(2000);
-  loseSandbox(host, [...host.sandboxes.keys()][0] ?? '');
+  loseSimSandbox(host, [...host.sandboxes.keys()][0] ?? '');
   await pass(3000);
   t.is((await pod()).status?.phase, 'Failed');
   t.is(running().length, 0);
@@ -688,7 +688,7 @@ test('a container that exited just before a long engine outage restarts soon aft
   const { create, pass, pod, host, running } = await bench(t);
   await create({ containers: [app()] });
   await pass(2000);
-  endContainer(host, running()[0] ?? '', 1);
+  exitSimContainer(host, running()[0] ?? '', 1);
   // The kubelet is now recreating the container.
   await pass(30);
   host.down = true;

@@ -2,10 +2,10 @@
 import test, { type ExecutionContext } from 'ava';
 import type { TestContainerOutcome } from '#src/kubelet/test-container.ts';
 import { createSimDataplane } from '#src/lab/sim/dataplane.ts';
-import type { SimProgram } from '#src/lab/sim/runtime-host.ts';
+import type { SimContainerProgram } from '#src/lab/sim/runtime-host.ts';
 import { app, bench, type Bench } from './bench.ts';
 
-const benchWith = (t: ExecutionContext, program: SimProgram): Promise<Bench> =>
+const benchWith = (t: ExecutionContext, program: SimContainerProgram): Promise<Bench> =>
   bench(t, (host) => host.programs.set('test', program));
 
 const start = (b: Bench): Promise<TestContainerOutcome> =>

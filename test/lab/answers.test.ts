@@ -1,19 +1,43 @@
 /** Tests of how experiment results are presented: confidence intervals, verdicts, tables and the HTML report. */
 import test from 'ava';
-import { pdfOf, svgOf } from '#src/lab/drawing.ts';
-import type { Experiment, Outcome, Run, Variant } from '#src/lab/experiment.ts';
+import { renderPdf, renderSvg } from '#src/lab/drawing.ts';
+import type { Experiment, LabVariant, Outcome, Run } from '#src/lab/experiment.ts';
 import { Campaign } from '#src/lab/campaign.ts';
-import { merged } from '#src/lab/merge.ts';
+import { mergeResults } from '#src/lab/merge.ts';
 import { readExperiment } from '#src/lab/read.ts';
-import { reignsIn, type Account, type Reigns, type RoleNote } from '#src/lab/account.ts';
-import { figureFilesOf, figuresOf, reportOf } from '#src/lab/report.ts';
-import { judge, pairedDifference, tell, verdictOf, type Results } from '#src/lab/results.ts';
-import { grouped95, interval95, quantile, student975 } from '#src/lab/statistics.ts';
-import { starterFile } from '#src/lab/starter.ts';
-import { csvOf, isAsExpected, isUnpaired, leaderRows, rowsOf, samplesOf, verdictLines } from '#src/lab/text.ts';
-import { tracePage } from '#src/lab/trace-page.ts';
-import { TraceWalk } from '#src/lab/trace-walk.ts';
-import { traceText, type RunTrace } from '#src/lab/trace.ts';
+import {
+  deriveLeadershipHistory,
+  type LeadershipEvidence,
+  type LeadershipHistory,
+  type RoleLogRecord,
+} from '#src/lab/account.ts';
+import { buildFigureFiles, buildReportFigures, reportOf } from '#src/lab/report.ts';
+import {
+  checkExpectations,
+  pairedDifference,
+  formatMeasurement,
+  significantDirection,
+  type ExperimentResults,
+} from '#src/lab/results.ts';
+import {
+  confidenceInterval95,
+  groupedConfidenceInterval95,
+  quantileOfSorted,
+  studentTQuantile975,
+} from '#src/lab/statistics.ts';
+import { starterExperimentText } from '#src/lab/starter.ts';
+import {
+  experimentVerdictLines,
+  formatRunsCsv,
+  formatSamplesCsv,
+  hasNoCommonSeeds,
+  leaderTableRows,
+  meetsExpectations,
+  resultTableRows,
+} from '#src/lab/text.ts';
+import { renderTracePage } from '#src/lab/trace-page.ts';
+import { TraceViewer } from '#src/lab/trace-walk.ts';
+import { formatRunTrace, type RunTrace } from '#src/lab/trace.ts';
 import { LAB_SETTINGS } from '#src/lab/sim/lab/load.ts';
 
 const subject = { settings: LAB_SETTINGS, mutations: [], nodeFaults: [], locate: (path: string) => path };
@@ -24,8 +48,8 @@ const experimentOf = (text: string): Experiment => readExperiment('test.yaml', t
  */
 function resultsOf(
   experiment: Experiment,
-  ending: (variant: Variant) => Outcome['ending'] = () => 'measured',
-): Results {
+  ending: (variant: LabVariant) => Outcome['ending'] = () => 'measured',
+): ExperimentResults {
   const outcomes = experiment.variants.flatMap((variant, at) =>
     Array.from({ length: 12 }, (_, i): Outcome => {
       const failoverMs = [100 * (i % 5) + 200 - 10 * at + (i % 2)];
@@ -56,11 +80,11 @@ test('student975, quantile and interval95 match published values', (t) => {
     [30, 2.042],
     [1000, 1.962],
   ] as const)
-    t.true(Math.abs(student975(degrees) - want) < 0.012, `${degrees}: ${student975(degrees)}`);
-  t.is(quantile([1, 2, 3, 4], 0.5), 2.5);
-  t.is(quantile([], 0.5), NaN);
+    t.true(Math.abs(studentTQuantile975(degrees) - want) < 0.012, `${degrees}: ${studentTQuantile975(degrees)}`);
+  t.is(quantileOfSorted([1, 2, 3, 4], 0.5), 2.5);
+  t.is(quantileOfSorted([], 0.5), NaN);
   // Gosset's own sleep data: the mean is 1.58, with an interval from 0.70 to 2.46.
-  const { low, high } = interval95([1.2, 2.4, 1.3, 1.3, 0, 1, 1.8, 0.8, 4.6, 1.4]);
+  const { low, high } = confidenceInterval95([1.2, 2.4, 1.3, 1.3, 0, 1, 1.8, 0.8, 4.6, 1.4]);
   t.deepEqual([low.toFixed(2), high.toFixed(2)], ['0.70', '2.46']);
 });
 
@@ -76,30 +100,33 @@ expect:
   t.is(mean, -10);
   t.true(low <= -10 && high >= -10 && high < -9);
   t.deepEqual(
-    judge(results).map(({ holds }) => holds),
+    checkExpectations(results).map(({ holds }) => holds),
     [true, false],
   );
-  t.false(isAsExpected(results));
+  t.false(meetsExpectations(results));
 });
 
 test('many samples from one run count as one run, and too few runs give no verdict', (t) => {
   // Two runs that differ by 10, with any number of values in each.
-  const { mean, low, high, count } = grouped95([Array<number>(100).fill(10), Array<number>(100).fill(20)]);
-  const runs = interval95([10, 20]);
+  const { mean, low, high, count } = groupedConfidenceInterval95([
+    Array<number>(100).fill(10),
+    Array<number>(100).fill(20),
+  ]);
+  const runs = confidenceInterval95([10, 20]);
   t.deepEqual([mean, count], [15, 2]);
   t.true(Math.abs(low - runs.low) < 1e-9 && Math.abs(high - runs.high) < 1e-9);
-  t.is(verdictOf({ mean: -1, low: -1, high: -1, count: 2 }), undefined);
-  t.is(verdictOf({ mean: -1, low: -1, high: -1, count: 6 }), 'less');
-  t.deepEqual([0.0012, 0.25, 3, 12.34].map(tell), ['0.0012', '0.25', '3', '12.3']);
+  t.is(significantDirection({ mean: -1, low: -1, high: -1, count: 2 }), undefined);
+  t.is(significantDirection({ mean: -1, low: -1, high: -1, count: 6 }), 'less');
+  t.deepEqual([0.0012, 0.25, 3, 12.34].map(formatMeasurement), ['0.0012', '0.25', '3', '12.3']);
 });
 
 test('the results table shows units and intervals, and the CSV has the number of samples', (t) => {
   const results = resultsOf(experimentOf('measures: [failoverMs]'));
-  const [head, row] = rowsOf(results);
+  const [head, row] = resultTableRows(results);
   t.deepEqual(head?.slice(2, 5), ['UNIT', 'MEAN', '95 % INTERVAL']);
   t.deepEqual([row?.[2], row?.at(-1)], ['ms', '12']);
   t.regex(row?.[4] ?? '', /^\d+ to \d+$/);
-  const [names, first] = csvOf(results).split('\r\n');
+  const [names, first] = formatRunsCsv(results).split('\r\n');
   t.regex(names ?? '', /,failoverMs\.count$/);
   t.regex(first ?? '', /,1$/);
 });
@@ -107,13 +134,13 @@ test('the results table shows units and intervals, and the CSV has the number of
 test('an unsafe variant is reported with a verdict and a replay command instead of measurements', (t) => {
   const experiment = experimentOf('variants: [{ name: today }, { name: wrong }]');
   const results = resultsOf(experiment, ({ name }) => (name === 'wrong' ? 'unsafe' : 'measured'));
-  t.false(rowsOf(results).some(([name]) => name === 'wrong'));
-  const lines = verdictLines(results).join('\n');
+  t.false(resultTableRows(results).some(([name]) => name === 'wrong'));
+  const lines = experimentVerdictLines(results).join('\n');
   t.regex(
     lines,
     /✘ wrong is not measured: unsafe, seed 1\n.*\n {2}step by step: lab trace FILE --seed 1 --variant 'wrong'/,
   );
-  const rows = csvOf(results).split('\r\n');
+  const rows = formatRunsCsv(results).split('\r\n');
   t.is(rows.length, 1 + 24 + 1);
   t.regex(rows.find((row) => row.startsWith('wrong')) ?? '', /,unsafe,w,1,+$/);
 });
@@ -121,7 +148,7 @@ test('an unsafe variant is reported with a verdict and a replay command instead 
 test('the verdict reports missed faults and unanswered writes, which the measurements leave out', (t) => {
   const results = resultsOf(experimentOf('measures: [writeMs]'));
   for (const { values } of results.outcomes) Object.assign(values, { writes: 10, unknownWrites: 1, missedFaults: 2 });
-  const lines = verdictLines(results).join('\n');
+  const lines = experimentVerdictLines(results).join('\n');
   t.regex(lines, /faults that found no victim, since nobody led: 24/);
   t.regex(lines, /writes without an answer, which are not in writeMs: 12/);
 });
@@ -135,7 +162,7 @@ faults: [{ at: 3s, kill: leader }, { every: 4s, pause: any }, { at: 1s, kill: n1
 `;
   const results = resultsOf(experimentOf(nothing));
   for (const { values } of results.outcomes) Object.assign(values, { writes: 0, idleFaults: 1 });
-  const lines = verdictLines(results).join('\n');
+  const lines = experimentVerdictLines(results).join('\n');
   t.regex(lines, /kill at 3000 ms never happens: a run is over after 2000 ms/);
   t.regex(lines, /pause every 4000 ms from 0 ms on never happens/);
   t.notRegex(lines, /at 1000 ms never/);
@@ -144,9 +171,9 @@ faults: [{ at: 3s, kill: leader }, { every: 4s, pause: any }, { at: 1s, kill: n1
   t.regex(lines, /no write was acknowledged in any run/);
 
   const pair = resultsOf(experimentOf('variants: [{ name: before }, { name: after }]'));
-  t.false(isUnpaired(pair));
+  t.false(hasNoCommonSeeds(pair));
   for (const one of pair.outcomes) if (one.variant === 'after') one.seed += 1000;
-  t.true(isUnpaired(pair));
+  t.true(hasNoCommonSeeds(pair));
   t.throws(() => new Campaign(experimentOf('seeds: 0')).requireRuns(), { message: /has no runs: 'seeds' is 0/ });
   t.notThrows(() => new Campaign(experimentOf('seeds: 0\nsafety: { seeds: 1 }')).requireRuns());
 });
@@ -185,7 +212,7 @@ test('the report makes no claim about expectations when there are none, and list
     hashes: { 'e.yaml': 'ff' },
     machine,
   };
-  t.deepEqual(leaderRows(results), [
+  t.deepEqual(leaderTableRows(results), [
     ['VARIANT', '', 'n1', 'n3'],
     ['today', 'led at first', '0', '12'],
     ['today', 'took over', '12', '0'],
@@ -194,7 +221,7 @@ test('the report makes no claim about expectations when there are none, and list
     reportOf(results, { again: '', source: '' }),
     /commit abc; Node v26\nLinux, 2 × Zx, 4 GiB\nsha256 ff {2}e\.yaml/,
   );
-  const [head, ...rows] = samplesOf(results).trimEnd().split('\r\n');
+  const [head, ...rows] = formatSamplesCsv(results).trimEnd().split('\r\n');
   t.is(head, 'variant,seed,measure,unit,value');
   t.is(rows.filter((row) => row.includes(',failoverMs,ms,')).length, 12);
 });
@@ -203,13 +230,13 @@ test('a varied numeric setting is drawn as a curve with intervals, as SVG and as
   const results = resultsOf(
     experimentOf('vary: { electionMs: [100, 200, 400], disk.sync: [1ms, 9ms] }\nmeasures: [failoverMs]'),
   );
-  const figures = figuresOf(results);
+  const figures = buildReportFigures(results);
   const curve = figures.find(({ name }) => name === 'failoverMs-curve')?.drawing;
-  const svg = svgOf(curve!, { isAlone: true });
+  const svg = renderSvg(curve!, { isAlone: true });
   t.is((svg.match(/<polyline/g) ?? []).length, 2);
   t.is((svg.match(/<circle/g) ?? []).length, 6);
   t.regex(svg, /electionMs \(ms\).*failoverMs \(ms\).*disk\.sync=1ms/);
-  const pdf = Buffer.from(pdfOf(curve!)).toString('latin1');
+  const pdf = Buffer.from(renderPdf(curve!)).toString('latin1');
   // The PDF's xref table at the end gives the offset of each object.
   const table = [...pdf.matchAll(/^(\d{10}) 00000 n $/gm)].map(([, offset]) => Number(offset));
   t.deepEqual(
@@ -222,7 +249,7 @@ test('a varied numeric setting is drawn as a curve with intervals, as SVG and as
 
 test('each figure file is labelled with what it shows, and its lines can be told apart without colour', (t) => {
   const results = resultsOf(experimentOf('vary: { electionMs: [2, 3, 4, 5, 6, 7, 8, 9] }\nmeasures: [failoverMs]'));
-  const files = figureFilesOf(results);
+  const files = buildFigureFiles(results);
   t.deepEqual(
     files.map(({ name }) => name),
     ['failoverMs-curve', 'failoverMs-distribution', 'over-time'],
@@ -238,14 +265,19 @@ test('each figure file is labelled with what it shows, and its lines can be told
   t.is(new Set(dashes).size, 8);
 });
 
-const note = (atMs: number, member: string, role: string, term: number): RoleNote => ({ atMs, member, role, term });
-const writesEvery = (everyMs: number, fromMs: number, toMs: number, isAcked = true): Account['writes'] =>
+const note = (atMs: number, member: string, role: string, term: number): RoleLogRecord => ({
+  atMs,
+  member,
+  role,
+  term,
+});
+const writesEvery = (everyMs: number, fromMs: number, toMs: number, isAcked = true): LeadershipEvidence['writes'] =>
   Array.from({ length: Math.ceil((toMs - fromMs) / everyMs) }, (_, i) => {
     const askedMs = fromMs + i * everyMs;
     return isAcked ? { askedMs, ackedMs: askedMs + 5 } : { askedMs };
   });
 const BEGAN = [note(-900, 'n1', 'leader', 1)];
-const ACCOUNTS: [string, Omit<Account, 'fromMs' | 'toMs'>, Partial<Reigns>][] = [
+const ACCOUNTS: [string, Omit<LeadershipEvidence, 'fromMs' | 'toMs'>, Partial<LeadershipHistory>][] = [
   [
     'nothing happens',
     { notes: BEGAN, writes: writesEvery(50, 0, 5000), faults: [] },
@@ -294,7 +326,7 @@ const ACCOUNTS: [string, Omit<Account, 'fromMs' | 'toMs'>, Partial<Reigns>][] = 
 ];
 for (const [what, account, wanted] of ACCOUNTS)
   test(`reignsIn computes leadership gaps from the reports of real processes: ${what}`, (t) => {
-    t.like(reignsIn({ ...account, fromMs: 0, toMs: 5000 }), wanted);
+    t.like(deriveLeadershipHistory({ ...account, fromMs: 0, toMs: 5000 }), wanted);
   });
 
 test("a campaign's results do not depend on the number of workers or on the order in which runs finish", (t) => {
@@ -341,12 +373,12 @@ measures: [failoverMs]
 
 test('merged pairs the results from before and after a change, and rejects results from different worlds', (t) => {
   const results = resultsOf(experimentOf('variants: [{ name: today }]'));
-  const both = merged([
+  const both = mergeResults([
     { name: 'before', results },
     { name: 'after', results },
   ]);
   t.is(pairedDifference(both, { first: 'before', second: 'after', measure: 'failoverMs' }).count, 12);
-  const alike = merged([
+  const alike = mergeResults([
     { name: 'out', results },
     { name: 'out', results },
   ]);
@@ -354,7 +386,7 @@ test('merged pairs the results from before and after a change, and rejects resul
   const other = resultsOf(experimentOf('members: 5'));
   t.throws(
     () =>
-      merged([
+      mergeResults([
         { name: 'before', results },
         { name: 'after', results: other },
       ]),
@@ -374,12 +406,12 @@ test('a trace shows each message both where it is sent and where it arrives', (t
       { type: 'message', atMs: 4, from: 'n2', to: 'n1', text: 'no', arrivesMs: undefined },
     ],
   };
-  const [, ...lines] = traceText(trace).split('\n');
+  const [, ...lines] = formatRunTrace(trace).split('\n');
   t.deepEqual(
     lines.map((line) => line.slice(12 + 44)),
     ['n1 → n2  vote? t2', 'n2 is down', 'n2 ← n1  vote? t2', 'n2 → n1  no  ✗ lost'],
   );
-  t.is((tracePage(trace).match(/<\/script>/g) ?? []).length, 1);
+  t.is((renderTracePage(trace).match(/<\/script>/g) ?? []).length, 1);
 });
 
 test('the trace viewer starts at the verdict and steps forwards, backwards and from fault to fault', (t) => {
@@ -395,7 +427,7 @@ test('the trace viewer starts at the verdict and steps forwards, backwards and f
       { type: 'fault', atMs: 3, text: 'unsafe: two leaders', isVerdict: true },
     ],
   };
-  const walk = new TraceWalk(trace);
+  const walk = new TraceViewer(trace);
   const here = (): string | undefined => walk.screen({ width: 60, height: 12 }).find((line) => line.startsWith('▶'));
   t.regex(here() ?? '', /✘ unsafe: two leaders/);
   for (const [key, shows] of [
@@ -417,7 +449,7 @@ test('the trace viewer starts at the verdict and steps forwards, backwards and f
 });
 
 test('the starter file that `lab init` writes is a valid experiment', (t) => {
-  const { variants, world } = experimentOf(starterFile('my-rules.ts'));
+  const { variants, world } = experimentOf(starterExperimentText('my-rules.ts'));
   t.deepEqual(
     variants.map(({ rules }) => rules),
     [undefined, './my-rules.ts'],

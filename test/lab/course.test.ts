@@ -16,7 +16,7 @@ import {
   resolvePlantedBugs,
 } from '#src/cli/lab/programs.ts';
 import { parseExperimentText } from '#src/cli/lab/file.ts';
-import { playedBy } from '#src/lab/campaign.ts';
+import { worldAndVariantOf } from '#src/lab/campaign.ts';
 import { isLong } from './sim/seeds.ts';
 
 function folder(t: { teardown: (act: () => void) => void }): string {
@@ -37,7 +37,7 @@ test('an exercise seed assigns each program a distinct hidden bug or none, and t
   const experiment = parseExperimentText('try-programs.yaml', starter);
   for (const [at, variant] of experiment.variants.entries()) {
     const { mutation } = COURSE_PROGRAMS[plantedBugIndexOf(9, COURSE_PROGRAM_LETTERS[at] ?? '')] ?? {};
-    const run = resolvePlantedBugs({ ...playedBy(experiment, variant), seed: 1 });
+    const run = resolvePlantedBugs({ ...worldAndVariantOf(experiment, variant), seed: 1 });
     t.deepEqual(run.variant.mutations, mutation === undefined ? [] : [mutation]);
   }
 });

@@ -8,8 +8,8 @@ import test from 'ava';
 import { loadExperimentFile } from '#src/cli/lab/file.ts';
 import { ExperimentRunner } from '#src/cli/lab/player.ts';
 import { Campaign } from '#src/lab/campaign.ts';
-import type { World } from '#src/lab/experiment.ts';
-import { verdictOn } from '#src/lab/results.ts';
+import type { ExperimentWorld } from '#src/lab/experiment.ts';
+import { disqualifyingOutcome } from '#src/lab/results.ts';
 
 const folder = fileURLToPath(new URL('../../cluster-config/experiments/', import.meta.url));
 /** Experiments on controllers have tests of their own. */
@@ -35,7 +35,10 @@ for (const file of files)
       return;
     }
     // Each full node costs a CPU second, so run only one variant, which is enough to show that the file works.
-    const inShort = (one: World): World => ({ ...one, durationMs: Math.min(DURATION_MS_MAX, one.durationMs) });
+    const inShort = (one: ExperimentWorld): ExperimentWorld => ({
+      ...one,
+      durationMs: Math.min(DURATION_MS_MAX, one.durationMs),
+    });
     const variants = (world.tier === 'nodes' ? whole.variants.slice(-1) : whole.variants).map((variant) =>
       variant.world === undefined ? variant : { ...variant, world: inShort(variant.world) },
     );
@@ -49,7 +52,7 @@ for (const file of files)
     const player = new ExperimentRunner();
     for (let run = campaign.next(); run !== undefined; run = campaign.next()) campaign.done(await player.play(run));
     for (const { name } of variants) {
-      const verdict = verdictOn(campaign, name);
+      const verdict = disqualifyingOutcome(campaign, name);
       t.is(verdict?.ending as string | undefined, VERDICTS[file]?.[name], verdict?.why.join());
     }
   });

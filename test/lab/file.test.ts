@@ -1,12 +1,12 @@
 /** Tests of parsing an experiment file: what it means, and how its errors are reported. */
 import test from 'ava';
 import { requireLocalTargetSupport } from '#src/cli/lab/local.ts';
-import { faultsOf, linkConditionsOf } from '#src/lab/chance.ts';
+import { createLinkConditions, drawTimedFaults } from '#src/lab/chance.ts';
 import { readExperiment } from '#src/lab/read.ts';
-import type { Subject } from '#src/lab/tiers.ts';
+import type { LabCapabilities } from '#src/lab/tiers.ts';
 import { isFault } from '#src/base/fault.ts';
 
-const subject: Subject = {
+const subject: LabCapabilities = {
   settings: {
     electionMs: { min: 2, max: 1000 },
     reads: ['index', 'lease'],
@@ -83,7 +83,7 @@ network: { loss: 0.1 }
 
 test('a `split` or `bridge` fault cuts every pair of members that share no group', (t) => {
   const cuts = (fault: string): string[] =>
-    faultsOf(read(`members: 4\nfaults: [{ at: 1s, ${fault} }]`).world, 1).map(
+    drawTimedFaults(read(`members: 4\nfaults: [{ at: 1s, ${fault} }]`).world, 1).map(
       ({ kind, victims }) => `${kind} ${victims.join(' ')}`,
     );
   t.deepEqual(cuts('split: [n1 n2, n3 n4]'), ['cut n1 n3', 'cut n1 n4', 'cut n2 n3', 'cut n2 n4']);
@@ -93,7 +93,7 @@ test('a `split` or `bridge` fault cuts every pair of members that share no group
 
 test('link delays follow the configured distribution, and individual links can override it', (t) => {
   const delays = (text: string, to = 1): number[] => {
-    const conditions = linkConditionsOf(read(`network: ${text}`).world, 7);
+    const conditions = createLinkConditions(read(`network: ${text}`).world, 7);
     return Array.from({ length: 4000 }, (_, i) => conditions.delayMs(0, to, i)).sort((a, b) => a - b);
   };
   const near = (found: number | undefined, wanted: number, off: number): boolean =>

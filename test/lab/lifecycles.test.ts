@@ -4,7 +4,7 @@ import test from 'ava';
 import { parseExperimentText } from '#src/cli/lab/file.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 import type { Outcome } from '#src/lab/experiment.ts';
-import { playWithNodes } from '#src/lab/sim/lab/nodes-run.ts';
+import { runNodesExperiment } from '#src/lab/sim/lab/nodes-run.ts';
 
 const path = fileURLToPath(new URL('../../cluster-config/experiments/trial.yaml', import.meta.url));
 const FILE = `
@@ -17,7 +17,7 @@ lifecycle: ./rules/slow-start.ts#never
 
 function playWith(lifecycle: object): Promise<Outcome> {
   const { world, variants } = parseExperimentText(path, FILE);
-  return playWithNodes({ world, variant: variants[0]!, seed: 1 }, undefined, waitForPromisesToSettle, lifecycle);
+  return runNodesExperiment({ world, variant: variants[0]!, seed: 1 }, undefined, waitForPromisesToSettle, lifecycle);
 }
 
 test.serial("a rollout under a quota is measured with the variant's replacement lifecycle", async (t) => {

@@ -5,7 +5,7 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import test from 'ava';
-import type { Results } from '#src/lab/results.ts';
+import type { ExperimentResults } from '#src/lab/results.ts';
 import { background, createLab, eventually, MAIN } from '#test/support/lab.ts';
 
 const FAULTS = `
@@ -59,7 +59,7 @@ test("a local experiment's cluster loses no data under faults, and an interrupte
   writeFileSync(file!, FAULTS);
   const { code, stderr } = await lab.tool('lab', 'run', file!, ...target, '--json', json!);
   t.is(code, 0, stderr);
-  const { outcomes } = JSON.parse(readFileSync(json!, 'utf8')) as Results;
+  const { outcomes } = JSON.parse(readFileSync(json!, 'utf8')) as ExperimentResults;
   t.is(outcomes[0]?.ending, 'measured', outcomes[0]?.why.join());
   t.is(outcomes[0]?.values['missedFaults'], 0);
   // On a busy machine a disk fault may hit no write within its second, so allow a few idle faults.

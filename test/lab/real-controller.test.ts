@@ -5,7 +5,7 @@
 import { existsSync, readdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
-import type { Verdict } from '#src/lab/controllers/controllers.ts';
+import type { ControllerVerdict } from '#src/lab/controllers/controllers.ts';
 import { background, createLab, eventually, type Lab, MAIN, PROJECT } from '#test/support/lab.ts';
 import { needs } from '#test/support/needs.ts';
 import { isLong } from './sim/seeds.ts';
@@ -50,13 +50,17 @@ async function placeOf(t: ExecutionContext): Promise<Place> {
 }
 
 /** Runs an experiment, asserts that it gives its expected result, and returns its verdicts. */
-async function verdictsOf(t: ExecutionContext, { lab, directory, command }: Place, path: string): Promise<Verdict[]> {
+async function verdictsOf(
+  t: ExecutionContext,
+  { lab, directory, command }: Place,
+  path: string,
+): Promise<ControllerVerdict[]> {
   const json = join(directory, 'results.json');
   const { code, stdout, stderr } = await lab.tool(...command(path), '--json', json);
   t.is(code, 0, stdout + stderr);
   t.false(existsSync(lab.data));
   t.deepEqual(processesOf(directory), []);
-  const { results } = JSON.parse(readFileSync(json, 'utf8')) as { results: { verdict: Verdict }[] };
+  const { results } = JSON.parse(readFileSync(json, 'utf8')) as { results: { verdict: ControllerVerdict }[] };
   return results.map(({ verdict }) => verdict);
 }
 

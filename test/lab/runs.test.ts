@@ -11,11 +11,11 @@ import { ExperimentRunner } from '#src/cli/lab/player.ts';
 import { traceCommand } from '#src/cli/lab/trace.ts';
 import { runCampaignOnWorkers } from '#src/cli/lab/workers.ts';
 import { Campaign } from '#src/lab/campaign.ts';
-import type { Outcome, Run, Variant } from '#src/lab/experiment.ts';
+import type { LabVariant, Outcome, Run } from '#src/lab/experiment.ts';
 import { readExperiment } from '#src/lab/read.ts';
 import type { RunTrace } from '#src/lab/trace.ts';
 import { REPLICA_MUTATIONS } from '#src/consensus/replica/replica.ts';
-import type { Passage } from '#src/lab/sim/consensus/network.ts';
+import type { TimedPeerMessage } from '#src/lab/sim/consensus/network.ts';
 import { LAB_SETTINGS } from '#src/lab/sim/lab/load.ts';
 import { isLong } from './sim/seeds.ts';
 
@@ -36,7 +36,7 @@ faults:
   - { every: 1s, power: any, for: 300ms }
   - { at: 1500ms, slow-link: n2, by: 5ms, for: 200ms }
 `);
-const variant = (more: Partial<Variant> = {}): Variant => ({
+const variant = (more: Partial<LabVariant> = {}): LabVariant => ({
   name: 'v',
   settings: {},
   rules: undefined,
@@ -44,7 +44,7 @@ const variant = (more: Partial<Variant> = {}): Variant => ({
   factors: {},
   ...more,
 });
-const runOf = (more: Partial<Variant>, seed = 7): Run => ({ world, variant: variant(more), seed });
+const runOf = (more: Partial<LabVariant>, seed = 7): Run => ({ world, variant: variant(more), seed });
 
 /** Runs a seed and records its conditions: the injected faults, and the delay of each link at each moment. */
 async function seen(run: Run): Promise<{ outcome: Outcome; faults: string[]; delays: Map<string, number> }> {
@@ -54,7 +54,7 @@ async function seen(run: Run): Promise<{ outcome: Outcome; faults: string[]; del
   const outcome = await new ExperimentRunner().play(run, (group, labFaults) => {
     faults = labFaults.told;
     const witness = group.network.witness;
-    group.network.witness = (passage: Passage) => {
+    group.network.witness = (passage: TimedPeerMessage) => {
       witness?.(passage);
       const nowMs = group.world.nowMs();
       if (passage.arrivesMs === undefined) return;

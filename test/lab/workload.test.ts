@@ -6,18 +6,28 @@ import { readFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import test from 'ava';
 import { loadFreshModuleExport } from '#src/host/rules-module.ts';
-import type { Outcome, Run, WorkloadOf } from '#src/lab/experiment.ts';
-import { playWorkload, type GpuNode, type GpuPod } from '#src/lab/workload/play.ts';
-import { drawWorkload, Fragments, readWorkload, type Workload } from '#src/lab/workload/workload.ts';
+import type { Outcome, Run, SchedulerWorkloadSpec } from '#src/lab/experiment.ts';
+import { runSchedulerWorkload, type GpuNode, type GpuPod } from '#src/lab/workload/play.ts';
+import {
+  generateSchedulerWorkload,
+  GpuFragmentationMeter,
+  readSchedulerWorkload,
+  type SchedulerWorkload,
+} from '#src/lab/workload/workload.ts';
 
 const NODES = 'sn,cpu_milli,memory_mib,gpu,model\na,8000,16000,2,T4\nb,8000,16000,1,V100\n';
 const PODS = 'name,cpu_milli,memory_mib,num_gpu,gpu_milli,gpu_spec,creation_time,deletion_time\n';
-const read = (pods: string): Workload =>
-  readWorkload({ path: 'pods.csv', text: PODS + pods }, { path: 'nodes.csv', text: NODES });
+const read = (pods: string): SchedulerWorkload =>
+  readSchedulerWorkload({ path: 'pods.csv', text: PODS + pods }, { path: 'nodes.csv', text: NODES });
 
-function play(workload: Workload, of: Partial<WorkloadOf> = {}, policy?: unknown, settings = {}): Outcome {
+function play(
+  workload: SchedulerWorkload,
+  of: Partial<SchedulerWorkloadSpec> = {},
+  policy?: unknown,
+  settings = {},
+): Outcome {
   const run = { world: { workload: { order: 'arrival', ask: 1, ...of } }, variant: { name: 'v', settings }, seed: 3 };
-  return playWorkload(run as unknown as Run, workload, policy, (act) => act());
+  return runSchedulerWorkload(run as unknown as Run, workload, policy, (act) => act());
 }
 
 test('Pods wait for a share of a GPU, and get it in the order of their arrival', (t) => {
@@ -42,14 +52,14 @@ test('an invalid value in a workload CSV file is reported with its line and colu
     ['', /pods\.csv has 0 rows/],
   ] as const)
     t.throws(() => read(row), { message });
-  t.throws(() => readWorkload({ path: 'p', text: 'a,b\n1,2' }, { path: 'n', text: NODES }), {
+  t.throws(() => readSchedulerWorkload({ path: 'p', text: 'a,b\n1,2' }, { path: 'n', text: NODES }), {
     message: /has no column cpu_/,
   });
 });
 
 test('GPU fragmentation is the free capacity that a typical Pod of the workload could not use, as the paper defines it', (t) => {
   const { pods } = read('p,4000,1,1,500,,0,1\nq,1000,1,1,1000,,0,1\n');
-  const fragments = new Fragments(pods);
+  const fragments = new GpuFragmentationMeter(pods);
   // Half of the Pods need 4 cores and so can use none of this node's GPU capacity; the others need a whole GPU.
   t.is(fragments.of(2000, [1000, 400]), 0.5 * 1400 + 0.5 * 400);
   t.is(fragments.of(9000, [1000, 400]), 0.5 * 400 + 0.5 * 400);
@@ -70,7 +80,11 @@ test('no example GPU policy overcommits a GPU, and `descend` leaves less fragmen
       const least = node.gpus.findIndex((free) => free >= pod.gpus.share);
       return policy.gpu?.(pod, node) ?? least;
     };
-    const { ending, why, values } = play(drawWorkload(5), { order: 'random', ask: 1.2 }, { ...policy, gpu: seen });
+    const { ending, why, values } = play(
+      generateSchedulerWorkload(5),
+      { order: 'random', ask: 1.2 },
+      { ...policy, gpu: seen },
+    );
     t.is(ending, 'measured', why.join());
     left.set(name, values['gpuFragments'] ?? NaN);
   }
@@ -81,7 +95,7 @@ test('no example GPU policy overcommits a GPU, and `descend` leaves less fragmen
 });
 
 test('gpuWeight changes the placement of the bin-packing scheduler, and a workload run is deterministic', (t) => {
-  const workload = drawWorkload(1);
+  const workload = generateSchedulerWorkload(1);
   const packed = (gpuWeight: number): Outcome =>
     play(workload, { order: 'random', ask: 0.6 }, undefined, { schedulerName: 'bin-packing-scheduler', gpuWeight });
   t.deepEqual(packed(10), packed(10));

@@ -2,7 +2,7 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import test from 'ava';
 import { pause } from '#src/base/loop.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createApplier } from '#src/network/applier.ts';
 import { busyClock } from '#test/support/busy-clock.ts';
 import { byHand } from '#test/support/hand-clock.ts';
@@ -38,7 +38,7 @@ test('the applier retries a failed apply with back-off, and at once after a chan
 });
 
 test('the applier throttles constant changes while the event loop is busy, and applies a change after an idle period at once', async (t) => {
-  const world = createWorld();
+  const world = createSimWorld();
   const { clock, setBusy } = busyClock(world.clock());
   let applied = 0;
   const applier = createApplier({

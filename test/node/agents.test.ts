@@ -4,7 +4,7 @@ import type { NodeKeys, StoredNodeIdentity } from '#src/cluster/identity.ts';
 import type { JoinResponse } from '#src/cluster/join.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { CertificatesView } from '#src/cluster/rotator.ts';
-import { describeCertificate } from '#src/lab/sim/crypto.ts';
+import { describeSimCertificate } from '#src/lab/sim/crypto.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { settle } from '#test/support/virtual.ts';
 
@@ -161,7 +161,7 @@ test('an agent restarted without a reachable server keeps its Pods running, and 
   const keys = JSON.parse(
     await settle(stage.cluster.world, readWhole(stage.cluster.node('n1').process!.disk, 'pki.json')),
   ) as NodeKeys;
-  const { ipAddresses } = describeCertificate(keys.serving.certificatePem);
+  const { ipAddresses } = describeSimCertificate(keys.serving.certificatePem);
   t.true(ipAddresses.includes(stage.agent.host), 'a server that starts now is known at the address of the agent, too');
 });
 
@@ -184,7 +184,7 @@ test("a server adds a joining agent's address to its serving certificate, with o
   await stage.pass(30_000);
   const { disk, log } = stage.cluster.node('n1').process!;
   const keys = JSON.parse(await settle(stage.cluster.world, readWhole(disk, 'pki.json'))) as NodeKeys;
-  t.true(describeCertificate(keys.serving.certificatePem).ipAddresses.includes(stage.agent.host));
+  t.true(describeSimCertificate(keys.serving.certificatePem).ipAddresses.includes(stage.agent.host));
   t.true(log.lines.filter(({ message }) => message === 'this node has new certificates').length <= 2);
 });
 

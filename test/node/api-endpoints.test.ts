@@ -3,8 +3,8 @@ import type { Endpoints } from '#src/api/objects/service.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
 import { createApiEndpointsKeeper } from '#src/node/api-endpoints.ts';
 import type { Client } from '#src/client/client.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
-import { apiPort } from '#src/lab/sim/node.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
+import { simApiPort } from '#src/lab/sim/node.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { byHand } from '#test/support/hand-clock.ts';
 import { drained, settle } from '#test/support/virtual.ts';
@@ -16,7 +16,7 @@ test('the Endpoints of the kubernetes Service list every API server, and reflect
   const { http, authorityPem, certificatePem, privateKeyPem } = cluster.client('reader');
   const look = async (): Promise<Endpoints> => {
     const asked = http.fetch({
-      url: `https://${cluster.node('n1').host}:${apiPort}/api/v1/namespaces/default/endpoints/kubernetes`,
+      url: `https://${cluster.node('n1').host}:${simApiPort}/api/v1/namespaces/default/endpoints/kubernetes`,
       method: 'GET',
       timeoutMs: 5000,
       bodyBytesMax: 65_536,
@@ -31,7 +31,7 @@ test('the Endpoints of the kubernetes Service list every API server, and reflect
   t.is(all.subsets?.length, 1);
   const [subset] = all.subsets ?? [];
   t.is(subset?.addresses?.length, 3);
-  t.deepEqual(subset?.ports, [{ name: 'https', port: apiPort, protocol: 'TCP' }]);
+  t.deepEqual(subset?.ports, [{ name: 'https', port: simApiPort, protocol: 'TCP' }]);
   t.is(all.metadata.labels?.['endpointslice.kubernetes.io/skip-mirror'], 'true');
   cluster.crash('n3', 'process');
   await stage.pass(120_000);
@@ -52,7 +52,12 @@ test('a leader that is re-elected during an API endpoints reconcile does not sta
       return answers.promise;
     },
   } as unknown as Client;
-  const keeper = createApiEndpointsKeeper({ client, clock, log: createSimLog(createWorld().clock()), term: () => 1 });
+  const keeper = createApiEndpointsKeeper({
+    client,
+    clock,
+    log: createSimLog(createSimWorld().clock()),
+    term: () => 1,
+  });
   keeper.start();
   keeper.stop();
   keeper.start();

@@ -3,7 +3,7 @@ import test from 'ava';
 import { findCondition } from '#src/api/object.ts';
 import type { Node } from '#src/api/objects/node.ts';
 import { UNANSWERED } from '#src/network/node-facts.ts';
-import { apiPort } from '#src/lab/sim/node.ts';
+import { simApiPort } from '#src/lab/sim/node.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { settle } from '#test/support/virtual.ts';
 
@@ -25,7 +25,7 @@ test('a LoadBalancer address moves away from an unreachable node within three se
     spec: { type: 'LoadBalancer', selector: { app: 'web' }, ports: [{ port: 80 }] },
   };
   const made = http.fetch({
-    url: `https://${cluster.node('n1').host}:${apiPort}/api/v1/namespaces/default/services`,
+    url: `https://${cluster.node('n1').host}:${simApiPort}/api/v1/namespaces/default/services`,
     method: 'POST',
     headers: { 'content-type': 'application/json' },
     body: new TextEncoder().encode(JSON.stringify({ apiVersion: 'v1', kind: 'Service', ...service })),
@@ -83,7 +83,7 @@ test("the API's client address is always announced by a live server", async (t) 
     );
   // The other nodes received the client address when they joined.
   await stage.until('one server answers there', () => holders().length === 1);
-  for (const { name } of cluster.nodes) t.is(stage.status(name)?.clients, `${ADDRESS}:${apiPort}`);
+  for (const { name } of cluster.nodes) t.is(stage.status(name)?.clients, `${ADDRESS}:${simApiPort}`);
   for (let round = 0; round < 2; round += 1) {
     const [first = ''] = holders();
     t.regex(first, /^n/);

@@ -9,8 +9,8 @@ import test from 'ava';
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { Disk } from '#src/base/ports/disk.ts';
 import type { CertificatesView } from '#src/cluster/rotator.ts';
-import { ApiClient } from '#src/lab/sim/api-client.ts';
-import { newestView } from '#src/lab/sim/node.ts';
+import { SimApiClient } from '#src/lab/sim/api-client.ts';
+import { newestStoreView } from '#src/lab/sim/node.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { isLong } from '#test/lab/sim/seeds.ts';
 import {
@@ -33,7 +33,7 @@ const STEPS = Math.ceil(370 / DAYS_PER_STEP);
 const BACKUPS_KEPT = 3;
 
 function apiOf({ cluster }: Stage): LifeApi {
-  const client = new ApiClient(cluster, 'tenant');
+  const client = new SimApiClient(cluster, 'tenant');
   return {
     send: (method, path, body) => client.send(method, path, body),
     pause: (ms) => new Promise((resolve) => cluster.world.after(ms, resolve)),
@@ -61,7 +61,7 @@ function heapKb(): number {
 async function measure(stage: Stage) {
   const { world, nodes, agents } = stage.cluster;
   const all = [...nodes, ...agents];
-  const { items } = newestView(nodes)!.range({ from: '', to: '\uffff', ...WHOLE_RANGE });
+  const { items } = newestStoreView(nodes)!.range({ from: '', to: '\uffff', ...WHOLE_RANGE });
   const files = await settle(world, Promise.all(all.map(({ process }) => filesOn(process!.disk))));
   let series = 0;
   for (const { name } of nodes) series += (await stage.text(name, '/metrics')).split('\n').length;

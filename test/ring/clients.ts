@@ -1,6 +1,6 @@
 /** Clients of a real cluster. Their history is checked by the simulator's checkers. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { FinalState, History, WatchHistory, WriteOperation } from '#src/lab/sim/history.ts';
+import type { ClientHistory, FinalNodeState, WatchHistory, WriteOperation } from '#src/lab/sim/history.ts';
 import type { Prng } from '#src/lab/sim/random.ts';
 import type { Ring, RingNode } from './nodes.ts';
 
@@ -16,7 +16,7 @@ interface Meta {
 }
 
 export class Clients {
-  readonly history: Omit<History, 'finals'> = { writes: [], reads: [], watches: [] };
+  readonly history: Omit<ClientHistory, 'finals'> = { writes: [], reads: [], watches: [] };
   /** The responses that no client should ever get. */
   readonly wrong: string[] = [];
   readonly #ring: Ring;
@@ -221,13 +221,13 @@ export class Clients {
     }
   }
 
-  async finals(): Promise<FinalState[]> {
-    const finals: FinalState[] = [];
+  async finals(): Promise<FinalNodeState[]> {
+    const finals: FinalNodeState[] = [];
     for (const node of this.#ring.nodes) {
       const { status, body } = await this.#ring.call(node, 'GET', PATH, { timeoutMs: 10_000 });
       if (status !== 200) throw new Error(`${node.name} answers a list with ${status} after everything was mended`);
       const { items, metadata } = body as { items: Meta[]; metadata: { resourceVersion: string } };
-      const objects: FinalState['objects'] = new Map();
+      const objects: FinalNodeState['objects'] = new Map();
       for (const item of items) {
         const token = item.data?.token;
         if (token !== undefined)

@@ -11,7 +11,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { checkHistory } from '#src/lab/sim/history.ts';
+import { checkClientHistory } from '#src/lab/sim/history.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
 import { Clients } from './clients.ts';
 import { DISK_MB, LimitsOf, type Limits } from './limits.ts';
@@ -145,7 +145,7 @@ async function main(): Promise<number> {
     await clients.finish(RECOVERY_MS);
     await ring.ready(RECOVERY_MS);
     await noteTerms();
-    violations.push(...checkHistory({ ...clients.history, finals: await clients.finals() }));
+    violations.push(...checkClientHistory({ ...clients.history, finals: await clients.finals() }));
     violations.push(...[...clients.wrong, ...ring.mistakes].map((message) => ({ kind: 'answer', message })));
     if (values.limits && smallDisks && violations.length === 0) limits = await new LimitsOf(ring).find();
   } catch (error) {

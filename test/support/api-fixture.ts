@@ -4,7 +4,7 @@
  */
 import { createSimLog } from '#src/lab/sim/log.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
-import { createWorld, type NodeClock, type World } from '#src/lab/sim/clock.ts';
+import { createSimWorld, type NodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
 import type { Transaction } from '#src/base/store/command.ts';
 import type { Client, Identity } from '#src/client/client.ts';
 import { IMPOSSIBLE_TRANSITION } from '#actors/controllers/actor-host.ts';
@@ -21,7 +21,7 @@ import { settle } from './virtual.ts';
 export const ADMIN: Identity = { user: 'admin', groups: ['system:masters', 'system:authenticated'] };
 
 export interface ApiFixture {
-  world: World;
+  world: SimWorld;
   clock: NodeClock;
   replica: MemoryReplica;
   registry: Registry;
@@ -62,7 +62,7 @@ async function namespacesWritten(): Promise<Transaction[]> {
 
 /** Builds a fixture without any objects. A different seed gives different uids. */
 function emptyFixture(options: Options, config: Partial<RegistryConfig>, seed: number): ApiFixture {
-  const world = createWorld();
+  const world = createSimWorld();
   const clock = world.clock();
   const log = createSimLog(clock, ({ message, fields }) => {
     // The product continues after an impossible transition, but a test must fail.

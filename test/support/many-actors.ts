@@ -9,7 +9,7 @@ import type { ActorIntent } from '#actors/plan.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import { createActorHost, type ActorHost } from '#actors/controllers/actor-host.ts';
 import { PODS } from '#src/api/resources.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
 import { drained } from './virtual.ts';
 
@@ -24,7 +24,7 @@ export interface ManyActors {
 }
 
 export async function manyActors(count: number): Promise<ManyActors> {
-  const world = createWorld();
+  const world = createSimWorld();
   const clock = world.clock();
   const objects = new Map(Array.from({ length: count }, (_, at) => [`default/web-${at}`, objectOf(`web-${at}`)]));
   const written = new Set<string>();

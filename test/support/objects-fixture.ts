@@ -24,13 +24,13 @@ import type { Plan, Planner } from '#src/server/registry/plan.ts';
 import { DecodedCache, type NamedObject } from '#src/server/registry/raw.ts';
 import { alreadyExists, notFound } from '#src/server/registry/refusals.ts';
 import type { Verbs } from '#src/server/registry/verbs.ts';
-import { createWorld, type NodeClock, type World } from '#src/lab/sim/clock.ts';
+import { createSimWorld, type NodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { memoryReplica, type MemoryReplica } from './memory-replica.ts';
 import { settle } from './virtual.ts';
 
 export interface ObjectsFixture {
-  world: World;
+  world: SimWorld;
   clock: NodeClock;
   replica: MemoryReplica;
   admin: Client;
@@ -53,7 +53,7 @@ interface Place {
 }
 
 export function objectsFixture(): ObjectsFixture {
-  const world = createWorld();
+  const world = createSimWorld();
   const clock = world.clock();
   const log = createSimLog(clock);
   const random = createSimRandom(createPrng(1));

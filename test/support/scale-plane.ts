@@ -14,7 +14,7 @@ import { createSimLog } from '#src/lab/sim/log.ts';
 import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
 import { createScheduler } from '#actors/scheduler/scheduler.ts';
-import { createWorld, type World } from '#src/lab/sim/clock.ts';
+import { createSimWorld, type SimWorld } from '#src/lab/sim/clock.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { ADMIN } from './api-fixture.ts';
 import { HollowKubelets } from './hollow-kubelets.ts';
@@ -48,7 +48,7 @@ export interface ScalePlane {
 }
 
 export async function scalePlane({ nodes }: { nodes: number }): Promise<ScalePlane> {
-  const world = createWorld();
+  const world = createSimWorld();
   const turns = new Turns(world);
   const clock = turns.clockOf(world.clock());
   const log = createSimLog(world.clock());
@@ -138,13 +138,13 @@ const TURNS_A_LOOK = 16;
 
 /** Runs simulated events one by one, each with its immediate consequences, as one turn of a real event loop would. */
 class Turns {
-  readonly #world: World;
+  readonly #world: SimWorld;
   #longestUs = 0;
   #count = 0;
   #before = process.threadCpuUsage();
   #beganMs = performance.now();
 
-  constructor(world: World) {
+  constructor(world: SimWorld) {
     this.#world = world;
   }
 

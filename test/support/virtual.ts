@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import type { RunningHash } from '#src/base/ports/disk.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
-import type { World } from '#src/lab/sim/clock.ts';
+import type { SimWorld } from '#src/lab/sim/clock.ts';
 
 /** A native SHA-256 for simulated disks. It gives the same digests as base/sha256.ts in a tenth of the time. */
 export function nativeSha256(): RunningHash {
@@ -17,7 +17,7 @@ export const drained = waitForPromisesToSettle;
  * Runs events until `promise` settles. Fails when the world has no events left, because the promise can then never
  * settle.
  */
-export async function settle<T>(world: World, promise: Promise<T>): Promise<T> {
+export async function settle<T>(world: SimWorld, promise: Promise<T>): Promise<T> {
   let settled = false;
   const noted = promise.finally(() => {
     settled = true;
@@ -36,7 +36,7 @@ export async function settle<T>(world: World, promise: Promise<T>): Promise<T> {
 }
 
 /** Runs at most `count` events and returns the number that ran. */
-export async function runEvents(world: World, count: number): Promise<number> {
+export async function runEvents(world: SimWorld, count: number): Promise<number> {
   await drained();
   for (let ran = 0; ran < count; ran += 1) {
     if (!world.runNext()) return ran;
@@ -46,7 +46,7 @@ export async function runEvents(world: World, count: number): Promise<number> {
 }
 
 /** Run everything due in the next `ms`. */
-export async function runFor(world: World, ms: number): Promise<void> {
+export async function runFor(world: SimWorld, ms: number): Promise<void> {
   const untilMs = world.nowMs() + ms;
   let reached = false;
   world.after(ms, () => {
@@ -63,7 +63,7 @@ const TURNS_MAX = 20;
  * Like `settle`, for a promise that also waits for real connections. It runs only the events that are due, and does not
  * advance virtual time.
  */
-export async function settleBeside<T>(world: World, promise: Promise<T>): Promise<T> {
+export async function settleBeside<T>(world: SimWorld, promise: Promise<T>): Promise<T> {
   let isSettled = false;
   const noted = promise.finally(() => {
     isSettled = true;

@@ -1,6 +1,6 @@
 /** Test fixture: a write-ahead log on a simulated disk, across crashes. Each `start` is the node's next incarnation. */
 import type { RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import { createWorld, type NodeClock, type World } from '#src/lab/sim/clock.ts';
+import { createSimWorld, type NodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
 import { createSimDisk, type DiskMedium, type SimDisk, type SimDiskOptions } from '#src/lab/sim/disk.ts';
 import { createSimLog, type SimLog } from '#src/lab/sim/log.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
@@ -8,7 +8,7 @@ import { openWal, type RecoveredRaftState, type Wal, type WalOptions } from '#sr
 import { nativeSha256, runFor, settle } from './virtual.ts';
 
 export interface Lab {
-  readonly world: World;
+  readonly world: SimWorld;
   readonly prng: Prng;
   /** The disk of the current incarnation. */
   disk: SimDisk;
@@ -20,7 +20,7 @@ export interface Lab {
 }
 
 export function createLab(seed = 1, diskOptions: Partial<SimDiskOptions> = {}): Lab {
-  const world = createWorld();
+  const world = createSimWorld();
   const prng = createPrng(seed);
   let clock: NodeClock = world.clock();
   const mount = (medium?: DiskMedium): SimDisk =>

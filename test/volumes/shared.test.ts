@@ -7,9 +7,9 @@ import fc from '#test/support/fast-check.ts';
 import { ErrnoError } from '#src/base/ports/home-file-system.ts';
 import { GRACE_MS, Home, SESSION_MS } from '#src/volumes/shared/home.ts';
 import { END, LockTable, type Lock } from '#src/volumes/shared/locks.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
-import { FuseDevice } from '#src/lab/sim/volumes/shared/fuse-device.ts';
+import { SimFuseDevice } from '#src/lab/sim/volumes/shared/fuse-device.ts';
 import { SharedMount } from '#src/volumes/shared/mount.ts';
 import { LIMITS, type Limits } from '#src/volumes/shared/limits.ts';
 import { Leases } from '#src/volumes/shared/leases.ts';
@@ -353,8 +353,8 @@ test('a client records a lock that is granted before the response to the downgra
 });
 
 test('a mount that has given up its link keeps looking for a file server when a late welcome arrives', (t) => {
-  const clock = createWorld().clock();
-  const device = new FuseDevice({
+  const clock = createSimWorld().clock();
+  const device = new SimFuseDevice({
     forget: () => undefined,
     forgetNames: () => true,
     refused: (message) => t.fail(message),

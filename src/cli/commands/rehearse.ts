@@ -7,7 +7,7 @@ import { getHeapStatistics } from 'node:v8';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import type { VerifiedBackup } from '#src/backups/backup.ts';
 import { loadStoreFromBackup } from '#src/backups/read-store.ts';
-import { rehearse, type RehearsalResult } from '#src/lab/sim/rehearsal.ts';
+import { simulateRestore, type RehearsalResult } from '#src/lab/sim/rehearsal.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { Explanation } from '#src/node/health/why/read-objects.ts';
 import { explanationText } from '#src/node/health/why/print.ts';
@@ -33,7 +33,7 @@ export async function rehearseBackup(
   process.on('unhandledRejection', note);
   let result: RehearsalResult;
   try {
-    result = await rehearse({
+    result = await simulateRestore({
       store,
       header: backup.header,
       crypto: createCrypto(),

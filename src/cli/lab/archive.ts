@@ -16,7 +16,7 @@ import { writeClusterFile } from '#src/host/cluster-files.ts';
 import { prepareOutputFile } from '#src/host/output-file.ts';
 import { Campaign } from '#src/lab/campaign.ts';
 import type { Outcome } from '#src/lab/experiment.ts';
-import type { Origin, Results } from '#src/lab/results.ts';
+import type { ExperimentProvenance, ExperimentResults } from '#src/lab/results.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { integerFlag, quoteShellWord, readFlags, textFlag, UsageError } from '../usage.ts';
 import { loadExperimentFile } from './file.ts';
@@ -47,7 +47,10 @@ async function filesOf(path: string): Promise<string[]> {
 
 const hashOf = (bytes: Uint8Array): string => createHash('sha256').update(bytes).digest('hex');
 
-export async function recordExperimentOrigin(path: string, target: Origin['target']): Promise<Origin> {
+export async function recordExperimentOrigin(
+  path: string,
+  target: ExperimentProvenance['target'],
+): Promise<ExperimentProvenance> {
   const files = await filesOf(path);
   const home = dirname(resolve(path));
   return {
@@ -137,10 +140,10 @@ function cannotRead(path: string, error: unknown): never {
   throw new UsageError(`${path} cannot be read: ${errorMessageOf(error)}`);
 }
 
-function resultsIn(bytes: Uint8Array, path: string): Results {
+function resultsIn(bytes: Uint8Array, path: string): ExperimentResults {
   try {
-    const found = JSON.parse(new TextDecoder().decode(bytes)) as Partial<Results>;
-    if (Array.isArray(found.outcomes) && found.experiment !== undefined) return found as Results;
+    const found = JSON.parse(new TextDecoder().decode(bytes)) as Partial<ExperimentResults>;
+    if (Array.isArray(found.outcomes) && found.experiment !== undefined) return found as ExperimentResults;
   } catch (error) {
     return cannotRead(path, error);
   }
@@ -198,7 +201,7 @@ async function unpacked(path: string): Promise<Map<string, Uint8Array>> {
 }
 
 /** Prints how the reruns differ from the recorded runs. Returns true if every run matches, down to the last event. */
-function reportDifferences({ outcomes, origin, version }: Results, played: readonly Outcome[]): boolean {
+function reportDifferences({ outcomes, origin, version }: ExperimentResults, played: readonly Outcome[]): boolean {
   const here = findProgramCommit();
   if (origin?.commit !== undefined && here !== undefined && origin.commit !== here)
     console.log(`! recorded with Kontiki ${version}, commit ${origin.commit}; this is commit ${here}`);

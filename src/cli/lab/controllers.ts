@@ -9,24 +9,29 @@ import { pathToFileURL } from 'node:url';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { importUserModule } from '#src/drivers/user-modules.ts';
 import { manifestFilesIn } from '#src/host/user-files.ts';
-import { examine, type Trial } from '#src/lab/controllers/controllers.ts';
-import { excusesOf } from '#src/lab/controllers/excuses.ts';
-import type { ControllerExperiment, Variant } from '#src/lab/controllers/experiment.ts';
-import { junitOf, type Suite } from '#src/lab/controllers/junit.ts';
-import { isSimulated, readControllerExperiment } from '#src/lab/controllers/read.ts';
-import type { Invariant } from '#src/lab/controllers/run.ts';
-import type { Target } from '#src/lab/controllers/stage.ts';
-import { storyOf } from '#src/lab/controllers/steps.ts';
+import { type ControllerTrial, runControllerTrial } from '#src/lab/controllers/controllers.ts';
+import { createDifferenceFilter } from '#src/lab/controllers/excuses.ts';
+import type { ControllerExperiment, ControllerVariant } from '#src/lab/controllers/experiment.ts';
+import { formatJunitReport, type JunitSuite } from '#src/lab/controllers/junit.ts';
+import { isSimulatedController, readControllerExperiment } from '#src/lab/controllers/read.ts';
+import type { ClusterInvariant } from '#src/lab/controllers/run.ts';
+import type { ControllerLabTarget } from '#src/lab/controllers/stage.ts';
+import { buildControllerScenario } from '#src/lab/controllers/steps.ts';
 import {
-  allowanceLines,
-  conclusionOf,
-  doubtLines,
-  faultRows,
-  findingLines,
-  timingLines,
+  faultTableRows,
+  formatControllerFinding,
+  formatIgnoredDifferences,
+  formatInconclusiveReasons,
+  formatMeasuredTiming,
+  summarizeVerdict,
 } from '#src/lab/controllers/text.ts';
-import { doubtsOf, type Outcome, outcomeOf, worstOf } from '#src/lab/controllers/verdict.ts';
-import { simulatedTarget } from '#src/lab/sim/controllers/controllers.ts';
+import {
+  type ControllerOutcome,
+  decideControllerOutcome,
+  inconclusiveReasonsOf,
+  worstControllerOutcome,
+} from '#src/lab/controllers/verdict.ts';
+import { createSimControllerTarget } from '#src/lab/sim/controllers/controllers.ts';
 import { BUILT_INS, type ControllerModule, ownController } from '#src/lab/sim/controllers/programs.ts';
 import { formatTextTable } from '../help.ts';
 import { outputFlags, writeCommandOutputs } from '../output-flags.ts';
@@ -43,8 +48,8 @@ const OTHER_FLAGS = ['precision', 'csv', 'samples', 'figures', 'html'];
 const LINE_MS = 10_000;
 const DEFAULT_LANES_MAX = 8;
 /** The exit code for each outcome. Code 2 is reserved for command-line errors. */
-const EXIT_CODES: Record<Outcome, number> = { passed: 0, failed: 1, 'not-judged': 3 };
-const MARKS: Record<Outcome, string> = { passed: '✔', failed: '✘', 'not-judged': '?' };
+const EXIT_CODES: Record<ControllerOutcome, number> = { passed: 0, failed: 1, 'not-judged': 3 };
+const MARKS: Record<ControllerOutcome, string> = { passed: '✔', failed: '✘', 'not-judged': '?' };
 
 /**
  * Runs a controller experiment or replays a finding. Returns exit code 1 if a variant does not have its expected
@@ -72,9 +77,9 @@ export function loadControllerExperiment(path: string): ControllerExperiment {
   });
 }
 
-type Result = Suite & { seed: number };
+type Result = JunitSuite & { seed: number };
 
-async function playAll(path: string, flags: ParsedFlags, signal: AbortSignal): Promise<Outcome> {
+async function playAll(path: string, flags: ParsedFlags, signal: AbortSignal): Promise<ControllerOutcome> {
   const experiment = loadControllerExperiment(path);
   const only = textFlag(flags, 'variant', '');
   const variants = only === '' ? experiment.variants : [variantOf(experiment, only)];
@@ -91,7 +96,7 @@ async function playAll(path: string, flags: ParsedFlags, signal: AbortSignal): P
       const report = findingReporter({ folder: textFlag(flags, 'findings', 'findings'), name: experiment.name, print });
       for (const seed of seeds) {
         const startedMs = performance.now();
-        const verdict = await examine({
+        const verdict = await runControllerTrial({
           ...(await trialOf(variant, seed)),
           ...nextShare(),
           onFinding: (finding, steps) =>
@@ -107,20 +112,25 @@ async function playAll(path: string, flags: ParsedFlags, signal: AbortSignal): P
     }
   });
   const judged = results.map(({ variant, seed, verdict }) => {
-    return { variant: variant.name, seed, outcome: outcomeOf(variant, verdict, experiment.unjudgedMax), verdict };
+    return {
+      variant: variant.name,
+      seed,
+      outcome: decideControllerOutcome(variant, verdict, experiment.unjudgedMax),
+      verdict,
+    };
   });
   const isWritten = await writeCommandOutputs(outputs, {
     json: () => `${JSON.stringify({ name: experiment.name, results: judged })}\n`,
-    junit: () => junitOf(results, experiment.unjudgedMax),
+    junit: () => formatJunitReport(results, experiment.unjudgedMax),
   });
-  return isWritten ? worstOf(judged.map(({ outcome }) => outcome)) : 'failed';
+  return isWritten ? worstControllerOutcome(judged.map(({ outcome }) => outcome)) : 'failed';
 }
 
 /**
  * Divides the --minutes budget among the trials. Each call of the returned function gives the next trial its share of
  * the remaining time.
  */
-function timeShares(flags: ParsedFlags, trials: number): () => Pick<Trial, 'isTimeUp'> {
+function timeShares(flags: ParsedFlags, trials: number): () => Pick<ControllerTrial, 'isTimeUp'> {
   const given = textFlag(flags, 'minutes', '');
   if (given === '') return () => ({});
   if (!/^\d*\.?\d+$/.test(given) || Number(given) === 0)
@@ -150,7 +160,7 @@ function findingReporter({ folder, name, print }: { folder: string; name: string
     const kind = found.finding.fault?.kind;
     const isFirst = !kinds.includes(kind);
     const file = await writeFinding(found, { folder, name, number: kinds.push(kind) });
-    const lines = findingLines(found.finding, found.steps);
+    const lines = formatControllerFinding(found.finding, found.steps);
     print(
       isFirst
         ? `${lines.join('\n')}\n  again: ${KONTIKI_INVOCATION} lab run ${quoteShellWord(file)}\n`
@@ -159,23 +169,27 @@ function findingReporter({ folder, name, print }: { folder: string; name: string
   };
 }
 
-function verdictLines(experiment: ControllerExperiment, variant: Variant, results: readonly Result[]): string[] {
+function verdictLines(
+  experiment: ControllerExperiment,
+  variant: ControllerVariant,
+  results: readonly Result[],
+): string[] {
   const { unjudgedMax } = experiment;
   const title = titleOf(experiment, variant);
   const verdicts = results.map(({ verdict }) => verdict);
-  const outcomes = verdicts.map((verdict) => outcomeOf(variant, verdict, unjudgedMax));
-  const worst = worstOf(outcomes);
+  const outcomes = verdicts.map((verdict) => decideControllerOutcome(variant, verdict, unjudgedMax));
+  const worst = worstControllerOutcome(outcomes);
   return [
     summaryOf(title, results),
-    `\n${formatTextTable(faultRows(variant, verdicts))}\n`,
-    ...timingLines(verdicts),
-    ...allowanceLines(verdicts),
-    ...doubtLines(verdicts, unjudgedMax),
-    `${MARKS[worst]} ${title}: ${conclusionOf(variant, verdicts[outcomes.indexOf(worst)]!, unjudgedMax)}\n`,
+    `\n${formatTextTable(faultTableRows(variant, verdicts))}\n`,
+    ...formatMeasuredTiming(verdicts),
+    ...formatIgnoredDifferences(verdicts),
+    ...formatInconclusiveReasons(verdicts, unjudgedMax),
+    `${MARKS[worst]} ${title}: ${summarizeVerdict(variant, verdicts[outcomes.indexOf(worst)]!, unjudgedMax)}\n`,
   ];
 }
 
-const titleOf = ({ name, variants }: ControllerExperiment, variant: Variant): string =>
+const titleOf = ({ name, variants }: ControllerExperiment, variant: ControllerVariant): string =>
   variants.length > 1 ? `${name}, ${variant.name}` : name;
 
 function summaryOf(title: string, results: readonly Result[]): string {
@@ -189,28 +203,29 @@ async function replay(
   { experiment: path, variant: name, seed, finding }: FindingFile,
   flags: ParsedFlags,
   signal: AbortSignal,
-): Promise<Outcome> {
+): Promise<ControllerOutcome> {
   for (const flag of ['junit', 'minutes'].filter((one) => flags.values[one] !== undefined))
     throw new UsageError(`--${flag} is not for the replay of a finding; leave it out`);
   const experiment = loadControllerExperiment(path);
   const variant = variantOf(experiment, name);
   const faults = finding.fault === undefined ? [] : [finding.fault];
   const verdict = await withTargets(experiment, { flags, signal }, async (trialOf) =>
-    examine({ ...(await trialOf(variant, seed)), choose: () => faults }),
+    runControllerTrial({ ...(await trialOf(variant, seed)), choose: () => faults }),
   );
   const [again] = [...verdict.findings, ...verdict.unconfirmed];
   if (again !== undefined) {
-    printLine(`${findingLines(again, verdict.steps).join('\n')}\n✘ the finding shows again`);
+    printLine(`${formatControllerFinding(again, verdict.steps).join('\n')}\n✘ the finding shows again`);
     return 'failed';
   }
-  const isJudged = faults.length === 0 ? !verdict.isInterrupted : doubtsOf(verdict, 0).length === 0;
+  const isJudged = faults.length === 0 ? !verdict.isInterrupted : inconclusiveReasonsOf(verdict, 0).length === 0;
   if (isJudged) printLine('✔ the run shows no difference now');
-  else if (verdict.notReached.length === 0) printLine(`${doubtLines([verdict]).join('\n')}\n? not judged`);
+  else if (verdict.notReached.length === 0)
+    printLine(`${formatInconclusiveReasons([verdict]).join('\n')}\n? not judged`);
   else printLine(`? not judged: '${faults[0]?.what}' did not happen, so the fault was not played; run ${path} again`);
   return isJudged ? 'passed' : 'not-judged';
 }
 
-function variantOf({ name: title, variants }: ControllerExperiment, name: string): Variant {
+function variantOf({ name: title, variants }: ControllerExperiment, name: string): ControllerVariant {
   const variant = variants.find((one) => one.name === name);
   if (variant !== undefined) return variant;
   throw new UsageError(`${title} has no variant '${name}'; it has ${variants.map((one) => one.name).join(', ')}`);
@@ -220,15 +235,15 @@ function variantOf({ name: title, variants }: ControllerExperiment, name: string
 async function withTargets<T>(
   experiment: ControllerExperiment,
   { flags, signal }: { flags: ParsedFlags; signal: AbortSignal },
-  play: (trialOf: (variant: Variant, seed: number) => Promise<Trial>) => Promise<T>,
+  play: (trialOf: (variant: ControllerVariant, seed: number) => Promise<ControllerTrial>) => Promise<T>,
 ): Promise<T> {
   const { references, runsMax, quietMs, patienceMs } = experiment;
   const common = { references, runsMax, quietMs, patienceMs, measuresTimes: true, signal };
-  const excuse = excusesOf(experiment.ignore);
+  const excuse = createDifferenceFilter(experiment.ignore);
   const lanes = lanesOf(experiment, flags);
   const invariants = await invariantsOf(experiment.invariants);
   let real: ReturnType<typeof createRealControllerTarget> | undefined;
-  const targetOf = async ({ controller }: Variant): Promise<Target> => {
+  const targetOf = async ({ controller }: ControllerVariant): Promise<ControllerLabTarget> => {
     if (controller.type === 'builtIn') return simulator(controller.name, signal);
     if (controller.type === 'module')
       return simulator(ownController(await moduleOf(controller.path), controller.env), signal);
@@ -237,13 +252,13 @@ async function withTargets<T>(
     const note = (text: string): void => void (flags.values['quiet'] === true || console.error(text));
     return (real ??= createRealControllerTarget(experiment, { data, port, lanes, note, signal }));
   };
-  const trialOf = async (variant: Variant, seed: number): Promise<Trial> => ({
+  const trialOf = async (variant: ControllerVariant, seed: number): Promise<ControllerTrial> => ({
     ...common,
     excuse,
     invariants,
     variant,
     seed,
-    story: storyOf(experiment, variant),
+    story: buildControllerScenario(experiment, variant),
     target: await targetOf(variant),
     ...(flags.values['quiet'] === true ? {} : { onRun: progressOf(titleOf(experiment, variant)) }),
   });
@@ -259,7 +274,7 @@ async function withTargets<T>(
  * Pods may need the machine's ports and all its cores.
  */
 function lanesOf({ pods, variants }: ControllerExperiment, flags: ParsedFlags): number {
-  if (flags.values['workers'] !== undefined && variants.every(({ controller }) => isSimulated(controller)))
+  if (flags.values['workers'] !== undefined && variants.every(({ controller }) => isSimulatedController(controller)))
     throw new UsageError(
       '--workers is not for a controller in the simulator, which plays one run at a time; leave it out',
     );
@@ -267,8 +282,11 @@ function lanesOf({ pods, variants }: ControllerExperiment, flags: ParsedFlags): 
   return integerFlag(flags, 'workers', standard, { min: 1, max: 64 });
 }
 
-function simulator(subject: Parameters<typeof simulatedTarget>[0]['subject'], signal: AbortSignal): Target {
-  return simulatedTarget({ subject, withTurns: runAsyncSimulation, signal });
+function simulator(
+  subject: Parameters<typeof createSimControllerTarget>[0]['subject'],
+  signal: AbortSignal,
+): ControllerLabTarget {
+  return createSimControllerTarget({ subject, withTurns: runAsyncSimulation, signal });
 }
 
 async function moduleOf(path: string): Promise<ControllerModule> {
@@ -279,10 +297,10 @@ async function moduleOf(path: string): Promise<ControllerModule> {
   );
 }
 
-async function invariantsOf(path: string | undefined): Promise<Record<string, Invariant>> {
+async function invariantsOf(path: string | undefined): Promise<Record<string, ClusterInvariant>> {
   if (path === undefined) return {};
   const functions = Object.entries(await imported(path)).filter(([, one]) => typeof one === 'function');
-  if (functions.length > 0) return Object.fromEntries(functions) as Record<string, Invariant>;
+  if (functions.length > 0) return Object.fromEntries(functions) as Record<string, ClusterInvariant>;
   throw wrongFile(`${path} exports no function; an invariant is 'export function name({ objects })'`);
 }
 
@@ -296,7 +314,7 @@ async function imported(path: string): Promise<Record<string, unknown>> {
 
 const wrongFile = (message: string): Fault => new Fault('LAB_FILE', message, 'never');
 
-function progressOf(name: string): NonNullable<Trial['onRun']> {
+function progressOf(name: string): NonNullable<ControllerTrial['onRun']> {
   let toldMs = performance.now();
   return ({ done, planned }) => {
     if (performance.now() - toldMs < (process.stderr.isTTY ? 200 : LINE_MS)) return;

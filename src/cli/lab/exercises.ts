@@ -6,7 +6,14 @@ import { resolve } from 'node:path';
 import { readYamlFile } from '#src/host/user-files.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { Campaign } from '#src/lab/campaign.ts';
-import { intervalOf, outcomesOf, pairedDifference, tell, verdictOf, verdictOn } from '#src/lab/results.ts';
+import {
+  disqualifyingOutcome,
+  formatMeasurement,
+  meanIntervalOfMeasure,
+  measuredOutcomesOf,
+  pairedDifference,
+  significantDirection,
+} from '#src/lab/results.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { parseExperimentText } from './file.ts';
 import { COURSE_PROGRAM_LETTERS, courseProgramName, COURSE_PROGRAMS, plantedBugIndexOf } from './programs.ts';
@@ -62,16 +69,19 @@ variants: [{ name: given }, { name: yours, rules: ${JSON.stringify(resolve(path)
     const lossy = await played(
       `${world}\nfaults: [{ every: 2s, power: leader, for: 1s }]\nduration: 20s\nseeds: { first: ${seed}, count: 12 }\nsafety: { first: ${seed}, seeds: 4 }`,
     );
-    const failed = verdictOn(lossy, 'yours');
+    const failed = disqualifyingOutcome(lossy, 'yours');
     if (failed !== undefined)
       return [
         { passed: false, text: `Your rules do not work: ${failed.ending}, ${failed.why[0] ?? 'nobody led'}` },
         { passed: false, text: 'So the time until there is a new leader was not measured.' },
         { passed: false, text: 'Nor was the time without faults.' },
       ];
-    const [own, given] = ['yours', 'given'].map((name) => tell(intervalOf(outcomesOf(lossy, name), 'failoverMs').mean));
+    const [own, given] = ['yours', 'given'].map((name) =>
+      formatMeasurement(meanIntervalOfMeasure(measuredOutcomesOf(lossy, name), 'failoverMs').mean),
+    );
     const isSooner =
-      verdictOf(pairedDifference(lossy, { first: 'given', second: 'yours', measure: 'failoverMs' })) === 'less';
+      significantDirection(pairedDifference(lossy, { first: 'given', second: 'yours', measure: 'failoverMs' })) ===
+      'less';
     const times = `A new leader is there after ${own} ms on average, with the given rules after ${given} ms`;
     if (!isSooner)
       return [
@@ -83,7 +93,7 @@ variants: [{ name: given }, { name: yours, rules: ${JSON.stringify(resolve(path)
       `${world}\nfaults: [{ every: 3s, slow-link: any, by: ${20 * delayMs}ms, for: 1s }]\nduration: 20s\nseeds: { first: ${seed}, count: 6 }\nsafety: { seeds: 0 }`,
     );
     const elected = (name: string): number =>
-      outcomesOf(calm, name).reduce((sum, { values }) => sum + (values['elections'] ?? 0), 0);
+      measuredOutcomesOf(calm, name).reduce((sum, { values }) => sum + (values['elections'] ?? 0), 0);
     const isCalm = elected('yours') <= elected('given');
     return [
       { passed: true, text: 'Your group stays correct under random faults.' },

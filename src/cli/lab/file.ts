@@ -6,7 +6,7 @@ import { readFile } from 'node:fs/promises';
 import { dirname, relative, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { isMap, isScalar, parseAllDocuments } from 'yaml';
-import { isAboutController } from '#src/lab/controllers/read.ts';
+import { isControllerExperiment } from '#src/lab/controllers/read.ts';
 import type { Experiment } from '#src/lab/experiment.ts';
 import { readExperiment } from '#src/lab/read.ts';
 import { REPLICA_MUTATIONS } from '#src/consensus/replica/replica.ts';
@@ -66,7 +66,7 @@ export function experimentPath(given: string): string {
 
 /** Parses an experiment from text; paths in it are relative to `path`. Faults: LAB_FILE. */
 export function parseExperimentText(path: string, text: string, onFile?: (path: string) => void): Experiment {
-  if (isAboutController(text))
+  if (isControllerExperiment(text))
     throw new UsageError(`${path} is an experiment on a controller; only 'lab run' plays it`);
   const locate = (module: string): string | undefined => {
     const there = resolveExperimentFile(path, module);
@@ -86,7 +86,7 @@ export function parseExperimentText(path: string, text: string, onFile?: (path: 
 }
 
 /** Whether a file is a controller experiment or one of its findings. Faults: UsageError. */
-export const isControllerFile = (path: string): boolean => isAboutController(readExperimentFileText(path));
+export const isControllerFile = (path: string): boolean => isControllerExperiment(readExperimentFileText(path));
 
 /** The absolute path of a file that the experiment at `path` names; undefined if there is none. */
 export function resolveExperimentFile(path: string, name: string): string | undefined {

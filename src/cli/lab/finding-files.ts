@@ -6,8 +6,8 @@ import { mkdir } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { writeOutputFile } from '#src/host/output-file.ts';
-import type { Finding } from '#src/lab/controllers/controllers.ts';
-import { FAULT_KINDS } from '#src/lab/controllers/experiment.ts';
+import type { ControllerFinding } from '#src/lab/controllers/controllers.ts';
+import { CONTROLLER_FAULT_KINDS } from '#src/lab/controllers/experiment.ts';
 import { UsageError } from '../usage.ts';
 import { readExperimentFileText } from './file.ts';
 
@@ -18,7 +18,7 @@ export interface FindingFile {
   seed: number;
   /** The titles of the steps. */
   steps: string[];
-  finding: Finding;
+  finding: ControllerFinding;
 }
 
 /**
@@ -50,7 +50,8 @@ export function readFindingFile(path: string): FindingFile | undefined {
     seed: Number.isSafeInteger(file.seed),
     finding: file.finding !== null,
     'finding.fault':
-      fault === undefined || (FAULT_KINDS.includes(fault?.kind) && typeof fault.what === 'string' && fault.nth >= 1),
+      fault === undefined ||
+      (CONTROLLER_FAULT_KINDS.includes(fault?.kind) && typeof fault.what === 'string' && fault.nth >= 1),
     'finding.fault.reference': Number.isSafeInteger(fault?.reference ?? 0),
   };
   for (const [field, isRight] of Object.entries(checks))

@@ -2,7 +2,7 @@
 import { existsSync, mkdirSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { prepareOutputFile } from '#src/host/output-file.ts';
-import { STARTER_RULES, starterFile } from '#src/lab/starter.ts';
+import { STARTER_RULES_MODULE, starterExperimentText } from '#src/lab/starter.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { quoteShellWord, readFlags, UsageError } from '../usage.ts';
 
@@ -41,8 +41,8 @@ export async function labInitCommand(args: string[]): Promise<number> {
 function ruleFiles(path: string): Map<string, string> {
   const rules = path.replace(/\.ya?ml$/, '-rules.ts');
   return new Map([
-    [path, starterFile(basename(rules))],
-    [rules, STARTER_RULES],
+    [path, starterExperimentText(basename(rules))],
+    [rules, STARTER_RULES_MODULE],
   ]);
 }
 

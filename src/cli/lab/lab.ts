@@ -6,21 +6,21 @@
  */
 import { mkdir, readFile } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
-import { Campaign, playedBy } from '#src/lab/campaign.ts';
-import { pdfOf, svgOf } from '#src/lab/drawing.ts';
+import { Campaign, worldAndVariantOf } from '#src/lab/campaign.ts';
+import { renderPdf, renderSvg } from '#src/lab/drawing.ts';
 import type { Experiment } from '#src/lab/experiment.ts';
-import { merged } from '#src/lab/merge.ts';
-import { verdictOn, type Results } from '#src/lab/results.ts';
-import { figureFilesOf, reportOf } from '#src/lab/report.ts';
+import { mergeResults } from '#src/lab/merge.ts';
+import { disqualifyingOutcome, type ExperimentResults } from '#src/lab/results.ts';
+import { buildFigureFiles, reportOf } from '#src/lab/report.ts';
 import {
-  csvOf,
-  differenceRows,
-  isAsExpected,
-  isUnpaired,
-  leaderRows,
-  rowsOf,
-  samplesOf,
-  verdictLines,
+  experimentVerdictLines,
+  formatRunsCsv,
+  formatSamplesCsv,
+  hasNoCommonSeeds,
+  leaderTableRows,
+  meetsExpectations,
+  pairedDifferenceRows,
+  resultTableRows,
 } from '#src/lab/text.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { type CommandUsageForm, formatTextTable } from '../help.ts';
@@ -178,16 +178,16 @@ async function compareCommand(args: string[]): Promise<number> {
   const all = await Promise.all(
     paths.map(async (path) => ({ name: basename(path, '.json'), results: await resultsFrom(path) })),
   );
-  const results = merged(all);
+  const results = mergeResults(all);
   const again = `${KONTIKI_INVOCATION} lab compare ${paths.map(quoteShellWord).join(' ')}`;
   return (await outputResults(results, outputs, { again, source: '', compares: true })) ? 0 : 1;
 }
 
-async function resultsFrom(path: string): Promise<Results> {
+async function resultsFrom(path: string): Promise<ExperimentResults> {
   try {
-    const found = JSON.parse(await readFile(path, 'utf8')) as Partial<Results>;
+    const found = JSON.parse(await readFile(path, 'utf8')) as Partial<ExperimentResults>;
     if (Array.isArray(found.outcomes) && found.outcomes.length > 0 && found.experiment !== undefined)
-      return found as Results;
+      return found as ExperimentResults;
   } catch (error) {
     throw new UsageError(`${path} cannot be read: ${errorMessageOf(error)}`);
   }
@@ -214,7 +214,7 @@ async function runCommand(args: string[], { compares }: { compares: boolean }): 
   end.forget();
   // Exit explicitly, because pending requests to stopped nodes would keep the process alive.
   if (end.signal !== undefined) process.exit(SIGNALLED + end.signal);
-  return isWritten && isAsExpected(results) ? 0 : 1;
+  return isWritten && meetsExpectations(results) ? 0 : 1;
 }
 
 async function runOnController(path: string, flags: ParsedFlags): Promise<number> {
@@ -278,12 +278,12 @@ async function figureFolder(flags: ParsedFlags): Promise<string | undefined> {
   return folder;
 }
 
-async function writeFigures(results: Results, folder: string | undefined): Promise<void> {
+async function writeFigures(results: ExperimentResults, folder: string | undefined): Promise<void> {
   if (folder === undefined) return;
-  const figures = figureFilesOf(results);
+  const figures = buildFigureFiles(results);
   for (const { name, drawing } of figures) {
-    await (await prepareOutputFile(join(folder, `${name}.svg`))).write(`${svgOf(drawing, { isAlone: true })}\n`);
-    await (await prepareOutputFile(join(folder, `${name}.pdf`))).write(pdfOf(drawing));
+    await (await prepareOutputFile(join(folder, `${name}.svg`))).write(`${renderSvg(drawing, { isAlone: true })}\n`);
+    await (await prepareOutputFile(join(folder, `${name}.pdf`))).write(renderPdf(drawing));
   }
   console.error(`${figures.length} figures are in ${folder}, each as SVG and PDF`);
 }
@@ -299,7 +299,7 @@ function withSeeds(experiment: Experiment, flags: ParsedFlags): Experiment {
   };
 }
 
-async function play(experiment: Experiment, flags: ParsedFlags, end: EarlyEnd): Promise<Results> {
+async function play(experiment: Experiment, flags: ParsedFlags, end: EarlyEnd): Promise<ExperimentResults> {
   if (choiceFlag(flags, 'target', 'simulator', ['simulator', 'local']) === 'local')
     return playOnMachine(experiment, flags, end);
   const percent = integerFlag(flags, 'precision', 0, { min: 0, max: 100 });
@@ -324,7 +324,7 @@ async function play(experiment: Experiment, flags: ParsedFlags, end: EarlyEnd): 
   return { experiment, outcomes, version: VERSION, tookMs, cases, ...(isEarly ? { planned: campaign.total } : {}) };
 }
 
-async function playOnMachine(experiment: Experiment, flags: ParsedFlags, end: EarlyEnd): Promise<Results> {
+async function playOnMachine(experiment: Experiment, flags: ParsedFlags, end: EarlyEnd): Promise<ExperimentResults> {
   const startedMs = performance.now();
   const data = resolve(textFlag(flags, 'data', ''));
   const port = integerFlag(flags, 'port', 0, { min: 1, max: 64_000 });
@@ -345,14 +345,17 @@ async function playOnMachine(experiment: Experiment, flags: ParsedFlags, end: Ea
 }
 
 /** The smallest failing case of each unsafe variant. */
-async function casesOf({ experiment, outcomes }: Pick<Results, 'experiment' | 'outcomes'>): Promise<Results['cases']> {
-  const cases: Results['cases'] = {};
+async function casesOf({
+  experiment,
+  outcomes,
+}: Pick<ExperimentResults, 'experiment' | 'outcomes'>): Promise<ExperimentResults['cases']> {
+  const cases: ExperimentResults['cases'] = {};
   for (const variant of experiment.variants) {
-    const found = verdictOn({ outcomes }, variant.name);
+    const found = disqualifyingOutcome({ outcomes }, variant.name);
     if (found?.ending !== 'unsafe' && found?.ending !== 'stuck') continue;
     const { tier, profile } = experiment.safety;
     const hunt = found.isHunt === true ? { hunt: { tier, profile } } : {};
-    const shrunk = await shrinkInWorker({ ...playedBy(experiment, variant), seed: found.seed, ...hunt });
+    const shrunk = await shrinkInWorker({ ...worldAndVariantOf(experiment, variant), seed: found.seed, ...hunt });
     if (shrunk !== undefined) cases[variant.name] = shrunk;
   }
   return cases;
@@ -374,27 +377,28 @@ function progressOf(campaign: Campaign, startedMs: number): () => void {
   };
 }
 
-const seedsOf = ({ experiment: { seeds } }: Results): string => ` --seed ${seeds.first} --seeds ${seeds.count}`;
+const seedsOf = ({ experiment: { seeds } }: ExperimentResults): string =>
+  ` --seed ${seeds.first} --seeds ${seeds.count}`;
 
 /**
  * Prints the results before writing the output files, so that a full disk loses only the files. Returns false if a file
  * could not be written.
  */
 async function outputResults(
-  results: Results,
+  results: ExperimentResults,
   outputs: readonly CommandOutput[],
   { again, source, compares }: { again: string; source: string; compares: boolean },
 ): Promise<boolean> {
   if (!outputs.some(({ isStdout }) => isStdout)) printResults(results, compares);
   return writeCommandOutputs(outputs, {
-    csv: () => csvOf(results),
-    samples: () => samplesOf(results),
+    csv: () => formatRunsCsv(results),
+    samples: () => formatSamplesCsv(results),
     html: () => reportOf(results, { again, source }),
     json: () => `${JSON.stringify(results)}\n`,
   });
 }
 
-function printResults(results: Results, compares: boolean): void {
+function printResults(results: ExperimentResults, compares: boolean): void {
   const { experiment, outcomes, tookMs } = results;
   const virtualMs = outcomes.reduce((sum, one) => sum + one.virtualMs, 0);
   if (experiment.question !== '') console.log(experiment.question);
@@ -404,8 +408,12 @@ function printResults(results: Results, compares: boolean): void {
       ? ''
       : `, ${(virtualMs / 1000 / seconds).toFixed(0)} s of virtual time a second`;
   console.log(`${experiment.name}: ${outcomes.length} runs in ${seconds.toFixed(1)} s${pace}\n`);
-  const tables = [rowsOf(results), ...(compares ? [differenceRows(results)] : []), leaderRows(results)];
+  const tables = [
+    resultTableRows(results),
+    ...(compares ? [pairedDifferenceRows(results)] : []),
+    leaderTableRows(results),
+  ];
   for (const rows of tables) if (rows.length > 1) console.log(`${formatTextTable(rows)}\n`);
-  if (compares && isUnpaired(results)) console.log('! no differences: no seed was played with two variants');
-  for (const line of verdictLines(results)) console.log(line);
+  if (compares && hasNoCommonSeeds(results)) console.log('! no differences: no seed was played with two variants');
+  for (const line of experimentVerdictLines(results)) console.log(line);
 }

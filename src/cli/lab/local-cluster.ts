@@ -15,9 +15,9 @@ import {
   type FaultLease,
 } from '#src/drivers/experiment/leases.ts';
 import { EXPERIMENT_ENV_VARIABLE, EXPERIMENT_OWNER_FILE, type ExperimentVariant } from '#src/host/experiment.ts';
-import type { PlannedFault } from '#src/lab/chance.ts';
-import type { Variant } from '#src/lab/experiment.ts';
-import type { FaultKind } from '#src/lab/faults.ts';
+import type { TimedFault } from '#src/lab/chance.ts';
+import type { LabVariant } from '#src/lab/experiment.ts';
+import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import { Fault } from '#src/base/fault.ts';
 import { makeClusterDirectory, writeClusterFile } from '#src/host/cluster-files.ts';
 import { waitForPendingRestarts } from './restarts.ts';
@@ -41,7 +41,7 @@ const ENDING = `${EXPERIMENT_OWNER_FILE}-ends`;
 const CONFIG = `${EXPERIMENT_OWNER_FILE}.yaml`;
 
 /** The faults that can be injected into real processes. */
-export const LOCAL_FAULTS: readonly FaultKind[] = [
+export const LOCAL_FAULTS: readonly InjectedFaultKind[] = [
   'kill',
   'power',
   'pause',
@@ -76,7 +76,7 @@ export class LocalCluster {
   #isAbandoned = false;
   #ended: Promise<boolean> | undefined;
 
-  constructor(data: string, { settings, rules }: Pick<Variant, 'settings' | 'rules'>) {
+  constructor(data: string, { settings, rules }: Pick<LabVariant, 'settings' | 'rules'>) {
     this.layout = clusterFileLayoutOf(data);
     const tried: ExperimentVariant = { settings, rules };
     this.#tried = JSON.stringify(tried);
@@ -138,7 +138,7 @@ export class LocalCluster {
    * Injects a fault, which expires by itself even if this process dies. Returns the id under which `changed` reports
    * it.
    */
-  async happen({ kind, lastsMs, amount }: PlannedFault, nodes: readonly string[]): Promise<number> {
+  async happen({ kind, lastsMs, amount }: TimedFault, nodes: readonly string[]): Promise<number> {
     const id = (this.#faults += 1);
     const untilMs = Date.now() + Math.min(lastsMs, FAULT_LEASE_MS_MAX);
     const all = this.shape.nodes.map(({ name }) => name);

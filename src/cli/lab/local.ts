@@ -5,11 +5,11 @@
 import { existsSync, readFileSync } from 'node:fs';
 import { cpus } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { reignsIn, type RoleNote } from '#src/lab/account.ts';
-import { playedBy } from '#src/lab/campaign.ts';
-import { faultsOf, type PlannedFault } from '#src/lab/chance.ts';
-import { worldOf, type Experiment, type Outcome, type Run, type Variant } from '#src/lab/experiment.ts';
-import { endingFor, whyOf } from '#src/lab/sim/lab/load.ts';
+import { deriveLeadershipHistory, type RoleLogRecord } from '#src/lab/account.ts';
+import { worldAndVariantOf } from '#src/lab/campaign.ts';
+import { drawTimedFaults, type TimedFault } from '#src/lab/chance.ts';
+import { worldOfVariant, type Experiment, type Outcome, type Run, type LabVariant } from '#src/lab/experiment.ts';
+import { endingForViolations, formatViolationReasons } from '#src/lab/sim/lab/load.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { LOCAL_FAULTS, LocalCluster } from './local-cluster.ts';
 import { failedRunOutcome } from './player.ts';
@@ -17,8 +17,8 @@ import { loadRaftRules } from '#src/host/rules-module.ts';
 import { readLocalTopology, nodeApiUrl, type ClusterFileLayout, type ClusterTopology } from '../local/layout.ts';
 import { UsageError } from '../usage.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
-import type { FinalState, Violation } from '#src/lab/sim/history.ts';
-import { ApiLoad, finalOf, type ApiHost } from '#src/lab/sim/lab/api-load.ts';
+import type { FinalNodeState, SimViolation } from '#src/lab/sim/history.ts';
+import { ApiLoadGenerator, finalStateFromList, type ApiLoadHost } from '#src/lab/sim/lab/api-load.ts';
 import { readAdminCredentials } from '../local/admin.ts';
 
 const DAY_MS = 24 * 3_600_000;
@@ -26,7 +26,7 @@ const DAY_MS = 24 * 3_600_000;
 /** Refuses options that have no effect on real processes. */
 export function requireLocalTargetSupport(experiment: Experiment): void {
   const { world, variants, seeds } = experiment;
-  const faults = variants.flatMap((variant) => worldOf(experiment, variant).faults);
+  const faults = variants.flatMap((variant) => worldOfVariant(experiment, variant).faults);
   const kind = faults.flatMap(({ kinds }) => kinds).find((one) => !LOCAL_FAULTS.includes(one));
   if (kind !== undefined)
     throw new UsageError(`--target local does not support the fault '${kind}'; it has ${LOCAL_FAULTS.join(', ')}`);
@@ -83,10 +83,10 @@ export async function runExperimentLocally(
     (i % 2 === 0 ? variants : variants.toReversed()).map((variant) => ({ variant, seed: seeds.first + i })),
   ).flat();
   const play = async (): Promise<void> => {
-    let playing: Variant | undefined;
+    let playing: LabVariant | undefined;
     for (const { variant, seed } of turns) {
       if (given.has(variant.name)) continue;
-      const run = { ...playedBy(experiment, variant), seed };
+      const run = { ...worldAndVariantOf(experiment, variant), seed };
       if (playing !== variant) {
         await cluster?.down();
         playing = undefined;
@@ -152,7 +152,7 @@ async function playOnce(cluster: LocalCluster, { world, variant, seed }: Run): P
   if (world.leader !== undefined) await cluster.handOverTo(world.leader);
   const clients = new LocalLoad(cluster.layout, cluster.shape, seed);
   const { load } = clients;
-  const planned = faultsOf(world, seed);
+  const planned = drawTimedFaults(world, seed);
   const startedMs = Date.now();
   const usedBefore = processorTimes();
   const struck: { atMs: number; members: string[] }[] = [];
@@ -177,7 +177,7 @@ async function playOnce(cluster: LocalCluster, { world, variant, seed }: Run): P
   const changed = cluster.changed();
   await cluster.heal();
   const violations = await clients.judge();
-  const { leaders, failovers, gaps, elections } = reignsIn({
+  const { leaders, failovers, gaps, elections } = deriveLeadershipHistory({
     notes: notesIn(cluster, startedMs),
     writes: clients.writes,
     faults: struck,
@@ -189,8 +189,8 @@ async function playOnce(cluster: LocalCluster, { world, variant, seed }: Run): P
   return {
     variant: variant.name,
     seed,
-    ending: endingFor(violations) ?? 'measured',
-    why: whyOf(violations),
+    ending: endingForViolations(violations) ?? 'measured',
+    why: formatViolationReasons(violations),
     values: {
       leaderlessMs: gaps.map(lengthOf).reduce((sum, ms) => sum + ms, 0),
       failovers: failovers.length,
@@ -222,7 +222,7 @@ function processorTimes(): { idle: number; all: number } {
 const busyPart = (before: { idle: number; all: number }, after: { idle: number; all: number }): number =>
   Math.round(100 * (1 - (after.idle - before.idle) / Math.max(1, after.all - before.all)));
 
-function victimsOf({ victims }: PlannedFault, { shape }: LocalCluster, leader: string | undefined): string[] {
+function victimsOf({ victims }: TimedFault, { shape }: LocalCluster, leader: string | undefined): string[] {
   const all = shape.nodes.map(({ name }) => name);
   const named = (victim: string): string[] => {
     if (victim === 'all') return all;
@@ -247,7 +247,7 @@ function brokenRuleIn({ layout }: LocalCluster): string | undefined {
 }
 
 /** Parses the Raft role changes from the nodes' logs. Log lines have only the time of day, in UTC. */
-function notesIn({ layout, shape }: LocalCluster, sinceMs: number): RoleNote[] {
+function notesIn({ layout, shape }: LocalCluster, sinceMs: number): RoleLogRecord[] {
   const dayMs = Math.floor(sinceMs / DAY_MS) * DAY_MS;
   return shape.nodes.flatMap(({ name }) =>
     [
@@ -272,27 +272,27 @@ const ANSWER_BYTES_MAX = 64 * 1024 * 1024;
  * Sends the requests of an experiment to the API of real nodes (src/lab/sim/lab/api-load.ts), and reads the final state of each node.
  */
 class LocalLoad {
-  readonly load: ApiLoad;
+  readonly load: ApiLoadGenerator;
   /** Every write attempt, timed with the wall clock as the nodes' logs are. */
   readonly writes: { askedMs: number; ackedMs?: number }[] = [];
   readonly #shape: ClusterTopology;
-  readonly #host: ApiHost;
+  readonly #host: ApiLoadHost;
   readonly #prefix: string;
 
   constructor(layout: ClusterFileLayout, shape: ClusterTopology, seed: number) {
     this.#shape = shape;
     this.#host = hostOf(layout, shape, this.writes);
     this.#prefix = `lab-${seed}-${Date.now()}`;
-    this.load = new ApiLoad(this.#host, this.#prefix);
+    this.load = new ApiLoadGenerator(this.#host, this.#prefix);
   }
 
   /**
    * Waits until every client has its response and every node has reported its state, then returns the violations found.
    */
-  async judge(): Promise<Violation[]> {
+  async judge(): Promise<SimViolation[]> {
     const endMs = performance.now() + FINAL_MS_MAX;
     while (!this.load.isIdle() && performance.now() < endMs) await sleep(RETRY_MS);
-    const finals: FinalState[] = [];
+    const finals: FinalNodeState[] = [];
     for (const [at, { name }] of this.#shape.nodes.entries()) {
       let answer = await this.#host.call(at, 'GET', PATH);
       while (answer.status !== 200 && performance.now() < endMs) {
@@ -303,13 +303,13 @@ class LocalLoad {
         const message = `${name} did not answer within ${FINAL_MS_MAX / 1000} s after all faults were removed`;
         return [{ kind: 'liveness', message }];
       }
-      finals.push(finalOf(name, answer.body, this.#prefix));
+      finals.push(finalStateFromList(name, answer.body, this.#prefix));
     }
     return this.load.judge(finals);
   }
 }
 
-function hostOf(layout: ClusterFileLayout, { nodes }: ClusterTopology, writes: LocalLoad['writes']): ApiHost {
+function hostOf(layout: ClusterFileLayout, { nodes }: ClusterTopology, writes: LocalLoad['writes']): ApiLoadHost {
   const http = createHttp();
   const credentials = readAdminCredentials(layout);
   return {

@@ -6,8 +6,8 @@ import { shrinkRun } from '#src/lab/shrink.ts';
 import type { SimGroup } from '#src/lab/sim/consensus/group.ts';
 import type { ShrunkCase } from '#src/lab/results.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
-import { ownCode } from '#src/lab/sim/lab/own-code.ts';
-import { paceOf, playInGroup, type LabHost } from '#src/lab/sim/lab/run.ts';
+import { createDeterministicRunner } from '#src/lab/sim/lab/own-code.ts';
+import { coreTimingOf, runConsensusExperiment, type LabHost } from '#src/lab/sim/lab/run.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { resolvePlantedBugs } from './programs.ts';
 import { runWithRandomFaults, shrinkRandomFaultRun, SHRINK_MS_MAX } from './safety.ts';
@@ -45,14 +45,14 @@ export class ExperimentRunner {
     }
     const host = createSimHost();
     try {
-      const core = await loadConsensusCore(variant.core, { pace: paceOf(variant.settings), rules });
+      const core = await loadConsensusCore(variant.core, { pace: coreTimingOf(variant.settings), rules });
       const { leader } = run.world;
-      if (watch === undefined && leader === undefined) return await playInGroup(run, rules, host, core);
+      if (watch === undefined && leader === undefined) return await runConsensusExperiment(run, rules, host, core);
       const seen: LabHost['watch'] = (group, faults) => {
         if (leader !== undefined) handOverTo(leader, group, run.world.warmupMs);
         return watch?.(group, faults);
       };
-      return await playInGroup(run, rules, { ...host, watch: seen }, core);
+      return await runConsensusExperiment(run, rules, { ...host, watch: seen }, core);
     } catch (error) {
       return failedRunOutcome(
         variant.name,
@@ -86,13 +86,13 @@ async function withNodes(run: Run): Promise<Outcome> {
   const policy = await loadFreshModuleExport(run.variant.policy);
   const lifecycle = await loadFreshModuleExport(run.variant.lifecycle);
   // Imported on demand: this is most of the program, and runs of the consensus tier do not need it.
-  const { playWithNodes } = await import('#src/lab/sim/lab/nodes-run.ts');
-  return await runAsyncSimulation((settle) => playWithNodes(run, policy, settle, lifecycle));
+  const { runNodesExperiment } = await import('#src/lab/sim/lab/nodes-run.ts');
+  return await runAsyncSimulation((settle) => runNodesExperiment(run, policy, settle, lifecycle));
 }
 
 async function withWorkload(run: Run, policy: unknown): Promise<Outcome> {
-  const { playWorkload } = await import('#src/lab/workload/play.ts');
-  const { drawWorkload, readWorkload } = await import('#src/lab/workload/workload.ts');
+  const { runSchedulerWorkload } = await import('#src/lab/workload/play.ts');
+  const { generateSchedulerWorkload, readSchedulerWorkload } = await import('#src/lab/workload/workload.ts');
   const { pods, nodes } = run.world.workload ?? {};
   const file = async (path: string): Promise<{ path: string; text: string }> => ({
     path,
@@ -100,20 +100,20 @@ async function withWorkload(run: Run, policy: unknown): Promise<Outcome> {
   });
   const workload =
     pods === undefined || nodes === undefined
-      ? drawWorkload(run.seed)
-      : readWorkload(await file(pods), await file(nodes));
-  return playWorkload(
+      ? generateSchedulerWorkload(run.seed)
+      : readSchedulerWorkload(await file(pods), await file(nodes));
+  return runSchedulerWorkload(
     run,
     workload,
     policy,
-    ownCode(run.seed, () => 0),
+    createDeterministicRunner(run.seed, () => 0),
   );
 }
 
 async function withSites(run: Run): Promise<Outcome> {
-  const { playWithSites } = await import('#src/lab/sim/lab/sites-run.ts');
+  const { runFederationExperiment } = await import('#src/lab/sim/lab/sites-run.ts');
   const federationKinds = await readFederationKinds();
-  return await runAsyncSimulation((settle) => playWithSites(run, { federationKinds, settle }));
+  return await runAsyncSimulation((settle) => runFederationExperiment(run, { federationKinds, settle }));
 }
 
 /** Builds the outcome of a run that could not be executed. */

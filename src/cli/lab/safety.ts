@@ -2,9 +2,9 @@
 import type { Outcome, Run } from '#src/lab/experiment.ts';
 import type { ShrunkCase } from '#src/lab/results.ts';
 import type { ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
-import { type ConsensusCase, type ConsensusResult, drawCase } from '#src/lab/sim/consensus/run.ts';
-import { shrink } from '#src/lab/sim/consensus/shrink.ts';
-import { endingFor, whyOf } from '#src/lab/sim/lab/load.ts';
+import { type ConsensusCase, type ConsensusResult, drawConsensusCase } from '#src/lab/sim/consensus/run.ts';
+import { shrinkConsensusCase } from '#src/lab/sim/consensus/shrink.ts';
+import { endingForViolations, formatViolationReasons } from '#src/lab/sim/lab/load.ts';
 import { runConsensusCase } from '../sim/consensus.ts';
 import { runNodesSeed } from '../sim/event-loop.ts';
 
@@ -38,8 +38,8 @@ function outcomeOf(
     variant: variant.name,
     isHunt: true,
     seed,
-    ending: endingFor(found.violations) ?? 'measured',
-    why: whyOf(found.violations),
+    ending: endingForViolations(found.violations) ?? 'measured',
+    why: formatViolationReasons(found.violations),
     values: found.counts,
     samples: {},
     virtualMs: found.virtualMs,
@@ -55,7 +55,7 @@ function outcomeOf(
 export async function shrinkRandomFaultRun(run: Run): Promise<ShrunkCase | undefined> {
   const untilMs = performance.now() + SHRINK_MS_MAX;
   const failed = await runConsensusCase(caseOf(run));
-  const found = await shrink({
+  const found = await shrinkConsensusCase({
     failed,
     // After the time limit every smaller case counts as passed.
     run: (smaller) =>
@@ -81,7 +81,11 @@ export async function shrinkRandomFaultRun(run: Run): Promise<ShrunkCase | undef
 
 function caseOf({ variant, seed, hunt: wanted }: Run): ConsensusCase {
   const { settings, mutations, rules: module, core } = variant;
-  const drawn = drawCase({ seed, profile: wanted?.profile ?? 'hostile', mutations: mutations as ReplicaMutation[] });
+  const drawn = drawConsensusCase({
+    seed,
+    profile: wanted?.profile ?? 'hostile',
+    mutations: mutations as ReplicaMutation[],
+  });
   const replica = { ...drawn.knobs.replica, ...(settings as Partial<ReplicaSettings>) };
   const recorded = { ...(module === undefined ? {} : { rules: module }), ...(core === undefined ? {} : { core }) };
   return { ...drawn, ...recorded, knobs: { ...drawn.knobs, replica } };

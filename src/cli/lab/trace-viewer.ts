@@ -3,7 +3,7 @@
  * with `less`.
  */
 import { emitKeypressEvents, type Key } from 'node:readline';
-import { TraceWalk } from '#src/lab/trace-walk.ts';
+import { TraceViewer } from '#src/lab/trace-walk.ts';
 import type { RunTrace } from '#src/lab/trace.ts';
 
 const OWN_SCREEN = '\x1b[?1049h\x1b[?25l';
@@ -17,7 +17,7 @@ export const canViewTraceInteractively = (): boolean => process.stdin.isTTY && p
 
 export async function viewTraceInteractively(trace: RunTrace): Promise<void> {
   const { stdin, stdout } = process;
-  const way = new TraceWalk(trace);
+  const way = new TraceViewer(trace);
   const draw = (): void => {
     const lines = way.screen({ width: stdout.columns, height: stdout.rows });
     stdout.write(FROM_TOP + lines.map((line) => line + REST_OF_LINE).join('\n') + REST_OF_SCREEN);

@@ -2,14 +2,14 @@
 import { readFile } from 'node:fs/promises';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { loadRaftRules } from '#src/host/rules-module.ts';
-import { playedBy } from '#src/lab/campaign.ts';
+import { worldAndVariantOf } from '#src/lab/campaign.ts';
 import type { Experiment, Run } from '#src/lab/experiment.ts';
-import type { Results } from '#src/lab/results.ts';
+import type { ExperimentResults } from '#src/lab/results.ts';
 import type { SimGroup } from '#src/lab/sim/consensus/group.ts';
 import type { ConsensusCase } from '#src/lab/sim/consensus/run.ts';
-import { Recorder, type Window } from '#src/lab/sim/lab/recorder.ts';
-import { tracePage } from '#src/lab/trace-page.ts';
-import { type RunTrace, traceText } from '#src/lab/trace.ts';
+import { RunTraceRecorder, type TraceTimeWindow } from '#src/lab/sim/lab/recorder.ts';
+import { renderTracePage } from '#src/lab/trace-page.ts';
+import { formatRunTrace, type RunTrace } from '#src/lab/trace.ts';
 import { outputFlags, writeCommandOutputs } from '../output-flags.ts';
 import { parseConsensusCase, runConsensusCaseWithRules } from '../sim/consensus.ts';
 import { integerFlag, type ParsedFlags, readFlags, textFlag, UsageError } from '../usage.ts';
@@ -46,11 +46,11 @@ export async function traceCommand(args: string[]): Promise<number> {
     ? await fromFile(path, flags)
     : await ofExperiment(path, await loadExperimentFile(path), flags);
   if (outputs.length > 0) {
-    const texts = { html: () => tracePage(trace), json: () => `${JSON.stringify(trace)}\n` };
+    const texts = { html: () => renderTracePage(trace), json: () => `${JSON.stringify(trace)}\n` };
     return (await writeCommandOutputs(outputs, texts)) ? 0 : 1;
   }
   if (canViewTraceInteractively()) await viewTraceInteractively(trace);
-  else console.log(traceText(trace));
+  else console.log(formatRunTrace(trace));
   return 0;
 }
 
@@ -64,7 +64,7 @@ interface Recorded {
  * Returns the trace for the requested time window. If none is requested and the run failed, the run is replayed to show
  * the time just before the failure.
  */
-async function shown(flags: ParsedFlags, play: (window: Window) => Promise<Recorded>): Promise<RunTrace> {
+async function shown(flags: ParsedFlags, play: (window: TraceTimeWindow) => Promise<Recorded>): Promise<RunTrace> {
   const fromMs = integerFlag(flags, 'from', 0, { min: -DAY_MS, max: DAY_MS });
   const toMs = integerFlag(flags, 'to', fromMs + SHOWN_MS, { min: fromMs, max: DAY_MS });
   const { trace, failedMs } = await play({ fromMs, toMs });
@@ -75,7 +75,7 @@ async function shown(flags: ParsedFlags, play: (window: Window) => Promise<Recor
 
 /** Reads a recorded trace, the results of an experiment, or a case from those results or from `sim --shrink`. */
 async function fromFile(path: string, flags: ParsedFlags): Promise<RunTrace> {
-  let found: (Partial<RunTrace> & Partial<Results>) | null;
+  let found: (Partial<RunTrace> & Partial<ExperimentResults>) | null;
   try {
     found = JSON.parse(await readFile(path, 'utf8')) as typeof found;
   } catch (error) {
@@ -100,10 +100,10 @@ async function ofCase(path: string, found: unknown, flags: ParsedFlags): Promise
 async function ofHunt(path: string, played: ConsensusCase, flags: ParsedFlags): Promise<RunTrace> {
   return shown(flags, async (window) => {
     const rules = await loadRaftRules(played.rules);
-    let recorder: Recorder | undefined;
+    let recorder: RunTraceRecorder | undefined;
     let nowMs = 0;
     const { violations } = await runConsensusCaseWithRules(played, rules, (group) => {
-      recorder = new Recorder(group, { window, zeroMs: 0 });
+      recorder = new RunTraceRecorder(group, { window, zeroMs: 0 });
       return () => {
         nowMs = group.world.nowMs();
         recorder?.look();
@@ -122,7 +122,7 @@ async function ofExperiment(path: string, experiment: Experiment, flags: ParsedF
   const variant = variants.find((one) => one.name === wanted);
   if (variant === undefined)
     throw new UsageError(`--variant is '${wanted}'; it must be one of ${variants.map((one) => one.name).join(', ')}`);
-  const { world } = playedBy(experiment, variant);
+  const { world } = worldAndVariantOf(experiment, variant);
   if (world.tier !== 'consensus') throw new UsageError(`${path} plays whole nodes; lab trace shows 'tier: consensus'`);
   const seed = integerFlag(flags, 'seed', seeds.first, { min: 0, max: 2 ** 31 });
   return ofRun(`${name}, ${variant.name}, seed ${seed}`, { world, variant, seed }, flags);
@@ -132,10 +132,10 @@ async function ofRun(title: string, run: Run, flags: ParsedFlags): Promise<RunTr
   const { world } = run;
   const player = new ExperimentRunner();
   return shown(flags, async (window) => {
-    let recorder: Recorder | undefined;
+    let recorder: RunTraceRecorder | undefined;
     let nowMs = 0;
     const { ending, why } = await player.play(run, (group: SimGroup, faults) => {
-      recorder = new Recorder(group, { window, zeroMs: world.warmupMs });
+      recorder = new RunTraceRecorder(group, { window, zeroMs: world.warmupMs });
       faults.onFault = (text) => recorder?.fault(text);
       return () => {
         nowMs = group.world.nowMs() - world.warmupMs;

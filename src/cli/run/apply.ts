@@ -1,7 +1,7 @@
 /** Applies the initial manifests of a throw-away cluster. */
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import { Discovery } from '#src/lab/controllers/discovery.ts';
-import { applyRequest } from '#src/lab/controllers/manifests.ts';
+import { ResourceDiscovery } from '#src/lab/controllers/discovery.ts';
+import { serverSideApplyRequest } from '#src/lab/controllers/manifests.ts';
 import type { TestClusterManifest } from './options.ts';
 import type { StartedCluster } from './started-cluster.ts';
 
@@ -23,11 +23,11 @@ export async function applyInitialManifests(
   api: StartedCluster['api'],
   manifests: readonly TestClusterManifest[],
 ): Promise<void> {
-  const discovery = new Discovery({ remedy: 'check the name, or apply its definition too' });
+  const discovery = new ResourceDiscovery({ remedy: 'check the name, or apply its definition too' });
   for (const { object, origin } of manifests.toSorted((a, b) => rankOf(a) - rankOf(b))) {
     try {
       const resource = await discovery.find(api, object.kind ?? '', object.apiVersion);
-      const { code, body } = await api.send(...applyRequest(object, resource, 'kontiki-run'));
+      const { code, body } = await api.send(...serverSideApplyRequest(object, resource, 'kontiki-run'));
       if (code >= 300) throw new Error((body as { message?: string }).message);
     } catch (error) {
       const message = `${origin}: ${object.kind}/${object.metadata?.name} cannot be applied: ${errorMessageOf(error)}`;

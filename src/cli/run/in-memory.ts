@@ -13,7 +13,7 @@ import { createRandom } from '#src/drivers/random.ts';
 import { findProgramCommit } from '#src/host/commit.ts';
 import { explainTexts } from '#src/host/explain-texts.ts';
 import { readManifests } from '#src/host/manifests.ts';
-import { type Listener, PretendedNodes, type Seen } from '#src/lab/controllers/pretended-nodes.ts';
+import { FakeNodes, type ObservedObject, type ObservedObjectListener } from '#src/lab/controllers/pretended-nodes.ts';
 import { startMemoryCluster } from '#src/node/memory-cluster/memory-cluster.ts';
 import type { TestClusterOptions } from './options.ts';
 import { connectToTestCluster, type StartedCluster } from './started-cluster.ts';
@@ -42,17 +42,17 @@ async function pretendNodes(
   api: StartedCluster['api'],
   { count, cache, log }: { count: number; cache: ServerCache; log: Log },
 ): Promise<void> {
-  const objects = new Map<string, Seen>();
-  const listeners = new Set<Listener<Seen>>();
+  const objects = new Map<string, ObservedObject>();
+  const listeners = new Set<ObservedObjectListener<ObservedObject>>();
   const pods = cache.whole<Pod>(PODS);
   pods.onChange((type, changed) => {
-    const pod = { ...changed, kind: 'Pod' } as Seen;
+    const pod = { ...changed, kind: 'Pod' } as ObservedObject;
     if (type === 'DELETED') objects.delete(pod.metadata.uid);
     else objects.set(pod.metadata.uid, pod);
     for (const listener of listeners) listener(pod, type === 'DELETED');
   });
   pods.start();
-  const nodes = new PretendedNodes({ ...api, objects, listeners }, (error) =>
+  const nodes = new FakeNodes({ ...api, objects, listeners }, (error) =>
     log.warn('a pretended node failed to report', { error: errorMessageOf(error) }),
   );
   for (const name of await nodes.addNumbered(count))

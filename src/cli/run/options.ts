@@ -7,7 +7,7 @@ import { isRecord } from '#src/base/is-record.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
 import { manifestFilesIn, readTextFile } from '#src/host/user-files.ts';
-import { missingFieldsOf, objectsIn } from '#src/lab/controllers/manifests.ts';
+import { extractManifestObjects, missingManifestFields } from '#src/lab/controllers/manifests.ts';
 import { SWITCHABLE } from '#src/node/memory-cluster/memory-cluster.ts';
 
 const NAMES = ['apply', 'nodes', 'pods', 'without', 'only', 'log'];
@@ -85,12 +85,12 @@ function manifestsOf(item: unknown, at: number): TestClusterManifest[] {
 }
 
 function checked(documents: readonly unknown[], origin: string): TestClusterManifest[] {
-  return objectsIn(documents).map((object, at) => {
+  return extractManifestObjects(documents).map((object, at) => {
     if (/(^|\/)kustomization\.ya?ml$/.test(origin))
       throw wrong(
         `apply ${origin} is a kustomization; name the folder with the manifests, or the output of 'kubectl kustomize'`,
       );
-    const missing = missingFieldsOf(object);
+    const missing = missingManifestFields(object);
     if (missing.length > 0) throw wrong(`apply ${origin}: manifest ${at + 1} needs ${missing.join(', ')}`);
     return { object, origin };
   });

@@ -4,14 +4,14 @@ import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import {
   type ConsensusCase,
   type ConsensusResult,
-  drawCase,
+  drawConsensusCase,
+  type GroupRunObserver,
   runConsensus,
-  type Watcher,
 } from '#src/lab/sim/consensus/run.ts';
-import { withPresentNames } from '#src/lab/sim/consensus/faults.ts';
+import { withCurrentFaultNames } from '#src/lab/sim/consensus/faults.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { loadRaftRules } from '#src/host/rules-module.ts';
-import { shrink } from '#src/lab/sim/consensus/shrink.ts';
+import { shrinkConsensusCase } from '#src/lab/sim/consensus/shrink.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { loadConsensusCore } from './cores.ts';
 import { createSimHost } from './event-loop.ts';
@@ -68,7 +68,7 @@ export async function shrinkSeed(
     return 0;
   }
   console.log(`seed ${seed}: ${failed.violations[0]?.kind}`);
-  const found = await shrink({
+  const found = await shrinkConsensusCase({
     failed,
     run: runConsensusCase,
     runsMax: shrinkRunsMax,
@@ -94,7 +94,7 @@ export async function runConsensusCase(run: ConsensusCase): Promise<ConsensusRes
 export async function runConsensusCaseWithRules(
   run: ConsensusCase,
   rules: Partial<RaftRules> | undefined,
-  watch?: Watcher,
+  watch?: GroupRunObserver,
 ): Promise<ConsensusResult> {
   const host = createSimHost();
   try {
@@ -105,7 +105,7 @@ export async function runConsensusCaseWithRules(
 }
 
 function caseOf(seed: number, { profile, nodes, mutation, core }: SimOptions): ConsensusCase {
-  const drawn = drawCase({ seed, profile, nodes, mutations: mutation === 'none' ? [] : [mutation] });
+  const drawn = drawConsensusCase({ seed, profile, nodes, mutations: mutation === 'none' ? [] : [mutation] });
   return core === undefined ? drawn : { ...drawn, core };
 }
 
@@ -146,7 +146,7 @@ export function parseConsensusCase(read: unknown, name: string): ConsensusCase {
     return type === 'object' ? !isObject(value) : typeof value !== type;
   });
   if (wrong !== undefined) throw new UsageError(`${name}: 'knobs.${wrong[0]}' is required and must be ${wrong[1]}`);
-  return withPresentNames(found as ConsensusCase);
+  return withCurrentFaultNames(found as ConsensusCase);
 }
 
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;

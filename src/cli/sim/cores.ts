@@ -12,21 +12,21 @@ import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { UnloadedClock } from '#src/drivers/system/unloaded-clock.ts';
 import { loadFreshModuleExport } from '#src/host/rules-module.ts';
-import type { CoreChoice } from '#src/lab/experiment.ts';
+import type { ConsensusCoreChoice } from '#src/lab/experiment.ts';
 import type { Core, CoreMaker, Start, Work } from '#src/lab/sim/cores/core.ts';
-import { kontikiCore, type Pace } from '#src/lab/sim/cores/kontiki.ts';
+import { type CoreTiming, createKontikiCoreMaker } from '#src/lab/sim/cores/kontiki.ts';
 import { UsageError } from '../usage.ts';
 
 export const BUILT_IN_CORE_NAME = 'kontiki';
-const PACE: Pace = { tickMs: 10, electionMs: 250, heartbeatMs: 50 };
+const PACE: CoreTiming = { tickMs: 10, electionMs: 250, heartbeatMs: 50 };
 
 /** Loads the chosen consensus implementation. Faults: LAB_RULES if the module cannot be loaded. */
 export async function loadConsensusCore(
-  choice: CoreChoice | undefined,
-  { pace = PACE, rules }: { pace?: Pace; rules?: Partial<RaftRules> | undefined } = {},
+  choice: ConsensusCoreChoice | undefined,
+  { pace = PACE, rules }: { pace?: CoreTiming; rules?: Partial<RaftRules> | undefined } = {},
 ): Promise<CoreMaker | undefined> {
   if (choice === undefined) return undefined;
-  if (choice === BUILT_IN_CORE_NAME) return kontikiCore(pace, rules);
+  if (choice === BUILT_IN_CORE_NAME) return createKontikiCoreMaker(pace, rules);
   if (typeof choice !== 'string') return { make: (start) => new ProgramCore(choice.run, start) };
   const make = await loadFreshModuleExport(choice);
   if (typeof make === 'function') return { make: make as CoreMaker['make'] };
@@ -37,7 +37,7 @@ export async function loadConsensusCore(
  * Parses a core argument such as `kontiki`, `./core.ts` or `python3 raft.py`. Faults: UsageError if the module does not
  * exist.
  */
-export function parseCoreChoice(given: string): CoreChoice {
+export function parseCoreChoice(given: string): ConsensusCoreChoice {
   if (given === BUILT_IN_CORE_NAME) return BUILT_IN_CORE_NAME;
   const run = given.split(' ').filter((word) => word !== '');
   const [path = ''] = run;

@@ -1,7 +1,7 @@
 /** `kontiki sim --mutants`: plants each known bug in turn and measures how long the simulator needs to find it. */
 import { REPLICA_MUTATIONS, type ReplicaMutation } from '#src/consensus/replica/replica.ts';
-import { drawCase } from '#src/lab/sim/consensus/run.ts';
-import type { Profile } from '#src/lab/sim/faults.ts';
+import { drawConsensusCase } from '#src/lab/sim/consensus/run.ts';
+import type { FaultProfile } from '#src/lab/sim/faults.ts';
 import { runConsensusCase } from './consensus.ts';
 
 interface MutantFound {
@@ -12,7 +12,7 @@ interface MutantFound {
   seconds: number;
   /** The seed that exposed the bug. */
   seed: number | undefined;
-  profile: Profile | undefined;
+  profile: FaultProfile | undefined;
   violation: string;
 }
 
@@ -39,16 +39,16 @@ export async function findPlantedBugs(options: {
       const startedMs = cpuMs();
       let found: MutantFound | undefined;
       while (found === undefined && cpuMs() - startedMs < shareMs && performance.now() < endMs) {
-        const profile: Profile = spent.at % 3 === 0 ? 'flaky' : 'hostile';
+        const profile: FaultProfile = spent.at % 3 === 0 ? 'flaky' : 'hostile';
         const { violations } = await runConsensusCase(
-          drawCase({ seed: spent.at, profile, safetyMs: huntMs, mutations: [mutation] }),
+          drawConsensusCase({ seed: spent.at, profile, safetyMs: huntMs, mutations: [mutation] }),
         );
         spent.at += 1;
         const [first] = violations;
         if (first === undefined) continue;
         // Rerun without the planted bug: a seed that still fails has found a real bug.
         const { violations: baseline } = await runConsensusCase(
-          drawCase({ seed: spent.at - 1, profile, safetyMs: huntMs }),
+          drawConsensusCase({ seed: spent.at - 1, profile, safetyMs: huntMs }),
         );
         if (baseline[0] !== undefined) {
           console.log(

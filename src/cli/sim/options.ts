@@ -1,15 +1,15 @@
 /** The options that `kontiki sim` applies to each seed. */
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
-import type { CoreChoice } from '#src/lab/experiment.ts';
-import type { Profile } from '#src/lab/sim/faults.ts';
-import type { SiteMistake } from '#src/lab/sim/sites/mistakes.ts';
+import type { ConsensusCoreChoice } from '#src/lab/experiment.ts';
+import type { FaultProfile } from '#src/lab/sim/faults.ts';
+import type { PlantedSiteBug } from '#src/lab/sim/sites/mistakes.ts';
 
 export const SIM_TIERS = ['nodes', 'consensus', 'federation'] as const;
 
 /** The options for one seed. */
 export interface SimOptions {
   tier: (typeof SIM_TIERS)[number];
-  profile: Profile;
+  profile: FaultProfile;
   /**
    * The number of nodes. If undefined, the `nodes` tier uses three and the other tiers derive the number from the seed.
    */
@@ -18,9 +18,9 @@ export interface SimOptions {
   writes: number;
   mutation: ReplicaMutation | 'none';
   /** A user-written protocol that replaces Kontiki's replicas. Only for the `consensus` tier. */
-  core?: CoreChoice;
+  core?: ConsensusCoreChoice;
   /** The bug to plant in the `federation` tier. */
-  mistake?: SiteMistake | undefined;
+  mistake?: PlantedSiteBug | undefined;
   /** Whether to print the events of the run. Only for the `federation` tier. */
   story?: boolean;
 }

@@ -1,17 +1,25 @@
 /** Reads the case that `kontiki sim --search` has saved. */
 import { readFile } from 'node:fs/promises';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { checkCase, fields, listOf, maybe, oneOf, text, type Rule } from '#src/lab/sim/search/case-fields.ts';
-import type { Case } from '#src/lab/sim/search/world.ts';
+import {
+  validateSavedCase,
+  objectRule,
+  listRule,
+  optionalRule,
+  enumRule,
+  stringRule,
+  type CaseValidator,
+} from '#src/lab/sim/search/case-fields.ts';
+import type { SearchCase } from '#src/lab/sim/search/world.ts';
 import { UsageError } from '../usage.ts';
 import { SEARCH_WORLDS, type CodeUnderTest } from './worlds.ts';
 
-const core: Rule = (value, place) =>
-  (typeof value === 'object' ? fields({ run: listOf(text, 1) }) : text)(value, place);
+const core: CaseValidator = (value, place) =>
+  (typeof value === 'object' ? objectRule({ run: listRule(stringRule, 1) }) : stringRule)(value, place);
 
 /** Reads and validates a saved case. Faults: UsageError that names the invalid field. */
-export async function readSavedSearchCase(path: string): Promise<Case & { code: CodeUnderTest }> {
-  let read: Partial<Case & { code: CodeUnderTest }> | null;
+export async function readSavedSearchCase(path: string): Promise<SearchCase & { code: CodeUnderTest }> {
+  let read: Partial<SearchCase & { code: CodeUnderTest }> | null;
   try {
     read = JSON.parse(await readFile(path, 'utf8')) as typeof read;
   } catch (error) {
@@ -19,11 +27,11 @@ export async function readSavedSearchCase(path: string): Promise<Case & { code: 
   }
   const { world, setup, steps, code = {} } = read ?? {};
   try {
-    oneOf(Object.keys(SEARCH_WORLDS))(world, 'world');
+    enumRule(Object.keys(SEARCH_WORLDS))(world, 'world');
     const { cases, mutations, takes } = SEARCH_WORLDS[world!]!;
-    const parts = takes.map((part) => [part, maybe(part === 'core' ? core : text)] as const);
-    fields({ mutation: maybe(oneOf(mutations)), ...Object.fromEntries(parts) })(code, 'code');
-    checkCase(cases, { setup, steps });
+    const parts = takes.map((part) => [part, optionalRule(part === 'core' ? core : stringRule)] as const);
+    objectRule({ mutation: optionalRule(enumRule(mutations)), ...Object.fromEntries(parts) })(code, 'code');
+    validateSavedCase(cases, { setup, steps });
   } catch (error) {
     throw new UsageError(`--replay ${path} is no case of --search: ${errorMessageOf(error)}`);
   }

@@ -6,9 +6,15 @@
 import { resolve } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
-import { shrunk, storyOf } from '#src/lab/sim/search/finding.ts';
-import { search, searchAll, type Outcome, type Searched, type SearchOptions } from '#src/lab/sim/search/search.ts';
-import type { Finding, World } from '#src/lab/sim/search/world.ts';
+import { describeSearchCase, shrinkSearchFinding } from '#src/lab/sim/search/finding.ts';
+import {
+  searchWorldsGuided,
+  searchWorldsExhaustively,
+  type SimSearchOutcome,
+  type WorldSearchStats,
+  type SimSearchOptions,
+} from '#src/lab/sim/search/search.ts';
+import type { SearchFinding, SearchWorld } from '#src/lab/sim/search/world.ts';
 import { outputFlags } from '../output-flags.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { choiceFlag, integerFlag, type ParsedFlags, quoteShellWord, textFlag, UsageError } from '../usage.ts';
@@ -93,8 +99,8 @@ async function searchWorlds(flags: ParsedFlags, code: CodeUnderTest): Promise<nu
     throw new UsageError(
       `--exhaustive needs a world with small bounds, and ${names.join(', ')} has none; leave it out`,
     );
-  const { searched, finding, isInterrupted }: Outcome & { isInterrupted?: boolean } = isExhaustive
-    ? searchAll(worlds, { seconds, usedSeconds: usedCpuSeconds })
+  const { searched, finding, isInterrupted }: SimSearchOutcome & { isInterrupted?: boolean } = isExhaustive
+    ? searchWorldsExhaustively(worlds, { seconds, usedSeconds: usedCpuSeconds })
     : await searchUntilInterrupt(worlds, {
         seed,
         seconds,
@@ -124,14 +130,17 @@ async function searchWorlds(flags: ParsedFlags, code: CodeUnderTest): Promise<nu
 
 /** Runs the search. The first Ctrl-C stops it as if its time were up; the second one exits the process. */
 async function searchUntilInterrupt(
-  worlds: readonly World[],
-  options: SearchOptions,
-): Promise<Outcome & { isInterrupted: boolean }> {
+  worlds: readonly SearchWorld[],
+  options: SimSearchOptions,
+): Promise<SimSearchOutcome & { isInterrupted: boolean }> {
   const stop = new AbortController();
   const interrupt = (): void => stop.abort();
   process.once('SIGINT', interrupt);
   try {
-    return { ...(await search(worlds, { ...options, signal: stop.signal })), isInterrupted: stop.signal.aborted };
+    return {
+      ...(await searchWorldsGuided(worlds, { ...options, signal: stop.signal })),
+      isInterrupted: stop.signal.aborted,
+    };
   } finally {
     process.off('SIGINT', interrupt);
   }
@@ -193,7 +202,7 @@ function worldsOf(flags: ParsedFlags, code: CodeUnderTest): string[] {
  * Loads the worlds. A module that cannot be loaded is reported as bad input, because exit code 1 would look like a
  * finding.
  */
-async function loaded(names: readonly string[], code: CodeUnderTest): Promise<World[]> {
+async function loaded(names: readonly string[], code: CodeUnderTest): Promise<SearchWorld[]> {
   try {
     return await Promise.all(names.map((name) => loadWorld(name, code)));
   } catch (error) {
@@ -201,7 +210,9 @@ async function loaded(names: readonly string[], code: CodeUnderTest): Promise<Wo
   }
 }
 
-function progress(print: ((line: string) => void) | undefined): (searched: readonly Searched[]) => Promise<void> {
+function progress(
+  print: ((line: string) => void) | undefined,
+): (searched: readonly WorldSearchStats[]) => Promise<void> {
   let nextSeconds = usedCpuSeconds() + PROGRESS_SECONDS;
   return async (searched) => {
     await setImmediate();
@@ -215,7 +226,7 @@ function progress(print: ((line: string) => void) | undefined): (searched: reado
 
 const count = (value: number): string => Math.round(value).toLocaleString('en-US');
 
-function lineOf({ world, coverage, seconds, bounds }: Searched): string {
+function lineOf({ world, coverage, seconds, bounds }: WorldSearchStats): string {
   const { states, situations, setups, marksReached } = coverage;
   const pace = `${count(states)} states in ${seconds.toFixed(1)} s (${count(states / Math.max(seconds, 0.001))} a second)`;
   if (bounds !== undefined)
@@ -224,28 +235,28 @@ function lineOf({ world, coverage, seconds, bounds }: Searched): string {
   return `${world.name}: ${pace}, ${count(situations)} situations in ${count(setups)} setups${marks}`;
 }
 
-function figuresOf({ world, coverage, seconds, bounds }: Searched): object {
+function figuresOf({ world, coverage, seconds, bounds }: WorldSearchStats): object {
   const { states, situations, setups, marksMissed: missed } = coverage;
   return { world: world.name, seconds, states, situations, setups, marksMissed: missed, bounds };
 }
 
 /** Returns the coverage marks that no world has reached. */
-function marksMissed(searched: readonly Searched[]): string[] {
+function marksMissed(searched: readonly WorldSearchStats[]): string[] {
   const reached = new Set(searched.flatMap(({ coverage }) => coverage.marksReached));
   return [...new Set(searched.flatMap(({ world }) => world.marks))].filter((mark) => !reached.has(mark));
 }
 
 /** Shrinks and prints a finding. Returns the case to save. */
 async function shrinkAndPrint(
-  world: World,
-  found: Finding,
+  world: SearchWorld,
+  found: SearchFinding,
   { seconds, print }: { seconds: number; print: (line: string) => void },
-): Promise<Finding> {
+): Promise<SearchFinding> {
   print(`found after ${found.steps.length} steps: ${found.broken.message.split('\n')[0]}`);
   const endSeconds = usedCpuSeconds() + Math.min(SHRINK_SECONDS_MAX, Math.max(SHRINK_SECONDS_MIN, seconds));
-  const smaller = await shrunk(world, found, () => usedCpuSeconds() > endSeconds);
+  const smaller = await shrinkSearchFinding(world, found, () => usedCpuSeconds() > endSeconds);
   if (smaller === undefined) print('✘ the same steps do not break it again: the code under test is not deterministic');
-  else print((await storyOf(world, smaller)).lines.join('\n'));
+  else print((await describeSearchCase(world, smaller)).lines.join('\n'));
   return smaller ?? found;
 }
 
@@ -261,7 +272,7 @@ async function replayFile(path: string, given: CodeUnderTest): Promise<number> {
   }
   return runWithWatchdog(modulesOf(code), async () => {
     const [world] = await loaded([saved.world], code);
-    const { lines, broken } = await storyOf(world!, saved).catch((error: unknown) => {
+    const { lines, broken } = await describeSearchCase(world!, saved).catch((error: unknown) => {
       throw new UsageError(
         `--replay ${path} has a setup or step that the world '${saved.world}' cannot play: ${errorMessageOf(error)}`,
       );
@@ -283,7 +294,7 @@ async function huntMutants(
       { mutation },
     );
     const beganSeconds = usedCpuSeconds();
-    const { finding } = await search(worlds, {
+    const { finding } = await searchWorldsGuided(worlds, {
       seed,
       seconds,
       usedSeconds: usedCpuSeconds,
@@ -291,7 +302,7 @@ async function huntMutants(
     });
     const took = usedCpuSeconds() - beganSeconds;
     // A case that also fails without the planted bug does not count as finding it.
-    const plain = finding && (await storyOf(await SEARCH_WORLDS[finding.world]!.load({}), finding)).broken;
+    const plain = finding && (await describeSearchCase(await SEARCH_WORLDS[finding.world]!.load({}), finding)).broken;
     const found = finding !== undefined && plain === undefined;
     const what = plain ? `fails without the mistake: ${plain.message}` : (finding?.broken.message ?? 'not found');
     table.push({ mutation, found, seconds: took, world: finding?.world, violation: what });

@@ -7,10 +7,10 @@
  */
 import { REPLICA_MUTATIONS, type ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { readFederationKinds } from '#src/host/manifests.ts';
-import { profiles } from '#src/lab/sim/faults.ts';
-import { isSiteMistake, SITE_MISTAKES } from '#src/lab/sim/sites/mistakes.ts';
-import { runSites, type SitesResult } from '#src/lab/sim/sites/run.ts';
-import { marksMissed } from '#src/lab/sim/state-checks.ts';
+import { faultProfiles } from '#src/lab/sim/faults.ts';
+import { isPlantedSiteBug, PLANTED_SITE_BUGS } from '#src/lab/sim/sites/mistakes.ts';
+import { runSitesSimulation, type SitesResult } from '#src/lab/sim/sites/run.ts';
+import { missedCoverageMarks } from '#src/lab/sim/state-checks.ts';
 import { outputFlags } from '../output-flags.ts';
 import { KONTIKI_INVOCATION } from '../self.ts';
 import { choiceFlag, integerFlag, type ParsedFlags, readFlags, textFlag, UsageError } from '../usage.ts';
@@ -22,7 +22,7 @@ import { SIM_TIERS, type SimOptions } from './options.ts';
 import { hasSearchFlags, SEARCH_FLAGS, searchCommand } from './search.ts';
 import { addSeedToTotals, emptyTotals, type SeedOutcome, printTotals, type SeedTotals } from './totals.ts';
 
-const mutations: readonly string[] = ['none', ...REPLICA_MUTATIONS, ...Object.keys(SITE_MISTAKES)];
+const mutations: readonly string[] = ['none', ...REPLICA_MUTATIONS, ...Object.keys(PLANTED_SITE_BUGS)];
 
 /** The maximum number of nodes in each cluster of a simulated federation. */
 const CLUSTER_NODES_MAX = 5;
@@ -109,7 +109,7 @@ export async function simCommand(args: string[]): Promise<number> {
   }
   const totals = await runSeeds(flags, { wanted, seed, minutes, silent: isStdout });
   if (isStdout) await write(totals);
-  const missed = marksMissed(Object.keys(totals.marks));
+  const missed = missedCoverageMarks(Object.keys(totals.marks));
   if (flags.values['coverage'] === true) {
     for (const [mark, times] of Object.entries(totals.marks).sort(([a], [b]) => (a < b ? -1 : 1)))
       console.log(`  ${times} × ${mark}`);
@@ -151,11 +151,11 @@ function wantedOf(flags: ParsedFlags): SimOptions {
   const nodes = integerFlag(flags, 'nodes', 0, { min: 0, max: 9 });
   return {
     tier: choiceFlag(flags, 'tier', 'nodes', SIM_TIERS),
-    profile: choiceFlag(flags, 'profile', 'flaky', profiles),
+    profile: choiceFlag(flags, 'profile', 'flaky', faultProfiles),
     nodes: nodes === 0 ? undefined : nodes,
     ...(flags.values['core'] === undefined ? {} : { core: parseCoreChoice(textFlag(flags, 'core', '')) }),
     writes: integerFlag(flags, 'writes', 200, { min: 1, max: 1_000_000 }),
-    ...(isSiteMistake(planted)
+    ...(isPlantedSiteBug(planted)
       ? { mutation: 'none', mistake: planted }
       : { mutation: planted as ReplicaMutation | 'none' }),
     ...(flags.values['story'] === true ? { story: true } : {}),
@@ -193,7 +193,7 @@ async function runFederationSeed(seed: number, wanted: SimOptions): Promise<Seed
   const federationKinds = await readFederationKinds();
   const mutations = mutation === 'none' ? [] : [mutation];
   const result = await runAsyncSimulation((settle) =>
-    runSites({ seed, profile, nodes, mutations, mistake, federationKinds, settle }),
+    runSitesSimulation({ seed, profile, nodes, mutations, mistake, federationKinds, settle }),
   );
   const { virtualMs, events, edits, leaderChanges, faultsByKind, violations, traceHash } = result;
   return {

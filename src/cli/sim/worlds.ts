@@ -5,23 +5,28 @@ import { pathToFileURL } from 'node:url';
 import { RAFT_MUTATIONS } from '#src/consensus/raft/raft.ts';
 import { REPLICA_MUTATIONS } from '#src/consensus/replica/replica.ts';
 import { loadRaftRules } from '#src/host/rules-module.ts';
-import type { CoreChoice } from '#src/lab/experiment.ts';
-import type { CaseRules } from '#src/lab/sim/search/case-fields.ts';
-import { CORE_CASES, FEDERATION_CASES, REPLICAS_CASES, VOLUME_CASES } from '#src/lab/sim/search/cases.ts';
-import type { CoreCode } from '#src/lab/sim/search/core/blueprints.ts';
-import { coreWorld } from '#src/lab/sim/search/core/world.ts';
+import type { ConsensusCoreChoice } from '#src/lab/experiment.ts';
+import type { SavedCaseSchema } from '#src/lab/sim/search/case-fields.ts';
+import {
+  CORE_CASE_SCHEMA,
+  FEDERATION_CASE_SCHEMA,
+  REPLICAS_CASE_SCHEMA,
+  VOLUME_CASE_SCHEMA,
+} from '#src/lab/sim/search/cases.ts';
+import type { RaftCodeUnderTest } from '#src/lab/sim/search/core/blueprints.ts';
+import { createCoreSearchWorld } from '#src/lab/sim/search/core/world.ts';
 import { FEDERATION_MUTATIONS } from '#src/lab/sim/search/federation/mistakes.ts';
-import { federationWorld } from '#src/lab/sim/search/federation/world.ts';
-import { LOG_CASES, logWorld } from '#src/lab/sim/search/log/world.ts';
-import { replicasWorld } from '#src/lab/sim/search/replicas.ts';
-import { casesWithKinds, withKinds } from '#src/lab/sim/search/kinds.ts';
-import { processWorld } from '#src/lab/sim/volumes/process/run.ts';
-import { PROCESS_CASES } from '#src/lab/sim/volumes/process/setup.ts';
-import { SHARED_CASES, sharedVolumeWorld } from '#src/lab/sim/volumes/shared/search.ts';
-import { STORE_CASES, storeWorld } from '#src/lab/sim/search/store/world.ts';
-import { volumeWorld } from '#src/lab/sim/search/volume.ts';
-import { WIRE_CASES, wireWorld } from '#src/lab/sim/search/wire/world.ts';
-import type { World } from '#src/lab/sim/search/world.ts';
+import { createFederationSearchWorld } from '#src/lab/sim/search/federation/world.ts';
+import { createLogSearchWorld, LOG_CASE_SCHEMA } from '#src/lab/sim/search/log/world.ts';
+import { createReplicasSearchWorld } from '#src/lab/sim/search/replicas.ts';
+import { combineCaseSchemas, combineSearchWorlds } from '#src/lab/sim/search/kinds.ts';
+import { createVolumeProcessWorld } from '#src/lab/sim/volumes/process/run.ts';
+import { VOLUME_PROCESS_CASE_SCHEMA } from '#src/lab/sim/volumes/process/setup.ts';
+import { createSharedVolumeWorld, SHARED_VOLUME_CASE_SCHEMA } from '#src/lab/sim/volumes/shared/search.ts';
+import { STORE_CASE_SCHEMA, storeSearchWorld } from '#src/lab/sim/search/store/world.ts';
+import { createVolumeSearchWorld } from '#src/lab/sim/search/volume.ts';
+import { createWireSearchWorld, WIRE_CASE_SCHEMA } from '#src/lab/sim/search/wire/world.ts';
+import type { SearchWorld } from '#src/lab/sim/search/world.ts';
 import { VOLUME_MUTATIONS } from '#src/volumes/replication/safeguards.ts';
 import { UsageError } from '../usage.ts';
 import { loadConsensusCore } from './cores.ts';
@@ -33,7 +38,7 @@ export interface CodeUnderTest {
   mutation?: string | undefined;
   /** The path of a module with rules. */
   rules?: string | undefined;
-  core?: CoreChoice | undefined;
+  core?: ConsensusCoreChoice | undefined;
   /** The folder of an older release. */
   older?: string | undefined;
 }
@@ -45,8 +50,8 @@ interface Known {
   takes: readonly (keyof CodeUnderTest)[];
   /** The names of this world's setup kinds, which can be searched separately. */
   kinds?: readonly string[];
-  cases: CaseRules;
-  load(code: CodeUnderTest): Promise<World>;
+  cases: SavedCaseSchema;
+  load(code: CodeUnderTest): Promise<SearchWorld>;
 }
 
 const planted = <Name extends string>(all: readonly Name[], { mutation }: CodeUnderTest): Name[] =>
@@ -56,9 +61,9 @@ export const SEARCH_WORLDS: Readonly<Record<string, Known>> = {
   core: {
     mutations: RAFT_MUTATIONS,
     takes: ['rules', 'older'],
-    cases: CORE_CASES,
+    cases: CORE_CASE_SCHEMA,
     load: async (code) =>
-      coreWorld({
+      createCoreSearchWorld({
         mutations: planted(RAFT_MUTATIONS, code),
         rules: await loadRaftRules(code.rules),
         OlderRaft: await olderRaft(code.older),
@@ -67,39 +72,61 @@ export const SEARCH_WORLDS: Readonly<Record<string, Known>> = {
   replicas: {
     mutations: REPLICA_MUTATIONS,
     takes: ['rules', 'core'],
-    cases: REPLICAS_CASES,
+    cases: REPLICAS_CASE_SCHEMA,
     async load(code) {
       const rules = await loadRaftRules(code.rules);
       const core = await loadConsensusCore(code.core, { rules });
-      return replicasWorld({ createHost: createSimHost, mutations: planted(REPLICA_MUTATIONS, code), rules, core });
+      return createReplicasSearchWorld({
+        createHost: createSimHost,
+        mutations: planted(REPLICA_MUTATIONS, code),
+        rules,
+        core,
+      });
     },
   },
-  store: { mutations: [], takes: [], cases: STORE_CASES, load: () => Promise.resolve(storeWorld) },
-  log: { mutations: [], takes: [], cases: LOG_CASES, load: () => Promise.resolve(logWorld(createSimHost)) },
-  wire: { mutations: [], takes: [], cases: WIRE_CASES, load: () => Promise.resolve(wireWorld(createSimHost)) },
+  store: { mutations: [], takes: [], cases: STORE_CASE_SCHEMA, load: () => Promise.resolve(storeSearchWorld) },
+  log: {
+    mutations: [],
+    takes: [],
+    cases: LOG_CASE_SCHEMA,
+    load: () => Promise.resolve(createLogSearchWorld(createSimHost)),
+  },
+  wire: {
+    mutations: [],
+    takes: [],
+    cases: WIRE_CASE_SCHEMA,
+    load: () => Promise.resolve(createWireSearchWorld(createSimHost)),
+  },
   volume: {
     mutations: VOLUME_MUTATIONS,
     takes: [],
     kinds: ['replication', 'process', 'shared'],
-    cases: casesWithKinds(VOLUME_CASES, { process: PROCESS_CASES, shared: SHARED_CASES }),
+    cases: combineCaseSchemas(VOLUME_CASE_SCHEMA, {
+      process: VOLUME_PROCESS_CASE_SCHEMA,
+      shared: SHARED_VOLUME_CASE_SCHEMA,
+    }),
     load(code) {
       const [mutation] = planted(VOLUME_MUTATIONS, code);
       const kinds = {
-        process: { world: processWorld(createSimHost), weight: 0.6 },
-        shared: { world: sharedVolumeWorld(createSimHost), weight: 4 },
+        process: { world: createVolumeProcessWorld(createSimHost), weight: 0.6 },
+        shared: { world: createSharedVolumeWorld(createSimHost), weight: 4 },
       };
       // Only the replication setups have planted bugs.
       return Promise.resolve(
-        mutation === undefined ? withKinds('replication', volumeWorld(), kinds) : volumeWorld(mutation),
+        mutation === undefined
+          ? combineSearchWorlds('replication', createVolumeSearchWorld(), kinds)
+          : createVolumeSearchWorld(mutation),
       );
     },
   },
   federation: {
     mutations: FEDERATION_MUTATIONS,
     takes: [],
-    cases: FEDERATION_CASES,
+    cases: FEDERATION_CASE_SCHEMA,
     load: (code) =>
-      Promise.resolve(federationWorld({ createHost: createSimHost, mutation: planted(FEDERATION_MUTATIONS, code)[0] })),
+      Promise.resolve(
+        createFederationSearchWorld({ createHost: createSimHost, mutation: planted(FEDERATION_MUTATIONS, code)[0] }),
+      ),
   },
 };
 
@@ -110,7 +137,7 @@ export const WORLD_NAMES = Object.entries(SEARCH_WORLDS).flatMap(([name, { kinds
 ]);
 
 /** Loads a world with the given code under test. `name` must be one of WORLD_NAMES. */
-export async function loadWorld(name: string, code: CodeUnderTest): Promise<World> {
+export async function loadWorld(name: string, code: CodeUnderTest): Promise<SearchWorld> {
   const [whole = '', kind] = name.split('/');
   const world = await SEARCH_WORLDS[whole]!.load(code);
   return kind === undefined ? world : world.kinds![kind]!;
@@ -124,10 +151,10 @@ export function worldsFor(code: CodeUnderTest): string[] {
   return Object.keys(SEARCH_WORLDS).filter((name) => fits(SEARCH_WORLDS[name]!));
 }
 
-async function olderRaft(folder: string | undefined): Promise<CoreCode['OlderRaft']> {
+async function olderRaft(folder: string | undefined): Promise<RaftCodeUnderTest['OlderRaft']> {
   if (folder === undefined) return undefined;
   const path = join(folder, 'src/consensus/raft/raft.ts');
   if (!existsSync(path))
     throw new UsageError(`--older is '${folder}', and there is no ${path}; name a checkout of a release`);
-  return ((await import(pathToFileURL(path).href)) as { Raft: CoreCode['OlderRaft'] }).Raft;
+  return ((await import(pathToFileURL(path).href)) as { Raft: RaftCodeUnderTest['OlderRaft'] }).Raft;
 }

@@ -3,22 +3,28 @@
  * faults to build a reference, and then once for each fault at each injection point where the fault could matter. A run
  * that differs from the reference is a finding.
  * Owns: the order of the runs, and what counts as a finding.
- * Imports: base, api. Never: the API server, controllers, files, processes; the caller passes in a `Target`.
+ * Imports: base, api. Never: the API server, controllers, files, processes; the caller passes in a `ControllerLabTarget`.
  * Read next: stage.ts (the interface to the simulator or real processes), faults.ts (the injection points), injector.ts
  * (the faults), run.ts, reference.ts (the comparison), timing.ts, verdict.ts, read.ts.
  */
 import { Fault, isFault } from '#src/base/fault.ts';
-import type { Variant } from './experiment.ts';
-import { type PlannedFault, planFaults } from './faults.ts';
-import { mostPromisingFirst } from './ranking.ts';
-import { Reference } from './reference.ts';
-import { type Excuse, type Invariant, Run, type RunSetup, type Story } from './run.ts';
-import type { Target } from './stage.ts';
-import { Timing, type TimingSetup, type Waits } from './timing.ts';
-import type { Trace } from './trace.ts';
-import type { Finding, Verdict } from './verdict.ts';
+import type { ControllerVariant } from './experiment.ts';
+import { type PlannedControllerFault, planControllerFaults } from './faults.ts';
+import { rankPlannedFaults } from './ranking.ts';
+import { ReferenceRuns } from './reference.ts';
+import {
+  type ClusterInvariant,
+  ControllerRun,
+  type ControllerRunSetup,
+  type ControllerScenario,
+  type DifferenceFilter,
+} from './run.ts';
+import type { ControllerLabTarget } from './stage.ts';
+import { type RunWaitTimes, type TimingSetup, WaitTimeEstimator } from './timing.ts';
+import type { ControllerRunTrace } from './trace.ts';
+import type { ControllerFinding, ControllerVerdict } from './verdict.ts';
 
-export type { Finding, Verdict } from './verdict.ts';
+export type { ControllerFinding, ControllerVerdict } from './verdict.ts';
 
 /**
  * A random choice, such as a Pod's node, can happen to be the same in a few runs. So when runs are cheap, the first
@@ -31,38 +37,38 @@ const REFERENCES_BEFORE_A_FINDING = 12;
  */
 const ATTEMPTS_TO_REACH = 3;
 
-export interface Trial extends TimingSetup {
-  target: Target;
-  variant: Variant;
-  story: Story;
+export interface ControllerTrial extends TimingSetup {
+  target: ControllerLabTarget;
+  variant: ControllerVariant;
+  story: ControllerScenario;
   seed: number;
   references: number;
   runsMax: number;
-  invariants?: Readonly<Record<string, Invariant>>;
-  excuse?: Excuse;
+  invariants?: Readonly<Record<string, ClusterInvariant>>;
+  excuse?: DifferenceFilter;
   /** Selects the faults to run instead of the full plan, for a replay or a sample. */
-  choose?: (planned: PlannedFault[]) => PlannedFault[];
+  choose?: (planned: PlannedControllerFault[]) => PlannedControllerFault[];
   /** If set, the most promising injection points run first, and no run starts after this function returns true. */
   isTimeUp?: () => boolean;
   /** The signal with which the target aborts its runs. The verdict then contains the findings so far. */
   signal?: AbortSignal;
   onRun?: (progress: { done: number; planned: number }) => void;
-  onFinding?: (finding: Finding, steps: readonly string[]) => Promise<void>;
+  onFinding?: (finding: ControllerFinding, steps: readonly string[]) => Promise<void>;
 }
 
 /**
  * Runs a controller experiment and returns its verdict. Faults: LAB_STORY if the scenario fails without faults,
  * LAB_RUNS, and the target's faults.
  */
-export function examine(trial: Trial): Promise<Verdict> {
+export function runControllerTrial(trial: ControllerTrial): Promise<ControllerVerdict> {
   return new Examination(trial).play();
 }
 
-type Observations = Omit<Verdict, 'timing' | 'notPlayed' | 'leftOut' | 'disagreements' | 'references'>;
+type Observations = Omit<ControllerVerdict, 'timing' | 'notPlayed' | 'leftOut' | 'disagreements' | 'references'>;
 
 class Examination {
-  readonly #trial: Trial;
-  readonly #timing: Timing;
+  readonly #trial: ControllerTrial;
+  readonly #timing: WaitTimeEstimator;
   readonly #seen: Observations = {
     steps: [],
     writes: 0,
@@ -74,18 +80,18 @@ class Examination {
     excused: [],
   };
   /** The traces of the fault-free runs. */
-  readonly #traces: Trace[] = [];
-  #reference: Reference | undefined;
-  #planned: PlannedFault[] = [];
+  readonly #traces: ControllerRunTrace[] = [];
+  #reference: ReferenceRuns | undefined;
+  #planned: PlannedControllerFault[] = [];
   /** The categories of difference that persisted in a run with extended waits. */
   readonly #lasting = new Set<string>();
 
-  constructor(trial: Trial) {
+  constructor(trial: ControllerTrial) {
     this.#trial = trial;
-    this.#timing = new Timing(trial);
+    this.#timing = new WaitTimeEstimator(trial);
   }
 
-  async play(): Promise<Verdict> {
+  async play(): Promise<ControllerVerdict> {
     try {
       await this.#playAll();
     } catch (error) {
@@ -103,20 +109,20 @@ class Examination {
     const first = await this.#playReferences(references, target.isDeterministic ? undefined : patient);
     if (first === undefined) return;
     const places = { traces: first.traces.slice(0, references), names: first.names };
-    const planned = choose(planFaults(places, variant.faults));
+    const planned = choose(planControllerFaults(places, variant.faults));
     if (planned.length > runsMax) {
       const message = `the story has ${planned.length} places for faults, and runsMax is ${runsMax}; raise it, name fewer 'faults' or shorten the story`;
       throw new Fault('LAB_RUNS', message, 'never');
     }
     this.#planned = planned;
-    await this.#sideBySide(isTimeUp === undefined ? planned : mostPromisingFirst(planned, places), async (fault) => {
+    await this.#sideBySide(isTimeUp === undefined ? planned : rankPlannedFaults(planned, places), async (fault) => {
       if (this.#failsWithoutFault || isTimeUp?.() === true) return;
       onRun?.({ done: this.#seen.played.length + this.#seen.notReached.length, planned: planned.length });
       await this.#playPlace(fault, first);
     });
   }
 
-  async #measurePauses(): Promise<Trace | undefined> {
+  async #measurePauses(): Promise<ControllerRunTrace | undefined> {
     const waits = this.#timing.forPatientRun;
     if (waits === undefined) return undefined;
     try {
@@ -132,10 +138,10 @@ class Examination {
   }
 
   /** Executes fault-free runs until there are `count`. Returns undefined if one of them violates an invariant. */
-  async #playReferences(count: number, patient?: Trace): Promise<Reference | undefined> {
+  async #playReferences(count: number, patient?: ControllerRunTrace): Promise<ReferenceRuns | undefined> {
     const traces = this.#traces;
     const indexes = Array.from({ length: count }, (_, index) => index).slice(traces.length);
-    const isBroken = ({ differences }: Trace): boolean => differences.length > 0;
+    const isBroken = ({ differences }: ControllerRunTrace): boolean => differences.length > 0;
     await this.#sideBySide(indexes, async (index) => {
       if (!traces.some(isBroken)) traces.push(await this.#run(index, this.#timing.forReference));
     });
@@ -143,7 +149,7 @@ class Examination {
     this.#seen.steps = traces[0]!.steps.map(({ title }) => title);
     this.#seen.writes = traces[0]!.writes.length;
     const broken = traces.find(isBroken);
-    if (broken === undefined) return (this.#reference = new Reference([...traces]));
+    if (broken === undefined) return (this.#reference = new ReferenceRuns([...traces]));
     await this.#report(findingOf(broken));
     return undefined;
   }
@@ -152,11 +158,11 @@ class Examination {
     return this.#seen.findings.some(({ fault }) => fault === undefined);
   }
 
-  async #playPlace(fault: PlannedFault, { names }: Reference): Promise<void> {
+  async #playPlace(fault: PlannedControllerFault, { names }: ReferenceRuns): Promise<void> {
     const { target, excuse = () => undefined } = this.#trial;
     // In the simulator, a run with a fault repeats the fault-free run in which its injection point was found, up to
     // that point.
-    const play = (waits: Waits): Promise<Trace> =>
+    const play = (waits: RunWaitTimes): Promise<ControllerRunTrace> =>
       this.#run(fault.reference ?? 0, waits, { fault, reference: this.#reference!, names, excuse });
     const waits = this.#timing.forFault;
     let trace = target.isDeterministic ? await play(waits) : await untilReached(play, waits);
@@ -179,8 +185,8 @@ class Examination {
    * wait times of the run that found it.
    */
   async #confirm(
-    { fault, differences }: Finding,
-    { play, waits }: { play: (waits: Waits) => Promise<Trace>; waits: Waits },
+    { fault, differences }: ControllerFinding,
+    { play, waits }: { play: (waits: RunWaitTimes) => Promise<ControllerRunTrace>; waits: RunWaitTimes },
   ): Promise<'confirmed' | 'unconfirmed' | 'repaired'> {
     const sort = JSON.stringify([fault?.kind, differences.map(({ object, field }) => [object, field])]);
     for (let attempt = 1; attempt <= 2; attempt += 1) {
@@ -197,15 +203,15 @@ class Examination {
     return 'unconfirmed';
   }
 
-  async #report(finding: Finding): Promise<void> {
+  async #report(finding: ControllerFinding): Promise<void> {
     this.#seen.findings.push(finding);
     await this.#trial.onFinding?.(finding, this.#seen.steps);
   }
 
-  #run(index: number, waits: Waits, faulted?: RunSetup['faulted']): Promise<Trace> {
+  #run(index: number, waits: RunWaitTimes, faulted?: ControllerRunSetup['faulted']): Promise<ControllerRunTrace> {
     const { target, variant, story, seed, invariants = {} } = this.#trial;
     const setup = { ...waits, story, invariants, isDeterministic: target.isDeterministic, faulted };
-    return target.withStage({ variant, seed: seed * 100 + index }, (stage) => new Run(stage, setup).play());
+    return target.withStage({ variant, seed: seed * 100 + index }, (stage) => new ControllerRun(stage, setup).play());
   }
 
   async #sideBySide<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<void> {
@@ -217,14 +223,15 @@ class Examination {
   }
 
   /** Builds the verdict. Its lists are in the order of the plan, regardless of the order in which runs finished. */
-  #verdict(): Verdict {
+  #verdict(): ControllerVerdict {
     const { excuse } = this.#trial;
     const seen = this.#seen;
     const planned = this.#planned;
     const played = new Set(seen.played);
     const notReached = new Set(seen.notReached);
-    const position = ({ fault }: Finding): number => (fault === undefined ? -1 : planned.indexOf(fault));
-    const inOrder = (findings: Finding[]): Finding[] => findings.toSorted((a, b) => position(a) - position(b));
+    const position = ({ fault }: ControllerFinding): number => (fault === undefined ? -1 : planned.indexOf(fault));
+    const inOrder = (findings: ControllerFinding[]): ControllerFinding[] =>
+      findings.toSorted((a, b) => position(a) - position(b));
     const { varying = [], disagreements = [] } = this.#reference ?? {};
     return {
       ...seen,
@@ -243,7 +250,10 @@ class Examination {
   }
 }
 
-async function untilReached(play: (waits: Waits) => Promise<Trace>, waits: Waits): Promise<Trace> {
+async function untilReached(
+  play: (waits: RunWaitTimes) => Promise<ControllerRunTrace>,
+  waits: RunWaitTimes,
+): Promise<ControllerRunTrace> {
   let trace = await play(waits);
   for (let attempt = 2; attempt <= ATTEMPTS_TO_REACH; attempt += 1) {
     if (trace.reachedInStep !== undefined || trace.differences.length > 0) break;
@@ -252,7 +262,10 @@ async function untilReached(play: (waits: Waits) => Promise<Trace>, waits: Waits
   return trace;
 }
 
-function findingOf({ steps, reachedInStep, differences }: Trace, fault?: PlannedFault): Finding {
+function findingOf(
+  { steps, reachedInStep, differences }: ControllerRunTrace,
+  fault?: PlannedControllerFault,
+): ControllerFinding {
   const cause = fault === undefined || reachedInStep === undefined ? {} : { fault, faultStep: reachedInStep };
   return { ...cause, step: steps.length, differences };
 }

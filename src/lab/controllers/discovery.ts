@@ -2,13 +2,13 @@
  * Resolves a kind or a name such as `deploy` to its API resource, as kubectl does. Results are cached for later runs.
  */
 import { Fault } from '#src/base/fault.ts';
-import type { Api, Time } from './stage.ts';
+import type { StageApiClient, StageClock } from './stage.ts';
 
 /** The longest wait for a new CustomResourceDefinition to be served. */
 const SERVED_MS_MAX = 10_000;
 const RETRY_MS = 250;
 
-export interface Resource {
+export interface DiscoveredResource {
   /** `/api/v1` or `/apis/GROUP/VERSION`. */
   base: string;
   /** The plural name of the resource. */
@@ -19,10 +19,10 @@ export interface Resource {
   shortNames?: string[];
 }
 
-type Cluster = Api & { time: Time };
+type Cluster = StageApiClient & { time: StageClock };
 
-export class Discovery {
-  readonly #found = new Map<string, Resource>();
+export class ResourceDiscovery {
+  readonly #found = new Map<string, DiscoveredResource>();
   readonly #remedy: string;
 
   /** `remedy` is the advice appended to the error message for an unknown kind. */
@@ -34,7 +34,7 @@ export class Discovery {
    * Finds the resource named by `word`. Without `apiVersion`, `word` may end in its group: `widgets.example.com`.
    * Faults: LAB_STORY.
    */
-  async find(cluster: Cluster, word: string, apiVersion?: string): Promise<Resource> {
+  async find(cluster: Cluster, word: string, apiVersion?: string): Promise<DiscoveredResource> {
     const key = `${word} ${apiVersion}`;
     for (const endMs = cluster.time.nowMs() + SERVED_MS_MAX; !this.#found.has(key);) {
       const resource = await search(cluster, word, apiVersion);
@@ -49,13 +49,17 @@ export class Discovery {
   }
 }
 
-async function search(api: Api, word: string, apiVersion: string | undefined): Promise<Resource | undefined> {
+async function search(
+  api: StageApiClient,
+  word: string,
+  apiVersion: string | undefined,
+): Promise<DiscoveredResource | undefined> {
   const [short, ...groupParts] = word.toLowerCase().split('.');
   const group = groupParts.join('.');
   for (const version of apiVersion === undefined ? await preferredVersions(api) : [apiVersion]) {
     if (group !== '' && !version.startsWith(`${group}/`)) continue;
     const base = `${version === 'v1' ? '/api' : '/apis'}/${version}`;
-    const { resources = [] } = (await api.send('GET', base)).body as { resources?: Resource[] };
+    const { resources = [] } = (await api.send('GET', base)).body as { resources?: DiscoveredResource[] };
     const found = resources.find(
       ({ name, kind, singularName, shortNames = [] }) =>
         !name.includes('/') && [name, kind.toLowerCase(), singularName, ...shortNames].includes(short),
@@ -65,13 +69,17 @@ async function search(api: Api, word: string, apiVersion: string | undefined): P
   return undefined;
 }
 
-async function preferredVersions(api: Api): Promise<string[]> {
+async function preferredVersions(api: StageApiClient): Promise<string[]> {
   const { groups = [] } = (await api.send('GET', '/apis')).body as {
     groups?: { preferredVersion: { groupVersion: string } }[];
   };
   return ['v1', ...groups.map(({ preferredVersion }) => preferredVersion.groupVersion)];
 }
 
-export function pathOf({ base, name, namespaced }: Resource, namespace: string, objectName: string): string {
+export function discoveredObjectPath(
+  { base, name, namespaced }: DiscoveredResource,
+  namespace: string,
+  objectName: string,
+): string {
   return `${base}${namespaced ? `/namespaces/${encodeURIComponent(namespace)}` : ''}/${name}/${encodeURIComponent(objectName)}`;
 }

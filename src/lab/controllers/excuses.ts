@@ -2,10 +2,10 @@
  * Decides which differences are not findings: those that follow from the fault itself, and those that the experiment
  * ignores.
  */
-import type { Ignored } from './experiment.ts';
-import type { Excuse } from './run.ts';
+import type { IgnoredDifference } from './experiment.ts';
+import type { DifferenceFilter } from './run.ts';
 
-export function excusesOf(ignore: readonly Ignored[]): Excuse {
+export function createDifferenceFilter(ignore: readonly IgnoredDifference[]): DifferenceFilter {
   const rules = ignore.map((rule) => ({
     ...rule,
     objects: new RegExp(`^${patternOf(rule.object)}$`),

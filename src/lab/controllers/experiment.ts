@@ -1,7 +1,7 @@
 /** The data of a controller experiment: the content of its file, with manifests loaded and paths made absolute. */
 import type { KubeObject } from '#src/api/object.ts';
 
-export const FAULT_KINDS = [
+export const CONTROLLER_FAULT_KINDS = [
   'crash',
   'lost-answer',
   'stale-state',
@@ -9,19 +9,19 @@ export const FAULT_KINDS = [
   'leader-change',
   'second-instance',
 ] as const;
-export type FaultKind = (typeof FAULT_KINDS)[number];
+export type ControllerFaultKind = (typeof CONTROLLER_FAULT_KINDS)[number];
 
 export interface ControllerExperiment {
   name: string;
   question: string;
   /** The variants to run. A file without `variants` has a single variant. */
-  variants: Variant[];
+  variants: ControllerVariant[];
   /**
    * The objects applied before the controller starts: CustomResourceDefinitions, roles and the controller's own
    * Deployment.
    */
   setup: KubeObject[];
-  story: Step[];
+  story: ControllerScenarioStep[];
   pods: 'pretended' | 'real';
   /** The number of fake nodes. */
   nodes: number;
@@ -31,7 +31,7 @@ export interface ControllerExperiment {
   quietMs?: number;
   /** A difference counts when no object has changed for this long. */
   patienceMs?: number;
-  ignore: Ignored[];
+  ignore: IgnoredDifference[];
   /** The path of a module whose exported functions are invariants. */
   invariants?: string;
   /** The maximum number of injection points. An experiment with more is rejected. */
@@ -43,12 +43,12 @@ export interface ControllerExperiment {
   unjudgedMax: number;
 }
 
-export interface Variant {
+export interface ControllerVariant {
   name: string;
   controller: ControllerSpec;
-  faults: FaultKind[];
+  faults: ControllerFaultKind[];
   /** The kinds of fault that are expected to produce a finding. If the list is empty, no finding is allowed. */
-  expect: FaultKind[];
+  expect: ControllerFaultKind[];
 }
 
 export type ControllerSpec =
@@ -64,30 +64,30 @@ export type ControllerSpec =
  * Selects objects. `kind` is anything that kubectl accepts: a kind, a plural or a short name. Without `name`, every
  * object that matches `selector` is selected.
  */
-export interface Selection {
+export interface ScenarioSelection {
   kind: string;
   namespace: string;
   name?: string;
   selector?: Record<string, string>;
 }
 
-export type Step =
+export type ControllerScenarioStep =
   | { type: 'apply'; objects: KubeObject[] }
-  | { type: 'patch'; target: Selection; patch: object; subresource?: string }
-  | { type: 'scale'; target: Selection; replicas: number }
-  | { type: 'delete'; target: Selection; cascade: 'background' | 'foreground' | 'orphan' }
+  | { type: 'patch'; target: ScenarioSelection; patch: object; subresource?: string }
+  | { type: 'scale'; target: ScenarioSelection; replicas: number }
+  | { type: 'delete'; target: ScenarioSelection; cascade: 'background' | 'foreground' | 'orphan' }
   /** Waits until an object exists and has the fields of `until`, or until all selected objects are deleted. */
-  | { type: 'wait'; target: Selection; until: object | 'deleted'; timeoutMs: number }
+  | { type: 'wait'; target: ScenarioSelection; until: object | 'deleted'; timeoutMs: number }
   | { type: 'sleep'; ms: number }
   /** Sets the state of Pods on fake nodes (pretended-nodes.ts). */
-  | { type: 'pods'; target: Selection; state: string };
+  | { type: 'pods'; target: ScenarioSelection; state: string };
 
 /** A rule for differences that are left out of the verdict. `*` matches any text. */
-export interface Ignored {
+export interface IgnoredDifference {
   /** The object, as `Kind/name`. */
   object: string;
   /** A field path such as `status.kopf`, including everything below it; or `count`, `created` or `deleted`. */
   field: string;
   /** The kinds of fault to which the rule applies; absent means all kinds. */
-  faults?: FaultKind[];
+  faults?: ControllerFaultKind[];
 }

@@ -1,15 +1,15 @@
 /** Describes one fault at one injection point, and finds the injection points at which a fault could matter. */
-import type { FaultKind } from './experiment.ts';
-import type { Names } from './names.ts';
-import type { WriteRequest } from './stage.ts';
-import type { Named, SeenEvent, SeenWrite, Trace } from './trace.ts';
+import type { ControllerFaultKind } from './experiment.ts';
+import type { RandomNamePatterns } from './names.ts';
+import type { InterceptedWrite } from './stage.ts';
+import type { ControllerRunTrace, ObjectNameFields, RecordedWatchEvent, RecordedWrite } from './trace.ts';
 
 /**
  * An injection point: a write or a watch event, described by text that is the same in every run, such as `create pods
  * web-*`. It is not identified by its position among all writes, because a real process may order independent writes
  * differently each time.
  */
-export interface Place {
+export interface InjectionPoint {
   what: string;
   /** The occurrence of this write or event, counted from 1. */
   nth: number;
@@ -17,9 +17,9 @@ export interface Place {
   reference?: number;
 }
 
-export type PlannedFault = Place &
+export type PlannedControllerFault = InjectionPoint &
   (
-    | { kind: Exclude<FaultKind, 'stale-state' | 'missed-state'> }
+    | { kind: Exclude<ControllerFaultKind, 'stale-state' | 'missed-state'> }
     /** The controller restarts after step `afterStep` and then sees the state from before the write. */
     | { kind: 'stale-state'; afterStep: number }
     /** `throughNextStep`: the watches are paused until the next step has changed the object again. */
@@ -27,29 +27,32 @@ export type PlannedFault = Place &
   );
 
 /** The fault-free runs from which injection points are taken. */
-export interface Places {
-  traces: readonly Trace[];
-  names: Names;
+export interface InjectionPointSource {
+  traces: readonly ControllerRunTrace[];
+  names: RandomNamePatterns;
 }
 
-function objectText(named: Named, names: Names): string {
+function objectText(named: ObjectNameFields, names: RandomNamePatterns): string {
   const { namespace = '' } = named;
   return `${namespace === '' || namespace === 'default' ? '' : `${names.inText(namespace)}/`}${names.of(named)}`;
 }
 
-export function writeText(write: WriteRequest, names: Names): string {
+export function describeWrite(write: InterceptedWrite, names: RandomNamePatterns): string {
   const { verb, resource, subresource, by } = write;
   const what = subresource ? `${resource}/${subresource}` : resource;
   return `${verb} ${what} ${objectText(write, names)}${by === undefined ? '' : ` by ${by}`}`;
 }
 
-export const eventText = (event: Omit<SeenEvent, 'step'>, names: Names): string =>
+export const describeWatchEvent = (event: Omit<RecordedWatchEvent, 'step'>, names: RandomNamePatterns): string =>
   `${event.type} ${event.resource} ${objectText(event, names)}`;
 
 /** Plans each of the given kinds of fault at each injection point that occurs in any of the runs. */
-export function planFaults({ traces, names }: Places, kinds: readonly FaultKind[]): PlannedFault[] {
+export function planControllerFaults(
+  { traces, names }: InjectionPointSource,
+  kinds: readonly ControllerFaultKind[],
+): PlannedControllerFault[] {
   return kinds.flatMap((kind) => {
-    const planned = new Map<string, PlannedFault>();
+    const planned = new Map<string, PlannedControllerFault>();
     for (const [reference, trace] of traces.entries())
       for (const fault of faultsIn(trace, kind, names)) {
         const key = `${fault.what} ${fault.nth} ${fault.kind === 'missed-state' && fault.throughNextStep}`;
@@ -59,9 +62,13 @@ export function planFaults({ traces, names }: Places, kinds: readonly FaultKind[
   });
 }
 
-function faultsIn(trace: Trace, kind: FaultKind, names: Names): PlannedFault[] {
+function faultsIn(
+  trace: ControllerRunTrace,
+  kind: ControllerFaultKind,
+  names: RandomNamePatterns,
+): PlannedControllerFault[] {
   if (kind === 'missed-state') return missedStates(trace, names);
-  const writes = numbered(trace.writes.map((write) => writeText(write, names)));
+  const writes = numbered(trace.writes.map((write) => describeWrite(write, names)));
   if (kind !== 'stale-state') return writes.map((place) => ({ kind, ...place }));
   return writes.map((place, at) => ({ kind, ...place, afterStep: restartStepOf(trace.writes[at]!, trace) }));
 }
@@ -70,20 +77,20 @@ function faultsIn(trace: Trace, kind: FaultKind, names: Names): PlannedFault[] {
  * Finds the step of a fault's injection point in its fault-free run. Returns undefined if the point is missing, as can
  * happen when an old finding is replayed.
  */
-export function locate(
-  fault: PlannedFault,
-  { traces, names }: Places,
+export function locateInjectionPoint(
+  fault: PlannedControllerFault,
+  { traces, names }: InjectionPointSource,
 ): { step: number; isLastOfStep: boolean } | undefined {
   const { writes = [], events = [] } = traces[fault.reference ?? 0] ?? {};
   const all =
     fault.kind === 'missed-state'
-      ? events.map((event) => ({ step: event.step, what: eventText(event, names) }))
-      : writes.map((write) => ({ step: write.step, what: writeText(write, names) }));
+      ? events.map((event) => ({ step: event.step, what: describeWatchEvent(event, names) }))
+      : writes.map((write) => ({ step: write.step, what: describeWrite(write, names) }));
   const found = all.filter(({ what }) => what === fault.what)[fault.nth - 1];
   return found && { step: found.step, isLastOfStep: all.findLast(({ step }) => step === found.step) === found };
 }
 
-function numbered(texts: readonly string[]): Place[] {
+function numbered(texts: readonly string[]): InjectionPoint[] {
   const counts = new Map<string, number>();
   return texts.map((what) => {
     counts.set(what, (counts.get(what) ?? 0) + 1);
@@ -96,7 +103,7 @@ function numbered(texts: readonly string[]): Place[] {
  * write, which does the most harm after another object has reused the name. If no object does, the restart follows the
  * last step.
  */
-function restartStepOf(write: SeenWrite, { steps }: Trace): number {
+function restartStepOf(write: RecordedWrite, { steps }: ControllerRunTrace): number {
   const createdBy = (step: number): number =>
     steps[step]!.snapshot.created.filter(
       ({ metadata }) => metadata.name === write.name && (metadata.namespace ?? '') === (write.namespace ?? ''),
@@ -109,9 +116,9 @@ function restartStepOf(write: SeenWrite, { steps }: Trace): number {
  * Plans faults that hide short-lived states. A state is short-lived if the same step overwrites it, or if the next step
  * begins with the same object. A deletion always counts as short-lived.
  */
-function missedStates({ events }: Trace, names: Names): PlannedFault[] {
-  const places = numbered(events.map((event) => eventText(event, names)));
-  const isSame = (a: SeenEvent, b: SeenEvent | undefined): boolean =>
+function missedStates({ events }: ControllerRunTrace, names: RandomNamePatterns): PlannedControllerFault[] {
+  const places = numbered(events.map((event) => describeWatchEvent(event, names)));
+  const isSame = (a: RecordedWatchEvent, b: RecordedWatchEvent | undefined): boolean =>
     a.resource === b?.resource && a.namespace === b.namespace && a.name === b.name;
   const byStep = Map.groupBy(events, ({ step }) => step);
   return events.flatMap((event, at) => {

@@ -3,18 +3,26 @@
  * writes and watch events, and injects the run's fault when its injection point is reached. It implements every kind of
  * fault, for both the simulator and real processes.
  */
-import { eventText, type PlannedFault, writeText } from './faults.ts';
-import type { SeenEvent, SeenWrite } from './trace.ts';
-import type { Names } from './names.ts';
+import { describeWatchEvent, describeWrite, type PlannedControllerFault } from './faults.ts';
+import type { RecordedWatchEvent, RecordedWrite } from './trace.ts';
+import type { RandomNamePatterns } from './names.ts';
 import { isJudgedResource, type ObservedCluster } from './observed.ts';
-import type { AnswerFate, Change, Gate, Instance, Stage, WriteAnswer, WriteRequest } from './stage.ts';
+import type {
+  ControllerInstance,
+  ControllerRequestGate,
+  ControllerStage,
+  InterceptedWrite,
+  InterceptedWriteResponse,
+  ResponseDisposition,
+  StageWatchEvent,
+} from './stage.ts';
 
 export interface InjectorSetup {
-  stage: Stage;
+  stage: ControllerStage;
   cluster: ObservedCluster;
   isDeterministic: boolean;
   /** The fault to inject; absent in a fault-free run. */
-  planned?: { fault: PlannedFault; names: Names } | undefined;
+  planned?: { fault: PlannedControllerFault; names: RandomNamePatterns } | undefined;
   /** Waits until the controller has finished reacting to the state that it currently sees. */
   calm: () => Promise<unknown>;
   /** Receives the errors of faults that continue in the background. */
@@ -24,7 +32,7 @@ export interface InjectorSetup {
 /** The injector's state for one controller instance. */
 interface Running {
   state: 'working' | 'frozen' | 'killed';
-  instance?: Instance;
+  instance?: ControllerInstance;
 }
 
 /** A hold that delays the delivery of watch events. */
@@ -36,10 +44,10 @@ interface Hold {
 
 const never = <T>(): Promise<T> => new Promise(() => undefined);
 
-export class Injector {
+export class ControllerFaultInjector {
   /** Writes that were applied. */
-  readonly writes: SeenWrite[] = [];
-  readonly events: SeenEvent[] = [];
+  readonly writes: RecordedWrite[] = [];
+  readonly events: RecordedWatchEvent[] = [];
   /** The step during which the fault's injection point was reached. */
   reachedInStep: number | undefined;
   readonly #setup: InjectorSetup;
@@ -120,7 +128,7 @@ export class Injector {
     await running.instance?.kill();
   }
 
-  #gateOf(running: Running): Gate {
+  #gateOf(running: Running): ControllerRequestGate {
     const pass = (): Promise<void> => (running.state === 'working' ? Promise.resolve() : never());
     const listed = new Set<string>();
     return {
@@ -150,10 +158,13 @@ export class Injector {
     };
   }
 
-  async #write(running: Running, request: WriteRequest): Promise<(answer: WriteAnswer) => AnswerFate> {
-    const fateOf = (): AnswerFate => (running.state === 'working' ? 'deliver' : 'never');
+  async #write(
+    running: Running,
+    request: InterceptedWrite,
+  ): Promise<(answer: InterceptedWriteResponse) => ResponseDisposition> {
+    const fateOf = (): ResponseDisposition => (running.state === 'working' ? 'deliver' : 'never');
     if (!this.#isArmed || !isJudgedResource(request.resource)) return fateOf;
-    const fault = this.#pending((names) => writeText(request, names));
+    const fault = this.#pending((names) => describeWrite(request, names));
     const revision = Math.max(this.#revision, this.#setup.cluster.revision);
     let arrived: (() => void) | undefined;
     if (fault !== undefined) {
@@ -183,7 +194,7 @@ export class Injector {
    * Injects the faults that begin before a write. Call the returned function when that write has reached the API
    * server.
    */
-  async #beforeWrite(old: Running, { kind }: PlannedFault): Promise<(() => void) | undefined> {
+  async #beforeWrite(old: Running, { kind }: PlannedControllerFault): Promise<(() => void) | undefined> {
     if (kind !== 'leader-change' && kind !== 'second-instance') return undefined;
     this.reachedInStep = this.#step;
     const goesOn = Promise.withResolvers<void>();
@@ -205,7 +216,7 @@ export class Injector {
     return arrived.resolve;
   }
 
-  #noteEvent(resource: string, { type, object }: Change): void {
+  #noteEvent(resource: string, { type, object }: StageWatchEvent): void {
     const { namespace, name, generateName, resourceVersion = '' } = object.metadata ?? {};
     this.#revision = Math.max(this.#revision, Number(resourceVersion));
     // Several watches may deliver the same event.
@@ -213,7 +224,7 @@ export class Injector {
     this.#seenVersions.add(resourceVersion);
     const event = { resource, type, namespace, name, generateName, step: this.#step };
     this.events.push(event);
-    const fault = this.#pending((names) => eventText(event, names));
+    const fault = this.#pending((names) => describeWatchEvent(event, names));
     if (fault?.kind !== 'missed-state' || (this.#passed += 1) < fault.nth) return;
     this.reachedInStep = this.#step;
     this.#hold = { resource, over: Promise.withResolvers() };
@@ -222,7 +233,7 @@ export class Injector {
   }
 
   /** Returns the run's fault if it has not been injected yet and its injection point matches this write or event. */
-  #pending(textOf: (names: Names) => string): PlannedFault | undefined {
+  #pending(textOf: (names: RandomNamePatterns) => string): PlannedControllerFault | undefined {
     const { planned } = this.#setup;
     if (planned === undefined || this.reachedInStep !== undefined) return undefined;
     return textOf(planned.names) === planned.fault.what ? planned.fault : undefined;

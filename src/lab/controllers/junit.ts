@@ -2,15 +2,20 @@
  * Formats controller verdicts as a JUnit report: a suite for each variant and seed, with a test case for each injection
  * point and one for the verdict.
  */
-import type { Variant } from './experiment.ts';
-import type { PlannedFault } from './faults.ts';
-import { conclusionOf, doubtLines, faultText, findingLines } from './text.ts';
-import { type Finding, outcomeOf, type Verdict } from './verdict.ts';
+import type { ControllerVariant } from './experiment.ts';
+import type { PlannedControllerFault } from './faults.ts';
+import {
+  describeControllerFault,
+  formatControllerFinding,
+  formatInconclusiveReasons,
+  summarizeVerdict,
+} from './text.ts';
+import { type ControllerFinding, type ControllerVerdict, decideControllerOutcome } from './verdict.ts';
 
-export interface Suite {
+export interface JunitSuite {
   title: string;
-  variant: Variant;
-  verdict: Verdict;
+  variant: ControllerVariant;
+  verdict: ControllerVerdict;
   tookMs: number;
 }
 
@@ -20,7 +25,7 @@ interface Case {
   result?: { tag: 'failure' | 'error' | 'skipped'; message: string; lines?: readonly string[] };
 }
 
-export function junitOf(suites: readonly Suite[], unjudgedMax: number): string {
+export function formatJunitReport(suites: readonly JunitSuite[], unjudgedMax: number): string {
   const lines = suites.flatMap((suite) => {
     const cases = [...placeCases(suite), verdictCase(suite, unjudgedMax)];
     const count = (tag: string): number => cases.filter(({ result }) => result?.tag === tag).length;
@@ -34,18 +39,18 @@ export function junitOf(suites: readonly Suite[], unjudgedMax: number): string {
   return ['<?xml version="1.0" encoding="UTF-8"?>', '<testsuites>', ...lines, '</testsuites>', ''].join('\n');
 }
 
-function placeCases({ variant, verdict }: Suite): Case[] {
-  const nameOf = (fault: PlannedFault): string => `${fault.kind}: ${faultText(fault)}`;
-  const skipped = (fault: PlannedFault, message: string): Case => ({
+function placeCases({ variant, verdict }: JunitSuite): Case[] {
+  const nameOf = (fault: PlannedControllerFault): string => `${fault.kind}: ${describeControllerFault(fault)}`;
+  const skipped = (fault: PlannedControllerFault, message: string): Case => ({
     name: nameOf(fault),
     result: { tag: 'skipped', message },
   });
   const played = verdict.played.map((fault): Case => {
-    const isOwn = (finding: Finding): boolean => finding.fault === fault;
+    const isOwn = (finding: ControllerFinding): boolean => finding.fault === fault;
     if (verdict.unconfirmed.some(isOwn)) return skipped(fault, 'a difference showed in only one of three runs');
     const finding = verdict.findings.find(isOwn);
     if (finding === undefined || variant.expect.length > 0) return { name: nameOf(fault) };
-    const lines = findingLines(finding, verdict.steps);
+    const lines = formatControllerFinding(finding, verdict.steps);
     return { name: nameOf(fault), result: { tag: 'failure', message: lines[2]?.trim() ?? '', lines } };
   });
   return [
@@ -56,15 +61,15 @@ function placeCases({ variant, verdict }: Suite): Case[] {
 }
 
 /** Reports show skipped cases as harmless, so an experiment that was not judged needs an error. */
-function verdictCase({ variant, verdict }: Suite, unjudgedMax: number): Case {
-  const outcome = outcomeOf(variant, verdict, unjudgedMax);
+function verdictCase({ variant, verdict }: JunitSuite, unjudgedMax: number): Case {
+  const outcome = decideControllerOutcome(variant, verdict, unjudgedMax);
   if (outcome === 'passed') return { name: 'verdict' };
   const withoutFault = verdict.findings.filter(({ fault }) => fault === undefined);
   const lines = [
-    ...withoutFault.flatMap((one) => findingLines(one, verdict.steps)),
-    ...doubtLines([verdict], unjudgedMax),
+    ...withoutFault.flatMap((one) => formatControllerFinding(one, verdict.steps)),
+    ...formatInconclusiveReasons([verdict], unjudgedMax),
   ];
-  const message = conclusionOf(variant, verdict, unjudgedMax);
+  const message = summarizeVerdict(variant, verdict, unjudgedMax);
   return { name: 'verdict', result: { tag: outcome === 'failed' ? 'failure' : 'error', message, lines } };
 }
 

@@ -3,33 +3,37 @@
  * that apply them.
  */
 import type { KubeObject } from '#src/api/object.ts';
-import { pathOf, type Resource } from './discovery.ts';
-import type { Api } from './stage.ts';
+import { discoveredObjectPath, type DiscoveredResource } from './discovery.ts';
+import type { StageApiClient } from './stage.ts';
 
 /**
  * Requests strict field validation. Otherwise a misspelled field would be dropped, and the test would cover less than
  * it claims.
  */
-export const STRICT = 'fieldValidation=Strict';
+export const STRICT_VALIDATION_QUERY = 'fieldValidation=Strict';
 
-/** Unpacks Lists and skips empty documents. Check each object with `missingFieldsOf`. */
-export function objectsIn(documents: readonly unknown[]): KubeObject[] {
+/** Unpacks Lists and skips empty documents. Check each object with `missingManifestFields`. */
+export function extractManifestObjects(documents: readonly unknown[]): KubeObject[] {
   return documents.flatMap((one) => {
     const { kind, items } = (one ?? {}) as { kind?: unknown; items?: unknown };
     return kind === 'List' && Array.isArray(items) ? (items as unknown[]) : one === null ? [] : [one];
   }) as KubeObject[];
 }
 
-export function missingFieldsOf(object: KubeObject | null): string[] {
+export function missingManifestFields(object: KubeObject | null): string[] {
   const fields = { apiVersion: object?.apiVersion, kind: object?.kind, 'metadata.name': object?.metadata?.name };
   return Object.entries(fields).flatMap(([name, value]) => (typeof value === 'string' ? [] : [name]));
 }
 
 /** The request for a server-side apply. */
-export function applyRequest(object: KubeObject, resource: Resource, fieldManager: string): Parameters<Api['send']> {
+export function serverSideApplyRequest(
+  object: KubeObject,
+  resource: DiscoveredResource,
+  fieldManager: string,
+): Parameters<StageApiClient['send']> {
   // A manifest that was exported from a cluster has these fields, and they would cause the apply to be rejected.
   const { managedFields: _managers, resourceVersion: _version, uid: _uid, ...metadata } = object.metadata ?? {};
-  const path = pathOf(resource, metadata.namespace ?? 'default', metadata.name ?? '');
-  const query = `fieldManager=${fieldManager}&force=true&${STRICT}`;
+  const path = discoveredObjectPath(resource, metadata.namespace ?? 'default', metadata.name ?? '');
+  const query = `fieldManager=${fieldManager}&force=true&${STRICT_VALIDATION_QUERY}`;
   return ['PATCH', `${path}?${query}`, { ...object, metadata }, 'application/apply-patch+yaml'];
 }

@@ -3,17 +3,17 @@
  * random parts are learned from the fault-free runs, so it does not matter which component generates them.
  */
 import { GENERATED_SUFFIX_LENGTH } from '#src/api/names.ts';
-import type { Snapshot } from './observed.ts';
+import type { ObservedSnapshot } from './observed.ts';
 
 const WORD = /[a-z0-9]+(?:-+[a-z0-9]+)*/g;
 
-export class Names {
+export class RandomNamePatterns {
   /** The hyphen-separated name parts that occur in every run. */
   readonly #steady: ReadonlySet<string>;
   readonly #patterns = new Set<string>();
 
   /** `runs` holds the last snapshot of each fault-free run. */
-  constructor(runs: readonly Snapshot[]) {
+  constructor(runs: readonly ObservedSnapshot[]) {
     const words = runs.map(({ objects, deleted }) =>
       [...objects, ...deleted].flatMap((object) => namesIn(object).join(' ').match(WORD) ?? []),
     );

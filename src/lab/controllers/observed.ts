@@ -1,46 +1,46 @@
 /** The cluster of one run as the experiment sees it: its objects, what was created and deleted, and the time of the last change. */
-import type { FollowedCluster, Listener, Seen } from './pretended-nodes.ts';
-import type { Api, Change, Stage, Time } from './stage.ts';
+import type { ObservedObject, ObservedObjectListener, WatchedCluster } from './pretended-nodes.ts';
+import type { ControllerStage, StageApiClient, StageClock, StageWatchEvent } from './stage.ts';
 
-export const TIME = /\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)?/g;
+export const TIMESTAMP_IN_TEXT = /\d{4}-\d\d-\d\d[T ]\d\d:\d\d:\d\d(?:\.\d+)?(?:Z|[+-]\d\d:?\d\d)?/g;
 
 /** The kinds that are left out of verdicts, because they change constantly. */
 const UNJUDGED_KINDS = new Set(['Event', 'Lease']);
 export const isJudgedResource = (resource: string): boolean => !/^(events|leases)(\.[a-z.]*k8s\.io)?$/.test(resource);
 
 /** The cluster at the end of a step. Its objects are shared and never changed. */
-export interface Snapshot {
-  objects: readonly Seen[];
+export interface ObservedSnapshot {
+  objects: readonly ObservedObject[];
   /** The objects created since the run began. */
-  created: readonly Seen[];
-  deleted: readonly Seen[];
+  created: readonly ObservedObject[];
+  deleted: readonly ObservedObject[];
 }
 
-export class ObservedCluster implements FollowedCluster<Seen> {
-  readonly objects = new Map<string, Seen>();
-  readonly listeners = new Set<Listener<Seen>>();
-  readonly time: Time;
-  readonly send: Api['send'];
+export class ObservedCluster implements WatchedCluster<ObservedObject> {
+  readonly objects = new Map<string, ObservedObject>();
+  readonly listeners = new Set<ObservedObjectListener<ObservedObject>>();
+  readonly time: StageClock;
+  readonly send: StageApiClient['send'];
   /** The newest revision that was seen. */
   revision = 0;
   /** The time of the last change. A write that changes only timestamps does not count. */
   changedAtMs: number;
-  lastChanged: Seen | undefined;
+  lastChanged: ObservedObject | undefined;
   /** The longest interval without a change that was followed by a change, within `measuringPauses`. */
   longestPauseMs = 0;
   #measuresSinceMs = Infinity;
   readonly #texts = new Map<string, string>();
-  #created: Seen[] = [];
-  #deleted: Seen[] = [];
+  #created: ObservedObject[] = [];
+  #deleted: ObservedObject[] = [];
 
-  constructor({ api, time }: Stage) {
+  constructor({ api, time }: ControllerStage) {
     this.time = time;
     this.send = (...request) => api.send(...request);
     this.changedAtMs = time.nowMs();
   }
 
-  see({ type, object: changed }: Change): void {
-    const object = changed as Seen;
+  see({ type, object: changed }: StageWatchEvent): void {
+    const object = changed as ObservedObject;
     this.revision = Math.max(this.revision, Number(object.metadata.resourceVersion ?? 0));
     if (UNJUDGED_KINDS.has(object.kind)) return;
     const { uid } = object.metadata;
@@ -81,7 +81,7 @@ export class ObservedCluster implements FollowedCluster<Seen> {
     this.#deleted = [];
   }
 
-  snapshot(): Snapshot {
+  snapshot(): ObservedSnapshot {
     return { objects: [...this.objects.values()], created: [...this.#created], deleted: [...this.#deleted] };
   }
 
@@ -100,7 +100,7 @@ export class ObservedCluster implements FollowedCluster<Seen> {
   }
 }
 
-function contentOf({ metadata, ...rest }: Seen): string {
+function contentOf({ metadata, ...rest }: ObservedObject): string {
   const { resourceVersion: _version, managedFields: _managers, generation: _generation, ...kept } = metadata;
-  return JSON.stringify([kept, rest]).replace(TIME, '');
+  return JSON.stringify([kept, rest]).replace(TIMESTAMP_IN_TEXT, '');
 }

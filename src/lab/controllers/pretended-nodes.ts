@@ -5,28 +5,28 @@
  */
 import { type ConditionLike, formatTime, type ObjectMeta } from '#src/api/object.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { Api, Time } from './stage.ts';
+import type { StageApiClient, StageClock } from './stage.ts';
 
-export const POD_STATE = /^(ready|unready|nopull|restarts:\d+|exit:\d+)$/;
+export const FAKE_POD_STATE = /^(ready|unready|nopull|restarts:\d+|exit:\d+)$/;
 const NODES = '/api/v1/nodes';
 const LEASES = '/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases';
 const STRATEGIC = 'application/strategic-merge-patch+json';
 
 /** An object of any kind, typed with the Pod fields that this module reads. */
-export interface Seen {
+export interface ObservedObject {
   kind: string;
   metadata: ObjectMeta & { name: string; uid: string };
   spec?: { nodeName?: string; containers?: { name: string; image: string }[] };
   status?: { phase?: string; podIP?: string; startTime?: string; conditions?: ConditionLike[] };
 }
 
-export type Listener<T> = (object: T, isGone: boolean) => void;
+export type ObservedObjectListener<T> = (object: T, isGone: boolean) => void;
 
 /** A cluster with a live copy of its objects, by uid. */
-export interface FollowedCluster<T extends Seen> extends Api {
-  readonly time: Time;
+export interface WatchedCluster<T extends ObservedObject> extends StageApiClient {
+  readonly time: StageClock;
   readonly objects: ReadonlyMap<string, T>;
-  readonly listeners: Set<Listener<T>>;
+  readonly listeners: Set<ObservedObjectListener<T>>;
 }
 
 const ROOMY = { cpu: '64', memory: '256Gi' };
@@ -35,49 +35,50 @@ const RENEW_MS = 8_000;
 const STEP_MS = 400;
 const HEALTHY = { Ready: 'True', MemoryPressure: 'False', DiskPressure: 'False', PIDPressure: 'False' };
 
-export const hasEnded = (pod: Seen): boolean => ['Succeeded', 'Failed'].includes(pod.status?.phase ?? '');
-export const isTrue = (object: Seen, type: string): boolean =>
+export const isObservedPodFinished = (pod: ObservedObject): boolean =>
+  ['Succeeded', 'Failed'].includes(pod.status?.phase ?? '');
+export const hasTrueCondition = (object: ObservedObject, type: string): boolean =>
   object.status?.conditions?.some((one) => one.type === type && one.status === 'True') ?? false;
-export const imageOf = (pod: Seen): string => pod.spec?.containers?.[0]?.image ?? '';
+export const firstContainerImage = (pod: ObservedObject): string => pod.spec?.containers?.[0]?.image ?? '';
 
-export interface NodeBehavior<T> {
+export interface FakeNodeBehavior<T> {
   /** The scenario's own rule for the state of a Pod. */
   rule: (pod: T) => string | undefined;
   /** While true, deleted Pods keep running. */
   holdsDeletions: boolean;
 }
 
-export interface NodeShape {
+export interface FakeNodeSpec {
   labels?: Record<string, string | undefined> | undefined;
   capacity?: Record<string, string> | undefined;
   spec?: object;
 }
 
-export class PretendedNodes<T extends Seen = Seen> {
-  readonly behavior: NodeBehavior<T> = { rule: () => undefined, holdsDeletions: false };
+export class FakeNodes<T extends ObservedObject = ObservedObject> {
+  readonly behavior: FakeNodeBehavior<T> = { rule: () => undefined, holdsDeletions: false };
   /** State overrides for individual Pods, keyed by uid. */
   readonly states = new Map<string, string>();
-  readonly #cluster: FollowedCluster<T>;
+  readonly #cluster: WatchedCluster<T>;
   /** The nodes that renew their Lease and report their Pods. */
   readonly #live = new Set<string>();
   readonly #written = new Map<string, string>();
   readonly #busy = new Set<string>();
   readonly #failed: (error: unknown) => void;
   #addresses = 0;
-  readonly #listener: Listener<T> = (object, isGone) => {
+  readonly #listener: ObservedObjectListener<T> = (object, isGone) => {
     if (isGone) this.#written.delete(object.metadata.uid);
     else if (object.kind === 'Pod') this.#tend(object.metadata.uid).catch(this.#failed);
   };
 
   /** `failed` receives the errors of background work; by default they become unhandled rejections. */
-  constructor(cluster: FollowedCluster<T>, failed = (error: unknown): void => void Promise.reject(error as Error)) {
+  constructor(cluster: WatchedCluster<T>, failed = (error: unknown): void => void Promise.reject(error as Error)) {
     this.#cluster = cluster;
     this.#failed = failed;
     cluster.listeners.add(this.#listener);
     this.#keepRenewing().catch(failed);
   }
 
-  async add(name: string, { labels, capacity, spec }: NodeShape): Promise<void> {
+  async add(name: string, { labels, capacity, spec }: FakeNodeSpec): Promise<void> {
     const resources = { cpu: '4', memory: '8Gi', 'ephemeral-storage': '100Gi', pods: '250', ...capacity };
     const own = { 'kubernetes.io/hostname': name, 'kubernetes.io/os': 'linux', 'kubernetes.io/arch': 'amd64' };
     const annotations = { 'volumes.kubernetes.io/controller-managed-attach-detach': 'true' };
@@ -86,7 +87,7 @@ export class PretendedNodes<T extends Seen = Seen> {
       spec,
       status: { capacity: resources, allocatable: resources, conditions: this.#conditions(HEALTHY) },
     });
-    const { message, metadata } = body as Seen & { message?: string };
+    const { message, metadata } = body as ObservedObject & { message?: string };
     if (code !== 201) throw new Fault('LAB_STORY', `the node ${name} was refused: ${message}`, 'never');
     this.#live.add(name);
     // A Pod may have been bound to the node before the response arrived.
@@ -161,16 +162,16 @@ export class PretendedNodes<T extends Seen = Seen> {
     const pod = this.#cluster.objects.get(uid);
     if (pod === undefined || this.#isStopped() || !this.#live.has(pod.spec?.nodeName ?? '')) return undefined;
     const written = this.#written.get(uid);
-    const isOver = hasEnded(pod) || written?.startsWith('exit');
+    const isOver = isObservedPodFinished(pod) || written?.startsWith('exit');
     const isStopping = pod.metadata.deletionTimestamp !== undefined && !this.behavior.holdsDeletions;
     if (written === 'gone' || (isOver && !isStopping)) return undefined;
     if (isStopping) return isOver ? 'gone' : 'exit:143';
-    const byImage = /^(unready|nopull|restarts:\d+|exit:\d+)/.exec(imageOf(pod))?.[0];
+    const byImage = /^(unready|nopull|restarts:\d+|exit:\d+)/.exec(firstContainerImage(pod))?.[0];
     const state = this.states.get(uid) ?? this.behavior.rule(pod) ?? byImage ?? 'ready';
     return state === written ? undefined : state;
   }
 
-  async #enter(pod: Seen, state: string): Promise<void> {
+  async #enter(pod: ObservedObject, state: string): Promise<void> {
     const { uid, namespace, name } = pod.metadata;
     const path = `/api/v1/namespaces/${namespace}/pods/${name}`;
     const ip = pod.status?.podIP ?? this.#nextAddress();
@@ -201,7 +202,7 @@ export class PretendedNodes<T extends Seen = Seen> {
   }
 }
 
-function statusOf(pod: Seen, { state, ip, now }: { state: string; ip: string; now: string }): object {
+function statusOf(pod: ObservedObject, { state, ip, now }: { state: string; ip: string; now: string }): object {
   const [what = '', number = '0'] = state.split(':');
   const ready = what === 'ready';
   const reason = number === '0' ? 'Completed' : 'Error';

@@ -1,12 +1,15 @@
 /** Orders injection points by priority, for when there may not be time to try all of them. */
-import { locate, type PlannedFault, type Places } from './faults.ts';
+import { locateInjectionPoint, type PlannedControllerFault, type InjectionPointSource } from './faults.ts';
 
 /**
  * Bugs tend to hide between two writes of one step, and around writes that create or delete. A second injection point
  * of the same category, such as a crash after another `create pods`, mostly repeats the first, so each category gets
  * one run before any gets two.
  */
-export function mostPromisingFirst(planned: readonly PlannedFault[], places: Places): PlannedFault[] {
+export function rankPlannedFaults(
+  planned: readonly PlannedControllerFault[],
+  places: InjectionPointSource,
+): PlannedControllerFault[] {
   const ranked = planned
     .map((fault) => ({ fault, score: scoreOf(fault, places) }))
     .toSorted((a, b) => b.score - a.score);
@@ -17,8 +20,12 @@ export function mostPromisingFirst(planned: readonly PlannedFault[], places: Pla
     .map(({ fault }) => fault);
 }
 
-function scoreOf(fault: PlannedFault, places: Places): number {
+function scoreOf(fault: PlannedControllerFault, places: InjectionPointSource): number {
   const createsOrDeletes = /^(create|delete|DELETED)/.test(fault.what);
   const isStatus = /^\S+ \S+\/status /.test(fault.what);
-  return 2 * Number(createsOrDeletes) + Number(locate(fault, places)?.isLastOfStep === false) - Number(isStatus);
+  return (
+    2 * Number(createsOrDeletes) +
+    Number(locateInjectionPoint(fault, places)?.isLastOfStep === false) -
+    Number(isStatus)
+  );
 }

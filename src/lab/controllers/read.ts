@@ -3,25 +3,25 @@ import { isMap, isNode, parseDocument } from 'yaml';
 import type { KubeObject } from '#src/api/object.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import { readYamlDocuments } from '#src/base/kubernetes-yaml.ts';
-import { type Field, Source } from '#src/lab/fields.ts';
+import { type YamlField, YamlSource } from '#src/lab/fields.ts';
 import {
+  CONTROLLER_FAULT_KINDS,
   type ControllerExperiment,
+  type ControllerFaultKind,
+  type ControllerScenarioStep,
   type ControllerSpec,
-  FAULT_KINDS,
-  type FaultKind,
-  type Ignored,
-  type Selection,
-  type Step,
-  type Variant,
+  type ControllerVariant,
+  type IgnoredDifference,
+  type ScenarioSelection,
 } from './experiment.ts';
-import { missingFieldsOf, objectsIn } from './manifests.ts';
-import { POD_STATE } from './pretended-nodes.ts';
+import { extractManifestObjects, missingManifestFields } from './manifests.ts';
+import { FAKE_POD_STATE } from './pretended-nodes.ts';
 
 const HOUR_MS = 3_600_000;
 const CONTROLLER_TYPES = ['builtIn', 'module', 'run', 'deployment'] as const;
 const TARGET_FIELDS = ['namespace', 'selector'];
 /** The fields that each step has apart from its own name. */
-const STEP_FIELDS: Record<Step['type'], string[]> = {
+const STEP_FIELDS: Record<ControllerScenarioStep['type'], string[]> = {
   apply: [],
   patch: ['with', 'subresource', ...TARGET_FIELDS],
   scale: ['replicas', ...TARGET_FIELDS],
@@ -32,7 +32,7 @@ const STEP_FIELDS: Record<Step['type'], string[]> = {
 };
 
 /** The context needed to read an experiment's file. */
-export interface Surroundings {
+export interface ExperimentFileContext {
   directory: string;
   builtIns: readonly string[];
   /** The absolute path of a file that the experiment names; undefined if there is none. */
@@ -45,14 +45,18 @@ export interface Surroundings {
 /**
  * Returns true if the file is a controller experiment or a saved finding. Other experiments have none of these fields.
  */
-export function isAboutController(text: string): boolean {
+export function isControllerExperiment(text: string): boolean {
   const { contents } = parseDocument(text, { logLevel: 'silent' });
   return isMap(contents) && ['controller', 'story', 'finding'].some((name) => contents.has(name));
 }
 
 /** Parses a controller experiment. Faults: LAB_FILE, listing every error with its line. */
-export function readControllerExperiment(path: string, text: string, around: Surroundings): ControllerExperiment {
-  const source = new Source(path, text);
+export function readControllerExperiment(
+  path: string,
+  text: string,
+  around: ExperimentFileContext,
+): ControllerExperiment {
+  const source = new YamlSource(path, text);
   const top = source.root.fields([
     ...(['name', 'question', 'controller', 'setup', 'story', 'pods', 'nodes', 'faults', 'references'] as const),
     ...(['quiet', 'patience', 'runsMax', 'unjudgedMax', 'ignore', 'invariants', 'expect', 'variants'] as const),
@@ -62,7 +66,7 @@ export function readControllerExperiment(path: string, text: string, around: Sur
   const story = top.story.items().flatMap((field) => stepOf(field, around) ?? []);
   if (top.story.items().length === 0) top.story.fail("has no steps; begin with one such as '- apply: cluster.yaml'");
   const pods = top.pods.choice(['pretended', 'real'], 'pretended');
-  if (pods === 'real' && variants.some(({ controller }) => isSimulated(controller)))
+  if (pods === 'real' && variants.some(({ controller }) => isSimulatedController(controller)))
     top.pods.fail("is 'real', but the simulator runs no containers; use 'pretended', or a controller with 'run'");
   if (pods === 'real' && story.some(({ type }) => type === 'pods'))
     top.pods.fail("is 'real', but a step 'pods' works only on pretended Pods; use 'pretended'");
@@ -89,20 +93,24 @@ export function readControllerExperiment(path: string, text: string, around: Sur
   return experiment;
 }
 
-export const isSimulated = ({ type }: ControllerSpec): boolean => type === 'builtIn' || type === 'module';
+export const isSimulatedController = ({ type }: ControllerSpec): boolean => type === 'builtIn' || type === 'module';
 
 interface Context {
-  around: Surroundings;
+  around: ExperimentFileContext;
   setup: readonly KubeObject[];
 }
 
-function variantsOf(top: Record<'controller' | 'faults' | 'expect' | 'variants', Field>, context: Context): Variant[] {
+function variantsOf(
+  top: Record<'controller' | 'faults' | 'expect' | 'variants', YamlField>,
+  context: Context,
+): ControllerVariant[] {
   const variantOf = (
     name: string,
-    own: Partial<Record<'controller' | 'env' | 'faults' | 'expect', Field>>,
-  ): Variant => {
-    const field = (which: 'controller' | 'faults' | 'expect'): Field => (own[which]?.isGiven ? own[which] : top[which]);
-    const faults = field('faults').isGiven ? kindsOf(field('faults')) : [...FAULT_KINDS];
+    own: Partial<Record<'controller' | 'env' | 'faults' | 'expect', YamlField>>,
+  ): ControllerVariant => {
+    const field = (which: 'controller' | 'faults' | 'expect'): YamlField =>
+      own[which]?.isGiven ? own[which] : top[which];
+    const faults = field('faults').isGiven ? kindsOf(field('faults')) : [...CONTROLLER_FAULT_KINDS];
     const expect = kindsOf(field('expect'));
     for (const kind of expect.filter((one) => !faults.includes(one)))
       field('expect').fail(`has ${kind}, which is not played; add it to 'faults'`);
@@ -113,11 +121,11 @@ function variantsOf(top: Record<'controller' | 'faults' | 'expect' | 'variants',
   return named.map(([name, field]) => variantOf(name, field.fields(['controller', 'env', 'faults', 'expect'])));
 }
 
-const kindsOf = (field: Field): FaultKind[] => [
-  ...new Set(field.items().map((one) => one.choice(FAULT_KINDS, 'crash'))),
+const kindsOf = (field: YamlField): ControllerFaultKind[] => [
+  ...new Set(field.items().map((one) => one.choice(CONTROLLER_FAULT_KINDS, 'crash'))),
 ];
 
-function controllerOf(field: Field, moreEnv: Field | undefined, { around, setup }: Context): ControllerSpec {
+function controllerOf(field: YamlField, moreEnv: YamlField | undefined, { around, setup }: Context): ControllerSpec {
   const fallback = { type: 'builtIn', name: 'all' } as const;
   const fields = field.fields([...CONTROLLER_TYPES, 'env']);
   const [type, ...others] = CONTROLLER_TYPES.filter((one) => fields[one].isGiven);
@@ -149,17 +157,17 @@ function controllerOf(field: Field, moreEnv: Field | undefined, { around, setup 
   }
 }
 
-function stepOf(field: Field, around: Surroundings): Step | undefined {
-  const types = Object.keys(STEP_FIELDS) as Step['type'][];
-  const entries = field.isMap ? field.entries() : new Map<string, Field>();
+function stepOf(field: YamlField, around: ExperimentFileContext): ControllerScenarioStep | undefined {
+  const types = Object.keys(STEP_FIELDS) as ControllerScenarioStep['type'][];
+  const entries = field.isMap ? field.entries() : new Map<string, YamlField>();
   const [type, ...others] = types.filter((one) => entries.has(one));
   if (type === undefined || others.length > 0) {
     field.fail(`is ${field.told}; a step has exactly one of ${types.join(', ')}`);
     return undefined;
   }
   const fields = field.fields([type, ...STEP_FIELDS[type]]);
-  const get = (name: string): Field => fields[name]!;
-  const needed = (name: string, example: string): Field => {
+  const get = (name: string): YamlField => fields[name]!;
+  const needed = (name: string, example: string): YamlField => {
     if (!get(name).isGiven) field.fail(`needs '${name}', as in '${name}: ${example}'`);
     return get(name);
   };
@@ -184,14 +192,17 @@ function stepOf(field: Field, around: Surroundings): Step | undefined {
     }
     case 'pods': {
       const state = needed('state', "'exit:1'").text('ready');
-      if (!POD_STATE.test(state))
+      if (!FAKE_POD_STATE.test(state))
         get('state').fail(`is '${state}'; it must be ready, unready, nopull, restarts:N or exit:N`);
       return { type, target, state };
     }
   }
 }
 
-function selectionOf(field: Field, { namespace, selector }: Record<'namespace' | 'selector', Field>): Selection {
+function selectionOf(
+  field: YamlField,
+  { namespace, selector }: Record<'namespace' | 'selector', YamlField>,
+): ScenarioSelection {
   const [kind = '', name, ...rest] = field.text('Pod').split('/');
   if (kind === '' || name === '' || rest.length > 0)
     field.fail(`is ${field.told}; it must be Kind/name, or Kind for all of a kind`);
@@ -204,7 +215,7 @@ function selectionOf(field: Field, { namespace, selector }: Record<'namespace' |
   };
 }
 
-function ignoredOf(field: Field): Ignored {
+function ignoredOf(field: YamlField): IgnoredDifference {
   const fields = field.fields(['object', 'field', 'faults']);
   const object = fields.object.text('');
   if (!/[/*]/.test(object)) field.fail("needs 'object' as Kind/name, in which * stands for any text: 'ConfigMap/*'");
@@ -216,7 +227,7 @@ function ignoredOf(field: Field): Ignored {
 }
 
 /** Loads the objects of a field that holds a file, a folder, an inline manifest, or a list of these. */
-function manifestsOf(field: Field, around: Surroundings): KubeObject[] {
+function manifestsOf(field: YamlField, around: ExperimentFileContext): KubeObject[] {
   return field.items().flatMap((item) => {
     const path = item.isMap ? undefined : fileOf(item, around);
     if (!item.isMap && path === undefined) return [];
@@ -227,15 +238,15 @@ function manifestsOf(field: Field, around: Surroundings): KubeObject[] {
       path === undefined
         ? documentsOf(item, () => yamlOf(item))
         : files.flatMap((file) => documentsOf(item, () => around.read(file)));
-    const objects = objectsIn(documents);
+    const objects = extractManifestObjects(documents);
     for (const [at, object] of objects.entries())
-      for (const name of missingFieldsOf(object))
+      for (const name of missingManifestFields(object))
         item.fail(`${path === undefined ? 'the manifest' : `manifest ${at + 1} of ${item.told}`} needs ${name}`);
     return objects;
   });
 }
 
-function mapOf(field: Field): object {
+function mapOf(field: YamlField): object {
   if (field.isMap) return documentsOf(field, () => yamlOf(field))[0] ?? {};
   if (field.isGiven) field.fail(`is ${field.told}; it must hold fields of the object, as { status: { phase: Ready } }`);
   return {};
@@ -245,12 +256,12 @@ function mapOf(field: Field): object {
  * Returns a field's source text, so that it can be parsed by kubectl's YAML rules. These differ from the experiment's:
  * `0400` is octal.
  */
-function yamlOf({ node, source }: Field): string {
+function yamlOf({ node, source }: YamlField): string {
   const [from = 0, to] = (isNode(node) && node.range) || [];
   return ' '.repeat(from - (source.text.lastIndexOf('\n', from - 1) + 1)) + source.text.slice(from, to);
 }
 
-function documentsOf(field: Field, text: () => string): unknown[] {
+function documentsOf(field: YamlField, text: () => string): unknown[] {
   try {
     return readYamlDocuments(text());
   } catch (error) {
@@ -259,12 +270,12 @@ function documentsOf(field: Field, text: () => string): unknown[] {
   }
 }
 
-function fileOf(field: Field, around: Surroundings): string | undefined {
+function fileOf(field: YamlField, around: ExperimentFileContext): string | undefined {
   const name = field.text('');
   const path = name === '' ? undefined : around.locate(name);
   if (path === undefined) field.fail(`is ${field.told}; there is no such file in ${around.directory}`);
   return path;
 }
 
-const textsOf = (field: Field): Record<string, string> =>
+const textsOf = (field: YamlField): Record<string, string> =>
   Object.fromEntries([...field.entries()].map(([name, value]) => [name, value.text('')]));

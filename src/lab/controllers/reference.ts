@@ -1,17 +1,24 @@
 /** The reference: what the fault-free runs have in common, and how another run differs from it. */
-import { Names } from './names.ts';
-import type { Snapshot } from './observed.ts';
-import type { Difference, Trace } from './trace.ts';
-import { COUNTS, emptyEntry, type Entry, keyOf, type State, stateOf } from './state.ts';
+import { RandomNamePatterns } from './names.ts';
+import type { ObservedSnapshot } from './observed.ts';
+import type { ControllerRunTrace, RunDifference } from './trace.ts';
+import {
+  emptyNormalizedEntry,
+  type NormalizedClusterState,
+  type NormalizedEntry,
+  normalizedObjectKey,
+  normalizeSnapshot,
+  OBJECT_COUNT_FIELDS,
+} from './state.ts';
 
 const ABSENT = '(absent)';
-const NOTHING = emptyEntry();
+const NOTHING = emptyNormalizedEntry();
 
 /** Matches the names of fake nodes, any of which the scheduler may choose. */
 const PRETENDED_NODE = /^pretended-\d+$/;
 
 /** A count or field on which the fault-free runs disagree, other than values that are generated afresh in each run. */
-export interface Disagreement {
+export interface ReferenceDisagreement {
   object: string;
   /**
    * The name of one affected object. A name that is missing from some runs counts as random, so `object` may hold only
@@ -26,20 +33,22 @@ export interface Disagreement {
   values: string[];
 }
 
-export class Reference {
-  readonly traces: readonly Trace[];
-  readonly names: Names;
+export class ReferenceRuns {
+  readonly traces: readonly ControllerRunTrace[];
+  readonly names: RandomNamePatterns;
   /** The field paths that differ between the runs after any step, keyed by object. */
   readonly varying = new Map<string, Set<string>>();
-  readonly disagreements: Disagreement[] = [];
+  readonly disagreements: ReferenceDisagreement[] = [];
   /** For each step, the state of each run. */
-  readonly #steps: State[][];
+  readonly #steps: NormalizedClusterState[][];
 
   /** All traces must have the same steps. */
-  constructor(traces: readonly Trace[]) {
+  constructor(traces: readonly ControllerRunTrace[]) {
     this.traces = traces;
-    this.names = new Names(traces.flatMap(({ steps }) => steps.at(-1)?.snapshot ?? []));
-    this.#steps = traces[0]!.steps.map((_, at) => traces.map(({ steps }) => stateOf(steps[at]!.snapshot, this.names)));
+    this.names = new RandomNamePatterns(traces.flatMap(({ steps }) => steps.at(-1)?.snapshot ?? []));
+    this.#steps = traces[0]!.steps.map((_, at) =>
+      traces.map(({ steps }) => normalizeSnapshot(steps[at]!.snapshot, this.names)),
+    );
     for (const [step, states] of this.#steps.entries())
       for (const object of keysOf(states)) {
         const entries = states.map((state) => state.get(object) ?? NOTHING);
@@ -52,10 +61,10 @@ export class Reference {
 
   #nameOf(key: string, step: number): string | undefined {
     const objects = this.traces.flatMap(({ steps }) => steps[step]!.snapshot.objects);
-    return objects.find((object) => keyOf(object, this.names) === key)?.metadata.name;
+    return objects.find((object) => normalizedObjectKey(object, this.names) === key)?.metadata.name;
   }
 
-  #learn(key: string, entries: readonly Entry[]): void {
+  #learn(key: string, entries: readonly NormalizedEntry[]): void {
     for (const [first, ...others] of Map.groupBy(entries, ({ count }) => count).values())
       for (const { fields } of others)
         for (const { field } of differentFields(first!.fields, fields))
@@ -66,15 +75,15 @@ export class Reference {
    * Compares a snapshot with the reference at a step. A count may be anywhere in the range of the reference runs.
    * Fields are compared with a run that has the same number of objects of that name.
    */
-  compare(step: number, snapshot: Snapshot): Difference[] {
+  compare(step: number, snapshot: ObservedSnapshot): RunDifference[] {
     const states = this.#steps[step];
     if (states === undefined) return [{ object: 'story', field: 'steps', expected: `${step}`, found: 'more' }];
-    const state = stateOf(snapshot, this.names);
-    const differences: Difference[] = [];
+    const state = normalizeSnapshot(snapshot, this.names);
+    const differences: RunDifference[] = [];
     for (const object of keysOf([state, ...states])) {
       const entry = state.get(object) ?? NOTHING;
       const expected = states.map((one) => one.get(object) ?? NOTHING);
-      for (const field of COUNTS) {
+      for (const field of OBJECT_COUNT_FIELDS) {
         const counts = expected.map((one) => one[field]);
         const least = Math.min(...counts);
         const most = Math.max(...counts);
@@ -98,14 +107,17 @@ export class Reference {
   }
 }
 
-const keysOf = (states: readonly State[]): Set<string> => new Set(states.flatMap((state) => [...state.keys()]));
+const keysOf = (states: readonly NormalizedClusterState[]): Set<string> =>
+  new Set(states.flatMap((state) => [...state.keys()]));
 
 /**
  * Finds real disagreements between runs. A password or port that differs in every run is not one. But a phase that is
  * `Ready` twice and `Pending` once points to a race or to a step that ended early, and so does an object that exists in
  * only some runs.
  */
-function* disagreementsOf(entries: readonly Entry[]): Generator<Pick<Disagreement, 'field' | 'values'>> {
+function* disagreementsOf(
+  entries: readonly NormalizedEntry[],
+): Generator<Pick<ReferenceDisagreement, 'field' | 'values'>> {
   const counts = entries.map(({ count }) => `${count}`);
   if (new Set(counts).size > 1) return yield { field: 'count', values: counts };
   // Generated map keys appear as different fields in each run, but their number is the same.
@@ -122,7 +134,7 @@ function* disagreementsOf(entries: readonly Entry[]): Generator<Pick<Disagreemen
 function* differentFields(
   expected: ReadonlyMap<string, string[]>,
   found: ReadonlyMap<string, string[]>,
-): Generator<Omit<Difference, 'object'>> {
+): Generator<Omit<RunDifference, 'object'>> {
   for (const [field, values] of expected) {
     const others = found.get(field);
     if (others?.length !== values.length || values.some((value, at) => value !== others[at]))

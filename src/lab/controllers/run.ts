@@ -3,27 +3,27 @@
  * checks it.
  */
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
-import { locate, type PlannedFault } from './faults.ts';
-import { Injector } from './injector.ts';
-import type { Names } from './names.ts';
+import { locateInjectionPoint, type PlannedControllerFault } from './faults.ts';
+import { ControllerFaultInjector } from './injector.ts';
+import type { RandomNamePatterns } from './names.ts';
 import { ObservedCluster } from './observed.ts';
-import type { Seen } from './pretended-nodes.ts';
-import type { Reference } from './reference.ts';
-import type { Difference, Trace } from './trace.ts';
-import type { Stage } from './stage.ts';
-import type { Waits } from './timing.ts';
+import type { ObservedObject } from './pretended-nodes.ts';
+import type { ReferenceRuns } from './reference.ts';
+import type { ControllerRunTrace, RunDifference } from './trace.ts';
+import type { ControllerStage } from './stage.ts';
+import type { RunWaitTimes } from './timing.ts';
 
 /** A cluster that is not quiet after this multiple of `patience` is assumed never to become quiet. */
 const PATIENCES_MAX = 4;
 
-export interface Story {
+export interface ControllerScenario {
   /** Runs before the controller starts. */
-  prepare(scene: Scene): Promise<void>;
+  prepare(scene: ControllerScenarioContext): Promise<void>;
   /** Runs the steps of the scenario. Faults: LAB_STORY if a step cannot be executed. */
-  play(scene: Scene): Promise<void>;
+  play(scene: ControllerScenarioContext): Promise<void>;
 }
 
-export interface Scene {
+export interface ControllerScenarioContext {
   readonly cluster: ObservedCluster;
   /** Ends a step: waits until the cluster is quiet, and checks it. It rejects when the run is over. */
   endStep(title: string): Promise<void>;
@@ -35,39 +35,41 @@ export interface Scene {
  * Returns a description of the violation, or nothing if the invariant holds. `isSettled` is true when a step is over
  * and the cluster is quiet.
  */
-export type Invariant = (cluster: { objects: readonly Seen[]; isSettled: boolean }) => unknown;
+export type ClusterInvariant = (cluster: { objects: readonly ObservedObject[]; isSettled: boolean }) => unknown;
 
 /** Returns the reason why a difference is not a finding, or undefined if it is one. */
-export type Excuse = (difference: Difference, fault: PlannedFault) => string | undefined;
+export type DifferenceFilter = (difference: RunDifference, fault: PlannedControllerFault) => string | undefined;
 
-export interface RunSetup extends Waits {
-  story: Story;
-  invariants: Readonly<Record<string, Invariant>>;
+export interface ControllerRunSetup extends RunWaitTimes {
+  story: ControllerScenario;
+  invariants: Readonly<Record<string, ClusterInvariant>>;
   isDeterministic: boolean;
   /**
    * The fault and its context; absent in a fault-free run. `names` are the name patterns with which the fault was
    * planned.
    */
-  faulted?: { fault: PlannedFault; names: Names; reference: Reference; excuse: Excuse } | undefined;
+  faulted?:
+    | { fault: PlannedControllerFault; names: RandomNamePatterns; reference: ReferenceRuns; excuse: DifferenceFilter }
+    | undefined;
 }
 
-export class Run {
-  readonly #setup: RunSetup;
-  readonly #stage: Stage;
+export class ControllerRun {
+  readonly #setup: ControllerRunSetup;
+  readonly #stage: ControllerStage;
   readonly #cluster: ObservedCluster;
-  readonly #injector: Injector;
-  readonly #steps: Trace['steps'] = [];
+  readonly #injector: ControllerFaultInjector;
+  readonly #steps: ControllerRunTrace['steps'] = [];
   readonly #failure = Promise.withResolvers<never>();
-  #differences: Difference[] = [];
-  readonly #excused = new Map<string, Trace['excused'][number]>();
+  #differences: RunDifference[] = [];
+  readonly #excused = new Map<string, ControllerRunTrace['excused'][number]>();
   #stepBeganMs = 0;
 
-  constructor(stage: Stage, setup: RunSetup) {
+  constructor(stage: ControllerStage, setup: ControllerRunSetup) {
     const { calmMs, patienceMs, faulted, isDeterministic } = setup;
     this.#setup = setup;
     this.#stage = stage;
     this.#cluster = new ObservedCluster(stage);
-    this.#injector = new Injector({
+    this.#injector = new ControllerFaultInjector({
       stage,
       cluster: this.#cluster,
       failed: this.#failure.reject,
@@ -78,7 +80,7 @@ export class Run {
   }
 
   /** Executes the run. Faults: LAB_STORY if a fault-free run cannot be completed, and the stage's faults. */
-  async play(): Promise<Trace> {
+  async play(): Promise<ControllerRunTrace> {
     try {
       await Promise.race([this.#failure.promise, this.#playStory()]);
     } catch (error) {
@@ -107,7 +109,11 @@ export class Run {
   async #playStory(): Promise<void> {
     const { story, invariants } = this.#setup;
     const cluster = this.#cluster;
-    const scene: Scene = { cluster, endStep: (title) => this.#endStep(title), failed: this.#failure.reject };
+    const scene: ControllerScenarioContext = {
+      cluster,
+      endStep: (title) => this.#endStep(title),
+      failed: this.#failure.reject,
+    };
     await this.#stage.follow((change) => cluster.see(change));
     await story.prepare(scene);
     cluster.beginCounting();
@@ -181,7 +187,7 @@ export class Run {
     const { fault, reference, names } = faulted;
     const step = this.#steps.length;
     // Check the injection point too, because a write that changes nothing does not show in the state.
-    if (locate(fault, { traces: reference.traces, names })?.step === step) return true;
+    if (locateInjectionPoint(fault, { traces: reference.traces, names })?.step === step) return true;
     return reference.compare(step, this.#cluster.snapshot()).length > 0;
   }
 
@@ -197,7 +203,7 @@ export class Run {
     return hasGoneOn();
   }
 
-  #judge(): Difference[] {
+  #judge(): RunDifference[] {
     const violated = this.#violations({ isSettled: true });
     const { faulted } = this.#setup;
     // Differences that appear before the fault are not caused by it.
@@ -216,7 +222,7 @@ export class Run {
     return [];
   }
 
-  #violations({ isSettled }: { isSettled: boolean }): Difference[] {
+  #violations({ isSettled }: { isSettled: boolean }): RunDifference[] {
     const objects = [...this.#cluster.objects.values()];
     return Object.entries(this.#setup.invariants).flatMap(([name, invariant]) => {
       try {
@@ -230,15 +236,20 @@ export class Run {
   }
 
   /** Records the differences unless earlier ones were recorded, and returns the error that aborts the scenario. */
-  #differs(differences: Difference[]): Fault {
+  #differs(differences: RunDifference[]): Fault {
     if (this.#differences.length === 0) this.#differences = differences;
     return new Fault('LAB_DIFFERS', 'the run differs from the reference', 'never');
   }
 }
 
-const abnormal = (object: string, field: string, found: string): Difference => ({ object, field, expected: '', found });
+const abnormal = (object: string, field: string, found: string): RunDifference => ({
+  object,
+  field,
+  expected: '',
+  found,
+});
 
-function restless(title: string, last: Seen | undefined): Fault {
+function restless(title: string, last: ObservedObject | undefined): Fault {
   const which = `${last?.kind}/${last?.metadata.name}`;
   const message = `the cluster does not become quiet after '${title}': ${which} keeps changing; shorten 'quiet' or lengthen 'patience'`;
   return new Fault('LAB_STORY', message, 'never');

@@ -1,13 +1,13 @@
 /**
  * The interface between a controller experiment and the environment in which it runs: the simulator or real processes.
  * A stage provides a cluster and starts instances of the controller. It makes no decisions itself, but consults the
- * `Gate` for each request and watch event of an instance. Nodes are not involved, so these faults cannot occur in a
+ * `ControllerRequestGate` for each request and watch event of an instance. Nodes are not involved, so these faults cannot occur in a
  * cluster outside an experiment.
  */
 import type { KubeObject } from '#src/api/object.ts';
-import type { Variant } from './experiment.ts';
+import type { ControllerVariant } from './experiment.ts';
 
-export interface Target {
+export interface ControllerLabTarget {
   /** True if the same seed gives the same run. Otherwise a finding counts only if a second run shows it too. */
   readonly isDeterministic: boolean;
   /** The wait times used when the experiment sets no `quiet` or `patience`. */
@@ -17,45 +17,48 @@ export interface Target {
   /**
    * Calls `play` with a cluster that holds no state from earlier runs, and afterwards stops all instances and watches.
    */
-  withStage<T>(run: { variant: Variant; seed: number }, play: (stage: Stage) => Promise<T>): Promise<T>;
+  withStage<T>(
+    run: { variant: ControllerVariant; seed: number },
+    play: (stage: ControllerStage) => Promise<T>,
+  ): Promise<T>;
 }
 
-export interface Stage {
+export interface ControllerStage {
   /** An administrator's API client, whose requests are never subject to faults. */
-  readonly api: Api;
-  readonly time: Time;
+  readonly api: StageApiClient;
+  readonly time: StageClock;
   /**
    * Reports each existing object as ADDED and then resolves. From then on it reports every change, also of kinds that are defined
    * later. Objects have `apiVersion` and `kind`. Events and Leases may be left out. Called once, before anything else.
    */
-  follow(listener: (change: Change) => void): Promise<void>;
+  follow(listener: (change: StageWatchEvent) => void): Promise<void>;
   /**
    * Starts an instance of the controller, all of whose requests pass through `gate`. Resolves when it has begun to work
    * or to wait for leadership. An instance that exits by itself is restarted behind the same gate, as a kubelet would
    * restart it.
    */
-  start(gate: Gate): Promise<Instance>;
+  start(gate: ControllerRequestGate): Promise<ControllerInstance>;
 }
 
-export interface Instance {
+export interface ControllerInstance {
   /** Kills the instance abruptly, like SIGKILL. */
   kill(): Promise<void>;
   /** Releases the Leases that the instance holds, as if they had expired. */
   loseLeadership?(): Promise<void>;
 }
 
-export interface Api {
+export interface StageApiClient {
   /** Sends a request with `body` as JSON, and returns the parsed response. */
   send(method: string, path: string, body?: unknown, contentType?: string): Promise<{ code: number; body: unknown }>;
 }
 
 /** A real or virtual clock. A stage aborts a run by rejecting `sleep`. */
-export interface Time {
+export interface StageClock {
   nowMs(): number;
   sleep(ms: number): Promise<void>;
 }
 
-export interface Change {
+export interface StageWatchEvent {
   type: 'ADDED' | 'MODIFIED' | 'DELETED';
   object: KubeObject;
 }
@@ -64,12 +67,12 @@ export interface Change {
  * Intercepts the traffic between one instance and the API server. Its promises never settle once the instance has been
  * killed.
  */
-export interface Gate {
+export interface ControllerRequestGate {
   /**
    * Call this before a write is forwarded; dry runs and reviews count as reads. Call the returned function with the API
    * server's response.
    */
-  write(request: WriteRequest): Promise<(answer: WriteAnswer) => AnswerFate>;
+  write(request: InterceptedWrite): Promise<(answer: InterceptedWriteResponse) => ResponseDisposition>;
   /** Call this before any other request is forwarded. */
   read(): Promise<void>;
   /**
@@ -81,10 +84,10 @@ export interface Gate {
    * Call for each event of a watch, one after the other; a bookmark has no `change`. 'expire': drop the event, and end the watch
    * with 410 Expired.
    */
-  event(resource: string, change: Change | undefined): Promise<'deliver' | 'expire'>;
+  event(resource: string, change: StageWatchEvent | undefined): Promise<'deliver' | 'expire'>;
 }
 
-export interface WriteRequest {
+export interface InterceptedWrite {
   /** The API verb: create, update, patch, delete or deletecollection. */
   verb: string;
   /** The resource as kubectl names it: `pods`, `deployments.apps`. */
@@ -98,7 +101,7 @@ export interface WriteRequest {
   by?: string | undefined;
 }
 
-export interface WriteAnswer {
+export interface InterceptedWriteResponse {
   /** True if the API server accepted the write. */
   isApplied: boolean;
   /** The resourceVersion of the object in the response, if there is one. */
@@ -109,4 +112,4 @@ export interface WriteAnswer {
  * What happens to the response to a write. 'lose': the instance gets 504 Timeout instead. 'never': it gets nothing,
  * because it is being killed.
  */
-export type AnswerFate = 'deliver' | 'lose' | 'never';
+export type ResponseDisposition = 'deliver' | 'lose' | 'never';

@@ -3,44 +3,50 @@
  * the same pattern share one entry, which holds all their values. List order, timestamps, addresses and revisions are
  * ignored.
  */
-import type { Names } from './names.ts';
-import { type Snapshot, TIME } from './observed.ts';
-import type { Seen } from './pretended-nodes.ts';
+import type { RandomNamePatterns } from './names.ts';
+import { type ObservedSnapshot, TIMESTAMP_IN_TEXT } from './observed.ts';
+import type { ObservedObject } from './pretended-nodes.ts';
 
 const UID = /[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}/g;
 const ADDRESS = /\b\d{1,3}(?:\.\d{1,3}){3}\b/g;
 const UNCOMPARED = new Set(['resourceVersion', 'managedFields', 'generation']);
 
 /** How many objects exist, were created and were deleted. */
-export const COUNTS = ['count', 'created', 'deleted'] as const;
+export const OBJECT_COUNT_FIELDS = ['count', 'created', 'deleted'] as const;
 
-export type Entry = Record<(typeof COUNTS)[number], number> & {
+export type NormalizedEntry = Record<(typeof OBJECT_COUNT_FIELDS)[number], number> & {
   /** The sorted values of each path, such as `status.conditions[Ready].status`. */
   fields: Map<string, string[]>;
 };
-export type State = Map<string, Entry>;
+export type NormalizedClusterState = Map<string, NormalizedEntry>;
 
-export const emptyEntry = (): Entry => ({ count: 0, created: 0, deleted: 0, fields: new Map() });
+export const emptyNormalizedEntry = (): NormalizedEntry => ({ count: 0, created: 0, deleted: 0, fields: new Map() });
 
 /** Returns an object's key: `Kind/name`, with the namespace before the name unless it is `default`. */
-export function keyOf({ kind, metadata }: Pick<Seen, 'kind' | 'metadata'>, names: Names): string {
+export function normalizedObjectKey(
+  { kind, metadata }: Pick<ObservedObject, 'kind' | 'metadata'>,
+  names: RandomNamePatterns,
+): string {
   const { namespace = 'default' } = metadata;
   return `${kind}/${namespace === 'default' ? '' : `${names.inText(namespace)}/`}${names.of(metadata)}`;
 }
 
-export function stateOf(snapshot: Snapshot, names: Names): State {
-  const state: State = new Map();
-  const entryOf = (object: Seen): Entry => state.getOrInsertComputed(keyOf(object, names), emptyEntry);
+export function normalizeSnapshot(snapshot: ObservedSnapshot, names: RandomNamePatterns): NormalizedClusterState {
+  const state: NormalizedClusterState = new Map();
+  const entryOf = (object: ObservedObject): NormalizedEntry =>
+    state.getOrInsertComputed(normalizedObjectKey(object, names), emptyNormalizedEntry);
   // A reference to an object that was replaced by another of its name must not equal a reference to the new one.
   const uids = new Map<string, string>();
-  for (const object of snapshot.deleted) uids.set(object.metadata.uid, `<uid of a deleted ${keyOf(object, names)}>`);
-  for (const object of snapshot.objects) uids.set(object.metadata.uid, `<uid of ${keyOf(object, names)}>`);
+  for (const object of snapshot.deleted)
+    uids.set(object.metadata.uid, `<uid of a deleted ${normalizedObjectKey(object, names)}>`);
+  for (const object of snapshot.objects)
+    uids.set(object.metadata.uid, `<uid of ${normalizedObjectKey(object, names)}>`);
   const known = new Map<string, string>();
   const plain = (text: string): string =>
     known.getOrInsertComputed(text, () =>
       names.inText(
         text
-          .replace(TIME, '<time>')
+          .replace(TIMESTAMP_IN_TEXT, '<time>')
           .replace(ADDRESS, '<address>')
           .replace(UID, (uid) => uids.get(uid) ?? '<uid>'),
       ),
@@ -56,7 +62,7 @@ export function stateOf(snapshot: Snapshot, names: Names): State {
   return state;
 }
 
-function addFields(object: Seen, fields: Entry['fields'], plain: (text: string) => string): void {
+function addFields(object: ObservedObject, fields: NormalizedEntry['fields'], plain: (text: string) => string): void {
   const add = (path: string, text: string): void => void fields.getOrInsertComputed(path, () => []).push(text);
   const walk = (path: string, value: unknown): void => {
     if (value === null || value === undefined) return;

@@ -1,12 +1,17 @@
 /** Builds the scenario of an experiment's file: its setup, its fake nodes, and its steps as API requests. */
 import type { KubeObject } from '#src/api/object.ts';
 import { assertUnreachable, Fault, isFault } from '#src/base/fault.ts';
-import { Discovery, pathOf } from './discovery.ts';
-import type { ControllerExperiment, Selection, Step, Variant } from './experiment.ts';
-import { applyRequest, STRICT } from './manifests.ts';
+import { discoveredObjectPath, ResourceDiscovery } from './discovery.ts';
+import type {
+  ControllerExperiment,
+  ControllerScenarioStep,
+  ControllerVariant,
+  ScenarioSelection,
+} from './experiment.ts';
+import { serverSideApplyRequest, STRICT_VALIDATION_QUERY } from './manifests.ts';
 import type { ObservedCluster } from './observed.ts';
-import { PretendedNodes, type Seen } from './pretended-nodes.ts';
-import type { Scene, Story } from './run.ts';
+import { FakeNodes, type ObservedObject } from './pretended-nodes.ts';
+import type { ControllerScenario, ControllerScenarioContext } from './run.ts';
 
 const POLL_MS = 100;
 /** The cluster's own controllers have done their part of the setup when nothing has changed for this long. */
@@ -15,9 +20,12 @@ const SETUP_MS_MAX = 60_000;
 const MERGE = 'application/merge-patch+json';
 const PROPAGATION = { background: 'Background', foreground: 'Foreground', orphan: 'Orphan' };
 
-export function storyOf(experiment: ControllerExperiment, { controller }: Variant): Story {
-  const discovery = new Discovery();
-  const players = new WeakMap<Scene, Player>();
+export function buildControllerScenario(
+  experiment: ControllerExperiment,
+  { controller }: ControllerVariant,
+): ControllerScenario {
+  const discovery = new ResourceDiscovery();
+  const players = new WeakMap<ControllerScenarioContext, Player>();
   // Identifies the controller's own Deployment, which the stage runs itself.
   const isController = ({ kind, metadata }: KubeObject): boolean =>
     controller.type === 'deployment' &&
@@ -27,7 +35,7 @@ export function storyOf(experiment: ControllerExperiment, { controller }: Varian
   return {
     async prepare(scene) {
       const { cluster, failed } = scene;
-      const nodes = new PretendedNodes(cluster, failed);
+      const nodes = new FakeNodes(cluster, failed);
       const player = new Player(cluster, { discovery, nodes });
       players.set(scene, player);
       if (experiment.pods === 'pretended') await nodes.addNumbered(experiment.nodes);
@@ -54,27 +62,27 @@ async function within(place: string, work: Promise<void>): Promise<void> {
   }
 }
 
-function titleOf(step: Step): string {
+function titleOf(step: ControllerScenarioStep): string {
   if (step.type === 'sleep') return `sleep ${step.ms / 1000}s`;
   if (step.type !== 'apply') return `${step.type} ${selectionText(step.target)}`;
   const [first, ...others] = step.objects;
   return `apply ${first?.kind}/${first?.metadata?.name}${others.length > 0 ? ` and ${others.length} more` : ''}`;
 }
 
-const selectionText = ({ kind, name }: Selection): string => (name === undefined ? kind : `${kind}/${name}`);
+const selectionText = ({ kind, name }: ScenarioSelection): string => (name === undefined ? kind : `${kind}/${name}`);
 
 class Player {
   readonly #cluster: ObservedCluster;
-  readonly #discovery: Discovery;
-  readonly #nodes: PretendedNodes;
+  readonly #discovery: ResourceDiscovery;
+  readonly #nodes: FakeNodes;
 
-  constructor(cluster: ObservedCluster, { discovery, nodes }: { discovery: Discovery; nodes: PretendedNodes }) {
+  constructor(cluster: ObservedCluster, { discovery, nodes }: { discovery: ResourceDiscovery; nodes: FakeNodes }) {
     this.#cluster = cluster;
     this.#discovery = discovery;
     this.#nodes = nodes;
   }
 
-  async take(step: Step): Promise<void> {
+  async take(step: ControllerScenarioStep): Promise<void> {
     switch (step.type) {
       case 'apply':
         for (const object of step.objects) await this.#apply(object);
@@ -82,7 +90,7 @@ class Player {
       case 'patch':
         for (const path of await this.#paths(step.target)) {
           const whole = step.subresource ? `${path}/${step.subresource}` : path;
-          await this.#ask('PATCH', `${whole}?${STRICT}`, step.patch, MERGE);
+          await this.#ask('PATCH', `${whole}?${STRICT_VALIDATION_QUERY}`, step.patch, MERGE);
         }
         return;
       case 'scale':
@@ -110,10 +118,10 @@ class Player {
 
   async #apply(object: KubeObject): Promise<void> {
     const resource = await this.#discovery.find(this.#cluster, object.kind ?? '', object.apiVersion);
-    await this.#ask(...applyRequest(object, resource, 'story'));
+    await this.#ask(...serverSideApplyRequest(object, resource, 'story'));
   }
 
-  async #wait({ target, until, timeoutMs }: Extract<Step, { type: 'wait' }>): Promise<void> {
+  async #wait({ target, until, timeoutMs }: Extract<ControllerScenarioStep, { type: 'wait' }>): Promise<void> {
     const { time } = this.#cluster;
     for (const endMs = time.nowMs() + timeoutMs; time.nowMs() <= endMs; await time.sleep(POLL_MS)) {
       const objects = await this.#select(target);
@@ -125,7 +133,7 @@ class Player {
     throw new Fault('LAB_STORY', `${selectionText(target)} ${what} after ${timeoutMs / 1000}s`, 'never');
   }
 
-  async #select({ kind, namespace, name, selector = {} }: Selection): Promise<Seen[]> {
+  async #select({ kind, namespace, name, selector = {} }: ScenarioSelection): Promise<ObservedObject[]> {
     const resource = await this.#discovery.find(this.#cluster, kind);
     return [...this.#cluster.objects.values()].filter(
       (object) =>
@@ -136,17 +144,17 @@ class Player {
     );
   }
 
-  async #require(target: Selection): Promise<Seen[]> {
+  async #require(target: ScenarioSelection): Promise<ObservedObject[]> {
     const objects = await this.#select(target);
     if (objects.length > 0) return objects;
     throw new Fault('LAB_STORY', `no ${selectionText(target)} matches in the namespace ${target.namespace}`, 'never');
   }
 
-  async #paths(target: Selection): Promise<string[]> {
+  async #paths(target: ScenarioSelection): Promise<string[]> {
     const resource = await this.#discovery.find(this.#cluster, target.kind);
     const names =
       target.name === undefined ? (await this.#require(target)).map(({ metadata }) => metadata.name) : [target.name];
-    return names.map((name) => pathOf(resource, target.namespace, name));
+    return names.map((name) => discoveredObjectPath(resource, target.namespace, name));
   }
 
   async #ask(...request: Parameters<ObservedCluster['send']>): Promise<void> {

@@ -1,18 +1,24 @@
 /** Formats the verdicts of controller experiments as text. */
 import { assertUnreachable } from '#src/base/fault.ts';
-import { FAULT_KINDS, type FaultKind, type Variant } from './experiment.ts';
-import type { PlannedFault } from './faults.ts';
-import type { Difference } from './trace.ts';
-import { type Doubt, doubtsOf, type Finding, outcomeOf, type Verdict } from './verdict.ts';
+import { CONTROLLER_FAULT_KINDS, type ControllerFaultKind, type ControllerVariant } from './experiment.ts';
+import type { PlannedControllerFault } from './faults.ts';
+import type { RunDifference } from './trace.ts';
+import {
+  type ControllerFinding,
+  type ControllerVerdict,
+  decideControllerOutcome,
+  type InconclusiveReason,
+  inconclusiveReasonsOf,
+} from './verdict.ts';
 
 /** The number of differences to print. The finding's file has all of them in full. */
 const DIFFERENCES_SHOWN = 5;
 const VALUE_CHARACTERS_MAX = 120;
 const COUNTED: Record<string, string> = { count: 'existing', created: 'created', deleted: 'deleted' };
 
-const placeText = ({ what, nth }: PlannedFault): string => `'${what}'${nth > 1 ? ` (number ${nth})` : ''}`;
+const placeText = ({ what, nth }: PlannedControllerFault): string => `'${what}'${nth > 1 ? ` (number ${nth})` : ''}`;
 
-export function faultText(fault: PlannedFault): string {
+export function describeControllerFault(fault: PlannedControllerFault): string {
   const place = placeText(fault);
   switch (fault.kind) {
     case 'crash':
@@ -32,7 +38,7 @@ export function faultText(fault: PlannedFault): string {
   }
 }
 
-export function differenceText({ object, field, expected, found }: Difference): string {
+export function describeDifference({ object, field, expected, found }: RunDifference): string {
   // Long values that begin alike are shown from shortly before their first difference.
   let same = 0;
   while (same < found.length && found[same] === expected[same]) same += 1;
@@ -45,17 +51,17 @@ export function differenceText({ object, field, expected, found }: Difference): 
   return `${object} ${field}: ${short(found)}, without faults ${short(expected)}`;
 }
 
-export function findingLines(
-  { fault, faultStep, step, differences: all }: Finding,
+export function formatControllerFinding(
+  { fault, faultStep, step, differences: all }: ControllerFinding,
   steps: readonly string[],
 ): string[] {
   const differences = all.filter((one) => !repeatsCount(one, all));
   const stepText = (at: number): string => stepTitle(at, steps);
   const more = differences.length - DIFFERENCES_SHOWN;
   return [
-    fault === undefined ? 'without any fault' : `${fault.kind}: ${faultText(fault)}`,
+    fault === undefined ? 'without any fault' : `${fault.kind}: ${describeControllerFault(fault)}`,
     `  ${faultStep === undefined || faultStep === step ? `in ${stepText(step)}` : `the place is in ${stepText(faultStep)}; in ${stepText(step)}`}:`,
-    ...differences.slice(0, DIFFERENCES_SHOWN).map((difference) => `    ${differenceText(difference)}`),
+    ...differences.slice(0, DIFFERENCES_SHOWN).map((difference) => `    ${describeDifference(difference)}`),
     ...(more > 0 ? [`    and ${more} more`] : []),
   ];
 }
@@ -67,21 +73,23 @@ const stepTitle = (at: number, steps: readonly string[]): string =>
  * Returns true if a `created` or `deleted` difference merely repeats a missing or extra object, and so needs no line of
  * its own.
  */
-function repeatsCount(difference: Difference, all: readonly Difference[]): boolean {
+function repeatsCount(difference: RunDifference, all: readonly RunDifference[]): boolean {
   const { object, field } = difference;
   if (field !== 'created' && field !== 'deleted') return false;
-  const excess = ({ found, expected }: Difference): number => Number(found) - Number(expected);
+  const excess = ({ found, expected }: RunDifference): number => Number(found) - Number(expected);
   const sign = field === 'created' ? 1 : -1;
   return all.some((one) => one.object === object && one.field === 'count' && excess(one) === sign * excess(difference));
 }
 
 /** Returns one table row for each kind of fault, summed over all seeds. */
-export function faultRows({ faults }: Variant, verdicts: readonly Verdict[]): string[][] {
-  const count = (kind: FaultKind, of: (verdict: Verdict) => (PlannedFault | undefined)[]): string =>
-    String(verdicts.flatMap(of).filter((fault) => fault?.kind === kind).length);
+export function faultTableRows({ faults }: ControllerVariant, verdicts: readonly ControllerVerdict[]): string[][] {
+  const count = (
+    kind: ControllerFaultKind,
+    of: (verdict: ControllerVerdict) => (PlannedControllerFault | undefined)[],
+  ): string => String(verdicts.flatMap(of).filter((fault) => fault?.kind === kind).length);
   return [
     ['FAULT', 'RUNS', 'FINDINGS', 'UNCONFIRMED', 'NOT REACHED'],
-    ...FAULT_KINDS.filter((kind) => faults.includes(kind)).map((kind) => [
+    ...CONTROLLER_FAULT_KINDS.filter((kind) => faults.includes(kind)).map((kind) => [
       kind,
       count(kind, ({ played, notReached }) => [...played, ...notReached]),
       count(kind, ({ findings }) => findings.map(({ fault }) => fault)),
@@ -92,7 +100,7 @@ export function faultRows({ faults }: Variant, verdicts: readonly Verdict[]): st
 }
 
 /** Formats the measured wait times, using the field names of an experiment's file. */
-export function timingLines([verdict]: readonly Verdict[]): string[] {
+export function formatMeasuredTiming([verdict]: readonly ControllerVerdict[]): string[] {
   const { pauseMs, retryMs, quietMs = 0, patienceMs = 0 } = verdict?.timing ?? {};
   const measured = [
     ...(pauseMs === undefined ? [] : [`the longest pause is ${seconds(pauseMs)}`]),
@@ -108,7 +116,7 @@ const seconds = (ms: number): string => `${Math.round(ms / 100) / 10}s`;
 const places = ({ length }: readonly unknown[]): string => (length === 1 ? '1 place' : `${length} places`);
 
 /** For each reason that makes a verdict inconclusive: a short summary, then what was observed and what to change. */
-const DOUBTS: Record<Doubt, (verdict: Verdict) => { summary: string; lines: string[] }> = {
+const DOUBTS: Record<InconclusiveReason, (verdict: ControllerVerdict) => { summary: string; lines: string[] }> = {
   interrupted: ({ played, notPlayed }) => ({
     summary: 'it was interrupted',
     lines: [`${places(played)} played, ${notPlayed.length} left`],
@@ -151,7 +159,7 @@ const DOUBTS: Record<Doubt, (verdict: Verdict) => { summary: string; lines: stri
   unconfirmed: ({ unconfirmed, notReached, steps }) => ({
     summary: `${places(unconfirmed)} with a difference in only one of three runs`,
     lines: [
-      ...findingLines(unconfirmed[0]!, steps),
+      ...formatControllerFinding(unconfirmed[0]!, steps),
       `look for a race in the controller, raise 'patience', or set 'unjudgedMax: ${notReached.length + unconfirmed.length}'`,
     ],
   }),
@@ -162,9 +170,10 @@ const DOUBTS: Record<Doubt, (verdict: Verdict) => { summary: string; lines: stri
 };
 
 /** Formats each reason for an inconclusive result once, from the first verdict that has it. */
-export function doubtLines(verdicts: readonly Verdict[], unjudgedMax = 0): string[] {
-  const first = new Map<Doubt, Verdict>();
-  for (const verdict of verdicts) for (const doubt of doubtsOf(verdict, unjudgedMax)) first.getOrInsert(doubt, verdict);
+export function formatInconclusiveReasons(verdicts: readonly ControllerVerdict[], unjudgedMax = 0): string[] {
+  const first = new Map<InconclusiveReason, ControllerVerdict>();
+  for (const verdict of verdicts)
+    for (const doubt of inconclusiveReasonsOf(verdict, unjudgedMax)) first.getOrInsert(doubt, verdict);
   return [...first].flatMap(([doubt, verdict]) => {
     const { summary, lines } = DOUBTS[doubt](verdict);
     return [`${summary}:`, ...lines.map((line) => `  ${line}`)];
@@ -172,11 +181,11 @@ export function doubtLines(verdicts: readonly Verdict[], unjudgedMax = 0): strin
 }
 
 /** Summarizes a verdict's outcome in a few words. */
-export function conclusionOf(variant: Variant, verdict: Verdict, unjudgedMax: number): string {
-  const outcome = outcomeOf(variant, verdict, unjudgedMax);
-  if (outcome === 'failed') return surpriseOf(variant, verdict) ?? '';
+export function summarizeVerdict(variant: ControllerVariant, verdict: ControllerVerdict, unjudgedMax: number): string {
+  const outcome = decideControllerOutcome(variant, verdict, unjudgedMax);
+  if (outcome === 'failed') return describeUnexpectedVerdict(variant, verdict) ?? '';
   if (outcome === 'not-judged')
-    return `not judged: ${doubtsOf(verdict, unjudgedMax)
+    return `not judged: ${inconclusiveReasonsOf(verdict, unjudgedMax)
       .map((doubt) => DOUBTS[doubt](verdict).summary)
       .join('; ')}`;
   if (variant.expect.length > 0) return `findings as expected, with ${variant.expect.join(', ')}`;
@@ -185,7 +194,7 @@ export function conclusionOf(variant: Variant, verdict: Verdict, unjudgedMax: nu
 }
 
 /** Lists the differences that the verdicts did not count against the controller. */
-export function allowanceLines(verdicts: readonly Verdict[]): string[] {
+export function formatIgnoredDifferences(verdicts: readonly ControllerVerdict[]): string[] {
   const listed = (items: readonly string[]): string => {
     const all = [...new Set(items)];
     const more = all.length - DIFFERENCES_SHOWN;
@@ -207,7 +216,10 @@ export function allowanceLines(verdicts: readonly Verdict[]): string[] {
 }
 
 /** Describes how a verdict differs from what the variant expects; undefined if it matches. */
-export function surpriseOf({ expect, faults }: Variant, { findings, played }: Verdict): string | undefined {
+export function describeUnexpectedVerdict(
+  { expect, faults }: ControllerVariant,
+  { findings, played }: ControllerVerdict,
+): string | undefined {
   if (findings.some(({ fault }) => fault === undefined)) return 'it fails without any fault';
   if (faults.length > 0 && played.length === 0)
     return 'no fault was played: the controller wrote nothing in this story';

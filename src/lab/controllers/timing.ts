@@ -3,7 +3,7 @@
  * wait times that an experiment leaves unset are measured in runs with long waits ("patient" runs). `quiet` comes from
  * the pauses in a first fault-free run, and `patience` from the delay of a retry, which shows only after a fault.
  */
-import type { Target } from './stage.ts';
+import type { ControllerLabTarget } from './stage.ts';
 
 /** A run without faults has nothing to compare with, so on real processes it allows at least this pause between two writes. */
 const PAUSE_MS_MIN = 2000;
@@ -17,7 +17,7 @@ const PATIENT_QUIET_MS = { real: 12_000, simulated: 45_000 };
 const PATIENT_RETRY_MS = 75_000;
 
 /** The wait times of one run. */
-export interface Waits {
+export interface RunWaitTimes {
   /** A step is over when nothing has changed for this long. */
   quietMs: number;
   /** The shorter `quietMs` that applies before the fault, while the cluster matches the reference. */
@@ -31,7 +31,7 @@ export interface Waits {
 }
 
 export interface TimingSetup {
-  target: Pick<Target, 'isDeterministic' | 'defaults'>;
+  target: Pick<ControllerLabTarget, 'isDeterministic' | 'defaults'>;
   quietMs?: number | undefined;
   patienceMs?: number | undefined;
   /** A fault lasts until nothing has changed for this long. */
@@ -49,7 +49,7 @@ export interface TimingReport {
   retryMs?: number | undefined;
 }
 
-export class Timing {
+export class WaitTimeEstimator {
   readonly #setup: TimingSetup;
   #pauseMs: number | undefined;
   #retryMs: number | undefined;
@@ -59,19 +59,19 @@ export class Timing {
   }
 
   /** The wait times of the run that measures pauses; undefined if no such run is needed. */
-  get forPatientRun(): Waits | undefined {
+  get forPatientRun(): RunWaitTimes | undefined {
     if (this.#setup.measuresTimes !== true || this.#setup.quietMs !== undefined) return undefined;
     const quietMs = this.#patientQuietMs;
     return { ...this.forFault, quietMs, patienceMs: 2 * quietMs };
   }
 
-  get forReference(): Waits {
+  get forReference(): RunWaitTimes {
     const waits = this.forFault;
     if (this.#setup.target.isDeterministic || this.#setup.quietMs !== undefined) return waits;
     return { ...waits, quietMs: waits.pauseMs, patienceMs: Math.max(waits.patienceMs, 2 * waits.pauseMs) };
   }
 
-  get forFault(): Waits {
+  get forFault(): RunWaitTimes {
     const { target, ...given } = this.#setup;
     const { defaults, isDeterministic } = target;
     // The long-wait run has shown that the cluster can stay quiet for `#patientQuietMs`, but not for longer.
@@ -87,7 +87,7 @@ export class Timing {
   }
 
   /** The wait times of a run that checks whether a late retry repairs a difference. */
-  get forPatientFault(): Waits {
+  get forPatientFault(): RunWaitTimes {
     const waits = this.forFault;
     if (this.#setup.measuresTimes !== true || this.#setup.patienceMs !== undefined) return waits;
     return { ...waits, patienceMs: Math.max(waits.patienceMs, PATIENT_RETRY_MS) };

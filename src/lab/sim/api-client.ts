@@ -5,11 +5,11 @@
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { HttpFetchResult } from '#src/base/ports/http.ts';
 import type { NodeClock } from './clock.ts';
-import type { Outcome, Violation } from './history.ts';
-import type { HttpStream, SimHttpClient } from './http.ts';
-import { apiPort } from './node.ts';
+import type { OperationOutcome, SimViolation } from './history.ts';
+import type { SimHttpClient, SimHttpStream } from './http.ts';
+import { simApiPort } from './node.ts';
 import type { Prng } from './random.ts';
-import type { Trace } from './state-checks.ts';
+import type { EventTraceHash } from './state-checks.ts';
 
 export const configMapsPath = '/api/v1/namespaces/default/configmaps';
 
@@ -17,26 +17,26 @@ const requestTimeoutMs = 3000;
 const answerBytesMax = 64 * 1024 * 1024;
 
 /** The parts of a ConfigMap that the workload uses. */
-export interface TokenObject {
+export interface WorkloadConfigMap {
   metadata: { name: string; resourceVersion?: string };
   data?: { token?: string };
 }
 
-export interface ApiAnswer {
-  outcome: Outcome;
+export interface SimApiResponse {
+  outcome: OperationOutcome;
   /** The HTTP status, or 0 if there was no response. */
   status: number;
   body: unknown;
 }
 
-export interface WatchHandlers {
-  onEvent(type: string, object: TokenObject & { code?: number }): void;
+export interface SimWatchHandlers {
+  onEvent(type: string, object: WorkloadConfigMap & { code?: number }): void;
   /** Called when the watch has ended for any reason. `gone` means 410: the revision is too old. */
   onEnd(gone: boolean): void;
 }
 
 /** A client outside of the cluster, with the administrator's certificate. */
-export interface AdminClient {
+export interface SimAdminClient {
   readonly http: SimHttpClient;
   readonly clock: NodeClock;
   readonly authorityPem: string;
@@ -45,24 +45,24 @@ export interface AdminClient {
 }
 
 /** The parts of a simulated cluster that clients use. */
-interface Asked {
+interface ClientCluster {
   readonly prng: Prng;
-  readonly trace: Trace;
+  readonly trace: EventTraceHash;
   readonly nodes: readonly { name: string; host: string }[];
-  client(name: string): AdminClient;
-  report(violation: Violation): void;
+  client(name: string): SimAdminClient;
+  report(violation: SimViolation): void;
 }
 
-export class ApiClient {
+export class SimApiClient {
   readonly name: string;
-  readonly #cluster: Asked;
-  readonly #admin: AdminClient;
+  readonly #cluster: ClientCluster;
+  readonly #admin: SimAdminClient;
   readonly #prng: Prng;
   #server: number;
   #stays = false;
   #timeoutMs = requestTimeoutMs;
 
-  constructor(cluster: Asked, name: string) {
+  constructor(cluster: ClientCluster, name: string) {
     this.name = name;
     this.#cluster = cluster;
     this.#prng = cluster.prng.fork(`client/${name}`);
@@ -87,7 +87,7 @@ export class ApiClient {
   }
 
   /** Sends one request; never rejects. */
-  async send(method: string, path: string, body?: unknown, type = 'application/json'): Promise<ApiAnswer> {
+  async send(method: string, path: string, body?: unknown, type = 'application/json'): Promise<SimApiResponse> {
     const { http } = this.#admin;
     try {
       const result = await http.fetch({
@@ -110,7 +110,7 @@ export class ApiClient {
   }
 
   /** Opens a watch from a revision on; the caller resumes it. */
-  watch(path: string, fromRevision: number, handlers: WatchHandlers): HttpStream {
+  watch(path: string, fromRevision: number, handlers: SimWatchHandlers): SimHttpStream {
     const decoder = new TextDecoder();
     let text = '';
     let gone = false;
@@ -131,7 +131,10 @@ export class ApiClient {
           text = lines.pop() ?? '';
           if (status !== 200) return;
           for (const line of lines) {
-            const { type, object } = JSON.parse(line) as { type: string; object: TokenObject & { code?: number } };
+            const { type, object } = JSON.parse(line) as {
+              type: string;
+              object: WorkloadConfigMap & { code?: number };
+            };
             if (type === 'ERROR') gone ||= object.code === 410;
             else handlers.onEvent(type, object);
           }
@@ -147,15 +150,15 @@ export class ApiClient {
   #target(path: string): { url: string; authorityPem: string; certificatePem: string; privateKeyPem: string } {
     const { authorityPem, certificatePem, privateKeyPem } = this.#admin;
     const host = this.#cluster.nodes[this.#server]?.host ?? '';
-    return { url: `https://${host}:${apiPort}${path}`, authorityPem, certificatePem, privateKeyPem };
+    return { url: `https://${host}:${simApiPort}${path}`, authorityPem, certificatePem, privateKeyPem };
   }
 
   /**
    * Classifies a response. A request that got a 5xx status may have taken effect; a request that got a 4xx status has
    * not.
    */
-  #judge({ status, body }: HttpFetchResult): ApiAnswer {
-    const outcome: Outcome =
+  #judge({ status, body }: HttpFetchResult): SimApiResponse {
+    const outcome: OperationOutcome =
       status >= 200 && status < 300 ? 'ok' : status >= 400 && status < 500 ? 'refused' : 'unknown';
     const parsed: unknown = JSON.parse(new TextDecoder().decode(body));
     // Status 500 never describes the cluster's state, so it indicates a bug in Kontiki.
@@ -171,6 +174,6 @@ export class ApiClient {
   }
 }
 
-export function revisionOf(object: unknown): number {
-  return Number((object as TokenObject).metadata.resourceVersion ?? 0);
+export function configMapRevisionOf(object: unknown): number {
+  return Number((object as WorkloadConfigMap).metadata.resourceVersion ?? 0);
 }

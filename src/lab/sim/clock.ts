@@ -17,7 +17,7 @@ export const simEpochMs = Date.UTC(2026, 0, 1);
 /** The shortest wait of a timer: one nanosecond. Real timers also have a minimum. */
 const timerMsMin = 1e-6;
 
-export interface World {
+export interface SimWorld {
   /** The wall clock's time at the start of the run. */
   readonly epochMs: number;
   /** Milliseconds of virtual time since the start of the run. */
@@ -95,11 +95,11 @@ export interface NodeClock extends Clock {
 }
 
 /** Creates an empty world at time 0. */
-export function createWorld(epochMs = simEpochMs): World {
+export function createSimWorld(epochMs = simEpochMs): SimWorld {
   return new VirtualWorld(epochMs);
 }
 
-class VirtualWorld implements World {
+class VirtualWorld implements SimWorld {
   #nowMs = 0;
   #sequence = 0;
   #cancelled = 0;

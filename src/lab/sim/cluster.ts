@@ -16,47 +16,47 @@ import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { Ports } from '#src/base/ports/ports.ts';
 import type { ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
-import type { AdminClient } from './api-client.ts';
-import { createWorld, type NodeClock, type World } from './clock.ts';
+import type { SimAdminClient } from './api-client.ts';
+import { createSimWorld, type NodeClock, type SimWorld } from './clock.ts';
 import { createSimCrypto } from './crypto.ts';
 import { createSimDatagrams } from './datagrams.ts';
 import { createSimDataplane } from './dataplane.ts';
-import { createSimLog, type LogLine } from './log.ts';
+import { createSimLog, type SimLogLine } from './log.ts';
 import { createSimProber } from './prober.ts';
-import { loseSandbox } from './runtime-host.ts';
+import { loseSimSandbox } from './runtime-host.ts';
 import { createSimNetwork, type SimNetwork } from './transport.ts';
 import { createSimRuntime } from './runtime.ts';
 import { createSimDisk, type DiskMedium, type SimDisk } from './disk.ts';
-import { Stage } from './engine.ts';
+import { SimRunner } from './engine.ts';
 import { createSimHttp, type SimHttp } from './http.ts';
 import { createPrng, createSimRandom, type Prng } from './random.ts';
 import {
   agentAsNode,
-  apiPort,
-  describeNodes,
-  isReady,
-  peerPort,
-  simAgent,
-  simNode,
-  type Incarnation,
+  simApiPort,
+  describeSimNodes,
+  isSimNodeReady,
+  simPeerPort,
+  createSimAgent,
+  createSimNode,
+  type SimNodeProcess,
   type SimNode,
 } from './node.ts';
-import { StateChecks, createTrace, type Trace } from './state-checks.ts';
+import { ClusterStateChecks, createEventTraceHash, type EventTraceHash } from './state-checks.ts';
 import { createSimVolumes } from './volumes.ts';
 
 /** The delay before a process that exited by itself is restarted, as a supervisor would restart it. */
 const restartMs = 500;
 const filePollMs = 20;
 /** Matches the errors that JavaScript throws for programming bugs, and never for injected faults. */
-const mistake =
+const programmingError =
   /Cannot (access|read|set|destructure|convert)|is not (a function|iterable|defined|a constructor)|Assertion/;
 
 /** The infrastructure that the clusters of one world share, so that they can reach each other. */
-export interface SimGround {
-  readonly world: World;
+export interface SimInfrastructure {
+  readonly world: SimWorld;
   readonly network: SimNetwork;
   readonly http: SimHttp;
-  readonly trace: Trace;
+  readonly trace: EventTraceHash;
   /** Callbacks that run after every event, regardless of which cluster is driving the world. */
   readonly afterEvent: (() => void)[];
 }
@@ -65,7 +65,7 @@ export interface SimClusterOptions {
   seed: number;
   nodes: number;
   /** The shared infrastructure; by default the cluster gets its own world. */
-  ground?: SimGround;
+  ground?: SimInfrastructure;
   /** The first three bytes of the nodes' addresses; default: 10.0.0. */
   subnet?: string;
   /** The kinds that a cluster gets with a federation; default: none. */
@@ -101,10 +101,10 @@ export interface SimClusterOptions {
   sealing?: Pick<Crypto, 'seal' | 'open'>;
 }
 
-export interface SimCluster extends Stage<Promise<boolean>> {
+export interface SimCluster extends SimRunner<Promise<boolean>> {
   readonly prng: Prng;
   readonly network: SimNetwork;
-  readonly trace: Trace;
+  readonly trace: EventTraceHash;
   /** The server nodes. */
   readonly nodes: readonly SimNode[];
   readonly agents: readonly SimNode[];
@@ -128,7 +128,7 @@ export interface SimCluster extends Stage<Promise<boolean>> {
    */
   chargeWork(stepMs: number): void;
   /** A client outside of the cluster, with the administrator's certificate. */
-  client(name: string): AdminClient;
+  client(name: string): SimAdminClient;
 }
 
 interface AdminFile {
@@ -137,10 +137,16 @@ interface AdminFile {
   privateKeyPem: string;
 }
 
-export function createGround({ prng, epochMs }: { prng: Prng; epochMs?: number | undefined }): SimGround {
-  const world = createWorld(epochMs);
+export function createSimInfrastructure({
+  prng,
+  epochMs,
+}: {
+  prng: Prng;
+  epochMs?: number | undefined;
+}): SimInfrastructure {
+  const world = createSimWorld(epochMs);
   const network = createSimNetwork({ world, prng: prng.fork('network') });
-  const trace = createTrace();
+  const trace = createEventTraceHash();
   network.fabric.observe = ({ from, to, bytes }) => {
     trace.text(`${from}>${to}`);
     trace.number(bytes);
@@ -152,19 +158,19 @@ export function createSimCluster(options: SimClusterOptions): SimCluster {
   return new Cluster(options);
 }
 
-class Cluster extends Stage<Promise<boolean>> implements SimCluster {
-  readonly world: World;
+class Cluster extends SimRunner<Promise<boolean>> implements SimCluster {
+  readonly world: SimWorld;
   readonly prng: Prng;
   readonly network: SimNetwork;
-  readonly trace: Trace;
+  readonly trace: EventTraceHash;
   readonly nodes: SimNode[];
   readonly agents: SimNode[];
   readonly leaders = new Map<number, string>();
   readonly marks = new Map<string, number>();
   readonly checks: (() => void)[] = [];
-  readonly #ground: SimGround;
+  readonly #ground: SimInfrastructure;
   readonly #options: SimClusterOptions;
-  readonly #stateChecks = new StateChecks(this);
+  readonly #stateChecks = new ClusterStateChecks(this);
   #admin: AdminFile | undefined;
   #events = 0;
   #stepMs = 0;
@@ -175,15 +181,15 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
     super();
     this.#options = options;
     this.prng = createPrng(options.seed);
-    this.#ground = options.ground ?? createGround({ prng: this.prng, epochMs: options.epochMs });
+    this.#ground = options.ground ?? createSimInfrastructure({ prng: this.prng, epochMs: options.epochMs });
     this.world = this.#ground.world;
     this.network = this.#ground.network;
     this.trace = this.#ground.trace;
     this.#ground.afterEvent.push(() => this.#check());
     this.nodes = Array.from({ length: options.nodes }, (_, i) =>
-      simNode(this.world, i + 1, { name: options.names?.[i], subnet: options.subnet }),
+      createSimNode(this.world, i + 1, { name: options.names?.[i], subnet: options.subnet }),
     );
-    this.agents = Array.from({ length: options.agents ?? 0 }, (_, i) => simAgent(this.world, i + 1));
+    this.agents = Array.from({ length: options.agents ?? 0 }, (_, i) => createSimAgent(this.world, i + 1));
   }
 
   get events(): number {
@@ -204,16 +210,17 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
     const token = await this.#fileOf(first, 'join-token');
     this.#admin = JSON.parse(await this.#fileOf(first, 'admin.json')) as AdminFile;
     for (const node of others) {
-      node.config.join = { server: `https://${first.host}:${apiPort}`, token: token.trim() };
+      node.config.join = { server: `https://${first.host}:${simApiPort}`, token: token.trim() };
       if (early.includes(node)) this.start(node.name);
     }
     for (const agent of this.agents) {
-      agent.config.join = { server: `https://${first.host}:${apiPort}`, token: token.trim() };
+      agent.config.join = { server: `https://${first.host}:${simApiPort}`, token: token.trim() };
       this.start(agent.name);
     }
     // This predicate runs after every event, so it checks the membership first, which is much cheaper than the status
     // of a node or replica.
-    const ready = (): boolean => this.#allVote(early) && [...early, ...this.agents].every((node) => isReady(node));
+    const ready = (): boolean =>
+      this.#allVote(early) && [...early, ...this.agents].every((node) => isSimNodeReady(node));
     if (!(await this.until(ready, 30_000)))
       throw new Fault('SIM_UP', `the cluster did not come up:\n${this.#describe()}`, 'never');
   }
@@ -233,10 +240,14 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
 
   clone(name: string, medium: DiskMedium | undefined): SimNode {
     const index = this.nodes.length + 1;
-    const machine = simNode(this.world, index);
+    const machine = createSimNode(this.world, index);
     const { host } = machine;
     // A clone does not listen on the Pod-side address, which belongs to the original.
-    const config = parseNodeConfig({ name, api: { host: '0.0.0.0', port: apiPort }, peer: { host, port: peerPort } });
+    const config = parseNodeConfig({
+      name,
+      api: { host: '0.0.0.0', port: simApiPort },
+      peer: { host, port: simPeerPort },
+    });
     const clone = { ...machine, name: `${name}-${index}`, config, medium };
     this.nodes.push(clone);
     return clone;
@@ -257,7 +268,7 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
     );
   }
 
-  #spawn(node: SimNode): Incarnation {
+  #spawn(node: SimNode): SimNodeProcess {
     const { name, host, config, engine, medium, datagramNet } = node;
     const { clocks, mutations, replica, federationKinds } = this.#options;
     const prng = this.prng.fork(`${name}/${node.incarnations}`);
@@ -288,7 +299,7 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
       ...(this.#options.policies === undefined ? {} : { policies: this.#options.policies }),
     };
     const companions = this.#options.companionsOf?.(name, { ...ports, clock });
-    const process: Incarnation = {
+    const process: SimNodeProcess = {
       clock,
       disk,
       log,
@@ -330,7 +341,7 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
   }
 
   /** Handles a process that exits by itself, and restarts it as a supervisor would. */
-  #ended(node: SimNode, process: Incarnation, why: string): void {
+  #ended(node: SimNode, process: SimNodeProcess, why: string): void {
     if (process.stage === 'dead') return;
     node.fatals.push(why);
     this.trace.text(`fatal ${node.name} ${why}`);
@@ -353,14 +364,14 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
     process.datagrams.crash();
     this.network.crash(name, kind);
     node.engine.listeners.clear();
-    if (kind === 'power') for (const id of node.engine.sandboxes.keys()) loseSandbox(node.engine, id);
+    if (kind === 'power') for (const id of node.engine.sandboxes.keys()) loseSimSandbox(node.engine, id);
   }
 
   chargeWork(stepMs: number): void {
     this.#stepMs = stepMs;
   }
 
-  client(name: string): AdminClient {
+  client(name: string): SimAdminClient {
     const admin = this.#admin;
     if (!admin) throw new Fault('SIM_NOT_UP', 'the cluster has no administrator before up()', 'never');
     const clock = this.world.clock();
@@ -399,14 +410,14 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
   }
 
   /** Detects bugs whose exceptions were caught and so appear only in the log. */
-  #checkLine(name: string, { subsystem, level, message, fields }: LogLine): void {
+  #checkLine(name: string, { subsystem, level, message, fields }: SimLogLine): void {
     if (subsystem === 'policy') {
       if (level === 'warn') this.#options.onPolicyFault?.(String(fields['error']));
       return;
     }
     const line = message.startsWith('impossible transition')
       ? JSON.stringify(fields)
-      : Object.values(fields).find((value) => typeof value === 'string' && mistake.test(value));
+      : Object.values(fields).find((value) => typeof value === 'string' && programmingError.test(value));
     if (line === undefined) return;
     this.report({ kind: 'mistake', message: `${name} ${subsystem}: ${message}: ${String(line)}` });
   }
@@ -420,19 +431,19 @@ class Cluster extends Stage<Promise<boolean>> implements SimCluster {
       text = new TextDecoder().decode(await file.read(0, await file.size()));
     };
     // A disk that crashes meanwhile never responds, so each attempt reopens the file.
-    const look = (): void => {
+    const pollFile = (): void => {
       if (text !== undefined) return;
       const disk = node.process?.disk;
       if (disk) void read(disk);
-      this.world.after(filePollMs, look);
+      this.world.after(filePollMs, pollFile);
     };
-    look();
+    pollFile();
     if (!(await this.until(() => text !== undefined, 30_000)))
       throw new Fault('SIM_UP', `${node.name} did not write ${path}:\n${this.#describe()}`, 'never');
     return text ?? '';
   }
 
   #describe(): string {
-    return describeNodes([...this.nodes, ...this.agents]);
+    return describeSimNodes([...this.nodes, ...this.agents]);
   }
 }

@@ -4,7 +4,7 @@
  */
 import { Fault } from '#src/base/fault.ts';
 import type { Timer } from '#src/base/ports/clock.ts';
-import type { NodeClock, World } from './clock.ts';
+import type { NodeClock, SimWorld } from './clock.ts';
 import type { Prng } from './random.ts';
 
 /** How long a sender waits on a cut link or an unreachable host before its connection breaks. */
@@ -22,7 +22,11 @@ const kernelBytes = 256 * 1024;
 /**
  * Opens a connection and returns its end at `from`. `stalled` collects the pipes whose items wait for a cut to heal.
  */
-function joinPlaces(fabric: Fabric, from: Place, { to, stalled }: { to: Place; stalled: Set<Pipe> }): End {
+function connectHosts(
+  fabric: NetworkFabric,
+  from: FabricHost,
+  { to, stalled }: { to: FabricHost; stalled: Set<Pipe> },
+): FabricSocket {
   const there = new Pipe(fabric, from, to, stalled);
   const back = new Pipe(fabric, to, from, stalled);
   const near = new ConnectionEnd(from, to, there);
@@ -46,9 +50,9 @@ interface Item {
 
 /** One direction of one connection. */
 class Pipe {
-  readonly from: Place;
-  readonly to: Place;
-  readonly #fabric: Fabric;
+  readonly from: FabricHost;
+  readonly to: FabricHost;
+  readonly #fabric: NetworkFabric;
   readonly #stalled: Set<Pipe>;
   target: ConnectionEnd | undefined;
   readonly #items: Item[] = [];
@@ -61,7 +65,7 @@ class Pipe {
   #timeout: Timer | undefined;
   taken: () => void = () => undefined;
 
-  constructor(fabric: Fabric, from: Place, to: Place, stalled: Set<Pipe>) {
+  constructor(fabric: NetworkFabric, from: FabricHost, to: FabricHost, stalled: Set<Pipe>) {
     this.#fabric = fabric;
     this.from = from;
     this.to = to;
@@ -157,9 +161,9 @@ class Pipe {
   }
 }
 
-class ConnectionEnd implements End {
-  readonly place: Place;
-  readonly remote: Place;
+class ConnectionEnd implements FabricSocket {
+  readonly place: FabricHost;
+  readonly remote: FabricHost;
   readonly #out: Pipe;
   other!: ConnectionEnd;
   #handleItem: ((item: unknown) => void) | undefined;
@@ -168,7 +172,7 @@ class ConnectionEnd implements End {
   #closing = false;
   #closedWith: string | undefined;
 
-  constructor(place: Place, remote: Place, out: Pipe) {
+  constructor(place: FabricHost, remote: FabricHost, out: Pipe) {
     this.place = place;
     this.remote = remote;
     this.#out = out;
@@ -235,7 +239,7 @@ class ConnectionEnd implements End {
 }
 
 /** The latency of a link in one direction: `minMs`, some jitter, and occasionally much more. */
-export interface Quality {
+export interface LinkLatency {
   minMs: number;
   jitterMs: number;
   /** Probability that one item takes up to `slowMs` longer. */
@@ -243,12 +247,12 @@ export interface Quality {
   slowMs: number;
 }
 
-export const lanQuality: Quality = { minMs: 0.1, jitterMs: 0.3, slowChance: 0, slowMs: 0 };
+export const lanLatency: LinkLatency = { minMs: 0.1, jitterMs: 0.3, slowChance: 0, slowMs: 0 };
 
 const firstEphemeralPort = 32_768;
 
 /** One incarnation of a node or of an outside client on the network. */
-export interface Place {
+export interface FabricHost {
   readonly name: string;
   readonly clock: NodeClock;
   /**
@@ -256,26 +260,26 @@ export interface Place {
    * connections.
    */
   state: 'up' | 'gone' | 'silent';
-  readonly ends: Set<End>;
+  readonly ends: Set<FabricSocket>;
 }
 
 export type BindError = 'no such address' | 'no permission';
 
 /** The listener's response to a caller: either an answer or the fault with which the caller is rejected. */
-export type Verdict = { answer: unknown } | { refused: Fault };
+export type FabricAcceptResult = { answer: unknown } | { refused: Fault };
 
-export interface Listener {
-  readonly place: Place;
+export interface FabricListener {
+  readonly place: FabricHost;
   readonly port: number;
   /** Checks a caller by its hello. An answer opens the connection, a refusal closes it. */
-  accept: (end: End, hello: unknown) => Verdict | { later: Promise<Verdict> };
+  accept: (end: FabricSocket, hello: unknown) => FabricAcceptResult | { later: Promise<FabricAcceptResult> };
   close(): void;
 }
 
 /** One end of a connection. Items are delivered in an event-loop turn of the receiving host. */
-export interface End {
-  readonly place: Place;
-  readonly remote: Place;
+export interface FabricSocket {
+  readonly place: FabricHost;
+  readonly remote: FabricHost;
   send(item: unknown, bytes: number): void;
   /** Returns the bytes that were sent but not yet accepted by the kernel. */
   bufferedBytes(): number;
@@ -287,7 +291,7 @@ export interface End {
   /** Closes the connection. Items that were already sent still arrive before the peer sees the close. */
   close(reason: string): void;
   /** The other end of the connection. */
-  readonly other: End;
+  readonly other: FabricSocket;
   /** Drops the connection on this side without notifying the peer, whose items are then lost. */
   forget(): void;
   /** Simulates a corrupted byte: TLS closes the connection on both sides, and items in flight are lost. */
@@ -300,23 +304,23 @@ export interface End {
  * Owns: hosts, listeners, latency, partitions.
  * Imports: ports, std.
  */
-export class Fabric {
-  readonly world: World;
+export class NetworkFabric {
+  readonly world: SimWorld;
   readonly #prng: Prng;
   readonly #cut = new Set<string>();
   readonly #unread = new Set<string>();
   readonly #refusing = new Set<string>();
-  readonly #qualities = new Map<string, Quality>();
-  readonly #places = new Map<string, Place>();
-  readonly #listeners = new Map<string, Listener[]>();
+  readonly #qualities = new Map<string, LinkLatency>();
+  readonly #places = new Map<string, FabricHost>();
+  readonly #listeners = new Map<string, FabricListener[]>();
   readonly #stalled = new Set<Pipe>();
   /**
    * The host that owns each address. A host without a listener refuses connections, and a host without power does not
    * respond.
    */
-  readonly #homes = new Map<string, Place>();
+  readonly #homes = new Map<string, FabricHost>();
   #nextPort = firstEphemeralPort;
-  quality: Quality = lanQuality;
+  quality: LinkLatency = lanLatency;
   /** Addresses that cannot be listened on, because the machine lacks the address or the process lacks the privilege. */
   readonly unbindable = new Map<string, BindError>();
   /** Called for every item that is sent. */
@@ -324,7 +328,7 @@ export class Fabric {
   /** The largest number of bytes that ever waited on one connection. */
   mostBuffered = 0;
 
-  constructor(world: World, prng: Prng) {
+  constructor(world: SimWorld, prng: Prng) {
     this.world = world;
     this.#prng = prng;
   }
@@ -333,9 +337,9 @@ export class Fabric {
    * Registers a new incarnation of a host. The connections and listeners of the previous incarnation respond with a
    * reset.
    */
-  enter(name: string, clock: NodeClock, host?: string): Place {
+  enter(name: string, clock: NodeClock, host?: string): FabricHost {
     const before = this.#places.get(name);
-    const place: Place = { name, clock, state: 'up', ends: new Set() };
+    const place: FabricHost = { name, clock, state: 'up', ends: new Set() };
     this.#places.set(name, place);
     if (host !== undefined) this.#homes.set(host, place);
     if (before) {
@@ -345,7 +349,7 @@ export class Fabric {
     return place;
   }
 
-  place(name: string): Place | undefined {
+  place(name: string): FabricHost | undefined {
     return this.#places.get(name);
   }
 
@@ -398,7 +402,7 @@ export class Fabric {
   }
 
   /** Returns this host's open connections to other hosts. */
-  endsOf(name: string): End[] {
+  endsOf(name: string): FabricSocket[] {
     return [...(this.#places.get(name)?.ends ?? [])].filter((end) => end.remote !== end.place);
   }
 
@@ -417,7 +421,7 @@ export class Fabric {
   }
 
   /** Sets the latency in both directions between two hosts; undefined restores the default. */
-  setQuality(a: string, b: string, quality: Quality | undefined): void {
+  setQuality(a: string, b: string, quality: LinkLatency | undefined): void {
     for (const way of [`${a}>${b}`, `${b}>${a}`]) {
       if (quality) this.#qualities.set(way, quality);
       else this.#qualities.delete(way);
@@ -434,14 +438,14 @@ export class Fabric {
 
   /** Starts listening, or returns undefined if the address is in use. Each host has its own loopback addresses. */
   listen(
-    place: Place,
-    options: { host: string; port: number; shared?: boolean; accept: Listener['accept'] },
-  ): Listener | undefined {
+    place: FabricHost,
+    options: { host: string; port: number; shared?: boolean; accept: FabricListener['accept'] },
+  ): FabricListener | undefined {
     const port = options.port === 0 ? this.#nextPort++ : options.port;
     const key = addressKey(place, options.host, port);
     const present = this.#listeners.get(key) ?? [];
     if (present.length > 0 && options.shared !== true) return undefined;
-    const listener: Listener = {
+    const listener: FabricListener = {
       place,
       port,
       accept: options.accept,
@@ -459,7 +463,7 @@ export class Fabric {
    * Opens a connection. The listener receives `hello`, and its answer is returned. Faults: FABRIC_REFUSED,
    * FABRIC_TIMEOUT, and the fault with which the listener rejects the caller.
    */
-  connect(from: Place, call: Call): Promise<{ end: End; answer: unknown }> {
+  connect(from: FabricHost, call: FabricConnectRequest): Promise<{ end: FabricSocket; answer: unknown }> {
     const { host, port, timeoutMs } = call;
     const key = addressKey(from, host, port);
     const candidates = this.#listeners.get(key) ?? [];
@@ -495,8 +499,8 @@ export class Fabric {
           return;
         }
         listener.place.clock.run(() => {
-          const near = joinPlaces(this, from, { to: listener.place, stalled: this.#stalled });
-          const judge = (verdict: Verdict): void => {
+          const near = connectHosts(this, from, { to: listener.place, stalled: this.#stalled });
+          const judge = (verdict: FabricAcceptResult): void => {
             if ('refused' in verdict) {
               near.other.close(verdict.refused.message);
               refuse(verdict.refused);
@@ -516,7 +520,7 @@ export class Fabric {
   }
 }
 
-export interface Call {
+export interface FabricConnectRequest {
   host: string;
   port: number;
   hello: unknown;
@@ -527,6 +531,6 @@ function isLoopback(host: string): boolean {
   return host === 'localhost' || host === '0.0.0.0' || host === '::' || host === '::1' || host.startsWith('127.0.0.');
 }
 
-function addressKey(place: Place, host: string, port: number): string {
+function addressKey(place: FabricHost, host: string, port: number): string {
   return isLoopback(host) ? `${place.name}/${port}` : `${host}:${port}`;
 }

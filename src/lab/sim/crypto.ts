@@ -106,9 +106,9 @@ export function createSimCrypto({ clock, prng }: { clock: Pick<Clock, 'wallMs'>;
       };
       return issue(authority, { commonName, publicKeyPem, validityDays: 0, ...lists }, made);
     },
-    holdsKey,
-    describeCertificate,
-    verifyCertificate: async (pem, authorityPem, atMs) => verifyCertificate(pem, authorityPem, atMs),
+    holdsKey: simKeyMatchesCertificate,
+    describeCertificate: describeSimCertificate,
+    verifyCertificate: async (pem, authorityPem, atMs) => verifySimCertificate(pem, authorityPem, atMs),
     seal: async (key, plain, context) => seal({ key, plain, context, nonce: prng.bytes(nonceBytes) }),
     open: async (key, sealed, context) => unseal(key, sealed, context),
     sealNow: (key, plain, context) => seal({ key, plain, context, nonce: prng.bytes(nonceBytes) }),
@@ -213,7 +213,7 @@ function parseAnew(certificatePem: string): Parsed {
 }
 
 /** Reads the content of a simulated certificate. Faults: CERTIFICATE_INVALID. */
-export function describeCertificate(certificatePem: string): CertificateInfo {
+export function describeSimCertificate(certificatePem: string): CertificateInfo {
   const certificate = parse(certificatePem);
   const { body, text, signature } = certificate;
   certificate.fingerprint ??= hashText(text + signature);
@@ -233,7 +233,7 @@ export function describeCertificate(certificatePem: string): CertificateInfo {
  * Returns true if an authority in `authorityPem` signed the certificate and both are valid at `atMs`. The certificate
  * may be followed by intermediate certificates that lead to a trusted authority.
  */
-export function verifyCertificate(certificatePem: string, authorityPem: string, atMs: number): boolean {
+export function verifySimCertificate(certificatePem: string, authorityPem: string, atMs: number): boolean {
   const [own = '', ...between] = splitPemBlocks(certificatePem);
   const trusted = splitPemBlocks(authorityPem);
   for (const one of between) if (trusted.some((authority) => isSignedBy(one, authority, atMs))) trusted.push(one);
@@ -266,7 +266,7 @@ function hasSigned(publicKey: string, certificate: Parsed): boolean {
 }
 
 /** Returns true if the private key matches the certificate. */
-export function holdsKey(certificatePem: string, privateKeyPem: string): boolean {
+export function simKeyMatchesCertificate(certificatePem: string, privateKeyPem: string): boolean {
   try {
     return parse(certificatePem).body.publicKey === publicOf(privateKeyPem);
   } catch {

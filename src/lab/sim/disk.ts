@@ -8,7 +8,7 @@
 import type { Disk, DiskFile, RunningHash } from '#src/base/ports/disk.ts';
 import { assert, Fault } from '#src/base/fault.ts';
 import type { NodeClock } from './clock.ts';
-import { Inode, type Change } from './inode.ts';
+import { SimInode, type InodeChange } from './inode.ts';
 import type { Prng } from './random.ts';
 
 /**
@@ -128,15 +128,15 @@ class MemoryDisk implements SimDisk {
       if (found !== undefined) return this.#handle(path, found);
       if (options.create !== true || !this.#names.hasDirectory(parentOf(path))) throw notFound('open', path);
       this.#needSpace(0, path);
-      const inode = new Inode();
+      const inode = new SimInode();
       this.#names.change({ kind: 'link', path, inode });
       return this.#handle(path, inode);
     });
   }
 
   exists(path: string): Promise<boolean> {
-    const look = (): boolean => this.#names.file(path) !== undefined || this.#names.hasDirectory(path);
-    return this.#call(this.#delays.read, look);
+    const checkExists = (): boolean => this.#names.file(path) !== undefined || this.#names.hasDirectory(path);
+    return this.#call(this.#delays.read, checkExists);
   }
 
   list(directory: string): Promise<string[]> {
@@ -221,7 +221,7 @@ class MemoryDisk implements SimDisk {
     return { names: this.#names.afterPowerCut(prng) };
   }
 
-  #handle(path: string, inode: Inode): DiskFile {
+  #handle(path: string, inode: SimInode): DiskFile {
     let closed = false;
     const open = (): void => assert(!closed, `file ${path} is used after close`);
     return {
@@ -235,7 +235,7 @@ class MemoryDisk implements SimDisk {
     };
   }
 
-  #write(path: string, inode: Inode, { offset, chunks }: { offset: number; chunks: Uint8Array[] }): Promise<void> {
+  #write(path: string, inode: SimInode, { offset, chunks }: { offset: number; chunks: Uint8Array[] }): Promise<void> {
     const bytes = new Uint8Array(chunks.reduce((sum, chunk) => sum + chunk.length, 0));
     let at = 0;
     for (const chunk of chunks) {
@@ -249,7 +249,7 @@ class MemoryDisk implements SimDisk {
    * Starts a change. It counts as begun as soon as it is requested, because a crash while it is in flight may keep
    * parts of it.
    */
-  #begin(path: string, inode: Inode, change: Change): Promise<void> {
+  #begin(path: string, inode: SimInode, change: InodeChange): Promise<void> {
     if (this.#crashed) return never();
     if (this.faults.readOnly)
       return this.#call(this.#delays.write, () => {
@@ -270,7 +270,7 @@ class MemoryDisk implements SimDisk {
     });
   }
 
-  #sync(path: string, inode: Inode): Promise<void> {
+  #sync(path: string, inode: SimInode): Promise<void> {
     if (this.#crashed) return never();
     const covered = inode.syncable();
     return this.#call(this.#delays.sync + this.faults.syncDelayMs, () => {
@@ -333,7 +333,7 @@ function never<T>(): Promise<T> {
   return new Promise(() => undefined);
 }
 
-function readFrom(path: string, inode: Inode, offset: number, length: number): Uint8Array {
+function readFrom(path: string, inode: SimInode, offset: number, length: number): Uint8Array {
   if (!inode.isReadable(offset, length)) throw ioFault('read', path);
   return inode.read(offset, length);
 }
@@ -360,13 +360,13 @@ function full(verb: string, path: string): Fault {
 }
 
 type NameChange =
-  | { kind: 'link'; path: string; inode: Inode }
+  | { kind: 'link'; path: string; inode: SimInode }
   | { kind: 'unlink'; path: string }
-  | { kind: 'rename'; from: string; to: string; inode: Inode }
+  | { kind: 'rename'; from: string; to: string; inode: SimInode }
   | { kind: 'directory'; path: string };
 
 interface Tree {
-  files: Map<string, Inode>;
+  files: Map<string, SimInode>;
   directories: Set<string>;
 }
 
@@ -385,11 +385,11 @@ class DiskNames {
     this.#current = { files: new Map(durable.files), directories: new Set(durable.directories) };
   }
 
-  file(path: string): Inode | undefined {
+  file(path: string): SimInode | undefined {
     return this.#current.files.get(path);
   }
 
-  inodes(): Iterable<Inode> {
+  inodes(): Iterable<SimInode> {
     return this.#current.files.values();
   }
 
@@ -432,8 +432,8 @@ class DiskNames {
     for (const change of this.#journal.slice(0, kept)) applyTo(tree, change);
     // A file cannot be reached when its directory did not become durable.
     const reached = [...tree.files].filter(([path]) => ancestorsOf(path).every((one) => tree.directories.has(one)));
-    const survivors = new Map<Inode, Inode>();
-    const after = (inode: Inode): Inode => {
+    const survivors = new Map<SimInode, SimInode>();
+    const after = (inode: SimInode): SimInode => {
       const known = (survivors.get(inode) ?? losesAll) ? inode.durable() : inode.afterPowerCut(prng);
       survivors.set(inode, known);
       return known;

@@ -8,9 +8,9 @@
  */
 import type { RunningHash } from '#src/base/ports/disk.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
-import type { FaultKind } from '#src/lab/faults.ts';
-import type { World } from './clock.ts';
-import type { Violation } from './history.ts';
+import type { InjectedFaultKind } from '#src/lab/faults.ts';
+import type { SimWorld } from './clock.ts';
+import type { SimViolation } from './history.ts';
 import type { Prng } from './random.ts';
 
 /** Runs promises for worlds that are synchronous between two events. */
@@ -32,9 +32,9 @@ const OVER = new Error('the run is over');
 /**
  * Drives a simulated world. `Turn` is a promise for worlds in which only the real event loop can settle all promises.
  */
-export abstract class Stage<Turn extends boolean | Promise<boolean> = boolean> {
-  abstract readonly world: World;
-  readonly violations: Violation[] = [];
+export abstract class SimRunner<Turn extends boolean | Promise<boolean> = boolean> {
+  abstract readonly world: SimWorld;
+  readonly violations: SimViolation[] = [];
   /** True if the timers of `until` are not cancelled, because recorded cases count them among their events. */
   protected readonly keepsTimers: boolean = false;
   /** The number of events that have run at the current instant. */
@@ -67,7 +67,7 @@ export abstract class Stage<Turn extends boolean | Promise<boolean> = boolean> {
   }
 
   /** A violation that still holds after the next event is reported only once. */
-  report(violation: Violation): void {
+  report(violation: SimViolation): void {
     if (this.violations.length >= VIOLATIONS_MAX) return;
     if (!this.violations.some(({ message }) => message === violation.message)) this.violations.push(violation);
   }
@@ -110,7 +110,7 @@ export abstract class Stage<Turn extends boolean | Promise<boolean> = boolean> {
 }
 
 /** Drives a world in which everything between two events is synchronous. */
-export abstract class HostedStage extends Stage {
+export abstract class SynchronousSimRunner extends SimRunner {
   readonly host: SimHost;
   /** Called after each event. */
   afterEvent: (() => void) | undefined;
@@ -147,15 +147,15 @@ export abstract class HostedStage extends Stage {
 }
 
 /** A repeating action of a client or a fault source: wait, act, and wait again once the action has finished. */
-export class Rounds {
-  readonly #world: World;
+export class RecurringAction {
+  readonly #world: SimWorld;
   readonly #waitMs: () => number;
   readonly #act: () => void | Promise<void>;
   #isOn = false;
   /** True while the action is in progress. */
   isBusy = false;
 
-  constructor(world: World, waitMs: () => number, act: () => void | Promise<void>) {
+  constructor(world: SimWorld, waitMs: () => number, act: () => void | Promise<void>) {
     this.#world = world;
     this.#waitMs = waitMs;
     this.#act = act;
@@ -187,7 +187,7 @@ export class Rounds {
 }
 
 /** A fault as plain data, so that a run can replay it or leave it out. */
-export interface FaultRecord<Kind extends string = FaultKind> {
+export interface FaultRecord<Kind extends string = InjectedFaultKind> {
   /** Virtual time since the faults began. */
   atMs: number;
   kind: Kind;
@@ -214,21 +214,21 @@ export interface FaultSource<Fault> {
  * Schedules faults, each of which lasts for a while. They are drawn from the seed or taken from a list, and may
  * overlap.
  */
-export class Faults<Fault extends Pick<FaultRecord<string>, 'atMs' | 'kind' | 'lastsMs'>> {
+export class FaultScheduler<Fault extends Pick<FaultRecord<string>, 'atMs' | 'kind' | 'lastsMs'>> {
   /** The faults that have begun so far. */
   readonly records: Fault[] = [];
-  readonly #world: World;
+  readonly #world: SimWorld;
   readonly #source: FaultSource<Fault>;
-  readonly #rounds: Rounds;
+  readonly #rounds: RecurringAction;
   readonly #open = new Map<Fault, () => void>();
   #startedMs = 0;
   #state: 'new' | 'on' | 'ending' | 'staying' = 'new';
 
-  constructor(world: World, source: FaultSource<Fault>) {
+  constructor(world: SimWorld, source: FaultSource<Fault>) {
     this.#world = world;
     this.#source = source;
     const waitMs = (): number => source.waitMs?.() ?? Infinity;
-    this.#rounds = new Rounds(world, waitMs, () => this.strike());
+    this.#rounds = new RecurringAction(world, waitMs, () => this.strike());
   }
 
   /** Returns true from the beginning of the faults until they are stopped. */
@@ -294,14 +294,17 @@ export class Faults<Fault extends Pick<FaultRecord<string>, 'atMs' | 'kind' | 'l
 }
 
 /** Draws a kind with a probability proportional to its weight; undefined if there are no kinds. */
-export function drawKind<Kind extends string>(prng: Prng, weights: Partial<Record<Kind, number>>): Kind | undefined {
+export function drawWeightedKind<Kind extends string>(
+  prng: Prng,
+  weights: Partial<Record<Kind, number>>,
+): Kind | undefined {
   const entries = Object.entries(weights) as [Kind, number][];
   if (entries.length === 0) return undefined;
   let at = prng.below(entries.reduce((sum, [, weight]) => sum + weight, 0));
   return entries.find(([, weight]) => (at -= weight) < 0)?.[0];
 }
 
-export interface Shrinking<Case, Fault> {
+export interface ShrinkStrategy<Case, Fault> {
   /** Runs a smaller case. Returns the case as it actually ran if it fails in the same way. */
   fails: (smaller: Case) => Promise<Case | undefined>;
   faultsOf: (of: Case) => readonly Fault[];
@@ -315,9 +318,9 @@ export interface Shrinking<Case, Fault> {
  * Hildebrandt 2002), first in halves and finally one by one, then simplifies everything else, and repeats until nothing
  * helps. Returns undefined if the original failure cannot be reproduced.
  */
-export async function smallest<Case, Fault>(
+export async function shrinkFailingCase<Case, Fault>(
   failed: Case,
-  { fails, faultsOf, withFaults, simpler }: Shrinking<Case, Fault>,
+  { fails, faultsOf, withFaults, simpler }: ShrinkStrategy<Case, Fault>,
 ): Promise<Case | undefined> {
   let best = await fails(failed);
   if (best === undefined) return undefined;

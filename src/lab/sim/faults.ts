@@ -2,27 +2,27 @@
  * Random faults for simulated clusters of complete nodes, drawn from the seed. They hit the leader more often, because
  * that does more harm.
  */
-import type { FaultKind } from '#src/lab/faults.ts';
+import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import type { SimCluster } from './cluster.ts';
-import type { End, Quality } from './connection.ts';
-import { drawKind, type FaultRecord, Faults, Rounds } from './engine.ts';
-import { beginNodeFault, cutBetween } from './node-faults.ts';
-import type { Incarnation, SimNode } from './node.ts';
+import type { FabricSocket, LinkLatency } from './connection.ts';
+import { drawWeightedKind, type FaultRecord, FaultScheduler, RecurringAction } from './engine.ts';
+import { beginNodeFault, cutNodeLinks } from './node-faults.ts';
+import type { SimNode, SimNodeProcess } from './node.ts';
 import type { Prng } from './random.ts';
 
-export type Profile = 'calm' | 'flaky' | 'hostile';
-export const profiles: readonly Profile[] = ['calm', 'flaky', 'hostile'];
+export type FaultProfile = 'calm' | 'flaky' | 'hostile';
+export const faultProfiles: readonly FaultProfile[] = ['calm', 'flaky', 'hostile'];
 
 interface ProfileFacts {
   /** The longest time between two faults. */
   everyMs: number;
   lastsMs: number;
-  weights: Partial<Record<FaultKind, number>>;
-  quality: Quality;
+  weights: Partial<Record<InjectedFaultKind, number>>;
+  quality: LinkLatency;
   clocks: { wallOffsetMs: number; driftPpm: number };
 }
 
-export const profileFacts: Record<Profile, ProfileFacts> = {
+export const faultProfileSettings: Record<FaultProfile, ProfileFacts> = {
   calm: {
     everyMs: 0,
     lastsMs: 0,
@@ -76,23 +76,23 @@ const agentUpMs = 6000;
 const agentDownMs = 3000;
 
 /** All faults of a run with complete nodes: faults of machines, links, connections and agents. */
-export class ClusterFaults {
+export class ClusterFaultInjector {
   readonly #cluster: SimCluster;
-  readonly #profile: Profile;
+  readonly #profile: FaultProfile;
   readonly #prng: Prng;
-  readonly #hung = new Map<Incarnation, string>();
-  readonly #faults: Faults<FaultRecord>;
-  readonly #connections: Faults<FaultRecord<ConnectionFaultKind>>;
-  readonly #agents: Rounds[];
+  readonly #hung = new Map<SimNodeProcess, string>();
+  readonly #faults: FaultScheduler<FaultRecord>;
+  readonly #connections: FaultScheduler<FaultRecord<ConnectionFaultKind>>;
+  readonly #agents: RecurringAction[];
 
-  constructor(cluster: SimCluster, profile: Profile) {
+  constructor(cluster: SimCluster, profile: FaultProfile) {
     const { world } = cluster;
     this.#cluster = cluster;
     this.#profile = profile;
     this.#prng = cluster.prng.fork('faults');
-    cluster.network.setQuality(profileFacts[profile].quality);
-    this.#faults = new Faults(world, {
-      waitMs: () => nextLeaderMs + this.#prng.below(profileFacts[profile].everyMs),
+    cluster.network.setQuality(faultProfileSettings[profile].quality);
+    this.#faults = new FaultScheduler(world, {
+      waitMs: () => nextLeaderMs + this.#prng.below(faultProfileSettings[profile].everyMs),
       draw: (atMs) => this.#draw(atMs),
       begin: (fault) => this.#begin(fault),
     });
@@ -101,7 +101,7 @@ export class ClusterFaults {
     // Agent processes are killed while the servers have their own faults. The Pods on the agents must be unaffected.
     this.#agents = cluster.agents.map(
       ({ name }) =>
-        new Rounds(
+        new RecurringAction(
           world,
           () => prng.below(agentUpMs),
           () => {
@@ -117,7 +117,7 @@ export class ClusterFaults {
     );
   }
 
-  get byKind(): Partial<Record<FaultKind, number>> {
+  get byKind(): Partial<Record<InjectedFaultKind, number>> {
     return { ...this.#faults.byKind, ...this.#connections.byKind };
   }
 
@@ -137,7 +137,7 @@ export class ClusterFaults {
     this.#faults.stop();
     network.healAll();
     for (const process of this.#hung.keys()) this.#unhang(process);
-    network.setQuality(profileFacts.calm.quality);
+    network.setQuality(faultProfileSettings.calm.quality);
     for (const node of nodes) {
       network.refuseBulk(node.name, false);
       mend(node);
@@ -153,8 +153,8 @@ export class ClusterFaults {
   }
 
   #draw(atMs: number): FaultRecord | undefined {
-    const { weights, lastsMs } = profileFacts[this.#profile];
-    const kind = drawKind(this.#prng, weights);
+    const { weights, lastsMs } = faultProfileSettings[this.#profile];
+    const kind = drawWeightedKind(this.#prng, weights);
     const victim = this.#victim();
     if (kind === undefined || victim === undefined) return undefined;
     const drawn = { atMs, kind, lastsMs: 100 + this.#prng.below(lastsMs) };
@@ -171,7 +171,7 @@ export class ClusterFaults {
     return clients.filter(() => this.#prng.chance(0.5));
   }
 
-  #amount(kind: FaultKind, { process }: SimNode): number {
+  #amount(kind: InjectedFaultKind, { process }: SimNode): number {
     if (kind === 'one-way') return this.#prng.chance(0.5) ? 1 : 0;
     if (kind === 'loaded') return 1 + this.#prng.below(maxWorkMs);
     if (kind === 'clock-jump') return this.#prng.below(2 * maxWallJumpMs) - maxWallJumpMs;
@@ -193,7 +193,7 @@ export class ClusterFaults {
         };
       case 'cut':
       case 'cut-client':
-        return cutBetween(cluster, name, others);
+        return cutNodeLinks(cluster, name, others);
       case 'loaded':
         process?.clock.load(() => (amount * (8 + this.#prng.below(3))) / 10);
         return () => process?.clock.load(undefined);
@@ -221,7 +221,7 @@ export class ClusterFaults {
     return () => this.#unhang(process);
   }
 
-  #unhang(process: Incarnation): void {
+  #unhang(process: SimNodeProcess): void {
     const name = this.#hung.get(process);
     if (name === undefined) return;
     this.#hung.delete(process);
@@ -230,7 +230,7 @@ export class ClusterFaults {
   }
 }
 
-function breakDisk(kind: FaultKind, victim: SimNode, amount: number): () => void {
+function breakDisk(kind: InjectedFaultKind, victim: SimNode, amount: number): () => void {
   const faults = victim.process?.disk.faults;
   if (faults !== undefined) {
     if (kind === 'slow-disk' && faults.syncDelayMs === 0) faults.syncDelayMs = amount;
@@ -256,11 +256,11 @@ const kindsOfAll = [
   'unread',
   'corrupt-bytes',
   'no-frame',
-] as const satisfies readonly FaultKind[];
+] as const satisfies readonly InjectedFaultKind[];
 type ConnectionFaultKind = (typeof kindsOfAll)[number];
 
 /** The longest time between two connection faults, by profile; 0 disables them. */
-const everyMs: Record<Profile, number> = { calm: 0, flaky: 3000, hostile: 1200 };
+const everyMs: Record<FaultProfile, number> = { calm: 0, flaky: 3000, hostile: 1200 };
 /** The probability that a seed enables each kind, so that some kinds also occur in isolation. */
 const kindChance = 0.6;
 const shortMs = 1500;
@@ -275,12 +275,15 @@ const garbageBytesMax = 64;
  * that are not a valid frame. They are drawn from a separate generator. The seed decides which kinds occur, and how
  * often.
  */
-function connectionFaults(cluster: SimCluster, profile: Profile): Faults<FaultRecord<ConnectionFaultKind>> {
+function connectionFaults(
+  cluster: SimCluster,
+  profile: FaultProfile,
+): FaultScheduler<FaultRecord<ConnectionFaultKind>> {
   const { nodes, network, trace, world } = cluster;
   const { fabric } = network;
   const prng = cluster.prng.fork('connection-faults');
   const kinds = kindsOfAll.filter(() => prng.chance(kindChance));
-  return new Faults(world, {
+  return new FaultScheduler(world, {
     // Some seeds have none of these kinds.
     waitMs: () => (kinds.length === 0 ? Infinity : 1 + prng.below(everyMs[profile])),
     draw(atMs) {
@@ -323,7 +326,7 @@ function connectionFaults(cluster: SimCluster, profile: Profile): Faults<FaultRe
 }
 
 /** Returns a random subset of the connection ends, with at least one if there are any. */
-function someEnds(ends: End[], prng: Prng): End[] {
+function someEnds(ends: FabricSocket[], prng: Prng): FabricSocket[] {
   const some = ends.filter(() => prng.chance(0.5));
   return some.length > 0 ? some : ends.slice(0, 1);
 }

@@ -14,7 +14,7 @@
  * removed (a container was removed although its Pod exists), mistake (a programming error seen in a log).
  */
 
-export type Outcome = 'ok' | 'refused' | 'unknown';
+export type OperationOutcome = 'ok' | 'refused' | 'unknown';
 
 export interface WriteOperation {
   type: 'write';
@@ -27,7 +27,7 @@ export interface WriteOperation {
    * time.
    */
   completedMs: number | undefined;
-  outcome: Outcome;
+  outcome: OperationOutcome;
   /** resourceVersion of the acknowledged write. */
   revision: number | undefined;
   /** The revision on which the update is conditional; undefined for a create. */
@@ -55,21 +55,21 @@ export interface WatchHistory {
   throughRevision: number;
 }
 
-export interface FinalState {
+export interface FinalNodeState {
   node: string;
   revision: number;
   /** Token and resourceVersion of the last write, by key. */
   objects: Map<string, { token: string; revision: number }>;
 }
 
-export interface History {
+export interface ClientHistory {
   writes: WriteOperation[];
   reads: ReadOperation[];
   watches: WatchHistory[];
-  finals: FinalState[];
+  finals: FinalNodeState[];
 }
 
-export interface Violation {
+export interface SimViolation {
   kind:
     | 'lost'
     | 'doubled'
@@ -92,12 +92,12 @@ export interface Violation {
 }
 
 /** Lists the violations in this history; empty when a correct store could have produced it. */
-export function checkHistory(history: History): Violation[] {
+export function checkClientHistory(history: ClientHistory): SimViolation[] {
   return [...checkFinals(history), ...checkDoubled(history), ...checkReads(history), ...checkWatches(history)];
 }
 
-function checkFinals({ writes, finals }: History): Violation[] {
-  const violations: Violation[] = [];
+function checkFinals({ writes, finals }: ClientHistory): SimViolation[] {
+  const violations: SimViolation[] = [];
   const [first] = finals;
   for (const state of finals) {
     if (!first) break;
@@ -135,8 +135,8 @@ function checkFinals({ writes, finals }: History): Violation[] {
 }
 
 /** Checks that each operation took effect at most once, and that rejected operations had no effect. */
-function checkDoubled({ writes, watches, reads, finals }: History): Violation[] {
-  const violations: Violation[] = [];
+function checkDoubled({ writes, watches, reads, finals }: ClientHistory): SimViolation[] {
+  const violations: SimViolation[] = [];
   const effects = new Map<string, Set<number>>();
   const see = (token: string | undefined, revision: number): void => {
     if (token === undefined) return;
@@ -181,7 +181,7 @@ function checkDoubled({ writes, watches, reads, finals }: History): Violation[] 
 /**
  * Checks that a read is at least as new as anything that an operation on its key had returned before the read began.
  */
-function checkReads({ writes, reads }: History): Violation[] {
+function checkReads({ writes, reads }: ClientHistory): SimViolation[] {
   const known = [
     ...writes.flatMap((w) =>
       w.outcome === 'ok' && w.completedMs !== undefined
@@ -200,7 +200,7 @@ function checkReads({ writes, reads }: History): Violation[] {
       sorted.map((fact) => ({ ...fact, revision: (max = Math.max(max, fact.revision)) })),
     );
   }
-  const violations: Violation[] = [];
+  const violations: SimViolation[] = [];
   for (const read of reads) {
     const facts = byKey.get(read.key) ?? [];
     const bound = lastBefore(facts, read.invokedMs)?.revision ?? 0;
@@ -229,8 +229,8 @@ function lastBefore<T extends { at: number }>(sorted: T[], time: number): T | un
  * Checks that watch events are ordered, unique and reliable: every acknowledged revision in the watched range has
  * arrived.
  */
-function checkWatches({ writes, watches }: History): Violation[] {
-  const violations: Violation[] = [];
+function checkWatches({ writes, watches }: ClientHistory): SimViolation[] {
+  const violations: SimViolation[] = [];
   const acknowledged = writes.filter((write) => write.outcome === 'ok' && write.revision !== undefined);
   for (const watch of watches) {
     let last = watch.fromRevision;

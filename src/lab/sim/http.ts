@@ -18,8 +18,8 @@ import type {
   HttpServerIdentity,
   HttpStreamingResponse,
 } from '#src/base/ports/http.ts';
-import type { BindError, End, Fabric, Listener, Place } from './connection.ts';
-import { describeCertificate, holdsKey, verifyCertificate } from './crypto.ts';
+import type { BindError, FabricHost, FabricListener, FabricSocket, NetworkFabric } from './connection.ts';
+import { describeSimCertificate, simKeyMatchesCertificate, verifySimCertificate } from './crypto.ts';
 import type { SimNetwork } from './transport.ts';
 
 const highWaterBytes = 256 * 1024;
@@ -27,12 +27,12 @@ const headBytes = 300;
 const closePollMs = 10;
 
 /** A request whose response arrives in chunks, as for a watch. */
-export interface HttpStream {
+export interface SimHttpStream {
   /** Ends the request. */
   cancel(): void;
 }
 
-export interface StreamHandlers {
+export interface SimHttpStreamHandlers {
   onHead(status: number, headers: HttpHeaders): void;
   onChunk(chunk: Uint8Array): void;
   /** Called once at the end, with a fault if the response was cut off. Not called after `cancel`. */
@@ -41,7 +41,7 @@ export interface StreamHandlers {
 
 export interface SimHttpClient extends Http {
   /** Starts a streaming request. `timeoutMs` applies only until the response headers arrive. */
-  stream(options: Omit<HttpFetchOptions, 'bodyBytesMax'>, handlers: StreamHandlers): HttpStream;
+  stream(options: Omit<HttpFetchOptions, 'bodyBytesMax'>, handlers: SimHttpStreamHandlers): SimHttpStream;
 }
 
 export interface SimHttp {
@@ -71,24 +71,24 @@ export function createSimHttp({ network }: { network: SimNetwork }): SimHttp {
 }
 
 class HttpAt implements SimHttpClient {
-  readonly #fabric: Fabric;
-  readonly #place: Place;
+  readonly #fabric: NetworkFabric;
+  readonly #place: FabricHost;
 
-  constructor(fabric: Fabric, place: Place) {
+  constructor(fabric: NetworkFabric, place: FabricHost) {
     this.#fabric = fabric;
     this.#place = place;
   }
 
   serve(options: HttpServeOptions): ReturnType<Http['serve']> {
     const place = this.#place;
-    const active = new Set<End>();
-    const listeners: Listener[] = [];
+    const active = new Set<FabricSocket>();
+    const listeners: FabricListener[] = [];
     let identity: HttpServerIdentity = options;
-    const known = new Map<End, { fingerprint: string; certificatePem: string }>();
+    const known = new Map<FabricSocket, { fingerprint: string; certificatePem: string }>();
     const cutIf = (isUnwanted: (one: { fingerprint: string; certificatePem: string }) => boolean): void => {
       for (const [end, one] of [...known]) if (isUnwanted(one)) end.close('the certificate is not trusted any more');
     };
-    const accept: Listener['accept'] = (end, hello) => {
+    const accept: FabricListener['accept'] = (end, hello) => {
       const client = clientOf(hello as Hello, identity.clientAuthorityPem, place.clock.wallMs());
       const { certificatePem = '' } = hello as Hello;
       if (client?.fingerprint !== undefined) {
@@ -133,7 +133,7 @@ class HttpAt implements SimHttpClient {
       renew(next) {
         identity = next;
         const nowMs = place.clock.wallMs();
-        cutIf(({ certificatePem }) => !verifyCertificate(certificatePem, next.clientAuthorityPem, nowMs));
+        cutIf(({ certificatePem }) => !verifySimCertificate(certificatePem, next.clientAuthorityPem, nowMs));
       },
       cut: (fingerprint) => cutIf((one) => one.fingerprint === fingerprint),
       close,
@@ -209,8 +209,8 @@ class HttpAt implements SimHttpClient {
     });
   }
 
-  stream(options: Omit<HttpFetchOptions, 'bodyBytesMax'>, handlers: StreamHandlers): HttpStream {
-    let end: End | undefined;
+  stream(options: Omit<HttpFetchOptions, 'bodyBytesMax'>, handlers: SimHttpStreamHandlers): SimHttpStream {
+    let end: FabricSocket | undefined;
     let over = false;
     const finish = (fault: Fault | undefined): void => {
       if (over) return;
@@ -263,7 +263,7 @@ class HttpAt implements SimHttpClient {
     };
   }
 
-  async #open(options: Omit<HttpFetchOptions, 'bodyBytesMax'>): Promise<End> {
+  async #open(options: Omit<HttpFetchOptions, 'bodyBytesMax'>): Promise<FabricSocket> {
     const { protocol, hostname, port } = new URL(options.url);
     if (protocol !== 'https:') throw broken(options.url, 'only https is simulated');
     const hello: Hello = { certificatePem: options.certificatePem, privateKeyPem: options.privateKeyPem };
@@ -278,8 +278,8 @@ class HttpAt implements SimHttpClient {
   }
 
   #isTrusted(certificatePem: string, authorityPem: string, hostname: string): boolean {
-    if (!verifyCertificate(certificatePem, authorityPem, this.#place.clock.wallMs())) return false;
-    const { dnsNames, ipAddresses } = describeCertificate(certificatePem);
+    if (!verifySimCertificate(certificatePem, authorityPem, this.#place.clock.wallMs())) return false;
+    const { dnsNames, ipAddresses } = describeSimCertificate(certificatePem);
     return dnsNames.includes(hostname) || ipAddresses.includes(hostname);
   }
 }
@@ -287,9 +287,12 @@ class HttpAt implements SimHttpClient {
 function clientOf(hello: Hello, authorityPem: string, nowMs: number): HttpClientIdentity | undefined {
   const { certificatePem, privateKeyPem } = hello;
   if (certificatePem === undefined || privateKeyPem === undefined) return undefined;
-  if (!verifyCertificate(certificatePem, authorityPem, nowMs) || !holdsKey(certificatePem, privateKeyPem))
+  if (
+    !verifySimCertificate(certificatePem, authorityPem, nowMs) ||
+    !simKeyMatchesCertificate(certificatePem, privateKeyPem)
+  )
     return undefined;
-  const { commonName, organizations, fingerprint } = describeCertificate(certificatePem);
+  const { commonName, organizations, fingerprint } = describeSimCertificate(certificatePem);
   return { commonName, organizations: [...organizations], fingerprint };
 }
 
@@ -315,7 +318,7 @@ function requestOf(
 }
 
 /** Rejects with a timeout, for a client that sent a shorter body than it announced. */
-function missingBody({ clock }: Place, response: HttpResponse, timeoutMs: number): Promise<never> {
+function missingBody({ clock }: FabricHost, response: HttpResponse, timeoutMs: number): Promise<never> {
   return new Promise((_, reject) => {
     clock.after(timeoutMs, () =>
       reject(new Fault('HTTP_BODY_TIMEOUT', `the body did not arrive within ${timeoutMs} ms`, 'never')),
@@ -337,7 +340,7 @@ function listenFault(where: string, error: BindError | undefined): Fault {
   return new Fault('HTTP_ADDRESS_IN_USE', message, 'never');
 }
 
-function responseOf(end: End, place: Place, forget: () => void): HttpResponse {
+function responseOf(end: FabricSocket, place: FabricHost, forget: () => void): HttpResponse {
   let closed = false;
   let hasHead = false;
   const closers: (() => void)[] = [];

@@ -6,17 +6,17 @@
 import type { Prng } from './random.ts';
 
 /** The size of a sector, which disks write atomically. */
-export const sectorBytes = 512;
+export const simSectorBytes = 512;
 
-export type Change = WriteChange | TruncateChange;
+export type InodeChange = WriteChange | TruncateChange;
 type WriteChange = { kind: 'write'; offset: number; bytes: Uint8Array; done: boolean };
 type TruncateChange = { kind: 'truncate'; size: number; done: boolean };
 
-export class Inode {
+export class SimInode {
   #current: PagedBytes;
   #durable: PagedBytes;
   /** Changes since the last sync, in the order in which they began. */
-  #changes: Change[] = [];
+  #changes: InodeChange[] = [];
   /** Unreadable pages. A page becomes readable again when it is written as a whole. */
   readonly #lost: Set<number>;
 
@@ -35,12 +35,12 @@ export class Inode {
   }
 
   /** Registers a change as in flight: a crash may keep parts of it, but no reader sees it yet. */
-  begin(change: Change): Change {
+  begin(change: InodeChange): InodeChange {
     this.#changes.push(change);
     return change;
   }
 
-  finish(change: Change): void {
+  finish(change: InodeChange): void {
     change.done = true;
     if (change.kind === 'write' && this.#lost.size > 0)
       for (const page of pagesWithin(change.offset, change.bytes.length)) this.#lost.delete(page);
@@ -48,11 +48,11 @@ export class Inode {
   }
 
   /** The changes a sync that begins now will make durable. */
-  syncable(): Set<Change> {
+  syncable(): Set<InodeChange> {
     return new Set(this.#changes.filter((change) => change.done));
   }
 
-  finishSync(covered: Set<Change>): void {
+  finishSync(covered: Set<InodeChange>): void {
     for (const change of this.#changes) if (covered.has(change)) applyTo(this.#durable, change);
     this.#changes = this.#changes.filter((change) => !covered.has(change));
   }
@@ -61,7 +61,7 @@ export class Inode {
    * Simulates a failed sync, after which the kernel marks the pages as clean (Rebello et al., ATC 2020). Readers still
    * see the data, some sectors are on the platter, and no later sync writes the rest.
    */
-  failSync(covered: Set<Change>, prng: Prng): void {
+  failSync(covered: Set<InodeChange>, prng: Prng): void {
     for (const change of this.#changes)
       if (covered.has(change)) applySectors(this.#durable, change, () => prng.chance(0.5));
     this.#changes = this.#changes.filter((change) => !covered.has(change));
@@ -80,12 +80,12 @@ export class Inode {
   }
 
   /** A copy with the synced bytes only. */
-  durable(): Inode {
-    return new Inode(this.#durable.copy(), this.#lost);
+  durable(): SimInode {
+    return new SimInode(this.#durable.copy(), this.#lost);
   }
 
   /** A copy with the bytes that remain after a power cut. */
-  afterPowerCut(prng: Prng): Inode {
+  afterPowerCut(prng: Prng): SimInode {
     const survivor = this.#durable.copy();
     const fates = ['lose', 'keep', 'front', 'scatter'] as const;
     const fate = fates[prng.below(fates.length)] ?? 'lose';
@@ -93,12 +93,12 @@ export class Inode {
     if (fate === 'front') this.#applyFront(survivor, prng);
     if (fate === 'scatter') {
       // Some disks tear at their 512-byte sectors, some at blocks of 4 KiB.
-      const unitBytes = prng.chance(0.5) ? sectorBytes : pageBytes;
+      const unitBytes = prng.chance(0.5) ? simSectorBytes : pageBytes;
       for (const change of this.#changes) applySectors(survivor, change, () => prng.chance(0.5), unitBytes);
       // The size is separate metadata: it may reach the disk without the data, which then reads as zeros.
       if (prng.chance(0.3)) survivor.resize(Math.max(survivor.size, this.#current.size));
     }
-    return new Inode(survivor, this.#lost);
+    return new SimInode(survivor, this.#lost);
   }
 
   /** Makes the page at `offset` unreadable. */
@@ -243,13 +243,13 @@ function partOf(offset: number, length: number): { page: number; from: number; c
   return { page, from, count: Math.min(pageBytes - from, length) };
 }
 
-function applyTo(target: PagedBytes, change: Change): void {
+function applyTo(target: PagedBytes, change: InodeChange): void {
   if (change.kind === 'write') target.write(change.offset, change.bytes);
   else target.resize(change.size);
 }
 
 /** Applies the sectors of a change that `keep` selects. */
-function applySectors(target: PagedBytes, change: Change, keep: () => boolean, unitBytes = sectorBytes): void {
+function applySectors(target: PagedBytes, change: InodeChange, keep: () => boolean, unitBytes = simSectorBytes): void {
   if (change.kind === 'truncate') {
     if (keep()) applyTo(target, change);
     return;
@@ -263,9 +263,9 @@ function applySectors(target: PagedBytes, change: Change, keep: () => boolean, u
 }
 
 /** Returns a random prefix of a change, cut at a sector boundary. */
-function cutFront(change: Change, prng: Prng): Change {
+function cutFront(change: InodeChange, prng: Prng): InodeChange {
   if (change.kind === 'truncate') return change;
-  const border = Math.ceil((change.offset + prng.below(change.bytes.length + 1)) / sectorBytes) * sectorBytes;
-  const length = Math.min(change.bytes.length, Math.max(0, border - sectorBytes - change.offset));
+  const border = Math.ceil((change.offset + prng.below(change.bytes.length + 1)) / simSectorBytes) * simSectorBytes;
+  const length = Math.min(change.bytes.length, Math.max(0, border - simSectorBytes - change.offset));
   return { ...change, bytes: change.bytes.subarray(0, prng.chance(0.1) ? change.bytes.length : length) };
 }

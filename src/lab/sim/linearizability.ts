@@ -5,14 +5,14 @@
  */
 
 /** One operation. Its times are unique positions in a total order of all invocations and completions. */
-export interface Operation<I> {
+export interface HistoryOperation<I> {
   input: I;
   invokedAt: number;
   /** Undefined if there was no response: the operation may take effect at any later time, or never. */
   completedAt: number | undefined;
 }
 
-export interface Model<S, I> {
+export interface SequentialModel<S, I> {
   initial: S;
   /** Returns the state after the operation; undefined if the operation's result is impossible in this state. */
   step(state: S, input: I): S | undefined;
@@ -20,10 +20,10 @@ export interface Model<S, I> {
   keyOf(state: S): string;
 }
 
-export type Verdict<I> =
+export type LinearizabilityResult<I> =
   | { linearizable: true }
   /** `after` is the longest valid order found; `stuck` is the operation whose result fits nowhere after it. */
-  | { linearizable: false; stuck: Operation<I>; after: Operation<I>[] }
+  | { linearizable: false; stuck: HistoryOperation<I>; after: HistoryOperation<I>[] }
   /** The search was given up, and the result is unknown. */
   | { linearizable: undefined };
 
@@ -32,7 +32,7 @@ const stepsMax = 2_000_000;
 
 /** The beginning or end of an operation, in a list from which the search removes entries and restores them. */
 interface Entry<I> {
-  operation: Operation<I>;
+  operation: HistoryOperation<I>;
   /** The index of the operation. */
   id: number;
   /** For a beginning: the end of the operation, if it has one. */
@@ -42,15 +42,18 @@ interface Entry<I> {
   next: Entry<I> | undefined;
 }
 
-export function checkLinearizable<S, I>(model: Model<S, I>, operations: readonly Operation<I>[]): Verdict<I> {
+export function checkLinearizable<S, I>(
+  model: SequentialModel<S, I>,
+  operations: readonly HistoryOperation<I>[],
+): LinearizabilityResult<I> {
   const head = listOf(operations);
   const tried = new Set<string>();
   const done = new Uint32Array(Math.ceil(operations.length / 32) || 1);
   const chosen: { entry: Entry<I>; state: S }[] = [];
   let state = model.initial;
   let entry = head.next;
-  let longest: Operation<I>[] = [];
-  let stuck: Operation<I> | undefined;
+  let longest: HistoryOperation<I>[] = [];
+  let stuck: HistoryOperation<I> | undefined;
   for (let steps = 0; steps < stepsMax; steps += 1) {
     if (entry === undefined) return { linearizable: true };
     if (!entry.isEnd) {
@@ -79,7 +82,7 @@ export function checkLinearizable<S, I>(model: Model<S, I>, operations: readonly
   return { linearizable: undefined };
 }
 
-function listOf<I>(operations: readonly Operation<I>[]): Entry<I> {
+function listOf<I>(operations: readonly HistoryOperation<I>[]): Entry<I> {
   const entries: { at: number; entry: Entry<I> }[] = [];
   for (const [id, operation] of operations.entries()) {
     const blank = { operation, id, end: undefined, previous: undefined, next: undefined };
@@ -151,7 +154,7 @@ export type RegisterOutcome = 'ok' | 'refused' | 'unknown';
 /** The token; undefined when the key is absent. */
 type Register = { token: string | undefined };
 
-export const registerModel: Model<Register, RegisterInput> = {
+export const registerModel: SequentialModel<Register, RegisterInput> = {
   initial: { token: undefined },
   keyOf: ({ token }) => token ?? '',
   step(state, input) {

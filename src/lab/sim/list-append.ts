@@ -32,7 +32,7 @@ export type ListOperation =
   /** A read, which does not include the later appends of the same transaction. */
   | { type: 'read'; key: string; list: readonly string[] };
 
-export interface Anomaly {
+export interface TransactionAnomaly {
   name: string;
   message: string;
 }
@@ -41,8 +41,8 @@ type EdgeKind = 'ww' | 'wr' | 'rw' | 'rt';
 type Graph = Map<string, Map<string, Set<EdgeKind>>>;
 
 /** Returns all anomalies found, with one cycle for each strongly connected component. */
-export function checkListAppend(transactions: readonly ListTransaction[]): Anomaly[] {
-  const anomalies: Anomaly[] = [];
+export function checkListAppend(transactions: readonly ListTransaction[]): TransactionAnomaly[] {
+  const anomalies: TransactionAnomaly[] = [];
   const writers = writersOf(transactions, anomalies);
   const orders = ordersOf(transactions, anomalies);
   checkReads(transactions, writers, anomalies);
@@ -64,7 +64,10 @@ function readsOf(transaction: ListTransaction): { key: string; list: readonly st
 
 const at = (key: string, element: string): string => `${key}/${element}`;
 
-function writersOf(transactions: readonly ListTransaction[], anomalies: Anomaly[]): Map<string, ListTransaction> {
+function writersOf(
+  transactions: readonly ListTransaction[],
+  anomalies: TransactionAnomaly[],
+): Map<string, ListTransaction> {
   const writers = new Map<string, ListTransaction>();
   for (const transaction of transactions)
     for (const { key, element } of appendsOf(transaction)) {
@@ -80,7 +83,10 @@ function writersOf(transactions: readonly ListTransaction[], anomalies: Anomaly[
 }
 
 /** Returns the longest read of each list. Every other read must be a prefix of it. */
-function ordersOf(transactions: readonly ListTransaction[], anomalies: Anomaly[]): Map<string, readonly string[]> {
+function ordersOf(
+  transactions: readonly ListTransaction[],
+  anomalies: TransactionAnomaly[],
+): Map<string, readonly string[]> {
   const orders = new Map<string, readonly string[]>();
   const all = transactions.flatMap((transaction) =>
     readsOf(transaction).map((read) => ({ ...read, by: transaction.id })),
@@ -107,7 +113,7 @@ function ordersOf(transactions: readonly ListTransaction[], anomalies: Anomaly[]
 function checkReads(
   transactions: readonly ListTransaction[],
   writers: Map<string, ListTransaction>,
-  anomalies: Anomaly[],
+  anomalies: TransactionAnomaly[],
 ): void {
   for (const transaction of transactions) {
     for (const { key, list } of readsOf(transaction)) {
@@ -139,7 +145,7 @@ function checkReads(
 }
 
 /** Checks that a read sees the earlier appends of its own transaction at the end of the list. */
-function checkInternal(transaction: ListTransaction, anomalies: Anomaly[]): void {
+function checkInternal(transaction: ListTransaction, anomalies: TransactionAnomaly[]): void {
   if (transaction.outcome !== 'ok') return;
   const own = new Map<string, string[]>();
   for (const operation of transaction.operations) {
@@ -160,7 +166,7 @@ function checkInternal(transaction: ListTransaction, anomalies: Anomaly[]): void
 function checkAppends(
   transactions: readonly ListTransaction[],
   orders: Map<string, readonly string[]>,
-  anomalies: Anomaly[],
+  anomalies: TransactionAnomaly[],
 ): void {
   const lastReadAt = new Map<string, number>();
   for (const transaction of transactions)
@@ -285,7 +291,7 @@ function knots(graph: Graph): Set<string>[] {
  * Finds the most informative cycle. It tries write-write edges alone first, then adds write-read edges, then
  * anti-dependencies.
  */
-function circleIn(graph: Graph, knot: Set<string>): Anomaly {
+function circleIn(graph: Graph, knot: Set<string>): TransactionAnomaly {
   const tries: { name: string; kinds: EdgeKind[]; rw: number }[] = [
     { name: 'G0', kinds: ['ww'], rw: 0 },
     { name: 'G1c', kinds: ['ww', 'wr'], rw: 0 },

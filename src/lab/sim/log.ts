@@ -4,7 +4,7 @@ import type { Clock } from '#src/base/ports/clock.ts';
 import type { Log, LogFields, LogLevel } from '#src/base/ports/log.ts';
 import { createProblems } from '#src/base/problems.ts';
 
-export interface LogLine {
+export interface SimLogLine {
   atMs: number;
   level: LogLevel;
   subsystem: string;
@@ -14,7 +14,7 @@ export interface LogLine {
 
 export interface SimLog extends Log {
   /** The log lines, oldest first. All scopes of this log share them. */
-  readonly lines: LogLine[];
+  readonly lines: SimLogLine[];
 }
 
 /** The maximum number of lines retained. The oldest are dropped first, so that a long run does not exhaust memory. */
@@ -23,9 +23,9 @@ const linesMax = 10_000;
 /** `onLine` is called for every line at once, for checks. */
 export function createSimLog(
   clock: Pick<Clock, 'monotonicMs'> & Partial<Pick<Clock, 'wallMs'>>,
-  onLine?: (line: LogLine) => void,
+  onLine?: (line: SimLogLine) => void,
 ): SimLog {
-  const lines: LogLine[] = [];
+  const lines: SimLogLine[] = [];
   const problems = createProblems({ monotonicMs: () => clock.monotonicMs(), wallMs: () => clock.wallMs?.() ?? 0 });
   const scoped = (subsystem: string): SimLog => {
     const write = (level: LogLevel, message: string, fields: LogFields = {}): void => {

@@ -1,10 +1,10 @@
 /** Faults that the simulator draws and that experiments plan (lab/nodes-run.ts): killed or paused processes, and cut links. */
-import type { FaultKind } from '#src/lab/faults.ts';
+import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import type { SimCluster } from './cluster.ts';
 import type { SimNode } from './node.ts';
 
 /** Returns a function that ends the fault; undefined for other kinds of faults. */
-export function beginNodeFault(cluster: SimCluster, kind: FaultKind, node: SimNode): (() => void) | undefined {
+export function beginNodeFault(cluster: SimCluster, kind: InjectedFaultKind, node: SimNode): (() => void) | undefined {
   const { name, process } = node;
   const others = cluster.nodes.filter((one) => one !== node).map((one) => one.name);
   switch (kind) {
@@ -16,7 +16,7 @@ export function beginNodeFault(cluster: SimCluster, kind: FaultKind, node: SimNo
       process?.clock.pause();
       return () => process?.clock.resume();
     case 'isolate':
-      return cutBetween(cluster, name, others);
+      return cutNodeLinks(cluster, name, others);
     case 'deaf':
       return cutWays(
         cluster,
@@ -33,7 +33,7 @@ export function beginNodeFault(cluster: SimCluster, kind: FaultKind, node: SimNo
 }
 
 /** Cuts both directions between the node and the others. Returns a function that heals them. */
-export function cutBetween(cluster: SimCluster, name: string, others: readonly string[]): () => void {
+export function cutNodeLinks(cluster: SimCluster, name: string, others: readonly string[]): () => void {
   return cutWays(
     cluster,
     others.flatMap((other) => [

@@ -5,18 +5,18 @@ import { createAgent } from '#src/node/agent/agent.ts';
 import type { Node } from '#src/node/node.ts';
 import type { NodeOptions } from '#src/node/options.ts';
 import { Fault, isFault } from '#src/base/fault.ts';
-import type { NodeClock, World } from './clock.ts';
+import type { NodeClock, SimWorld } from './clock.ts';
 import { createSimDatagramNet, type SimDatagramNet, type SimDatagrams } from './datagrams.ts';
 import { createSimDataplaneHost, type SimDataplane, type SimDataplaneHost } from './dataplane.ts';
 import type { SimLog } from './log.ts';
 import { createSimRuntimeHost, type SimRuntimeHost } from './runtime-host.ts';
 import type { DiskMedium, SimDisk } from './disk.ts';
 
-export const apiPort = 6443;
-export const peerPort = 7443;
+export const simApiPort = 6443;
+export const simPeerPort = 7443;
 
 /** A process of a node. */
-export interface Incarnation {
+export interface SimNodeProcess {
   readonly clock: NodeClock;
   readonly disk: SimDisk;
   readonly log: SimLog;
@@ -42,7 +42,7 @@ export interface SimNode {
   readonly directories: Map<string, SimDisk>;
   incarnations: number;
   /** The node's process; undefined while the node is down. */
-  process: Incarnation | undefined;
+  process: SimNodeProcess | undefined;
   /** The reasons for which the process ended itself. */
   fatals: string[];
   /** True if the node is never started again. */
@@ -50,7 +50,7 @@ export interface SimNode {
 }
 
 /** Describes the state of every node and the end of its log, for a failure message. */
-export function describeNodes(nodes: readonly SimNode[]): string {
+export function describeSimNodes(nodes: readonly SimNode[]): string {
   return nodes
     .map(({ name, process, fatals }) => {
       const replica = process?.node.inspect()?.members.status();
@@ -68,14 +68,14 @@ export function describeNodes(nodes: readonly SimNode[]): string {
     .join('\n');
 }
 
-export const simNode = (
-  world: World,
+export const createSimNode = (
+  world: SimWorld,
   index: number,
   { name = `n${index}`, subnet = '10.0.0' }: { name?: string | undefined; subnet?: string | undefined } = {},
 ): SimNode => machineOf(world, name, `${subnet}.${index}`);
 
 /** Creates a machine whose node is an agent. */
-export function simAgent(world: World, index: number): SimNode {
+export function createSimAgent(world: SimWorld, index: number): SimNode {
   const machine = machineOf(world, `a${index}`, `10.0.1.${index}`);
   return { ...machine, config: { ...machine.config, role: 'agent' } };
 }
@@ -99,11 +99,11 @@ export function agentAsNode(options: NodeOptions): Node {
   };
 }
 
-function machineOf(world: World, name: string, host: string): SimNode {
+function machineOf(world: SimWorld, name: string, host: string): SimNode {
   return {
     name,
     host,
-    config: parseNodeConfig({ name, api: { host, port: apiPort }, peer: { host, port: peerPort } }),
+    config: parseNodeConfig({ name, api: { host, port: simApiPort }, peer: { host, port: simPeerPort } }),
     engine: createSimRuntimeHost(world),
     dataplaneHost: createSimDataplaneHost(),
     datagramNet: createSimDatagramNet(),
@@ -117,13 +117,13 @@ function machineOf(world: World, name: string, host: string): SimNode {
 }
 
 /** The newest state that any of these nodes has; undefined while all are down. */
-export const newestView = (nodes: readonly SimNode[]): StoreView | undefined =>
+export const newestStoreView = (nodes: readonly SimNode[]): StoreView | undefined =>
   nodes
     .flatMap(({ process }) => process?.node.inspect()?.reads.local() ?? [])
     .toSorted((a, b) => b.revision - a.revision)[0];
 
 /** Returns true if the node is serving, has a leader and is Ready in the API. */
-export function isReady({ process }: SimNode): boolean {
+export function isSimNodeReady({ process }: SimNode): boolean {
   if (process?.stage !== 'running') return false;
   try {
     return process.node.status().ready;

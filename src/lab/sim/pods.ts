@@ -4,11 +4,11 @@
  * deleted Pod gets a final phase, and once all faults are healed, the store and the engines hold exactly the requested
  * Pods.
  */
-import { ApiClient } from './api-client.ts';
+import { SimApiClient } from './api-client.ts';
 import { isPodTerminal } from '#src/api/pod-state.ts';
 import { type StoreView, WHOLE_RANGE } from '#src/base/store/view.ts';
 import type { SimCluster } from './cluster.ts';
-import { newestView } from './node.ts';
+import { newestStoreView } from './node.ts';
 
 const deploymentsPath = '/apis/apps/v1/namespaces/default/deployments';
 const deploymentKey = '/registry/apps/deployments/default/web';
@@ -41,7 +41,7 @@ export function createPodsWorkload(cluster: SimCluster): PodsWorkload {
   /**
    * The client is created lazily, because the administrator's credentials do not exist until the cluster has started.
    */
-  let client: ApiClient | undefined;
+  let client: SimApiClient | undefined;
   const view = createView(cluster);
   const checkRemovals = removalCheck(cluster, view);
   let running = false;
@@ -51,8 +51,8 @@ export function createPodsWorkload(cluster: SimCluster): PodsWorkload {
   /** The number of unanswered requests. Each may still take effect once, even after later requests. */
   let unanswered = 0;
 
-  function operator(): ApiClient {
-    client ??= new ApiClient(cluster, 'operator');
+  function operator(): SimApiClient {
+    client ??= new SimApiClient(cluster, 'operator');
     return client;
   }
 
@@ -142,7 +142,7 @@ interface View {
 }
 
 function createView({ nodes }: SimCluster): View {
-  const newest = (): StoreView | undefined => newestView(nodes);
+  const newest = (): StoreView | undefined => newestStoreView(nodes);
   return {
     pods() {
       const items = newest()?.range({ ...podsRange, ...WHOLE_RANGE }).items ?? [];
@@ -184,7 +184,7 @@ function finalPhaseCheck(cluster: SimCluster): () => void {
   let revision = 0;
   let keys = new Set<string>();
   return () => {
-    const view = newestView(cluster.nodes);
+    const view = newestStoreView(cluster.nodes);
     if (view === undefined || view.revision <= revision) return;
     const present = new Set(view.range({ ...podsRange, ...WHOLE_RANGE }).items.map(({ key }) => key));
     for (const key of revision < view.compactedRevision ? [] : keys.difference(present)) {

@@ -2,10 +2,10 @@
 import { Fault } from '#src/base/fault.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { Prober } from '#src/base/ports/prober.ts';
-import { callsTo, programOf, type SimRuntimeHost } from './runtime-host.ts';
+import { createEngineCallHelpers, programOfSimContainer, type SimRuntimeHost } from './runtime-host.ts';
 
 export function createSimProber(host: SimRuntimeHost, clock: Clock): Prober {
-  const { take } = callsTo(host, clock);
+  const { take } = createEngineCallHelpers(host, clock);
   return {
     async probe(target, timeoutMs) {
       await take(Math.min(host.latency.probe, timeoutMs));
@@ -13,14 +13,14 @@ export function createSimProber(host: SimRuntimeHost, clock: Clock): Prober {
       const running = [...host.containers.values()].filter(
         (c) => c.state.sandboxId === sandbox?.id && c.state.state === 'running',
       );
-      const answering = running.find((c) => programOf(host, c).probe) ?? running[0];
+      const answering = running.find((c) => programOfSimContainer(host, c).probe) ?? running[0];
       const refused = new Fault(
         'RUNTIME_PROBE',
         `dial tcp ${target.host}:${target.port}: connect: connection refused`,
         'later',
       );
       if (!answering) throw refused;
-      const answer = programOf(host, answering).probe?.(target) ?? 200;
+      const answer = programOfSimContainer(host, answering).probe?.(target) ?? 200;
       if (answer instanceof Error) throw refused;
       if (target.type === 'grpc' && answer !== 200)
         throw new Fault('RUNTIME_PROBE', 'service unhealthy (responded with "NOT_SERVING")', 'later');

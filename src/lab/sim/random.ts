@@ -40,7 +40,7 @@ export interface Prng {
 export function createPrng(seed: number, label = ''): Prng {
   let a = seed >>> 0;
   let b = Math.floor(seed / 2 ** 32) >>> 0;
-  let c = hash(label);
+  let c = fnv1aHashOfText(label);
   let counter = 1;
   const uint32 = (): number => {
     const result = (a + b + counter) | 0;
@@ -66,6 +66,6 @@ export function createPrng(seed: number, label = ''): Prng {
 }
 
 /** Returns the 32-bit FNV-1a hash of a text. */
-export function hash(text: string): number {
+export function fnv1aHashOfText(text: string): number {
   return fnvText(text) >>> 0;
 }

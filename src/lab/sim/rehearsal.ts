@@ -11,14 +11,14 @@ import { rebuild } from '#src/node/rebuild.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
-import type { AdminClient } from './api-client.ts';
+import type { SimAdminClient } from './api-client.ts';
 import { createSimCluster, type SimCluster } from './cluster.ts';
 import { createSimCrypto } from './crypto.ts';
 import { createSimDisk } from './disk.ts';
 import { createSimLog } from './log.ts';
 import { createPrng, createSimRandom } from './random.ts';
-import { apiPort, peerPort } from './node.ts';
-import { areLevel } from './run.ts';
+import { simApiPort, simPeerPort } from './node.ts';
+import { haveSameAppliedIndex } from './run.ts';
 
 const SEED = 1;
 const NODES = 3;
@@ -31,7 +31,7 @@ const PODS_MS = 900_000;
  * back-offs take less time (300 s, or 360 s for Jobs).
  */
 const STILL_MS = 420_000;
-const LOOK_MS = 5000;
+const POLL_MS = 5000;
 const REQUEST_MS = 60_000;
 const ANSWER_BYTES_MAX = 512 * 1024 * 1024;
 const PROBLEMS_MAX = 20;
@@ -41,7 +41,7 @@ const NOT_FOUND = 404;
 const CONFLICT = 409;
 const ENDING = { runMs: 500, exitCode: 0 };
 
-export interface Check {
+export interface RehearsalCheck {
   what: string;
   isOk: boolean;
   /** The result of the check if it passed, or else the list of problems. */
@@ -49,7 +49,7 @@ export interface Check {
 }
 
 export interface RehearsalResult {
-  checks: Check[];
+  checks: RehearsalCheck[];
   workloads: { name: string; before: number; now: number; nodes: string[] }[];
   /** Notes on what the rehearsal does not cover. */
   notes: string[];
@@ -68,7 +68,7 @@ export interface RehearsalOptions {
   patience?: { workMs: number; stillMs: number };
 }
 
-export async function rehearse(options: RehearsalOptions): Promise<RehearsalResult> {
+export async function simulateRestore(options: RehearsalOptions): Promise<RehearsalResult> {
   const state = readState(options.store, options.crypto, options.header.clusterKey);
   const result: RehearsalResult = { checks: [], workloads: [], notes: [], readyMs: undefined, explanations: [] };
   const check = (what: string, problems: readonly string[], found: string): boolean => {
@@ -97,7 +97,7 @@ export async function rehearse(options: RehearsalOptions): Promise<RehearsalResu
   const lines = missing.map(({ name, before, now }) => `${name}: ${now} of ${before} Pods are ready`);
   const count = result.workloads.reduce((sum, { now }) => sum + now, 0);
   check('the Pods that were ready come back', lines, `${count} Pods of ${result.workloads.length} workloads`);
-  const isLevel = await cluster.until(() => areLevel(cluster), RESTORE_MS);
+  const isLevel = await cluster.until(() => haveSameAppliedIndex(cluster), RESTORE_MS);
   const mistakes = cluster.violations.map(({ message }) => message);
   check(
     'the nodes agree on every byte of the state',
@@ -168,10 +168,10 @@ async function begin(cluster: SimCluster, { store, header, crypto }: RehearsalOp
       ports: { disk, clock, log: createSimLog(clock), random: createSimRandom(prng.fork('random')), crypto: simulated },
       store,
       nodeName: first.name,
-      peerAddress: `${first.host}:${peerPort}`,
+      peerAddress: `${first.host}:${simPeerPort}`,
       addresses: { dnsNames: [], ipAddresses: [first.host] },
       clusterKey,
-      apiAddress: `${first.host}:${apiPort}`,
+      apiAddress: `${first.host}:${simApiPort}`,
       term: term + 1,
       knownRevision: store.revision,
     });
@@ -194,7 +194,7 @@ async function settled<T>(cluster: SimCluster, promise: Promise<T>): Promise<T> 
 
 class Admin {
   readonly #cluster: SimCluster;
-  readonly #client: AdminClient;
+  readonly #client: SimAdminClient;
 
   constructor(cluster: SimCluster) {
     this.#cluster = cluster;
@@ -210,7 +210,7 @@ class Admin {
         authorityPem,
         certificatePem,
         privateKeyPem,
-        url: `https://${this.#cluster.nodes[0]?.host}:${apiPort}${path}`,
+        url: `https://${this.#cluster.nodes[0]?.host}:${simApiPort}${path}`,
         headers: { accept: 'application/json', 'content-type': 'application/json' },
         ...(body === undefined ? {} : { body: new TextEncoder().encode(JSON.stringify(body)) }),
         timeoutMs: REQUEST_MS,
@@ -302,7 +302,7 @@ async function followPods(of: {
   let pods: Pod[] = [];
   let last = { versions: '', atMs: beganMs };
   for (;;) {
-    await cluster.until(() => false, LOOK_MS);
+    await cluster.until(() => false, POLL_MS);
     pods = (await admin.list('/api/v1/pods')) as Pod[];
     const sets = new Map((await admin.list('/apis/apps/v1/replicasets')).map((set) => [set.metadata?.uid, set]));
     const running = pods.filter((pod) => isServing(pod) && isOnEngine(cluster, pod));

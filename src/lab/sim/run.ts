@@ -4,19 +4,19 @@
  * Read next: cluster.ts, workload.ts, faults.ts, history.ts.
  */
 import { WHOLE_RANGE } from '#src/base/store/view.ts';
-import { ClusterFaults, profileFacts, type Profile } from './faults.ts';
-import type { FaultKind } from '#src/lab/faults.ts';
+import { ClusterFaultInjector, faultProfileSettings, type FaultProfile } from './faults.ts';
+import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import type { ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
-import { describeNodes, isReady } from './node.ts';
+import { describeSimNodes, isSimNodeReady } from './node.ts';
 import { createSimCluster, type SimCluster } from './cluster.ts';
-import { checkHistory, type FinalState, type Violation } from './history.ts';
+import { checkClientHistory, type FinalNodeState, type SimViolation } from './history.ts';
 import { createPodsWorkload } from './pods.ts';
-import { createWorkload } from './workload.ts';
+import { createClusterWorkload } from './workload.ts';
 
 export interface SimRunOptions {
   seed: number;
   nodes?: number;
-  profile?: Profile;
+  profile?: FaultProfile;
   /**
    * The number of acknowledged writes required before the faults end. `leaderChanges` does the same for leader changes,
    * except in the calm profile.
@@ -40,9 +40,9 @@ export interface SimResult {
   acknowledged: number;
   unknown: number;
   leaderChanges: number;
-  faultsByKind: Partial<Record<FaultKind, number>>;
+  faultsByKind: Partial<Record<InjectedFaultKind, number>>;
   marks: Record<string, number>;
-  violations: Violation[];
+  violations: SimViolation[];
   /** A hash of all events, which is the same for two runs of one seed. */
   traceHash: string;
   /** For a run with violations: the state of every node and the end of its log. */
@@ -75,11 +75,11 @@ export async function runSimulation(options: SimRunOptions): Promise<SimResult> 
     late,
     settle,
     mutations,
-    clocks: profileFacts[profile].clocks,
+    clocks: faultProfileSettings[profile].clocks,
     replica: knobs(seed),
   });
-  const faults = new ClusterFaults(cluster, profile);
-  const workload = createWorkload(cluster, { writers: 4, readers: 2, watchers: 2, thinkMs: 60 });
+  const faults = new ClusterFaultInjector(cluster, profile);
+  const workload = createClusterWorkload(cluster, { writers: 4, readers: 2, watchers: 2, thinkMs: 60 });
   const pods = (options.pods ?? seed % 4 === 2) ? createPodsWorkload(cluster) : undefined;
   const wantedWrites = options.writes ?? 200;
   const wantedChanges = profile === 'calm' ? 0 : (options.leaderChanges ?? 3);
@@ -97,7 +97,7 @@ export async function runSimulation(options: SimRunOptions): Promise<SimResult> 
     // reach the same state.
     workload.stop();
     faults.heal();
-    const isUp = (): boolean => [...cluster.nodes, ...cluster.agents].every(isReady);
+    const isUp = (): boolean => [...cluster.nodes, ...cluster.agents].every(isSimNodeReady);
     await cluster.demand('not every node is ready, although everything is mended', recoveryMs, isUp);
     await cluster.demand('clients still wait for answers', recoveryMs, () => workload.isIdle());
     pods?.stop();
@@ -105,13 +105,16 @@ export async function runSimulation(options: SimRunOptions): Promise<SimResult> 
       await cluster.demand('the Pods are not those that were asked for', podsRecoveryMs, () => pods.isConverged());
     workload.mark();
     await cluster.demand('a last write did not come to every watcher', recoveryMs, () => workload.isMarked());
-    await cluster.demand('the nodes have not applied the same', recoveryMs, () => areLevel(cluster));
+    await cluster.demand('the nodes have not applied the same', recoveryMs, () => haveSameAppliedIndex(cluster));
     workload.close();
   });
   const { mostBuffered } = cluster.network.fabric;
   if (mostBuffered > bufferedBytesMax)
     cluster.report({ kind: 'bounds', message: `${mostBuffered} bytes waited on one connection` });
-  const violations = [...cluster.violations, ...checkHistory({ ...workload.history, finals: finalsOf(cluster) })];
+  const violations = [
+    ...cluster.violations,
+    ...checkClientHistory({ ...workload.history, finals: readFinalNodeStates(cluster) }),
+  ];
   return {
     seed,
     virtualMs: Math.round(cluster.world.nowMs()),
@@ -126,7 +129,7 @@ export async function runSimulation(options: SimRunOptions): Promise<SimResult> 
     details:
       violations.length === 0
         ? ''
-        : `${workload.describe()}\n${pods?.describe() ?? ''}\n${describeNodes([...cluster.nodes, ...cluster.agents])}`,
+        : `${workload.describe()}\n${pods?.describe() ?? ''}\n${describeSimNodes([...cluster.nodes, ...cluster.agents])}`,
   };
 }
 
@@ -143,20 +146,20 @@ function knobs(seed: number): Partial<ReplicaSettings> {
   };
 }
 
-export function areLevel(cluster: SimCluster): boolean {
+export function haveSameAppliedIndex(cluster: SimCluster): boolean {
   const indexes = cluster.nodes.map(({ process }) => process?.node.inspect()?.store.appliedIndex ?? 0);
   return indexes.every((index) => index === indexes[0]);
 }
 
 /** Returns the final state of each node, read from its own store and not through the API. */
-export function finalsOf(cluster: SimCluster): FinalState[] {
-  const finals: FinalState[] = [];
-  if (!areLevel(cluster)) return finals;
+export function readFinalNodeStates(cluster: SimCluster): FinalNodeState[] {
+  const finals: FinalNodeState[] = [];
+  if (!haveSameAppliedIndex(cluster)) return finals;
   for (const { name, process } of cluster.nodes) {
     const view = process?.node.inspect()?.reads.local();
     if (!view) continue;
     const { items, revision } = view.range({ ...configMapsRange, ...WHOLE_RANGE });
-    const objects: FinalState['objects'] = new Map();
+    const objects: FinalNodeState['objects'] = new Map();
     for (const { key, value } of items) {
       const object = JSON.parse(new TextDecoder().decode(value.bytes)) as { data?: { token?: string } };
       if (object.data?.token !== undefined)

@@ -16,10 +16,10 @@ import type {
   SandboxSpec,
   SandboxState,
 } from '#src/base/ports/runtime.ts';
-import type { World } from './clock.ts';
+import type { SimWorld } from './clock.ts';
 
 /** The behaviour of the containers of an image. It may be changed while they run. */
-export interface SimProgram {
+export interface SimContainerProgram {
   /** The time after which the container exits by itself; undefined if it runs until it is stopped. */
   runMs?: number;
   exitCode?: number;
@@ -47,10 +47,10 @@ export interface SimProgram {
 }
 
 export interface SimRuntimeHost {
-  readonly world: World;
-  readonly programs: Map<string, SimProgram>;
+  readonly world: SimWorld;
+  readonly programs: Map<string, SimContainerProgram>;
   /** Takes precedence over `programs`, for containers that behave differently from others of the same image. */
-  programFor?: (spec: ContainerSpec) => SimProgram | undefined;
+  programFor?: (spec: ContainerSpec) => SimContainerProgram | undefined;
   /** Milliseconds that each kind of work takes. */
   latency: { pull: number; sandbox: number; create: number; start: number; probe: number };
   /** While true, the engine is down and rejects every call with RUNTIME_UNAVAILABLE. Containers keep running. */
@@ -88,10 +88,10 @@ export interface SimContainer {
   node: string;
 }
 
-export const SIGKILL_EXIT = 137;
+export const SIGKILL_EXIT_CODE = 137;
 const REMOVED_KEPT = 10_000;
 
-export function createSimRuntimeHost(world: World): SimRuntimeHost {
+export function createSimRuntimeHost(world: SimWorld): SimRuntimeHost {
   return {
     world,
     programs: new Map(),
@@ -114,56 +114,56 @@ export function createSimRuntimeHost(world: World): SimRuntimeHost {
   };
 }
 
-export function programOf(host: SimRuntimeHost, container: SimContainer): SimProgram {
+export function programOfSimContainer(host: SimRuntimeHost, container: SimContainer): SimContainerProgram {
   return host.programFor?.(container.spec) ?? host.programs.get(container.spec.image) ?? {};
 }
 
 /** Ends the process of a container, and informs the listeners. */
-export function endContainer(host: SimRuntimeHost, id: string, exitCode: number, reason?: string): void {
+export function exitSimContainer(host: SimRuntimeHost, id: string, exitCode: number, reason?: string): void {
   const container = host.containers.get(id);
   if (container?.state.state !== 'running') return;
-  const { lastWords } = programOf(host, container);
+  const { lastWords } = programOfSimContainer(host, container);
   container.state = {
     ...container.state,
     ...(lastWords === undefined ? {} : { message: lastWords }),
     state: 'exited',
     exitCode,
     reason: reason ?? (exitCode === 0 ? 'Completed' : 'Error'),
-    finishedAtMs: wallMsOf(host),
+    finishedAtMs: simHostWallMs(host),
   };
   const { podUid, sandboxId } = container.state;
-  emit(host, { type: 'containerExited', podUid, sandboxId, containerId: id });
+  emitSimRuntimeEvent(host, { type: 'containerExited', podUid, sandboxId, containerId: id });
 }
 
 /** Removes a sandbox's network namespace with all its containers, as a power cut of the host does. */
-export function loseSandbox(host: SimRuntimeHost, id: string): void {
+export function loseSimSandbox(host: SimRuntimeHost, id: string): void {
   for (const container of host.containers.values())
-    if (container.state.sandboxId === id) endContainer(host, container.state.id, SIGKILL_EXIT);
+    if (container.state.sandboxId === id) exitSimContainer(host, container.state.id, SIGKILL_EXIT_CODE);
   const sandbox = host.sandboxes.get(id);
   if (!sandbox) return;
   host.sandboxes.set(id, { ...sandbox, state: 'notReady' });
-  emit(host, { type: 'sandboxExited', podUid: sandbox.podUid, sandboxId: id });
+  emitSimRuntimeEvent(host, { type: 'sandboxExited', podUid: sandbox.podUid, sandboxId: id });
 }
 
-export function emit(host: SimRuntimeHost, event: RuntimeEvent): void {
+export function emitSimRuntimeEvent(host: SimRuntimeHost, event: RuntimeEvent): void {
   for (const listener of host.listeners) listener(event);
 }
 
 /** Appends an item to one of the host's bounded lists, dropping the oldest item if the list is full. */
-export function record<T>(list: T[], line: T): void {
+export function appendToHostLog<T>(list: T[], line: T): void {
   list.push(line);
   if (list.length > REMOVED_KEPT) list.shift();
 }
 
-export const wallMsOf = (host: SimRuntimeHost): number => host.world.epochMs + host.world.nowMs();
+export const simHostWallMs = (host: SimRuntimeHost): number => host.world.epochMs + host.world.nowMs();
 
-export function newId(host: SimRuntimeHost): string {
+export function nextSimRuntimeId(host: SimRuntimeHost): string {
   host.next += 1;
   return host.next.toString(16).padStart(12, '0');
 }
 
 /** Returns helpers for calls to the engine: each call takes some time, and an engine that is down rejects it. */
-export function callsTo(
+export function createEngineCallHelpers(
   host: SimRuntimeHost,
   clock: Clock,
 ): { check: () => void; take: (ms: number) => Promise<void> } {

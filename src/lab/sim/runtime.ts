@@ -16,24 +16,24 @@ import type {
   SandboxState,
 } from '#src/base/ports/runtime.ts';
 import {
-  callsTo,
-  endContainer,
-  loseSandbox,
-  newId,
-  programOf,
-  record,
-  SIGKILL_EXIT,
+  createEngineCallHelpers,
+  exitSimContainer,
+  loseSimSandbox,
+  nextSimRuntimeId,
+  programOfSimContainer,
+  appendToHostLog,
+  SIGKILL_EXIT_CODE,
   type SimContainer,
   type SimRuntimeHost,
-  emit,
-  wallMsOf,
+  emitSimRuntimeEvent,
+  simHostWallMs,
 } from './runtime-host.ts';
 
 const SIGTERM_EXIT = 143;
 const WRITE_BYTES_MAX = 64 * 1024;
 
 /** The engine as one node sees it. */
-interface Access extends ReturnType<typeof callsTo> {
+interface Access extends ReturnType<typeof createEngineCallHelpers> {
   host: SimRuntimeHost;
   clock: Clock;
   node: string;
@@ -41,7 +41,7 @@ interface Access extends ReturnType<typeof callsTo> {
 
 /** Creates a node's Runtime. Its lists show only the sandboxes and containers that this node created. */
 export function createSimRuntime(host: SimRuntimeHost, options: { clock: Clock; node: string }): Runtime {
-  const access = { host, ...options, ...callsTo(host, options.clock) };
+  const access = { host, ...options, ...createEngineCallHelpers(host, options.clock) };
   return {
     info: () =>
       Promise.resolve({
@@ -70,9 +70,9 @@ function find({ host, check }: Access, id: string): SimContainer {
 /** Removes a container; one that runs is killed first. */
 function remove(host: SimRuntimeHost, { state }: SimContainer): void {
   if (state.state === 'running') host.removedRunning.push(state.podUid);
-  endContainer(host, state.id, SIGKILL_EXIT);
+  exitSimContainer(host, state.id, SIGKILL_EXIT_CODE);
   host.containers.delete(state.id);
-  record(host.removed, `container ${state.podUid}/${state.name}`);
+  appendToHostLog(host.removed, `container ${state.podUid}/${state.name}`);
 }
 
 function sandboxCalls({
@@ -87,7 +87,7 @@ function sandboxCalls({
     },
     async stopSandbox(id) {
       await take(1);
-      if (host.sandboxes.get(id)?.state !== 'notReady') loseSandbox(host, id);
+      if (host.sandboxes.get(id)?.state !== 'notReady') loseSimSandbox(host, id);
     },
     async removeSandbox(id) {
       await take(1);
@@ -96,7 +96,7 @@ function sandboxCalls({
       const sandbox = host.sandboxes.get(id);
       if (!sandbox) return;
       host.sandboxes.delete(id);
-      record(host.removed, `sandbox ${sandbox.podUid}`);
+      appendToHostLog(host.removed, `sandbox ${sandbox.podUid}`);
     },
     async listSandboxes() {
       await take(1);
@@ -106,7 +106,7 @@ function sandboxCalls({
 }
 
 function runSandbox(host: SimRuntimeHost, node: string, spec: SandboxSpec): SandboxState {
-  const id = `s${newId(host)}`;
+  const id = `s${nextSimRuntimeId(host)}`;
   const sandbox = {
     id,
     node,
@@ -115,11 +115,11 @@ function runSandbox(host: SimRuntimeHost, node: string, spec: SandboxSpec): Sand
     state: 'ready' as const,
     ...(spec.hostNetwork ? {} : { netnsPath: `/sim/netns/${id}` }),
     ...(spec.podIp === undefined ? {} : { ip: spec.podIp }),
-    createdAtMs: wallMsOf(host),
+    createdAtMs: simHostWallMs(host),
     labels: spec.labels,
   };
   host.sandboxes.set(id, sandbox);
-  record(host.sandboxSpecs, spec);
+  appendToHostLog(host.sandboxSpecs, spec);
   return { ...sandbox };
 }
 
@@ -135,9 +135,9 @@ function containerCalls(
     async startContainer(id) {
       await take(host.latency.start);
       const container = find(access, id);
-      const { startFails } = programOf(host, container);
+      const { startFails } = programOfSimContainer(host, container);
       if (startFails !== undefined) {
-        const finishedAtMs = wallMsOf(host);
+        const finishedAtMs = simHostWallMs(host);
         const failed = { state: 'exited', exitCode: 128, reason: 'StartError', message: startFails } as const;
         container.state = { ...container.state, ...failed, finishedAtMs };
         throw new Fault('RUNTIME_START_FAILED', startFails, 'never');
@@ -154,10 +154,10 @@ function containerCalls(
     async signalContainer(id, signal) {
       await take(1);
       const container = find(access, id);
-      const { termMs = 10, exitCode } = programOf(host, container);
-      record(host.signals, `${signal} ${container.state.name}`);
-      if (signal === 'SIGKILL') endContainer(host, id, SIGKILL_EXIT);
-      else if (termMs !== 'never') host.world.after(termMs, () => endContainer(host, id, exitCode ?? SIGTERM_EXIT));
+      const { termMs = 10, exitCode } = programOfSimContainer(host, container);
+      appendToHostLog(host.signals, `${signal} ${container.state.name}`);
+      if (signal === 'SIGKILL') exitSimContainer(host, id, SIGKILL_EXIT_CODE);
+      else if (termMs !== 'never') host.world.after(termMs, () => exitSimContainer(host, id, exitCode ?? SIGTERM_EXIT));
     },
     async removeContainer(id) {
       await take(1);
@@ -184,7 +184,7 @@ function createContainer(
       state.sandboxId === sandboxId
     )
       throw new Fault('RUNTIME_CONFLICT', `container ${spec.name} attempt ${spec.attempt} exists`, 'never');
-  const id = newId(host);
+  const id = nextSimRuntimeId(host);
   const state: RuntimeContainerState = {
     id,
     sandboxId,
@@ -194,7 +194,7 @@ function createContainer(
     state: 'created',
     image: spec.image,
     imageId: `sim:${spec.image}`,
-    createdAtMs: wallMsOf(host),
+    createdAtMs: simHostWallMs(host),
     labels: spec.labels,
   };
   const stopSignal = spec.stopSignal ?? host.programs.get(spec.image)?.stopSignal;
@@ -204,17 +204,18 @@ function createContainer(
 }
 
 function begin(host: SimRuntimeHost, container: SimContainer): void {
-  const program = programOf(host, container);
+  const program = programOfSimContainer(host, container);
   const { id, podUid, sandboxId } = container.state;
   container.state = {
     ...container.state,
     state: 'running',
     pid: host.next,
-    startedAtMs: wallMsOf(host),
+    startedAtMs: simHostWallMs(host),
   };
-  emit(host, { type: 'containerStarted', podUid, sandboxId, containerId: id });
+  emitSimRuntimeEvent(host, { type: 'containerStarted', podUid, sandboxId, containerId: id });
   // The timer belongs to the world, because a container outlives its node.
-  if (program.runMs !== undefined) host.world.after(program.runMs, () => endContainer(host, id, program.exitCode ?? 0));
+  if (program.runMs !== undefined)
+    host.world.after(program.runMs, () => exitSimContainer(host, id, program.exitCode ?? 0));
 }
 
 function readingCalls(access: Access): Pick<Runtime, 'listContainers' | 'inspectContainer' | 'usage' | 'onEvent'> {
@@ -233,8 +234,8 @@ function readingCalls(access: Access): Pick<Runtime, 'listContainers' | 'inspect
       return ids.flatMap((containerId) => {
         const container = host.containers.get(containerId);
         if (container?.state.state !== 'running') return [];
-        const { cpuMillis = 1, memoryBytes = 1024 * 1024 } = programOf(host, container).uses ?? {};
-        const ranMs = wallMsOf(host) - (container.state.startedAtMs ?? 0);
+        const { cpuMillis = 1, memoryBytes = 1024 * 1024 } = programOfSimContainer(host, container).uses ?? {};
+        const ranMs = simHostWallMs(host) - (container.state.startedAtMs ?? 0);
         return [{ containerId, cpuMicros: ranMs * cpuMillis, memoryBytes }];
       });
     },
@@ -252,7 +253,7 @@ function sessionCalls(access: Access): Pick<Runtime, 'logs' | 'exec' | 'attach' 
   return {
     async logs(id, { tailLines, limitBytes }: LogOptions) {
       await take(1);
-      const text = programOf(host, find(access, id)).output ?? '';
+      const text = programOfSimContainer(host, find(access, id)).output ?? '';
       const lines = text.split('\n').filter((line) => line !== '');
       const kept = tailLines === undefined ? lines : lines.slice(Math.max(0, lines.length - tailLines));
       return outputOf(
@@ -267,7 +268,7 @@ function sessionCalls(access: Access): Pick<Runtime, 'logs' | 'exec' | 'attach' 
       const container = find(access, id);
       if (container.state.state !== 'running')
         throw new Fault('RUNTIME_NOT_FOUND', `container ${id} is not running`, 'never');
-      const result = programOf(host, container).exec?.(command);
+      const result = programOfSimContainer(host, container).exec?.(command);
       return result instanceof Error ? failedSession(result) : session(result);
     },
     attach: () => Promise.reject(new Fault('RUNTIME_UNSUPPORTED', 'the simulated engine has no attach', 'never')),

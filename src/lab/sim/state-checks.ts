@@ -4,7 +4,7 @@ import { createClusterChecker } from '#src/consensus/raft/invariants.ts';
 import { RAFT_MARKS } from '#src/consensus/raft/marks.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
-import type { Violation } from './history.ts';
+import type { SimViolation } from './history.ts';
 import type { SimNode } from './node.ts';
 import { REPLICA_MARKS } from '#src/consensus/replica/parts.ts';
 import { STORE_MARKS } from '#src/consensus/store/marks.ts';
@@ -12,13 +12,13 @@ import { WAL_MARKS } from '#src/consensus/wal/marks.ts';
 
 interface Checked {
   readonly nodes: readonly SimNode[];
-  readonly trace: Trace;
+  readonly trace: EventTraceHash;
   /** The leader of each term that had one. */
   readonly leaders: Map<number, string>;
-  report(violation: Violation): void;
+  report(violation: SimViolation): void;
 }
 
-export class StateChecks {
+export class ClusterStateChecks {
   readonly #cluster: Checked;
   readonly #checker = createClusterChecker();
   /** The hash of the state at each applied index, from the node that applied it first. */
@@ -66,7 +66,7 @@ export class StateChecks {
 }
 
 /** A running hash over all events. Two runs of one seed must end with the same hash. */
-export interface Trace {
+export interface EventTraceHash {
   text(text: string): void;
   number(value: number): void;
   bytes(bytes: Uint8Array): void;
@@ -75,7 +75,7 @@ export interface Trace {
 }
 
 /** Creates a trace that computes the 32-bit FNV-1a hash of all values in order. */
-export function createTrace(): Trace {
+export function createEventTraceHash(): EventTraceHash {
   let hash = FNV_START;
   const word = new Float64Array(1);
   const parts = new Uint32Array(word.buffer);
@@ -101,10 +101,10 @@ export function createTrace(): Trace {
 }
 
 /** All rare situations (marks) that a search should reach, collected from the modules that report them. */
-export const knownMarks: readonly string[] = [...RAFT_MARKS, ...STORE_MARKS, ...REPLICA_MARKS, ...WAL_MARKS];
+export const knownCoverageMarks: readonly string[] = [...RAFT_MARKS, ...STORE_MARKS, ...REPLICA_MARKS, ...WAL_MARKS];
 
 /** Returns the known marks that were not reached. */
-export function marksMissed(met: Iterable<string>): string[] {
+export function missedCoverageMarks(met: Iterable<string>): string[] {
   const seen = new Set(met);
-  return knownMarks.filter((mark) => !seen.has(mark));
+  return knownCoverageMarks.filter((mark) => !seen.has(mark));
 }

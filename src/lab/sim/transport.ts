@@ -6,15 +6,21 @@
  */
 import { Fault, isFault } from '#src/base/fault.ts';
 import type { LinkIdentity, LinkKind, LinkPeer, Transport, TransportLink } from '#src/base/ports/transport.ts';
-import type { NodeClock, World } from './clock.ts';
-import { type End, Fabric, type Place, type Quality, type Verdict } from './connection.ts';
-import { describeCertificate, holdsKey, verifyCertificate } from './crypto.ts';
+import type { NodeClock, SimWorld } from './clock.ts';
+import {
+  type FabricAcceptResult,
+  type FabricHost,
+  type FabricSocket,
+  type LinkLatency,
+  NetworkFabric,
+} from './connection.ts';
+import { describeSimCertificate, simKeyMatchesCertificate, verifySimCertificate } from './crypto.ts';
 import type { Prng } from './random.ts';
 
 const drainAboveBytes = 1024 * 1024;
 
 export interface SimNetwork {
-  readonly fabric: Fabric;
+  readonly fabric: NetworkFabric;
   /** Returns the port for a new incarnation of this node. `host` is its non-loopback address. */
   of(name: string, clock: NodeClock, host?: string): Transport;
   /** Blocks traffic from `a` to `b`, and also from `b` to `a` unless `oneWay` is set. */
@@ -29,7 +35,7 @@ export interface SimNetwork {
   refuseBulk(name: string, refused: boolean): void;
   /** Replaces the next frame that this node receives with these bytes, as a buggy peer might send them. */
   garble(name: string, bytes: Uint8Array): void;
-  setQuality(quality: Quality): void;
+  setQuality(quality: LinkLatency): void;
   crash(name: string, kind: 'power' | 'process'): void;
 }
 
@@ -43,13 +49,13 @@ interface Hello {
 interface Troubles {
   /** Nodes that refuse bulk links. */
   refused: Set<string>;
-  accepted: Map<string, End[]>;
+  accepted: Map<string, FabricSocket[]>;
   /** Bytes that replace a node's next frame. */
   garbled: Map<string, Uint8Array>;
 }
 
-export function createSimNetwork({ world, prng }: { world: World; prng: Prng }): SimNetwork {
-  const fabric = new Fabric(world, prng);
+export function createSimNetwork({ world, prng }: { world: SimWorld; prng: Prng }): SimNetwork {
+  const fabric = new NetworkFabric(world, prng);
   const troubles: Troubles = { refused: new Set(), accepted: new Map(), garbled: new Map() };
   return {
     fabric,
@@ -78,7 +84,7 @@ export function createSimNetwork({ world, prng }: { world: World; prng: Prng }):
   };
 }
 
-function networkOf(fabric: Fabric, place: Place, troubles: Troubles): Transport {
+function networkOf(fabric: NetworkFabric, place: FabricHost, troubles: Troubles): Transport {
   const { refused, accepted: doors, garbled } = troubles;
   return {
     listen({ host, port, identity: first, frameBytesMax, accept, guests }) {
@@ -88,11 +94,11 @@ function networkOf(fabric: Fabric, place: Place, troubles: Troubles): Transport 
           new Fault('NETWORK_LISTEN', `cannot listen on peer address ${host}:${port}: ${error}`, 'never'),
         );
       let identity = first;
-      const accepted = new Set<End>();
+      const accepted = new Set<FabricSocket>();
       const isTrusted = ({ certificatePem, privateKeyPem }: Hello, authorityPem: string): boolean =>
-        verifyCertificate(certificatePem, authorityPem, place.clock.wallMs()) &&
-        holdsKey(certificatePem, privateKeyPem);
-      const toGuests = async (end: End, hello: Hello, name: string): Promise<Verdict> => {
+        verifySimCertificate(certificatePem, authorityPem, place.clock.wallMs()) &&
+        simKeyMatchesCertificate(certificatePem, privateKeyPem);
+      const toGuests = async (end: FabricSocket, hello: Hello, name: string): Promise<FabricAcceptResult> => {
         const own = await guests?.identityFor(name);
         if (own === undefined || !isTrusted(hello, own.authorityPem)) return { refused: distrust(`${host}:${port}`) };
         accepted.add(end);
@@ -143,7 +149,7 @@ function networkOf(fabric: Fabric, place: Place, troubles: Troubles): Transport 
         throw connectFault(address, error);
       });
       const peer = peerOf(answer as string, address);
-      const trusted = verifyCertificate(answer as string, identity.authorityPem, place.clock.wallMs());
+      const trusted = verifySimCertificate(answer as string, identity.authorityPem, place.clock.wallMs());
       if (trusted && (expectedCommonName === undefined || peer.commonName === expectedCommonName))
         return linkOf(end, peer, { frameBytesMax, garbled });
       end.close('not trusted');
@@ -158,7 +164,7 @@ function networkOf(fabric: Fabric, place: Place, troubles: Troubles): Transport 
 }
 
 function peerOf(certificatePem: string, address: string): LinkPeer {
-  const { commonName, organizations, fingerprint } = describeCertificate(certificatePem);
+  const { commonName, organizations, fingerprint } = describeSimCertificate(certificatePem);
   return { commonName, organizations: [...organizations], fingerprint, address };
 }
 
@@ -175,7 +181,7 @@ function connectFault(address: string, error: unknown): Fault {
 }
 
 function linkOf(
-  end: End,
+  end: FabricSocket,
   peer: LinkPeer,
   { frameBytesMax, garbled }: { frameBytesMax: number; garbled: Map<string, Uint8Array> },
 ): TransportLink {

@@ -3,13 +3,13 @@
  * and watchers that resume on another node. Their observations form a history (history.ts).
  * Owns: the history of a run.
  */
-import { ApiClient, configMapsPath, revisionOf, type TokenObject } from './api-client.ts';
-import type { HttpStream } from './http.ts';
+import { configMapRevisionOf, configMapsPath, SimApiClient, type WorkloadConfigMap } from './api-client.ts';
+import type { SimHttpStream } from './http.ts';
 import type { SimCluster } from './cluster.ts';
-import { Rounds } from './engine.ts';
-import type { History, WatchHistory, WriteOperation } from './history.ts';
+import { RecurringAction } from './engine.ts';
+import type { ClientHistory, WatchHistory, WriteOperation } from './history.ts';
 
-export interface WorkloadOptions {
+export interface ClusterWorkloadOptions {
   writers: number;
   readers: number;
   watchers: number;
@@ -23,8 +23,8 @@ const hotKeys = 6;
 const watchSilenceMs = 1500;
 const resumeMs = 50;
 
-export interface Workload {
-  readonly history: Omit<History, 'finals'>;
+export interface ClusterWorkload {
+  readonly history: Omit<ClientHistory, 'finals'>;
   readonly acknowledged: number;
   readonly unknown: number;
   start(): void;
@@ -41,23 +41,23 @@ export interface Workload {
   describe(): string;
 }
 
-export function createWorkload(cluster: SimCluster, options: WorkloadOptions): Workload {
+export function createClusterWorkload(cluster: SimCluster, options: ClusterWorkloadOptions): ClusterWorkload {
   return new Clients(cluster, options);
 }
 
-class Clients implements Workload {
-  readonly history: Omit<History, 'finals'> = { writes: [], reads: [], watches: [] };
+class Clients implements ClusterWorkload {
+  readonly history: Omit<ClientHistory, 'finals'> = { writes: [], reads: [], watches: [] };
   readonly #cluster: SimCluster;
-  readonly #options: WorkloadOptions;
+  readonly #options: ClusterWorkloadOptions;
   readonly #watchers: Watcher[] = [];
   /** Newest revision of a key that some client has seen. */
   readonly #known = new Map<string, number>();
-  readonly #rounds: Rounds[] = [];
+  readonly #rounds: RecurringAction[] = [];
   #tokens = 0;
   #acknowledged = 0;
   #markRevision: number | undefined;
 
-  constructor(cluster: SimCluster, options: WorkloadOptions) {
+  constructor(cluster: SimCluster, options: ClusterWorkloadOptions) {
     this.#cluster = cluster;
     this.#options = options;
   }
@@ -76,7 +76,7 @@ class Clients implements Workload {
     for (let i = 0; i < writers; i += 1) this.#work(`writer${i}`, (client) => this.#write(client));
     for (let i = 0; i < readers; i += 1) this.#work(`reader${i}`, (client) => this.#read(client));
     for (let i = 0; i < watchers; i += 1) {
-      const watcher = new Watcher(this.#cluster, new ApiClient(this.#cluster, `watcher${i}`), this.history);
+      const watcher = new Watcher(this.#cluster, new SimApiClient(this.#cluster, `watcher${i}`), this.history);
       this.#watchers.push(watcher);
       watcher.start();
     }
@@ -91,7 +91,7 @@ class Clients implements Workload {
   }
 
   mark(): void {
-    const client = new ApiClient(this.#cluster, 'marker');
+    const client = new SimApiClient(this.#cluster, 'marker');
     const tryOnce = async (): Promise<void> => {
       const write = await this.#create(client, `mark${this.#tokens}`);
       if (write.outcome === 'ok') this.#markRevision = write.revision;
@@ -115,28 +115,28 @@ class Clients implements Workload {
     return `${open} requests open, mark at ${this.#markRevision}, ${watchers}`;
   }
 
-  #work(name: string, act: (client: ApiClient) => Promise<void>): void {
-    const client = new ApiClient(this.#cluster, name);
+  #work(name: string, act: (client: SimApiClient) => Promise<void>): void {
+    const client = new SimApiClient(this.#cluster, name);
     const waitMs = (): number => 1 + client.prng.below(this.#options.thinkMs);
-    const rounds = new Rounds(this.#cluster.world, waitMs, () => act(client));
+    const rounds = new RecurringAction(this.#cluster.world, waitMs, () => act(client));
     this.#rounds.push(rounds);
     rounds.start();
   }
 
-  async #write(client: ApiClient): Promise<void> {
+  async #write(client: SimApiClient): Promise<void> {
     const keys = [...this.#known.keys()].slice(-hotKeys);
     const key = keys.length < hotKeys || client.prng.chance(0.4) ? undefined : keys[client.prng.below(keys.length)];
     if (key === undefined) await this.#create(client, `k${this.#tokens}`);
     else await this.#update(client, key);
   }
 
-  async #create(client: ApiClient, key: string): Promise<WriteOperation> {
+  async #create(client: SimApiClient, key: string): Promise<WriteOperation> {
     const write = this.#begin(client, key, undefined);
     const object = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: key }, data: { token: write.token } };
     return await this.#finish(write, client.send('POST', configMapsPath, object));
   }
 
-  async #update(client: ApiClient, key: string): Promise<void> {
+  async #update(client: SimApiClient, key: string): Promise<void> {
     const revision = this.#known.get(key) ?? 0;
     const write = this.#begin(client, key, revision);
     const metadata = { name: key, resourceVersion: String(revision) };
@@ -146,7 +146,7 @@ class Clients implements Workload {
     if (write.outcome !== 'ok') await this.#readKey(client, key);
   }
 
-  #begin(client: ApiClient, key: string, expectedRevision: number | undefined): WriteOperation {
+  #begin(client: SimApiClient, key: string, expectedRevision: number | undefined): WriteOperation {
     this.#tokens += 1;
     const write: WriteOperation = {
       type: 'write',
@@ -163,20 +163,20 @@ class Clients implements Workload {
     return write;
   }
 
-  async #finish(write: WriteOperation, sent: ReturnType<ApiClient['send']>): Promise<WriteOperation> {
+  async #finish(write: WriteOperation, sent: ReturnType<SimApiClient['send']>): Promise<WriteOperation> {
     const { outcome, body } = await sent;
     write.outcome = outcome;
     if (outcome === 'unknown') return write;
     write.completedMs = this.#cluster.world.nowMs();
     if (outcome === 'ok') {
       this.#acknowledged += 1;
-      write.revision = revisionOf(body);
+      write.revision = configMapRevisionOf(body);
       this.#learn(write.key, write.revision);
     }
     return write;
   }
 
-  async #read(client: ApiClient): Promise<void> {
+  async #read(client: SimApiClient): Promise<void> {
     const keys = [...this.#known.keys()];
     const recent = keys.slice(-2 * hotKeys);
     const from = client.prng.chance(0.8) ? recent : keys;
@@ -184,12 +184,12 @@ class Clients implements Workload {
     if (key !== undefined) await this.#readKey(client, key);
   }
 
-  async #readKey(client: ApiClient, key: string): Promise<void> {
+  async #readKey(client: SimApiClient, key: string): Promise<void> {
     const invokedMs = this.#cluster.world.nowMs();
     const { outcome, status, body } = await client.send('GET', `${configMapsPath}/${key}`);
     if (outcome !== 'ok' && status !== 404) return;
-    const found = outcome === 'ok' ? (body as TokenObject) : undefined;
-    const revision = found ? revisionOf(found) : 0;
+    const found = outcome === 'ok' ? (body as WorkloadConfigMap) : undefined;
+    const revision = found ? configMapRevisionOf(found) : 0;
     const completedMs = this.#cluster.world.nowMs();
     this.history.reads.push({
       type: 'read',
@@ -212,14 +212,14 @@ class Clients implements Workload {
 class Watcher {
   readonly name: string;
   readonly #cluster: SimCluster;
-  readonly #client: ApiClient;
-  readonly #history: Omit<History, 'finals'>;
+  readonly #client: SimApiClient;
+  readonly #history: Omit<ClientHistory, 'finals'>;
   #watch: WatchHistory | undefined;
-  #stream: HttpStream | undefined;
+  #stream: SimHttpStream | undefined;
   #silence: { cancel(): void } | undefined;
   #closed = false;
 
-  constructor(cluster: SimCluster, client: ApiClient, history: Omit<History, 'finals'>) {
+  constructor(cluster: SimCluster, client: SimApiClient, history: Omit<ClientHistory, 'finals'>) {
     this.name = client.name;
     this.#cluster = cluster;
     this.#client = client;
@@ -249,7 +249,7 @@ class Watcher {
       return;
     }
     const completedMs = this.#cluster.world.nowMs();
-    const seen = new Map((body as { items: TokenObject[] }).items.map((item) => [item.metadata.name, item]));
+    const seen = new Map((body as { items: WorkloadConfigMap[] }).items.map((item) => [item.metadata.name, item]));
     // A list counts as a read of every key: keys that it contains were read as present, and the others as absent.
     const keys = new Set([
       ...this.#history.writes.filter(({ completedMs: done }) => (done ?? Infinity) < invokedMs).map(({ key }) => key),
@@ -257,7 +257,7 @@ class Watcher {
     ]);
     for (const key of keys) {
       const item = seen.get(key);
-      const revision = item ? revisionOf(item) : 0;
+      const revision = item ? configMapRevisionOf(item) : 0;
       this.#history.reads.push({
         type: 'read',
         client: this.name,
@@ -268,7 +268,7 @@ class Watcher {
         token: item?.data?.token,
       });
     }
-    const revision = revisionOf(body);
+    const revision = configMapRevisionOf(body);
     this.#watch = { client: this.name, fromRevision: revision, events: [], throughRevision: revision };
     this.#history.watches.push(this.#watch);
     this.#follow(this.#watch);
@@ -280,7 +280,7 @@ class Watcher {
       onEvent: (type, object) => {
         if (this.#stream !== stream) return;
         this.#waitForSilence(watch);
-        const revision = revisionOf(object);
+        const revision = configMapRevisionOf(object);
         const token = object.data?.token;
         if (type !== 'BOOKMARK' && token !== undefined) {
           watch.events.push({ key: object.metadata.name, revision, token });

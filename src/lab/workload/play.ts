@@ -7,7 +7,7 @@ import type { Pod } from '#src/api/objects/pod.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { Outcome, Run } from '#src/lab/experiment.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
-import { createTrace, type Trace } from '#src/lab/sim/state-checks.ts';
+import { createEventTraceHash, type EventTraceHash } from '#src/lab/sim/state-checks.ts';
 import type { SchedulerPlugin, SchedulerProfile } from '#actors/scheduler/framework.ts';
 import type { NodeInfo } from '#actors/scheduler/node-info.ts';
 import { NodeSearchState } from '#actors/scheduler/node-answers.ts';
@@ -16,7 +16,14 @@ import { buildPodInfo, type PodInfo } from '#actors/scheduler/pod-info.ts';
 import { compilePolicy, type PolicyNode, type PolicyPod, type SchedulingPolicy } from '#actors/scheduler/policy.ts';
 import { profileOf, profilesWith } from '#actors/scheduler/profiles.ts';
 import { SchedulerSnapshot } from '#actors/scheduler/snapshot.ts';
-import { Fragments, SHARE, type GpuRequest, type Workload, type WorkloadNode, type WorkloadPod } from './workload.ts';
+import {
+  GpuFragmentationMeter,
+  GPU_SHARE_UNITS,
+  type GpuRequest,
+  type SchedulerWorkload,
+  type WorkloadNode,
+  type WorkloadPod,
+} from './workload.ts';
 
 /**
  * The node as a policy sees it: a PolicyNode with its GPUs. `requests.gpu` and `allocatable.gpu` are in thousandths of
@@ -53,14 +60,14 @@ interface Waiting {
 /** Wraps calls to a policy's functions, so that their random numbers follow the seed. */
 type Own = <T>(act: () => T) => T;
 
-export function playWorkload(run: Run, workload: Workload, exported: unknown, own: Own): Outcome {
+export function runSchedulerWorkload(run: Run, workload: SchedulerWorkload, exported: unknown, own: Own): Outcome {
   const { world, variant, seed } = run;
   const { order = 'arrival', ask = 1 } = world.workload ?? {};
   const values: Record<string, number> = {};
   const waitS: number[] = [];
   let why: string[] = [];
   let endS = 0;
-  const trace = createTrace();
+  const trace = createEventTraceHash();
   try {
     const cluster = own(() => new Cluster(workload, exported, variant.settings, trace));
     if (order === 'random') own(() => fill(cluster, workload, { ask, prng: createPrng(seed, 'lab/workload') }));
@@ -86,7 +93,7 @@ export function playWorkload(run: Run, workload: Workload, exported: unknown, ow
  * Submits never-ending Pods in random order, until the requests total `ask` times the cluster's GPUs (or its cores, if
  * it has no GPUs).
  */
-function fill(cluster: Cluster, { pods }: Workload, { ask, prng }: { ask: number; prng: Prng }): void {
+function fill(cluster: Cluster, { pods }: SchedulerWorkload, { ask, prng }: { ask: number; prng: Prng }): void {
   const { cpu, gpu } = cluster.offered;
   const sizeOf = (pod: WorkloadPod): number => (gpu > 0 ? pod.gpus.count * pod.gpus.share : pod.cpu);
   const wanted = ask * (gpu > 0 ? gpu : cpu);
@@ -109,7 +116,7 @@ function fill(cluster: Cluster, { pods }: Workload, { ask, prng }: { ask: number
 /**
  * Submits Pods at their recorded times. Pods that do not fit wait, and are retried in arrival order when others finish.
  */
-function replay(cluster: Cluster, { pods }: Workload, waitS: number[]): number {
+function replay(cluster: Cluster, { pods }: SchedulerWorkload, waitS: number[]): number {
   const arrivals = pods.toSorted((a, b) => a.arrivesS - b.arrivesS);
   const ends = new Ends();
   let waiting: Waiting[] = [];
@@ -194,7 +201,7 @@ class Cluster {
   readonly #profile: SchedulerProfile;
   readonly #search: NodeSearchState;
   readonly #policy: WorkloadPolicy | undefined;
-  readonly #fragments: Fragments;
+  readonly #fragments: GpuFragmentationMeter;
   readonly #used = { cpu: 0, memory: 0, gpu: 0 };
   /** The node of each Pod, and which of the node's GPUs it uses. */
   readonly #places = new Map<PodInfo, { node: GpuNode & NodeInfo; gpus: readonly number[] }>();
@@ -202,11 +209,16 @@ class Cluster {
   /** The used resources and the fragmentation, each integrated over time. */
   readonly #over = { cpu: 0, memory: 0, gpu: 0, fragments: 0, seconds: 0 };
 
-  readonly #trace: Trace;
+  readonly #trace: EventTraceHash;
 
-  constructor({ nodes, pods }: Workload, exported: unknown, settings: Run['variant']['settings'], trace: Trace) {
+  constructor(
+    { nodes, pods }: SchedulerWorkload,
+    exported: unknown,
+    settings: Run['variant']['settings'],
+    trace: EventTraceHash,
+  ) {
     this.#trace = trace;
-    this.#fragments = new Fragments(pods);
+    this.#fragments = new GpuFragmentationMeter(pods);
     const { schedulerName, percentageOfNodesToScore = 0 } = settings;
     const { cpuWeight: cpu = 1, memoryWeight: memory = 1, gpuWeight: gpu = 0 } = settings;
     const profiles = profilesWith({ cpu: Number(cpu), memory: Number(memory), gpu: Number(gpu) });
@@ -228,7 +240,7 @@ class Cluster {
       this.#snapshot.setNode(nodeOf(node));
       const info = this.#snapshot.node(node.name);
       if (info === undefined) continue;
-      this.#nodes.push(Object.assign(info, { gpus: Array<number>(node.gpus).fill(SHARE) }));
+      this.#nodes.push(Object.assign(info, { gpus: Array<number>(node.gpus).fill(GPU_SHARE_UNITS) }));
       for (const resource of RESOURCES) this.offered[resource] += info.allocatable[resource] ?? 0;
     }
   }
@@ -294,7 +306,7 @@ class Cluster {
     const { count, share } = pod.gpus;
     if (count === 0) return [];
     const able = [...node.gpus.keys()].filter((at) => node.gpus[at]! >= share);
-    if (share < SHARE && this.#policy?.gpu !== undefined) {
+    if (share < GPU_SHARE_UNITS && this.#policy?.gpu !== undefined) {
       const chosen = this.#policy.gpu(pod, node);
       if (!able.includes(chosen))
         throw new Error(
@@ -330,7 +342,11 @@ function nodeOf({ name, cpu, memoryMib, gpus, model }: WorkloadNode): Node {
     kind: 'Node',
     metadata: { name, labels: model === '' ? {} : { [MODEL_LABEL]: model } },
     status: {
-      allocatable: { cpu: `${cpu}m`, memory: `${memoryMib}Mi`, ...(gpus > 0 ? { gpu: `${gpus * SHARE}` } : {}) },
+      allocatable: {
+        cpu: `${cpu}m`,
+        memory: `${memoryMib}Mi`,
+        ...(gpus > 0 ? { gpu: `${gpus * GPU_SHARE_UNITS}` } : {}),
+      },
     },
   } as Node;
 }

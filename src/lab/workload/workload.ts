@@ -37,12 +37,12 @@ export interface WorkloadNode {
   model: string;
 }
 
-export interface Workload {
+export interface SchedulerWorkload {
   pods: readonly WorkloadPod[];
   nodes: readonly WorkloadNode[];
 }
 
-export const SHARE = 1000;
+export const GPU_SHARE_UNITS = 1000;
 const ROWS_MAX = 1_000_000;
 const GPUS_MAX = 64;
 
@@ -54,7 +54,7 @@ const DRAWN_PODS_A_NODE = 8;
  * Generates a synthetic workload for experimenting: nodes with 2 or 8 GPUs, and Pods that mostly request a share of a
  * GPU or a whole one.
  */
-export function drawWorkload(seed: number): Workload {
+export function generateSchedulerWorkload(seed: number): SchedulerWorkload {
   const prng = createPrng(seed, 'lab/workload/drawn');
   const nodes = Array.from({ length: DRAWN_NODES }, (_, i): WorkloadNode => {
     const isLarge = i % 2 === 0;
@@ -64,7 +64,7 @@ export function drawWorkload(seed: number): Workload {
   const pods = Array.from({ length: DRAWN_NODES * DRAWN_PODS_A_NODE }, (_, i): WorkloadPod => {
     const kind = prng.below(100);
     const count = kind < 10 ? 0 : kind < 92 ? 1 : kind < 97 ? 2 : 8;
-    const share = count === 0 ? 0 : count === 1 && kind < 55 ? 100 * (2 + prng.below(7)) : SHARE;
+    const share = count === 0 ? 0 : count === 1 && kind < 55 ? 100 * (2 + prng.below(7)) : GPU_SHARE_UNITS;
     const cpu = 1000 * (2 + prng.below(10)) * Math.max(1, count);
     atS += prng.below(60);
     const endsS = atS + 600 + prng.below(7200);
@@ -77,7 +77,10 @@ export function drawWorkload(seed: number): Workload {
  * Parses a workload from its Pod and node files. Faults: LAB_WORKLOAD, naming the file, the line, the column and its
  * value.
  */
-export function readWorkload(pods: { path: string; text: string }, nodes: { path: string; text: string }): Workload {
+export function readSchedulerWorkload(
+  pods: { path: string; text: string },
+  nodes: { path: string; text: string },
+): SchedulerWorkload {
   return {
     nodes: rowsOf(nodes, ['cpu_milli', 'memory_mib']).map((row, i) => ({
       name: row.text('sn') || row.text('name') || `node-${i}`,
@@ -88,8 +91,8 @@ export function readWorkload(pods: { path: string; text: string }, nodes: { path
     })),
     pods: rowsOf(pods, ['cpu_milli', 'memory_mib']).map((row, i) => {
       const count = row.number('num_gpu', 0, GPUS_MAX);
-      const share = count === 0 ? 0 : row.number('gpu_milli', SHARE, SHARE);
-      if (count > 1 && share < SHARE)
+      const share = count === 0 ? 0 : row.number('gpu_milli', GPU_SHARE_UNITS, GPU_SHARE_UNITS);
+      if (count > 1 && share < GPU_SHARE_UNITS)
         row.fail('gpu_milli', `is ${share} of each of ${count} GPUs; a Pod asks for a share of one, or for whole ones`);
       const arrivesS = row.number('creation_time', 0);
       const endsS = row.number('deletion_time', Infinity);
@@ -158,7 +161,7 @@ function rowsOf({ path, text }: { path: string; text: string }, needed: readonly
  * Measures GPU fragmentation as Weng et al. do (USENIX ATC 2023, section 3): the part of a node's free GPU capacity
  * that a Pod of this workload could not use, averaged over the workload's Pods.
  */
-export class Fragments {
+export class GpuFragmentationMeter {
   readonly #kinds: readonly { cpu: number; count: number; share: number; part: number }[];
   readonly #known = new BoundedCache<string, number>({ bytesMax: 96 * MIB });
 

@@ -1,7 +1,7 @@
 /** Cumulative distributions of one measure, a line for each variant. */
 import type { JSX } from 'preact';
-import { colourOf, dashOf, distribution } from '#src/lab/plots.ts';
-import { tell } from '#src/lab/results.ts';
+import { cumulativeSeries, seriesColour, seriesDashPattern } from '#src/lab/plots.ts';
+import { formatMeasurement } from '#src/lab/results.ts';
 
 const SIZE = { width: 420, height: 190, left: 38, bottom: 24, top: 8, right: 12 };
 const PARTS = [0, 0.5, 0.9, 1];
@@ -11,7 +11,14 @@ const TICKS = 4;
 export function LineSample({ at }: { at: number }): JSX.Element {
   return (
     <svg width="42" height="8" aria-hidden="true">
-      <line x2="42" y1="4" y2="4" stroke={colourOf(at)} stroke-width="2" stroke-dasharray={dashOf(at).join(' ')} />
+      <line
+        x2="42"
+        y1="4"
+        y2="4"
+        stroke={seriesColour(at)}
+        stroke-width="2"
+        stroke-dasharray={seriesDashPattern(at).join(' ')}
+      />
     </svg>
   );
 }
@@ -21,7 +28,7 @@ export function Distribution(props: {
   unit: string;
 }): JSX.Element {
   const { variants, unit } = props;
-  const series = variants.map(({ name, values }) => distribution(name, values));
+  const series = variants.map(({ name, values }) => cumulativeSeries(name, values));
   const xs = series.flatMap(({ points }) => points.map(([x]) => x));
   if (xs.length === 0) return <p class="soft">No values.</p>;
   const [low, high] = xs.reduce(([least, most], x) => [Math.min(least, x), Math.max(most, x)], [Infinity, -Infinity]);
@@ -37,7 +44,10 @@ export function Distribution(props: {
     return isLog ? 10 ** place : place;
   });
   const description = series
-    .map(({ name, points }) => `${name}: median ${tell(points[Math.floor(points.length / 2)]?.[0] ?? 0)} ${unit}`)
+    .map(
+      ({ name, points }) =>
+        `${name}: median ${formatMeasurement(points[Math.floor(points.length / 2)]?.[0] ?? 0)} ${unit}`,
+    )
     .join('; ');
   return (
     <svg class="distribution" viewBox={`0 0 ${width} ${height}`} role="img" aria-label={description}>
@@ -56,16 +66,16 @@ export function Distribution(props: {
           y={height - 6}
           text-anchor={at === 0 ? 'start' : at === ticks.length - 1 ? 'end' : 'middle'}
         >
-          {tell(value)} {at === ticks.length - 1 ? unit : ''}
+          {formatMeasurement(value)} {at === ticks.length - 1 ? unit : ''}
         </text>
       ))}
       {series.map(({ name, points }, at) => (
         <polyline
           key={name}
           fill="none"
-          stroke={colourOf(at)}
+          stroke={seriesColour(at)}
           stroke-width="2"
-          stroke-dasharray={dashOf(at).join(' ')}
+          stroke-dasharray={seriesDashPattern(at).join(' ')}
           points={points.map(([value, part]) => `${x(value).toFixed(1)},${y(part).toFixed(1)}`).join(' ')}
         />
       ))}

@@ -8,11 +8,17 @@ import { Notice } from '../parts/notice.tsx';
 import { Store, useStore } from '../parts/store.ts';
 import { Code } from '../object/why.tsx';
 import { openTexts, type Opened, type ResultsShown } from './opened.ts';
-import { MEASURES } from '#src/lab/measures.ts';
+import { EXPERIMENT_MEASURES } from '#src/lab/measures.ts';
 import { State } from '../parts/state.tsx';
 import { Distribution, LineSample } from './distribution.tsx';
 import { Table } from '../parts/table.tsx';
-import { CUT_SHORT, tellRow, tellState, type Row, type RunTrace } from '#src/lab/trace.ts';
+import {
+  TRACE_TRUNCATED_NOTE,
+  formatTraceRow,
+  formatTracedState,
+  type TraceRow,
+  type RunTrace,
+} from '#src/lab/trace.ts';
 import { firstStep, statesAt, stepBy, walkOf, type Walk } from './walk.ts';
 
 /** The files stay open while the user looks at other views. */
@@ -131,9 +137,9 @@ function ResultsView({ results }: { results: ResultsShown }): JSX.Element {
           {measures.map(({ measure, variants }) => (
             <figure key={measure}>
               <figcaption>
-                {measure} <span class="soft">{MEASURES[measure]?.meaning}</span>
+                {measure} <span class="soft">{EXPERIMENT_MEASURES[measure]?.meaning}</span>
               </figcaption>
-              <Distribution variants={variants} unit={MEASURES[measure]?.unit ?? ''} />
+              <Distribution variants={variants} unit={EXPERIMENT_MEASURES[measure]?.unit ?? ''} />
             </figure>
           ))}
         </div>
@@ -202,7 +208,7 @@ function TraceView({ trace }: { trace: RunTrace }): JSX.Element {
         <TimeLine trace={trace} walk={walk} at={at} go={setAt} />
         <p class="soft">
           Step {at + 1} of {rows.length}
-          {trace.isCut && `; ${CUT_SHORT}`}. Faults are the marks above the members; choose one to go there.
+          {trace.isCut && `; ${TRACE_TRUNCATED_NOTE}`}. Faults are the marks above the members; choose one to go there.
         </p>
       </section>
       <section class="card">
@@ -212,7 +218,7 @@ function TraceView({ trace }: { trace: RunTrace }): JSX.Element {
           rows={[states]}
           columns={trace.members.map((member) => ({
             title: member,
-            cell: (its: typeof states) => (its.has(member) ? tellState(its.get(member)) : 'unknown'),
+            cell: (its: typeof states) => (its.has(member) ? formatTracedState(its.get(member)) : 'unknown'),
           }))}
           keyOf={() => 'now'}
         />
@@ -232,10 +238,10 @@ function TraceView({ trace }: { trace: RunTrace }): JSX.Element {
   );
 }
 
-function StepLine({ row, isChosen, choose }: { row: Row; isChosen: boolean; choose: () => void }): JSX.Element {
+function StepLine({ row, isChosen, choose }: { row: TraceRow; isChosen: boolean; choose: () => void }): JSX.Element {
   return (
     <li class={row.step.type === 'fault' ? 'bad' : ''} aria-current={isChosen ? 'step' : undefined} onClick={choose}>
-      <span class="soft">{row.atMs.toFixed(2)} ms</span> {tellRow(row)}
+      <span class="soft">{row.atMs.toFixed(2)} ms</span> {formatTraceRow(row)}
     </li>
   );
 }
@@ -281,8 +287,8 @@ function TimeLine(props: { trace: RunTrace; walk: Walk; at: number; go: (at: num
             key={index}
             type="button"
             class="fault"
-            title={tellRow(row)}
-            aria-label={`${row.atMs.toFixed(0)} ms: ${tellRow(row)}`}
+            title={formatTraceRow(row)}
+            aria-label={`${row.atMs.toFixed(0)} ms: ${formatTraceRow(row)}`}
             aria-pressed={index === at}
             style={{ left: `${x(row.atMs) / 10}%` }}
             onClick={() => go(index)}

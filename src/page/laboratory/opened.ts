@@ -1,8 +1,20 @@
 /** Reads the files of the laboratory: results of experiments, and traces of runs (docs/developers/laboratory.md). Pure. */
-import { merged } from '#src/lab/merge.ts';
-import { measuresOf, outcomesOf, valuesOf, verdictOn, type Results } from '#src/lab/results.ts';
-import { differenceRows, expectedText, isAsExpected, rowsOf, verdictLines } from '#src/lab/text.ts';
-import type { RunTrace, Step } from '#src/lab/trace.ts';
+import { mergeResults } from '#src/lab/merge.ts';
+import {
+  reportedMeasures,
+  measuredOutcomesOf,
+  allMeasureValues,
+  disqualifyingOutcome,
+  type ExperimentResults,
+} from '#src/lab/results.ts';
+import {
+  expectationHeadline,
+  experimentVerdictLines,
+  meetsExpectations,
+  pairedDifferenceRows,
+  resultTableRows,
+} from '#src/lab/text.ts';
+import type { RunTrace, TraceStep } from '#src/lab/trace.ts';
 
 export interface Text {
   name: string;
@@ -42,17 +54,17 @@ export function openTexts(texts: readonly Text[]): Opened {
     return { kind: 'trace', trace: traceIn(trace.name, trace.value) };
   }
   const all = parsed.map(({ name, value }) => {
-    const { outcomes, experiment } = value as Partial<Results>;
+    const { outcomes, experiment } = value as Partial<ExperimentResults>;
     if (!Array.isArray(outcomes) || outcomes.length === 0 || !Array.isArray(experiment?.variants))
       throw new Error(
         `${name} has neither results nor a trace: \`kontiki lab run FILE --json ${name}\` writes results`,
       );
-    return { name: name.replace(/\.json$/, ''), results: value as unknown as Results };
+    return { name: name.replace(/\.json$/, ''), results: value as unknown as ExperimentResults };
   });
   const [first] = all;
   if (first === undefined) throw new Error('no file was chosen');
   try {
-    return { kind: 'results', results: shownOf(all.length === 1 ? first.results : merged(all)) };
+    return { kind: 'results', results: shownOf(all.length === 1 ? first.results : mergeResults(all)) };
   } catch (error) {
     // The laboratory's own faults already say what to do; any other error comes from a missing or invalid field.
     if (error instanceof Error && 'code' in error) throw error;
@@ -70,26 +82,28 @@ function parse(name: string, text: string): Record<string, unknown> {
   throw new Error(`${name} is not a JSON object: choose a file that \`kontiki lab\` wrote with --json`);
 }
 
-function numbersOf(results: Results, variant: string, measure: string): number[] {
-  const values = valuesOf(outcomesOf(results, variant), measure);
+function numbersOf(results: ExperimentResults, variant: string, measure: string): number[] {
+  const values = allMeasureValues(measuredOutcomesOf(results, variant), measure);
   if (!values.every((value) => typeof value === 'number'))
     throw new TypeError(`${measure} has values that are not numbers`);
   return values;
 }
 
-function shownOf(results: Results): ResultsShown {
+function shownOf(results: ExperimentResults): ResultsShown {
   const { experiment, outcomes, version, tookMs } = results;
   const { first, count } = experiment.seeds;
-  const names = experiment.variants.map(({ name }) => name).filter((name) => verdictOn(results, name) === undefined);
+  const names = experiment.variants
+    .map(({ name }) => name)
+    .filter((name) => disqualifyingOutcome(results, name) === undefined);
   return {
     title: experiment.name,
     question: experiment.question,
-    isAsExpected: isAsExpected(results),
-    headline: expectedText(results),
-    verdicts: verdictLines(results),
-    figures: rowsOf(results),
-    differences: names.length > 1 ? differenceRows(results) : [],
-    measures: measuresOf(results)
+    isAsExpected: meetsExpectations(results),
+    headline: expectationHeadline(results),
+    verdicts: experimentVerdictLines(results),
+    figures: resultTableRows(results),
+    differences: names.length > 1 ? pairedDifferenceRows(results) : [],
+    measures: reportedMeasures(results)
       .slice(0, PLOTS_MAX)
       .map((measure) => ({
         measure,
@@ -102,7 +116,7 @@ function shownOf(results: Results): ResultsShown {
 const areTexts = (values: readonly unknown[]): boolean => values.every((value) => typeof value === 'string');
 
 /** Validates a trace step, so that the page can render it without further checks. */
-function isStep(step: Step | null): boolean {
+function isStep(step: TraceStep | null): boolean {
   if (typeof step !== 'object' || step === null || typeof step.atMs !== 'number') return false;
   if (step.type === 'fault') return areTexts([step.text]);
   if (step.type === 'state')

@@ -1,5 +1,5 @@
 /** What a trace shows at each step: the members' states over time, and navigation from fault to fault. Pure. */
-import { rowsOf, type MemberState, type Row, type RunTrace } from '#src/lab/trace.ts';
+import { traceRowsOf, type TracedMemberState, type TraceRow, type RunTrace } from '#src/lab/trace.ts';
 
 /** A period in which a member had one role. */
 export interface Stretch {
@@ -10,7 +10,7 @@ export interface Stretch {
 }
 
 export interface Walk {
-  rows: readonly Row[];
+  rows: readonly TraceRow[];
   fromMs: number;
   toMs: number;
   stretches: readonly Stretch[];
@@ -19,7 +19,7 @@ export interface Walk {
 const DOWN = 'down';
 
 export function walkOf(trace: RunTrace): Walk {
-  const rows = rowsOf(trace);
+  const rows = traceRowsOf(trace);
   const fromMs = rows[0]?.atMs ?? 0;
   const toMs = rows.at(-1)?.atMs ?? 0;
   const current = new Map<string, Stretch>();
@@ -39,19 +39,19 @@ export function walkOf(trace: RunTrace): Walk {
 }
 
 /** Returns the state of each member after a step. */
-export function statesAt(rows: readonly Row[], at: number): Map<string, MemberState | undefined> {
-  const states = new Map<string, MemberState | undefined>();
+export function statesAt(rows: readonly TraceRow[], at: number): Map<string, TracedMemberState | undefined> {
+  const states = new Map<string, TracedMemberState | undefined>();
   for (const { step } of rows.slice(0, at + 1)) if (step.type === 'state') states.set(step.member, step.state);
   return states;
 }
 
-const isFault = ({ step }: Row): boolean => step.type === 'fault';
-const isVerdict = ({ step }: Row): boolean => step.type === 'fault' && step.isVerdict === true;
+const isFault = ({ step }: TraceRow): boolean => step.type === 'fault';
+const isVerdict = ({ step }: TraceRow): boolean => step.type === 'fault' && step.isVerdict === true;
 
 /**
  * Returns the step that a key press navigates to, with the same keys as `kontiki lab trace`; undefined for other keys.
  */
-export function stepBy(rows: readonly Row[], at: number, key: string): number | undefined {
+export function stepBy(rows: readonly TraceRow[], at: number, key: string): number | undefined {
   const last = rows.length - 1;
   const within = (to: number): number => Math.max(0, Math.min(last, to));
   const found = (to: number): number => (to === -1 ? at : to);
@@ -71,7 +71,7 @@ export function stepBy(rows: readonly Row[], at: number, key: string): number | 
  * Returns the initial step: the verdict for a failed run, otherwise the point where all members have reported their
  * first state.
  */
-export function firstStep(rows: readonly Row[]): number {
+export function firstStep(rows: readonly TraceRow[]): number {
   const verdict = rows.findLastIndex(isVerdict);
   if (verdict !== -1) return verdict;
   const changed = rows.findIndex(({ step, atMs }) => step.type !== 'state' || atMs !== rows[0]?.atMs);

@@ -15,7 +15,7 @@ import { readProcessStats } from '#src/host/machine.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createSocketDatagrams } from '#src/drivers/datagrams/datagrams.ts';
 import { createDisk } from '#src/drivers/disk/disk.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createSimDatagramNet, createSimDatagrams } from '#src/lab/sim/datagrams.ts';
 import { createSimDisk } from '#src/lab/sim/disk.ts';
@@ -30,7 +30,7 @@ import { randomContract } from './contracts/random.ts';
 
 clockContract(test, 'real clock', () => ({ clock: createClock(), run: (promise) => promise }));
 clockContract(test, 'virtual clock', () => {
-  const world = createWorld();
+  const world = createSimWorld();
   return { clock: world.clock(), run: (promise) => settle(world, promise) };
 });
 
@@ -39,7 +39,7 @@ randomContract(test, 'seeded random', () => createSimRandom(createPrng(7)));
 
 cryptoContract(test, 'real crypto', () => ({ crypto: createCrypto(), nowMs: Date.now() }));
 cryptoContract(test, 'simulated crypto', () => {
-  const clock = createWorld().clock();
+  const clock = createSimWorld().clock();
   return { crypto: createSimCrypto({ clock, prng: createPrng(7) }), nowMs: clock.wallMs() };
 });
 
@@ -65,14 +65,14 @@ diskContract(test, 'real disk', async () => {
   return { disk: createDisk(root), second: createDisk(root), run: (promise) => promise, dispose };
 });
 diskContract(test, 'simulated disk', async () => {
-  const world = createWorld();
+  const world = createSimWorld();
   const disk = createSimDisk({ clock: world.clock(), prng: createPrng(7) });
   return { disk, run: (promise) => settle(world, promise) };
 });
 
 datagramsContract(test, 'real datagrams', () => ({ datagrams: createSocketDatagrams(), within: (work) => work }));
 datagramsContract(test, 'simulated datagrams', () => {
-  const world = createWorld();
+  const world = createSimWorld();
   const datagrams = createSimDatagrams(createSimDatagramNet(), { clock: world.clock(), address: '127.0.0.1' });
   return { datagrams, within: (work) => settle(world, work) };
 });

@@ -3,7 +3,7 @@ import test from 'ava';
 
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createSimHttp } from '#src/lab/sim/http.ts';
 import { createSimNetwork } from '#src/lab/sim/transport.ts';
@@ -19,7 +19,7 @@ httpContract(test, 'real http', () => {
 });
 
 httpContract(test, 'simulated http', () => {
-  const world = createWorld();
+  const world = createSimWorld();
   const prng = createPrng(7);
   const network = createSimNetwork({ world, prng });
   const clock = world.clock();

@@ -7,7 +7,7 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createTransport } from '#src/drivers/transport.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import type { GuestServers, LinkIdentity, Transport, TransportLink } from '#src/base/ports/transport.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createSimNetwork } from '#src/lab/sim/transport.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
@@ -26,7 +26,7 @@ transportContract(test, 'real network', () => {
 });
 
 transportContract(test, 'simulated network', () => {
-  const world = createWorld();
+  const world = createSimWorld();
   const prng = createPrng(7);
   const network = createSimNetwork({ world, prng });
   const clock = world.clock();
@@ -110,7 +110,7 @@ test(`real network: ${GUESTS}`, async (t) => {
 });
 
 test(`simulated network: ${GUESTS}`, async (t) => {
-  const world = createWorld();
+  const world = createSimWorld();
   const prng = createPrng(7);
   const clock = world.clock();
   const transport = createSimNetwork({ world, prng }).of('host', clock);

@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { ExecutionContext } from 'ava';
 import type { VolumeDisk } from '#src/base/ports/volume-disk.ts';
 import { volumeDisk } from '#src/drivers/volume-disk.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { SimVolumeDisk } from '#src/lab/sim/volumes/process/disk.ts';
 import { settle } from '#test/support/virtual.ts';
@@ -22,7 +22,7 @@ export async function onSimulatedDisk(
   _t: ExecutionContext,
   work: (disk: VolumeDisk, root: string, simulated: SimVolumeDisk) => Promise<unknown>,
 ): Promise<unknown> {
-  const world = createWorld();
+  const world = createSimWorld();
   const simulated = new SimVolumeDisk('n1', createPrng(7));
   const disk = simulated.portFor(world.clock());
   const run = async (): Promise<unknown> => {

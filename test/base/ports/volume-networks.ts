@@ -9,9 +9,9 @@ import type {
 } from '#src/base/ports/volume-network.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { createVolumeNetwork } from '#src/drivers/volume-network.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
-import { Life, SimVolumeNetwork } from '#src/lab/sim/volumes/process/network.ts';
+import { SimProcessIncarnation, SimVolumeNetwork } from '#src/lab/sim/volumes/process/network.ts';
 import { settle } from '#test/support/virtual.ts';
 import { certificatesOf } from '#test/volumes/process-world.ts';
 
@@ -58,9 +58,9 @@ export const realPair: MakePair = (t) =>
   });
 
 export const simulatedPair: MakePair = (t) => {
-  const world = createWorld();
+  const world = createSimWorld();
   const network = new SimVolumeNetwork(world, createPrng(1), () => false);
-  const portOf = (node: string): VolumeNetwork => network.portFor(new Life(node, world.clock()));
+  const portOf = (node: string): VolumeNetwork => network.portFor(new SimProcessIncarnation(node, world.clock()));
   return pairOf(t, [portOf('a'), portOf('b')], { host: 'b', run: (promise) => settle(world, promise) });
 };
 

@@ -6,7 +6,7 @@ import { decodeLinkResponseHead, encodeLinkResponseHead } from '#src/client/remo
 import { createRemoteClient, type RemoteApiRequest } from '#src/client/remote/remote-client.ts';
 import { createOfflineCachingClient, type ListStore } from '#src/client/remote/remembered.ts';
 import type { HttpStreamingResponse } from '#src/base/ports/http.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { Fault } from '#src/base/fault.ts';
 
 const identity = { user: 'system:node:a1', groups: ['system:nodes'] };
@@ -92,7 +92,7 @@ test('while no server responds, the remote client lists the objects that its pre
         ? Promise.resolve(answer(200, JSON.stringify(list)))
         : Promise.reject(new Fault('AGENT_NO_SERVER', 'no server answers', 'later')),
   });
-  const clock = createWorld().clock();
+  const clock = createSimWorld().clock();
   const before = createOfflineCachingClient(client, { store, clock });
   await before.client.list(PODS, { isLean: true });
   await before.stop();
@@ -121,7 +121,7 @@ test('the remote client saves watch changes to its list on disk, so they survive
         ? Promise.resolve(answer(200, event))
         : Promise.reject(new Fault('AGENT_NO_SERVER', 'no server answers', 'later')),
   });
-  const remembered = createOfflineCachingClient(client, { store, clock: createWorld().clock() });
+  const remembered = createOfflineCachingClient(client, { store, clock: createSimWorld().clock() });
   t.is((await remembered.client.list(PODS)).items.length, 2);
   const watch = await remembered.client.watch(PODS, { resourceVersion: '7' });
   t.is((await watch.next())?.type, 'DELETED');

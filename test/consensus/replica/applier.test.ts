@@ -4,7 +4,7 @@ import test from 'ava';
 import { CommittedEntryApplier } from '#src/consensus/replica/state/applier.ts';
 import type { Clock } from '#src/base/ports/clock.ts';
 import type { RaftEntry } from '#src/consensus/raft/types.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 import { runFor } from '#test/support/virtual.ts';
 import { partsOf } from './parts.ts';
@@ -105,7 +105,7 @@ const noops = (from: number, to: number): RaftEntry[] =>
   Array.from({ length: to - from + 1 }, (_, i) => ({ index: from + i, term: 1, type: 'noop', data: new Uint8Array() }));
 
 function idle() {
-  const world = createWorld();
+  const world = createSimWorld();
   const parts = partsOf({ clock: world.clock(), store: createStore(), state: { applied: () => undefined } });
   return { world, applier: new CommittedEntryApplier(parts, 0) };
 }

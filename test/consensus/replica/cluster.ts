@@ -12,7 +12,7 @@ import {
   type ReplicaMutation,
   type ReplicaSettings,
 } from '#src/consensus/replica/replica.ts';
-import { createWorld, type NodeClock, type World } from '#src/lab/sim/clock.ts';
+import { createSimWorld, type NodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
 import { createSimDisk, type DiskMedium, type SimDisk } from '#src/lab/sim/disk.ts';
 import { createSimLog, type SimLog } from '#src/lab/sim/log.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
@@ -195,12 +195,12 @@ class FakeStream implements ByteStream {
 }
 
 class FakeNetwork {
-  readonly world: World;
+  readonly world: SimWorld;
   readonly peers = new Map<NodeId, FakePeers>();
   readonly cut = new Set<string>();
   readonly streams: { ends: [NodeId, NodeId]; near: FakeStream; far: FakeStream }[] = [];
 
-  constructor(world: World) {
+  constructor(world: SimWorld) {
     this.world = world;
   }
 
@@ -242,7 +242,7 @@ class FakeNetwork {
 }
 
 export class Cluster {
-  readonly world = createWorld();
+  readonly world = createSimWorld();
   readonly network = new FakeNetwork(this.world);
   readonly members = new Map<NodeId, Member>();
   readonly #media = new Map<NodeId, DiskMedium>();

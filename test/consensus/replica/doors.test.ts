@@ -4,7 +4,7 @@ import type { ProposalMessage } from '#src/consensus/replica/received.ts';
 import { ReplicaWriter } from '#src/consensus/replica/writes/writes.ts';
 import { ReplicaReader } from '#src/consensus/replica/reads/reads.ts';
 import { QUEUE_CALLS_MAX } from '#src/consensus/replica/settings.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
 import { encodeCommand, joinBatchItems } from '#src/consensus/store/codec.ts';
@@ -20,7 +20,7 @@ const put = (key: string, size = 1): Transaction => ({
 
 /** Creates one node's write path over a store. The proposals that the fake leader accepted serve as the log. */
 function writer() {
-  const world = createWorld();
+  const world = createSimWorld();
   const clock = world.clock();
   const store = createStore();
   const taken: { to: string; message: ProposalMessage }[] = [];
@@ -165,7 +165,7 @@ test('a proposal that is too large or overflows the queue is rejected', async (t
 });
 
 test('A3.5: linearizable reads share ReadIndex rounds that start after they arrive, and wait until the index is applied', async (t) => {
-  const world = createWorld();
+  const world = createSimWorld();
   const clock = world.clock();
   const store = createStore();
   const rounds: ((index: number) => void)[] = [];

@@ -5,7 +5,7 @@ import { createStore } from '#src/consensus/store/store.ts';
 import { LeaseClock } from '#src/consensus/replica/state/state.ts';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { LEASE_EXPIRY_CHECK_MS, LEASE_REVOKES_MAX } from '#src/consensus/replica/settings.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { runFor } from '#test/support/virtual.ts';
 import { Cluster } from './cluster.ts';
 import { partsOf } from './parts.ts';
@@ -100,7 +100,7 @@ test('leases with different TTLs each expire in turn', async (t) => {
 });
 
 test('leases that expire together are revoked in batches of LEASE_REVOKES_MAX', async (t) => {
-  const world = createWorld();
+  const world = createSimWorld();
   const store = createStore();
   const transactions = Array.from({ length: 2 * LEASE_REVOKES_MAX }, (_, at) => of(grant(`l${at}`, 1000)));
   const commands: StoreCommand[] = [

@@ -3,7 +3,7 @@ import test from 'ava';
 
 import { ReplicaReader } from '#src/consensus/replica/reads/reads.ts';
 import { READ_ROUNDS_MAX, RETRY_PAUSE_MS } from '#src/consensus/replica/settings.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
@@ -12,7 +12,7 @@ import { partsOf } from './parts.ts';
 
 /** Creates a reader whose ReadIndex rounds get no response. */
 function silent() {
-  const world = createWorld();
+  const world = createSimWorld();
   const store = createStore();
   const seen = { rounds: 0 };
   const route = {

@@ -3,14 +3,14 @@ import test from 'ava';
 import { validateRaftMessage } from '#src/consensus/replica/received.ts';
 import { UNAPPLIED_BYTES_MAX } from '#src/consensus/replica/settings.ts';
 import { LeaderBatch } from '#src/consensus/replica/writes/leader-batch.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import type { Fault } from '#src/base/fault.ts';
 import { decodePeerFrame, encodeWireFrame } from '#src/consensus/wire/frames.ts';
 import { runFor } from '#test/support/virtual.ts';
 import { partsOf } from './parts.ts';
 
 test('A3.26: a leader that applies too slowly rejects proposals without logging them, until it has caught up', async (t) => {
-  const world = createWorld();
+  const world = createSimWorld();
   let index = 0;
   const consensus = { propose: () => ({ index: (index += 1), term: 1 }), awaits: () => undefined };
   const batch = new LeaderBatch(partsOf({ clock: world.clock(), consensus }));

@@ -11,7 +11,7 @@ import {
   QUEUE_CALLS_MAX,
   RETRY_PAUSE_MS,
 } from '#src/consensus/replica/settings.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { Fault } from '#src/base/fault.ts';
 import { SESSION_WINDOW_SEQUENCES } from '#src/consensus/store/sessions.ts';
@@ -26,7 +26,7 @@ const WAIT = { deadlineMs: 5000 };
  * Creates a writer with an open session, and returns the messages it sends and a function that delivers outcomes to it.
  */
 async function open() {
-  const world = createWorld();
+  const world = createSimWorld();
   const leader = { id: 'n2', term: 1, known: true, refuses: false };
   const sent: ProposalMessage[] = [];
   const parts = partsOf({

@@ -15,7 +15,7 @@ import { SNAPSHOT_CHUNK_BYTES_MAX } from '#src/consensus/store/snapshot.ts';
 import { createStore, StoreSnapshotReader } from '#src/consensus/store/store.ts';
 import type { KeyValueStore, StoreMutation } from '#src/consensus/store/store.ts';
 import { WatchIndex } from '#src/consensus/store/watch-index.ts';
-import { Model } from '#src/lab/sim/search/store/model.ts';
+import { StoreModel } from '#src/lab/sim/search/store/model.ts';
 
 const QUEUE_BYTES = 1024 * 1024;
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text);
@@ -521,7 +521,7 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.constant({ do: 'reload' as const }) },
 );
 
-function compare(subject: Subject, model: Model): string[] {
+function compare(subject: Subject, model: StoreModel): string[] {
   const wrong: string[] = [];
   const { store } = subject;
   if (store.revision !== model.revision) wrong.push(`revision ${store.revision}, model ${model.revision}`);
@@ -555,7 +555,7 @@ test('property: the store matches the model, snapshots equal replay, and watches
     fc.asyncProperty(fc.array(step, { maxLength: 30 }), async (steps) => {
       let subject = new Subject();
       const replica = new Subject();
-      const model = new Model();
+      const model = new StoreModel();
       for (const one of [subject, replica]) one.entry({ version: 2, type: 'setVersion', to: 2 });
       const watches: { watch: StoreWatch; after: number; from: string; to: string }[] = [];
       for (const action of steps) {

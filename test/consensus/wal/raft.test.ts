@@ -6,7 +6,7 @@ import test from 'ava';
 
 import { bootstrapState, Raft, RAFT_DEFAULTS } from '#src/consensus/raft/raft.ts';
 import type { NodeId, RaftEntry, RaftMessage, SnapshotMeta } from '#src/consensus/raft/types.ts';
-import { createWorld, type NodeClock, type World } from '#src/lab/sim/clock.ts';
+import { createSimWorld, type NodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
 import { createSimDisk, type DiskMedium, type SimDisk } from '#src/lab/sim/disk.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
 import { createPrng, type Prng } from '#src/lab/sim/random.ts';
@@ -20,7 +20,7 @@ const bootstrap = bootstrapState({ voters: names, votersOutgoing: [], learners: 
 const snapshotEvery = 15;
 
 interface Cluster {
-  world: World;
+  world: SimWorld;
   prng: Prng;
   nodes: Map<NodeId, Node>;
   /** The entry that some node has applied at each index. */
@@ -177,7 +177,7 @@ class Node {
 }
 
 async function history(seed: number, mutations: ReadonlySet<string> = new Set()): Promise<Cluster> {
-  const world = createWorld();
+  const world = createSimWorld();
   const prng = createPrng(seed);
   const cluster: Cluster = { world, prng, nodes: new Map(), truth: new Map(), problems: [] };
   for (const name of names) cluster.nodes.set(name, new Node(cluster, name, { mutations }));

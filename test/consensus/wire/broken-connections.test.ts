@@ -3,7 +3,7 @@
  * time.
  */
 import test, { type ExecutionContext } from 'ava';
-import { createWorld, type World } from '#src/lab/sim/clock.ts';
+import { createSimWorld, type SimWorld } from '#src/lab/sim/clock.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createSimNetwork, type SimNetwork } from '#src/lab/sim/transport.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
@@ -13,7 +13,7 @@ import { memoryLog } from '#test/support/memory-log.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 
 interface Pair {
-  world: World;
+  world: SimWorld;
   network: SimNetwork;
   a: Wire;
   b: Wire;
@@ -21,7 +21,7 @@ interface Pair {
 }
 
 async function twoWires(refusal?: (name: string) => string | undefined): Promise<Pair> {
-  const world = createWorld();
+  const world = createSimWorld();
   const network = createSimNetwork({ world, prng: createPrng(1) });
   const crypto = createSimCrypto({ clock: world.clock(), prng: createPrng(2) });
   const authority = await crypto.createAuthority({ commonName: 'peers', validityDays: 1 });

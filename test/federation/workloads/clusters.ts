@@ -17,7 +17,7 @@ import { editStatement, recordStatement } from '#src/federation/workloads/envelo
 import { keyOfObject, type StoredRecord } from '#src/federation/workloads/records.ts';
 import { ClusterSignatures } from '#src/federation/workloads/signatures.ts';
 import { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
@@ -85,7 +85,7 @@ export interface Clusters {
 let kindsWritten: Promise<Transaction[]> | undefined;
 
 async function writeKinds(): Promise<Transaction[]> {
-  const world = createWorld();
+  const world = createSimWorld();
   const clock = world.clock();
   const { proposer, reader } = memoryReplica();
   const written: Transaction[] = [];

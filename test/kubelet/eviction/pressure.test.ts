@@ -9,7 +9,7 @@ import { isSameDisk } from '#src/host/free-resources.ts';
 import { createImageDirectoryCache } from '#src/host/image-directory.ts';
 import type { EvictionBid } from '#src/kubelet/eviction/local-nodes.ts';
 import { detectResourcePressure, evictionOrder, needsImageCleanup } from '#src/kubelet/eviction/pressure.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 import { app, bench, condition, type Bench } from '#test/kubelet/bench.ts';
 
@@ -151,7 +151,7 @@ test('when the image disk is full, images are removed first, then the Pod with t
 });
 
 test("the engine's image directory is queried at intervals, and a hanging query does not block the caller", async (t) => {
-  const world = createWorld();
+  const world = createSimWorld();
   const clock = world.clock();
   const answers: (() => Promise<string | undefined>)[] = [
     () => Promise.reject(new Error('away')),

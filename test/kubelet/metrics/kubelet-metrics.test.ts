@@ -15,7 +15,7 @@ import type { Volumes } from '#src/base/ports/volumes.ts';
 import { renderKubeletMetrics } from '#src/kubelet/metrics/node-text.ts';
 import { toKubeletConfiguration } from '#src/kubelet/serving.ts';
 import type { Runtime } from '#src/base/ports/runtime.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 
 const pod: Pod = {
   metadata: { name: 'web-1', namespace: 'shop', uid: 'u1', creationTimestamp: '1970-01-01T00:00:00Z' },
@@ -31,7 +31,7 @@ const fake = (calls: Partial<Runtime>): Runtime => calls as Runtime;
 const has = (text: string, line: string): boolean => text.split('\n').includes(line);
 
 test("engine calls and their failures are counted under Kubernetes' metric names, and an image pull triggers a notification", async (t) => {
-  const metrics = createKubeletMetrics(createWorld().clock());
+  const metrics = createKubeletMetrics(createSimWorld().clock());
   let news = 0;
   const runtime = withRuntimeMetrics(
     fake({
@@ -63,7 +63,7 @@ test("engine calls and their failures are counted under Kubernetes' metric names
 });
 
 test('kubelet metrics report the current Pods, containers and volumes, and the usage of each claim', async (t) => {
-  const clock = createWorld().clock();
+  const clock = createSimWorld().clock();
   const metrics = createKubeletMetrics(clock);
   const space = { bytes: 1000, availableBytes: 10, inodes: 50, inodesFree: 20 };
   const disk = createDiskMeter({
@@ -104,7 +104,7 @@ test('kubelet metrics report the current Pods, containers and volumes, and the u
 });
 
 test("a Pod's start duration is recorded once, from when the node first saw the Pod until its status is Running", (t) => {
-  const world = createWorld();
+  const world = createSimWorld();
   const seen: object[] = [];
   const starts = createPodStartTimer(world.clock(), { podStarted: (seconds) => void seen.push(seconds) });
   starts.look({ ...pod, status: { phase: 'Running' } });
@@ -122,7 +122,7 @@ test("the Node's image list is sorted by size, has short and full names, and is 
     { id: 'b', names: [], bytes: 9 },
     { id: 'c', names: ['registry.example/app:1'], bytes: 7 },
   ];
-  const list = createNodeImageList({ listImages: () => Promise.resolve(images) }, createWorld().clock());
+  const list = createNodeImageList({ listImages: () => Promise.resolve(images) }, createSimWorld().clock());
   const expected = [
     { names: ['registry.example/app:1'], sizeBytes: 7 },
     { names: ['busybox:latest', 'docker.io/library/busybox:latest'], sizeBytes: 5 },
@@ -161,7 +161,7 @@ test('the kubelet preserves extended resources and conditions that others wrote 
 });
 
 test("a Pod's probe metrics are removed together with the Pod", (t) => {
-  const metrics = createKubeletMetrics(createWorld().clock());
+  const metrics = createKubeletMetrics(createSimWorld().clock());
   const probe = { probe_type: 'Readiness', container: 'c', namespace: 'shop', result: 'successful' } as const;
   metrics.probed({ ...probe, pod: 'web-1', pod_uid: 'u1' }, 0.1);
   const before = metrics.probes.text();

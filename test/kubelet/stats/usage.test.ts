@@ -9,14 +9,14 @@ import {
   type NodeOwnUsage,
 } from '#src/kubelet/stats/usage.ts';
 import type { SandboxSpec } from '#src/base/ports/runtime.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
-import { createSimRuntimeHost, endContainer } from '#src/lab/sim/runtime-host.ts';
+import { createSimRuntimeHost, exitSimContainer } from '#src/lab/sim/runtime-host.ts';
 import { createSimRuntime } from '#src/lab/sim/runtime.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 
 async function bench(own?: () => NodeOwnUsage) {
-  const world = createWorld();
+  const world = createSimWorld();
   const clock = world.clock();
   const host = createSimRuntimeHost(world);
   host.programs.set('busy', { uses: { cpuMillis: 250, memoryBytes: 64 * 1024 * 1024 } });
@@ -68,7 +68,7 @@ test('usage of a container that started between two samples counts from its star
   await ask();
   await runFor(world, 10_000);
   await settle(world, start('p2', 'main'));
-  endContainer(host, old, 0);
+  exitSimContainer(host, old, 0);
   await runFor(world, 2_000);
   const { pods } = await ask();
   t.deepEqual(pods, [{ uid: 'p2', containers: [{ name: 'main', ...BUSY }] }]);

@@ -11,7 +11,7 @@ import type { Volumes } from '#src/base/ports/volumes.ts';
 import { createSimRuntimeHost } from '#src/lab/sim/runtime-host.ts';
 import { createSimVolumes } from '#src/lab/sim/volumes.ts';
 import type { TokenRequestObject } from '#src/server/registry/tokens/token-request.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 
 const POD: Pod = {
@@ -37,7 +37,7 @@ const POD: Pod = {
 };
 
 function bench() {
-  const world = createWorld();
+  const world = createSimWorld();
   const clock = world.clock();
   const asked: { account: object; spec: TokenRequestObject['spec'] }[] = [];
   const failures: string[] = [];

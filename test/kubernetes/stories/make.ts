@@ -1,6 +1,6 @@
 /** Shorthands for the objects and targets of scenarios. The last argument is merged into the spec. */
 import { API_VERSIONS, type Seen } from './cluster.ts';
-import { hasEnded } from './nodes.ts';
+import { isObservedPodFinished } from './nodes.ts';
 
 export const HOLD = 'stories.example/hold';
 export const ZONE = 'topology.kubernetes.io/zone';
@@ -110,7 +110,7 @@ export const exists: Test = () => true;
 /** Selects the Pods that have not finished and are not being deleted, oldest first. */
 export const pods = (where = exists, count?: number): Target => ({
   kind: 'Pod',
-  where: (one) => !hasEnded(one) && !one.metadata.deletionTimestamp && where(one),
+  where: (one) => !isObservedPodFinished(one) && !one.metadata.deletionTimestamp && where(one),
   count,
 });
 export const onePod = (where?: Test) => pods(where, 1);

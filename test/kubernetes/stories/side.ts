@@ -1,6 +1,6 @@
 /** One cluster's side of a scenario: its objects, their history, and a view of them without random names and times. */
 import type { Cluster, Listener, Seen } from './cluster.ts';
-import { hasEnded, isTrue, SimulatedNodes } from './nodes.ts';
+import { hasTrueCondition, isObservedPodFinished, SimulatedNodes } from './nodes.ts';
 
 /** The objects that every namespace has. They are hidden unless a scenario lists them in `shows`. */
 const USUAL = /^(ServiceAccount\/default|ConfigMap\/kube-root-ca.crt)$/;
@@ -147,12 +147,12 @@ export class Side {
   }
 
   #count(): void {
-    const running = [...this.#pods.values()].filter((pod) => !hasEnded(pod));
+    const running = [...this.#pods.values()].filter((pod) => !isObservedPodFinished(pod));
     const staying = running.filter((pod) => !pod.metadata.deletionTimestamp);
     const history = this.#history;
     history.mostPods = Math.max(history.mostPods, staying.length);
     history.mostWithTerminating = Math.max(history.mostWithTerminating, running.length);
-    history.fewestReady = Math.min(history.fewestReady, staying.filter((pod) => isTrue(pod, 'Ready')).length);
+    history.fewestReady = Math.min(history.fewestReady, staying.filter((pod) => hasTrueCondition(pod, 'Ready')).length);
   }
 
   /** Returns the number of Pods per value of a node label, smallest first. */

@@ -7,7 +7,7 @@
 import { API_VERSIONS, Cluster, pathOf, type Place, type Reply, type Seen, type Time } from './cluster.ts';
 import { differences, isAccepted, type Difference } from './differences.ts';
 import { HOLD, type Fields, type Manifest, type Target, type Test } from './make.ts';
-import type { NodeBehavior, NodeShape } from './nodes.ts';
+import type { FakeNodeSpec, NodeBehavior } from './nodes.ts';
 import { Side, type Measure, type View, type ViewOptions } from './side.ts';
 
 const POLL_MS = 250;
@@ -17,7 +17,7 @@ const QUIET_MS = 2_500;
 const PATIENCE_MS = 14_000;
 const SETTLE_MS_MAX = 90_000;
 
-export type NodeFields = Pick<NodeShape, 'labels' | 'capacity'> & { zone?: string } & Fields;
+export type NodeFields = Pick<FakeNodeSpec, 'labels' | 'capacity'> & { zone?: string } & Fields;
 
 export interface Story extends ViewOptions {
   /** A reference to a public report of the behavior. */

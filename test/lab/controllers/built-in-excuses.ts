@@ -2,21 +2,21 @@
  * The differences that built-in controllers may show under an injected fault. Each entry states exactly what it covers,
  * and why.
  */
-import { excusesOf } from '#src/lab/controllers/excuses.ts';
-import type { FaultKind } from '#src/lab/controllers/experiment.ts';
-import type { Excuse } from '#src/lab/controllers/run.ts';
+import { createDifferenceFilter } from '#src/lab/controllers/excuses.ts';
+import type { ControllerFaultKind } from '#src/lab/controllers/experiment.ts';
+import type { DifferenceFilter } from '#src/lab/controllers/run.ts';
 
 interface Accepted {
   story: RegExp;
-  faults: readonly FaultKind[];
+  faults: readonly ControllerFaultKind[];
   /** A pattern for the difference, formatted as `Kind/name field: found`. */
   what: RegExp;
   reason: string;
 }
 
 /** The faults after which a new leader continues without the old leader's in-memory state. */
-const IN_MID_STEP: readonly FaultKind[] = ['crash', 'leader-change', 'second-instance'];
-const NEW_LEADER: readonly FaultKind[] = [...IN_MID_STEP, 'stale-state'];
+const IN_MID_STEP: readonly ControllerFaultKind[] = ['crash', 'leader-change', 'second-instance'];
+const NEW_LEADER: readonly ControllerFaultKind[] = [...IN_MID_STEP, 'stale-state'];
 
 const ACCEPTED: readonly Accepted[] = [
   {
@@ -66,8 +66,8 @@ const ACCEPTED: readonly Accepted[] = [
   },
 ];
 
-export function excuseFor(name: string): Excuse {
-  const usual = excusesOf([]);
+export function excuseFor(name: string): DifferenceFilter {
+  const usual = createDifferenceFilter([]);
   const own = ACCEPTED.filter(({ story }) => story.test(name));
   return (difference, fault) => {
     const text = `${difference.object} ${difference.field}: ${difference.found}`;

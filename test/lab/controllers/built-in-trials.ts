@@ -6,13 +6,13 @@ import { readdirSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
 import { loadControllerExperiment } from '#src/cli/lab/controllers.ts';
 import { runAsyncSimulation } from '#src/cli/sim/event-loop.ts';
-import { examine, type Verdict } from '#src/lab/controllers/controllers.ts';
-import { FAULT_KINDS } from '#src/lab/controllers/experiment.ts';
-import type { PlannedFault } from '#src/lab/controllers/faults.ts';
-import type { Story } from '#src/lab/controllers/run.ts';
-import { storyOf } from '#src/lab/controllers/steps.ts';
-import { simulatedTarget, type Simulation } from '#src/lab/sim/controllers/controllers.ts';
-import { hash } from '#src/lab/sim/random.ts';
+import { type ControllerVerdict, runControllerTrial } from '#src/lab/controllers/controllers.ts';
+import { CONTROLLER_FAULT_KINDS } from '#src/lab/controllers/experiment.ts';
+import type { PlannedControllerFault } from '#src/lab/controllers/faults.ts';
+import type { ControllerScenario } from '#src/lab/controllers/run.ts';
+import { buildControllerScenario } from '#src/lab/controllers/steps.ts';
+import { type ControllerSimulation, createSimControllerTarget } from '#src/lab/sim/controllers/controllers.ts';
+import { fnv1aHashOfText } from '#src/lab/sim/random.ts';
 import { STORIES } from '#test/kubernetes/stories/stories.ts';
 import { definitions as snapshotDefinitions } from '#test/scripts/snapshots/definitions.ts';
 import { TestDriver } from '#test/support/csi-driver.ts';
@@ -20,7 +20,7 @@ import { tokenKeys } from '#test/support/token-keys.ts';
 import { excuseFor } from './built-in-excuses.ts';
 import { storyFrom } from './kubernetes-stories.ts';
 
-export type Choice = (planned: PlannedFault[]) => PlannedFault[];
+export type Choice = (planned: PlannedControllerFault[]) => PlannedControllerFault[];
 
 /** How long to wait for the final state. A new leader deletes the Pods of a deleted node only in its second sweep. */
 const PATIENCE_MS = 130_000;
@@ -30,20 +30,20 @@ const FOLDER = new URL('stories/', import.meta.url);
 /** The scenario that also includes the one-time writes that controllers make in a new cluster. */
 const IN_NEW_CLUSTER = 'small-controllers';
 
-function ownStory(file: string): Story {
+function ownStory(file: string): ControllerScenario {
   const experiment = loadControllerExperiment(fileURLToPath(new URL(file, FOLDER)));
   const setup = [...(file.startsWith('csi') ? snapshotDefinitions() : []), ...experiment.setup];
-  return storyOf({ ...experiment, setup }, experiment.variants[0]!);
+  return buildControllerScenario({ ...experiment, setup }, experiment.variants[0]!);
 }
 
 /** All scenarios: those compared with Kubernetes, plus a few for the controllers that those do not cover. */
-export const ALL_STORIES: ReadonlyMap<string, Story> = new Map([
+export const ALL_STORIES: ReadonlyMap<string, ControllerScenario> = new Map([
   ...readdirSync(FOLDER).map((file) => [file.replace('.yaml', ''), ownStory(file)] as const),
   ...Object.entries(STORIES).map(([name, story]) => [name, storyFrom(name, story)] as const),
 ]);
 
 let driver: TestDriver;
-const simulation: Simulation = {
+const simulation: ControllerSimulation = {
   subject: 'all',
   withTurns: runAsyncSimulation,
   registry: { tokens: await tokenKeys() },
@@ -54,12 +54,12 @@ const simulation: Simulation = {
     signRequest: () => Promise.resolve('-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n'),
   },
 };
-const target = simulatedTarget(simulation);
+const target = createSimControllerTarget(simulation);
 
-export async function tryBuiltIns(name: string, choose: Choice): Promise<Verdict> {
-  return await examine({
-    target: name === IN_NEW_CLUSTER ? simulatedTarget({ ...simulation, isNew: true }) : target,
-    variant: { name, controller: { type: 'builtIn', name: 'all' }, faults: [...FAULT_KINDS], expect: [] },
+export async function tryBuiltIns(name: string, choose: Choice): Promise<ControllerVerdict> {
+  return await runControllerTrial({
+    target: name === IN_NEW_CLUSTER ? createSimControllerTarget({ ...simulation, isNew: true }) : target,
+    variant: { name, controller: { type: 'builtIn', name: 'all' }, faults: [...CONTROLLER_FAULT_KINDS], expect: [] },
     story: ALL_STORIES.get(name)!,
     excuse: excuseFor(name),
     seed: 1,
@@ -77,7 +77,7 @@ export async function tryBuiltIns(name: string, choose: Choice): Promise<Verdict
  * Returns a coverage key: the kind of fault, plus the controller that makes the write or the resource of the watch
  * event.
  */
-export const meetingOf = ({ kind, what }: PlannedFault): string =>
+export const meetingOf = ({ kind, what }: PlannedControllerFault): string =>
   `${kind} ${kind === 'missed-state' ? what.split(' ')[1] : (/ by (\S+)$/.exec(what)?.[1] ?? '')}`;
 
 /**
@@ -88,13 +88,14 @@ export const meetingOf = ({ kind, what }: PlannedFault): string =>
 export function rarestFirst(count: number, { seed = 0, meetsAll = false } = {}): Choice {
   const played = new Map<string, number>();
   const met = new Set<string>();
-  const sortOf = ({ kind, what }: PlannedFault): string => `${kind} ${what.split(' ').toSpliced(2, 1).join(' ')}`;
+  const sortOf = ({ kind, what }: PlannedControllerFault): string =>
+    `${kind} ${what.split(' ').toSpliced(2, 1).join(' ')}`;
   return (planned) => {
     const left = planned
-      .map((fault) => ({ fault, sort: sortOf(fault), order: hash(`${seed} ${JSON.stringify(fault)}`) }))
+      .map((fault) => ({ fault, sort: sortOf(fault), order: fnv1aHashOfText(`${seed} ${JSON.stringify(fault)}`) }))
       .toSorted((a, b) => a.order - b.order);
     const timesOf = ({ sort }: { sort: string }): number => played.get(sort) ?? 0;
-    const chosen: PlannedFault[] = [];
+    const chosen: PlannedControllerFault[] = [];
     const take = (one: (typeof left)[number]): void => {
       chosen.push(one.fault);
       played.set(one.sort, timesOf(one) + 1);

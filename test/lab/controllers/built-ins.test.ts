@@ -4,9 +4,9 @@
  * sets the sample size; `all` takes over an hour.
  */
 import test, { type ExecutionContext } from 'ava';
-import type { Verdict } from '#src/lab/controllers/controllers.ts';
-import { FAULT_KINDS } from '#src/lab/controllers/experiment.ts';
-import { findingLines } from '#src/lab/controllers/text.ts';
+import type { ControllerVerdict } from '#src/lab/controllers/controllers.ts';
+import { CONTROLLER_FAULT_KINDS } from '#src/lab/controllers/experiment.ts';
+import { formatControllerFinding } from '#src/lab/controllers/text.ts';
 import { BUILT_INS } from '#src/lab/sim/controllers/programs.ts';
 import { isLong } from '#test/lab/sim/seeds.ts';
 import { ALL_STORIES, type Choice, meetingOf, rarestFirst, tryBuiltIns } from './built-in-trials.ts';
@@ -23,9 +23,9 @@ const WITHOUT_PLACES = ['event-expiry', 'left-endpoints'];
 const met = new Set<string>();
 const choiceOf = (count: number): Choice => (isLong ? long : rarestFirst(count));
 
-function passes(t: ExecutionContext, { findings, steps, played }: Verdict): void {
+function passes(t: ExecutionContext, { findings, steps, played }: ControllerVerdict): void {
   t.deepEqual(
-    findings.flatMap((finding) => findingLines(finding, steps)),
+    findings.flatMap((finding) => formatControllerFinding(finding, steps)),
     [],
   );
   t.true(played.length > 0);
@@ -39,7 +39,7 @@ for (const name of isLong ? ALL_STORIES.keys() : ['job-completions'])
 
 if (isLong)
   test.serial('every built-in controller was tested with each kind of fault at one of its own writes', (t) => {
-    const atWrites = FAULT_KINDS.filter((kind) => kind !== 'missed-state');
+    const atWrites = CONTROLLER_FAULT_KINDS.filter((kind) => kind !== 'missed-state');
     t.deepEqual(
       BUILT_INS.filter((name) => !atWrites.every((kind) => met.has(`${kind} ${name}`))),
       WITHOUT_PLACES,

@@ -8,13 +8,13 @@ import start from '../../../cluster-config/experiments/controllers/teams.ts';
 import { loadControllerExperiment } from '#src/cli/lab/controllers.ts';
 import { runAsyncSimulation } from '#src/cli/sim/event-loop.ts';
 import type { Client } from '#src/client/client.ts';
-import { examine, type Trial, type Verdict } from '#src/lab/controllers/controllers.ts';
-import { excusesOf } from '#src/lab/controllers/excuses.ts';
-import type { FaultKind } from '#src/lab/controllers/experiment.ts';
-import type { Target } from '#src/lab/controllers/stage.ts';
-import { storyOf } from '#src/lab/controllers/steps.ts';
-import { differenceText, surpriseOf } from '#src/lab/controllers/text.ts';
-import { simulatedTarget } from '#src/lab/sim/controllers/controllers.ts';
+import { type ControllerTrial, type ControllerVerdict, runControllerTrial } from '#src/lab/controllers/controllers.ts';
+import { createDifferenceFilter } from '#src/lab/controllers/excuses.ts';
+import type { ControllerFaultKind } from '#src/lab/controllers/experiment.ts';
+import type { ControllerLabTarget } from '#src/lab/controllers/stage.ts';
+import { buildControllerScenario } from '#src/lab/controllers/steps.ts';
+import { describeDifference, describeUnexpectedVerdict } from '#src/lab/controllers/text.ts';
+import { createSimControllerTarget } from '#src/lab/sim/controllers/controllers.ts';
 import { builtIns, type ControllerModule, ownController, type Program } from '#src/lab/sim/controllers/programs.ts';
 import { isLong } from '#test/lab/sim/seeds.ts';
 
@@ -26,8 +26,8 @@ const teams = experimentOf('teams');
 const deployment = experimentOf('deployment');
 
 /** The Team controller under test needs no built-in controller. */
-const targetOf = (module: ControllerModule, mistake = ''): Target =>
-  simulatedTarget({
+const targetOf = (module: ControllerModule, mistake = ''): ControllerLabTarget =>
+  createSimControllerTarget({
     subject: ownController(module, { MISTAKE: mistake }),
     withTurns: runAsyncSimulation,
     others: [],
@@ -35,18 +35,24 @@ const targetOf = (module: ControllerModule, mistake = ''): Target =>
   });
 
 const at =
-  (kind: FaultKind, what: string, nth = 1): NonNullable<Trial['choose']> =>
+  (kind: ControllerFaultKind, what: string, nth = 1): NonNullable<ControllerTrial['choose']> =>
   (planned) =>
     planned.filter((fault) => fault.kind === kind && fault.what === what && fault.nth === nth);
 
-function tryTeams(mistake: string, more: Partial<Trial> = {}): Promise<Verdict> {
+function tryTeams(mistake: string, more: Partial<ControllerTrial> = {}): Promise<ControllerVerdict> {
   const variant = teams.variants.find(({ name }) => name === mistake)!;
-  const common = { seed: 1, references: 2, runsMax: 100, patienceMs: 10_000, excuse: excusesOf([]) };
-  return examine({ ...common, variant, target: targetOf(start, mistake), story: storyOf(teams, variant), ...more });
+  const common = { seed: 1, references: 2, runsMax: 100, patienceMs: 10_000, excuse: createDifferenceFilter([]) };
+  return runControllerTrial({
+    ...common,
+    variant,
+    target: targetOf(start, mistake),
+    story: buildControllerScenario(teams, variant),
+    ...more,
+  });
 }
 
-const differencesOf = ({ findings }: Verdict): string[] =>
-  findings.flatMap(({ differences }) => differences.map(differenceText));
+const differencesOf = ({ findings }: ControllerVerdict): string[] =>
+  findings.flatMap(({ differences }) => differences.map(describeDifference));
 
 test.serial(
   'a correct controller has no findings, and the verdict lists the fields that were not compared',
@@ -87,7 +93,7 @@ if (isLong)
   for (const variant of teams.variants)
     test.serial(`the variant ${variant.name} gives its expected result with 20 seeds`, async (t) => {
       for (let seed = 1; seed <= 20; seed += 1)
-        t.is(surpriseOf(variant, await tryTeams(variant.name, { seed })), undefined);
+        t.is(describeUnexpectedVerdict(variant, await tryTeams(variant.name, { seed })), undefined);
     });
 
 test.serial(
@@ -111,7 +117,7 @@ test.serial(
     let runs = 0;
     let isFaulted = false;
     const inner = targetOf(emptied);
-    const target: Target = {
+    const target: ControllerLabTarget = {
       ...inner,
       withStage(setup, play) {
         // Only the runs with an injected fault reuse the first seed.
@@ -126,10 +132,10 @@ test.serial(
 );
 
 test.serial('an ignored difference is excused only under the faults that its entry names', async (t) => {
-  const play = (faults: FaultKind[]) =>
+  const play = (faults: ControllerFaultKind[]) =>
     tryTeams('generated-name', {
       choose: at('leader-change', 'create secrets red-token-*'),
-      excuse: excusesOf([{ object: 'Secret/red-*', field: '*', faults }]),
+      excuse: createDifferenceFilter([{ object: 'Secret/red-*', field: '*', faults }]),
     });
   const { findings, excused } = await play(['leader-change']);
   t.deepEqual([findings, excused[0]?.found], [[], '2']);
@@ -146,7 +152,7 @@ test.serial("an experiment's invariant is checked after every change, even in ru
     },
   });
   t.deepEqual(differencesOf(verdict), ['invariant tokenFirst: no token']);
-  t.is(surpriseOf(teams.variants[0]!, verdict), 'it fails without any fault');
+  t.is(describeUnexpectedVerdict(teams.variants[0]!, verdict), 'it fails without any fault');
 });
 
 test.serial('an error that the controller does not handle is a finding', async (t) => {
@@ -170,14 +176,14 @@ test.serial('an error that the controller does not handle is a finding', async (
 
 test.serial('an experiment does not pass when its controller writes nothing', async (t) => {
   const verdict = await tryTeams('correct', { target: targetOf(() => undefined) });
-  t.regex(surpriseOf(teams.variants[0]!, verdict) ?? '', /no fault was played/);
+  t.regex(describeUnexpectedVerdict(teams.variants[0]!, verdict) ?? '', /no fault was played/);
 });
 
 test.serial('with a nondeterministic target, a difference is a finding only if it appears twice', async (t) => {
   const right = targetOf(start);
   const wrong = targetOf(start, 'token-with-first-member');
   let runs = 0;
-  const target: Target = {
+  const target: ControllerLabTarget = {
     ...right,
     isDeterministic: false,
     withStage: (...all) => (++runs === 3 ? wrong : right).withStage(...all),
@@ -191,23 +197,27 @@ test.serial('an experiment with more injection points than runsMax is rejected',
 });
 
 /** Safeguards of the built-in controllers, each with a client wrapper that disables it. */
-const UNGUARDED: [string, FaultKind, (client: Client) => Client][] = [
+const UNGUARDED: [string, ControllerFaultKind, (client: Client) => Client][] = [
   ['the fence of their term', 'leader-change', (client) => ({ ...client, batch: (writes) => client.batch(writes) })],
   ['the wait for their caches', 'stale-state', (client) => ({ ...client, revision: () => 0 })],
 ];
 
 for (const [safeguard, kind, change] of UNGUARDED)
   test.serial(`the fault ${kind} exposes built-in controllers that run without ${safeguard}`, async (t) => {
-    const [variant] = deployment.variants as [Trial['variant']];
+    const [variant] = deployment.variants as [ControllerTrial['variant']];
     const play = (subject: Program) =>
-      examine({
+      runControllerTrial({
         variant,
         seed: 1,
         references: 2,
         runsMax: 1,
         patienceMs: 10_000,
-        target: simulatedTarget({ subject, withTurns: runAsyncSimulation, others: ['deployment', 'service-account'] }),
-        story: storyOf({ ...deployment, nodes: 0, story: deployment.story.slice(0, 1) }, variant),
+        target: createSimControllerTarget({
+          subject,
+          withTurns: runAsyncSimulation,
+          others: ['deployment', 'service-account'],
+        }),
+        story: buildControllerScenario({ ...deployment, nodes: 0, story: deployment.story.slice(0, 1) }, variant),
         choose: (planned) =>
           planned.filter((one) => one.kind === kind && one.what.startsWith('create pods')).slice(0, 1),
       });
@@ -222,7 +232,7 @@ for (const [safeguard, kind, change] of UNGUARDED)
 test('differenceText shortens long values to the part that differs, on one line', (t) => {
   const [expected = '', found = ''] = ['old', 'new'].map((end) => `${'x'.repeat(200)}${end}\n`);
   t.regex(
-    differenceText({ object: 'ConfigMap/a', field: 'data.text', expected, found }),
+    describeDifference({ object: 'ConfigMap/a', field: 'data.text', expected, found }),
     /^ConfigMap\/a data\.text: …x+new\\n, without faults …x+old\\n$/,
   );
 });

@@ -12,13 +12,13 @@ import { runAsyncSimulation } from '#src/cli/sim/event-loop.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import type { FederatedClusterView } from '#src/federation/own-records.ts';
 import { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
-import { examine, type Verdict } from '#src/lab/controllers/controllers.ts';
-import { excusesOf } from '#src/lab/controllers/excuses.ts';
-import { FAULT_KINDS } from '#src/lab/controllers/experiment.ts';
-import type { Excuse, Story } from '#src/lab/controllers/run.ts';
-import type { Gate } from '#src/lab/controllers/stage.ts';
-import { ADMIN, BareCluster } from '#src/lab/sim/controllers/bare-cluster.ts';
-import { type Ground, simulatedTarget } from '#src/lab/sim/controllers/controllers.ts';
+import { type ControllerVerdict, runControllerTrial } from '#src/lab/controllers/controllers.ts';
+import { createDifferenceFilter } from '#src/lab/controllers/excuses.ts';
+import { CONTROLLER_FAULT_KINDS } from '#src/lab/controllers/experiment.ts';
+import type { ControllerScenario, DifferenceFilter } from '#src/lab/controllers/run.ts';
+import type { ControllerRequestGate } from '#src/lab/controllers/stage.ts';
+import { BARE_CLUSTER_ADMIN, BareCluster } from '#src/lab/sim/controllers/bare-cluster.ts';
+import { type ControllerSimContext, createSimControllerTarget } from '#src/lab/sim/controllers/controllers.ts';
 import type { Process } from '#src/lab/sim/controllers/programs.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
@@ -58,7 +58,11 @@ class World {
   readonly #authorities: ReadonlyMap<string, CertificateAuthority>;
   readonly #answers = new Map<string, Parameters<Federation['onAsk']>[1]>();
 
-  constructor({ cluster, portsOf }: Ground, tested: Site, authorities: ReadonlyMap<string, CertificateAuthority>) {
+  constructor(
+    { cluster, portsOf }: ControllerSimContext,
+    tested: Site,
+    authorities: ReadonlyMap<string, CertificateAuthority>,
+  ) {
     this.other = SITES.find((name) => name !== tested)!;
     this.#authorities = authorities;
     const other = new BareCluster({ ...portsOf('other server'), isFederated: () => true });
@@ -83,7 +87,7 @@ class World {
     })(this.#federation(self, gate));
   }
 
-  #federation(self: Site, gate: Gate | undefined): Federation {
+  #federation(self: Site, gate: ControllerRequestGate | undefined): Federation {
     const { store } = this.shared;
     const term = self === HOME ? this.shared.term : undefined;
     const members = SITES.map((name): FederatedClusterView => ({
@@ -122,7 +126,7 @@ class World {
     };
   }
 
-  #proposer(gate: Gate | undefined): Proposer {
+  #proposer(gate: ControllerRequestGate | undefined): Proposer {
     return {
       propose: async (transactions) => {
         const [first] = transactions.flatMap(({ operations }) => operations);
@@ -137,25 +141,25 @@ class World {
   }
 }
 
-export async function tryFederation(tested: Site, choose: Choice): Promise<Verdict> {
+export async function tryFederation(tested: Site, choose: Choice): Promise<ControllerVerdict> {
   const crypto = createSimCrypto({ clock: { wallMs: () => 0 }, prng: createPrng(1, 'authorities') });
   const authorities = new Map<string, CertificateAuthority>();
   for (const name of SITES) authorities.set(name, await crypto.createAuthority({ commonName: name, validityDays: 1 }));
   let world: World;
-  const surround = async (ground: Ground): Promise<void> => {
+  const surround = async (ground: ControllerSimContext): Promise<void> => {
     world = new World(ground, tested, authorities);
     const other = world.clusters[world.other];
     await other.createNamespaces();
-    const clientOf = (user: string) => other.registry.clientFor({ ...ADMIN, user });
+    const clientOf = (user: string) => other.registry.clientFor({ ...BARE_CLUSTER_ADMIN, user });
     world.lead(world.other, { ...ground.portsOf('other leader'), clientOf, lead: () => other.log.term });
   };
-  const usual = excusesOf([TAKEN]);
-  const excuse: Excuse = (difference, fault) =>
+  const usual = createDifferenceFilter([TAKEN]);
+  const excuse: DifferenceFilter = (difference, fault) =>
     world.isDeleted && /^ResourceBinding\b.* status\./.test(`${difference.object} ${difference.field}`)
       ? 'a binding keeps the status that it had when its object stopped being propagated'
       : usual(difference, fault);
-  return await examine({
-    target: simulatedTarget({
+  return await runControllerTrial({
+    target: createSimControllerTarget({
       subject: (process) => world.lead(tested, process),
       withTurns: runAsyncSimulation,
       surround,
@@ -166,7 +170,7 @@ export async function tryFederation(tested: Site, choose: Choice): Promise<Verdi
     variant: {
       name: tested,
       controller: { type: 'builtIn', name: 'federation' },
-      faults: [...FAULT_KINDS],
+      faults: [...CONTROLLER_FAULT_KINDS],
       expect: [],
     },
     story: storyOf(() => world),
@@ -208,7 +212,7 @@ const deployment = (replicas: number): object => ({
   },
 });
 
-function storyOf(worldOf: () => World): Story {
+function storyOf(worldOf: () => World): ControllerScenario {
   return {
     prepare({ cluster }) {
       const { clusters, other } = worldOf();

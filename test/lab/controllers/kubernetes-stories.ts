@@ -2,7 +2,7 @@
  * Adapts the scenarios that compare Kontiki with Kubernetes (test/kubernetes/stories) for use in controller
  * experiments.
  */
-import type { Scene, Story } from '#src/lab/controllers/run.ts';
+import type { ControllerScenario, ControllerScenarioContext } from '#src/lab/controllers/run.ts';
 import { Cluster, pathOf, type Seen } from '#test/kubernetes/stories/cluster.ts';
 import { definition, exists, object } from '#test/kubernetes/stories/make.ts';
 import { Steps, type Story as Compared } from '#test/kubernetes/stories/steps.ts';
@@ -14,7 +14,7 @@ const SCALE = { specReplicasPath: '.spec.replicas', statusReplicasPath: '.status
  * Scenario steps that hand over to the experiment's checks wherever the scenario waits for the cluster or compares it.
  */
 class JudgedSteps extends Steps {
-  endStep: Scene['endStep'] = () => Promise.resolve();
+  endStep: ControllerScenarioContext['endStep'] = () => Promise.resolve();
 
   override settle(): Promise<void> {
     return this.endStep('settle');
@@ -25,7 +25,7 @@ class JudgedSteps extends Steps {
   }
 }
 
-export function storyFrom(name: string, story: Compared): Story {
+export function storyFrom(name: string, story: Compared): ControllerScenario {
   return {
     async prepare({ cluster }) {
       if (!story.play.toString().includes('Widget')) return;
@@ -48,7 +48,7 @@ export function storyFrom(name: string, story: Compared): Story {
   };
 }
 
-function clusterOf({ cluster: observed }: Scene): Cluster {
+function clusterOf({ cluster: observed }: ControllerScenarioContext): Cluster {
   const lines = (): never => {
     throw new Error('the experiment watches');
   };

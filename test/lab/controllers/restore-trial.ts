@@ -7,11 +7,11 @@ import { planForgetSavedStates, planRestore, planRestoreUndo, type PreparedResto
 import { Fault, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import { runAsyncSimulation } from '#src/cli/sim/event-loop.ts';
-import { examine, type Verdict } from '#src/lab/controllers/controllers.ts';
-import { PretendedNodes } from '#src/lab/controllers/pretended-nodes.ts';
-import type { Excuse, Invariant, Story } from '#src/lab/controllers/run.ts';
-import { ADMIN } from '#src/lab/sim/controllers/bare-cluster.ts';
-import { type Ground, simulatedTarget } from '#src/lab/sim/controllers/controllers.ts';
+import { type ControllerVerdict, runControllerTrial } from '#src/lab/controllers/controllers.ts';
+import { FakeNodes } from '#src/lab/controllers/pretended-nodes.ts';
+import type { ClusterInvariant, ControllerScenario, DifferenceFilter } from '#src/lab/controllers/run.ts';
+import { BARE_CLUSTER_ADMIN } from '#src/lab/sim/controllers/bare-cluster.ts';
+import { type ControllerSimContext, createSimControllerTarget } from '#src/lab/sim/controllers/controllers.ts';
 import { BUILT_INS, type Program } from '#src/lab/sim/controllers/programs.ts';
 import {
   type Backup,
@@ -32,7 +32,7 @@ const TASK_MS_MAX = 600_000;
 
 /** The state that the user who runs the restore has. It outlives the restore's instances. */
 interface Shared {
-  ground: Ground;
+  ground: ControllerSimContext;
   world: RestoreWorld<Plane>;
   saved: Backup;
   wanted: (typeof TASKS)[number] | undefined;
@@ -40,10 +40,10 @@ interface Shared {
   last: Shared['wanted'];
 }
 
-export async function tryRestore(choose: Choice): Promise<Verdict> {
+export async function tryRestore(choose: Choice): Promise<ControllerVerdict> {
   const shared = {} as Shared;
-  return await examine({
-    target: simulatedTarget({
+  return await runControllerTrial({
+    target: createSimControllerTarget({
       subject: restorer(shared),
       withTurns: runAsyncSimulation,
       others: BUILT_INS.filter((name) => name !== 'scheduler'),
@@ -70,7 +70,7 @@ export async function tryRestore(choose: Choice): Promise<Verdict> {
 /**
  * Excuses higher object counts: they only grow, and `nothingIsLeft` checks that `--forget` removes the extra objects.
  */
-const excuse: Excuse = ({ object, field, expected, found }) => {
+const excuse: DifferenceFilter = ({ object, field, expected, found }) => {
   if (!/^(count|created|deleted)$/.test(field) || Number(found) < Number.parseInt(expected)) return undefined;
   if (object.startsWith('Secret/kube-system/restore-saved.'))
     return 'a restore that is started again saves the state that it finds';
@@ -80,7 +80,7 @@ const excuse: Excuse = ({ object, field, expected, found }) => {
 };
 
 const leftoversOf =
-  (shared: Shared): Invariant =>
+  (shared: Shared): ClusterInvariant =>
   ({ objects, isSettled }) => {
     if (!isSettled || shared.last !== 'forget') return undefined;
     const left = objects.filter(
@@ -92,7 +92,7 @@ const leftoversOf =
   };
 
 const contentOf =
-  (shared: Shared): Invariant =>
+  (shared: Shared): ClusterInvariant =>
   ({ objects, isSettled }) => {
     if (!isSettled) return undefined;
     const claims = objects.filter(({ kind }) => kind === 'PersistentVolumeClaim');
@@ -133,10 +133,10 @@ function restorer(shared: Shared): Program {
   };
 }
 
-function storyOf(shared: Shared): Story {
+function storyOf(shared: Shared): ControllerScenario {
   return {
     async prepare({ cluster, failed }) {
-      await new PretendedNodes(cluster, failed).add('n1', {});
+      await new FakeNodes(cluster, failed).add('n1', {});
       const world = await RestoreWorld.on(planeOf(shared.ground));
       await world.apply(
         [
@@ -170,11 +170,11 @@ function storyOf(shared: Shared): Story {
   };
 }
 
-function planeOf({ cluster: { log, registry }, portsOf }: Ground): Plane {
+function planeOf({ cluster: { log, registry }, portsOf }: ControllerSimContext): Plane {
   const ports = portsOf('drivers');
   return {
     ...ports,
-    admin: registry.clientFor(ADMIN),
+    admin: registry.clientFor(BARE_CLUSTER_ADMIN),
     run: (promise) => promise,
     pass: (ms) => pause(ports.clock, ms),
     replica: { store: log.store, proposer: { propose: (transactions) => Promise.resolve(log.commit(transactions)) } },

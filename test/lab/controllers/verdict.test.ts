@@ -7,14 +7,14 @@ import { loadControllerExperiment } from '#src/cli/lab/controllers.ts';
 import { runAsyncSimulation } from '#src/cli/sim/event-loop.ts';
 import { CONFIG_MAPS } from '#src/api/resources.ts';
 import { pause } from '#src/base/loop.ts';
-import { examine, type Trial } from '#src/lab/controllers/controllers.ts';
-import { excusesOf } from '#src/lab/controllers/excuses.ts';
-import { junitOf } from '#src/lab/controllers/junit.ts';
-import type { Target } from '#src/lab/controllers/stage.ts';
-import { storyOf } from '#src/lab/controllers/steps.ts';
-import { conclusionOf, doubtLines } from '#src/lab/controllers/text.ts';
-import { outcomeOf, type Verdict } from '#src/lab/controllers/verdict.ts';
-import { simulatedTarget } from '#src/lab/sim/controllers/controllers.ts';
+import { type ControllerTrial, runControllerTrial } from '#src/lab/controllers/controllers.ts';
+import { createDifferenceFilter } from '#src/lab/controllers/excuses.ts';
+import { formatJunitReport } from '#src/lab/controllers/junit.ts';
+import type { ControllerLabTarget } from '#src/lab/controllers/stage.ts';
+import { buildControllerScenario } from '#src/lab/controllers/steps.ts';
+import { formatInconclusiveReasons, summarizeVerdict } from '#src/lab/controllers/text.ts';
+import { type ControllerVerdict, decideControllerOutcome } from '#src/lab/controllers/verdict.ts';
+import { createSimControllerTarget } from '#src/lab/sim/controllers/controllers.ts';
 import { ownController } from '#src/lab/sim/controllers/programs.ts';
 
 const experiment = loadControllerExperiment(new URL('../../fixtures/one-order.yaml', import.meta.url).pathname);
@@ -35,7 +35,7 @@ interface Means {
  * Builds a target whose controller calls `work` once it sees the `order` ConfigMap. With `isReal`, the lab treats it as
  * a real process.
  */
-function targetOf(work: (means: Means) => Promise<unknown>, { isReal = false } = {}): Target {
+function targetOf(work: (means: Means) => Promise<unknown>, { isReal = false } = {}): ControllerLabTarget {
   let run = 0;
   const here = { namespace: 'default' };
   const subject = ownController(({ client, clock, informer }) => {
@@ -58,7 +58,7 @@ function targetOf(work: (means: Means) => Promise<unknown>, { isReal = false } =
     };
     informer(CONFIG_MAPS, (type, { metadata }) => void (type === 'ADDED' && metadata?.name === 'order' && work(means)));
   }, {});
-  const inner = simulatedTarget({ subject, withTurns: runAsyncSimulation, others: [], isNew: true });
+  const inner = createSimControllerTarget({ subject, withTurns: runAsyncSimulation, others: [], isNew: true });
   return {
     ...inner,
     ...(isReal && { isDeterministic: false, defaults: { quietMs: 300, patienceMs: 10_000 } }),
@@ -69,8 +69,16 @@ function targetOf(work: (means: Means) => Promise<unknown>, { isReal = false } =
   };
 }
 
-const play = (target: Target, more: Partial<Trial> = {}): Promise<Verdict> =>
-  examine({ target, variant, story: storyOf(experiment, variant), seed: 1, references: 3, runsMax: 100, ...more });
+const play = (target: ControllerLabTarget, more: Partial<ControllerTrial> = {}): Promise<ControllerVerdict> =>
+  runControllerTrial({
+    target,
+    variant,
+    story: buildControllerScenario(experiment, variant),
+    seed: 1,
+    references: 3,
+    runsMax: 100,
+    ...more,
+  });
 
 /** A buggy controller that never creates `second` if it crashes after creating `first`. */
 const forgetful =
@@ -82,7 +90,7 @@ const forgetful =
     await create('second');
   };
 
-const placesOf = ({ findings }: Verdict): unknown[] => findings.map(({ fault }) => fault?.what);
+const placesOf = ({ findings }: ControllerVerdict): unknown[] => findings.map(({ fault }) => fault?.what);
 
 for (const isReal of [false, true])
   test.serial(
@@ -113,7 +121,7 @@ test.serial(
     const lostAnswers = { variant: { ...variant, faults: ['lost-answer' as const] } };
     t.is((await play(targetOf(retrying, { isReal: true }), lostAnswers)).findings.length, 1, 'the defaults accuse it');
     const verdict = await play(targetOf(retrying, { isReal: true }), { ...lostAnswers, measuresTimes: true });
-    t.is(outcomeOf(variant, verdict, 0), 'passed');
+    t.is(decideControllerOutcome(variant, verdict, 0), 'passed');
     t.true(verdict.timing.patienceMs > 60_000);
   },
 );
@@ -123,13 +131,13 @@ test.serial(
   async (t) => {
     const target = () => targetOf(forgetful((run) => (run === 2 ? 5000 : 0)));
     const verdict = await play(target(), { quietMs: 2000, choose: (all) => all.slice(0, 1) });
-    t.is(conclusionOf(variant, verdict, 0), 'not judged: the runs without faults disagree');
+    t.is(summarizeVerdict(variant, verdict, 0), 'not judged: the runs without faults disagree');
     t.regex(
-      doubtLines([verdict]).join('\n'),
+      formatInconclusiveReasons([verdict]).join('\n'),
       /ConfigMap\/\* \(such as second\) count after step 1 \(.*\): 1 \| 0 \| 1\n.*raise 'quiet' above 2s/,
     );
-    const excuse = excusesOf([{ object: 'ConfigMap/*', field: 'count' }]);
-    t.is(outcomeOf(variant, await play(target(), { quietMs: 2000, excuse }), 0), 'passed');
+    const excuse = createDifferenceFilter([{ object: 'ConfigMap/*', field: 'count' }]);
+    t.is(decideControllerOutcome(variant, await play(target(), { quietMs: 2000, excuse }), 0), 'passed');
   },
 );
 
@@ -158,17 +166,20 @@ test.serial(
       targetOf(async ({ run, create, touch }) => (await create('first')) && isExtra(run) && touch(), { isReal: true });
     const missed = await play(sometimes((run) => run === 2));
     t.like(missed.notReached, [{ what: 'patch configmaps order' }]);
-    t.is(conclusionOf(variant, missed, 0), 'not judged: 1 place not reached');
-    t.regex(doubtLines([missed]).join('\n'), /'patch configmaps order' did not happen again\n.*set 'unjudgedMax: 1'/);
-    t.is(conclusionOf(variant, missed, 1), "no finding; 1 place not judged, as 'unjudgedMax' allows");
+    t.is(summarizeVerdict(variant, missed, 0), 'not judged: 1 place not reached');
+    t.regex(
+      formatInconclusiveReasons([missed]).join('\n'),
+      /'patch configmaps order' did not happen again\n.*set 'unjudgedMax: 1'/,
+    );
+    t.is(summarizeVerdict(variant, missed, 1), "no finding; 1 place not judged, as 'unjudgedMax' allows");
     // Run 4 is used for the other injection point, so run 7 is the third attempt at this one.
-    t.is(outcomeOf(variant, await play(sometimes((run) => run === 2 || run === 7)), 0), 'passed');
+    t.is(decideControllerOutcome(variant, await play(sometimes((run) => run === 2 || run === 7)), 0), 'passed');
   },
 );
 
 test.serial('an experiment without injection points is inconclusive', async (t) => {
   const verdict = await play(targetOf(() => Promise.resolve()));
-  t.is(conclusionOf(variant, verdict, 100), 'not judged: no fault was played');
+  t.is(summarizeVerdict(variant, verdict, 100), 'not judged: no fault was played');
 });
 
 test.serial(
@@ -180,8 +191,8 @@ test.serial(
     let turns = 0;
     const verdict = await play(target, { isTimeUp: () => (turns += 1) > 1 });
     t.like(verdict.played, [{ what: 'create configmaps first' }]);
-    t.is(conclusionOf(variant, verdict, 0), 'not judged: 2 places not played in time');
-    const report = junitOf([{ title: 'a <b>', variant, verdict, tookMs: 1500 }], 0);
+    t.is(summarizeVerdict(variant, verdict, 0), 'not judged: 2 places not played in time');
+    const report = formatJunitReport([{ title: 'a <b>', variant, verdict, tookMs: 1500 }], 0);
     t.regex(report, /<testsuite name="a &#60;b&#62;" tests="4" failures="0" errors="1" skipped="2" time="1.500">/);
   },
 );
@@ -189,16 +200,16 @@ test.serial(
 test.serial('a finding is reported at once, and an interrupted experiment keeps it', async (t) => {
   const stop = new AbortController();
   const inner = targetOf(forgetful(() => 0));
-  const target: Target = {
+  const target: ControllerLabTarget = {
     ...inner,
     withStage: async (...all) => (stop.signal.throwIfAborted(), await inner.withStage(...all)),
   };
   const verdict = await play(target, { signal: stop.signal, onFinding: async () => stop.abort() });
   t.deepEqual([placesOf(verdict), verdict.notPlayed.length], [['create configmaps first'], 1]);
-  t.is(outcomeOf(variant, verdict, 0), 'failed');
-  t.is(outcomeOf({ expect: ['crash'] }, verdict, 0), 'not-judged');
+  t.is(decideControllerOutcome(variant, verdict, 0), 'failed');
+  t.is(decideControllerOutcome({ expect: ['crash'] }, verdict, 0), 'not-judged');
   t.regex(
-    junitOf([{ title: 'a', variant, verdict, tookMs: 1 }], 0),
+    formatJunitReport([{ title: 'a', variant, verdict, tookMs: 1 }], 0),
     /<failure message="ConfigMap\/second: 0 existing, without faults 1">/,
   );
 });

@@ -1,6 +1,6 @@
 /** Tests that a cluster bootstraps and nodes join it despite crashes along the way. */
 import test from 'ava';
-import { describeNodes } from '#src/lab/sim/node.ts';
+import { describeSimNodes } from '#src/lab/sim/node.ts';
 import { createSimCluster } from '#src/lab/sim/cluster.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 import { isLong } from './seeds.ts';
@@ -26,7 +26,7 @@ async function begin(seed: number, victim: string, options: { afterMs: number; w
     () => undefined,
     (error: Error) => error.message,
   );
-  return { failure, violations: cluster.violations, story: describeNodes(cluster.nodes) };
+  return { failure, violations: cluster.violations, story: describeSimNodes(cluster.nodes) };
 }
 
 for (const [title, victim, options] of [

@@ -6,17 +6,17 @@ import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import test from 'ava';
 import { runConsensusCase, runConsensusCaseWithRules } from '#src/cli/sim/consensus.ts';
-import { drawKnobs } from '#src/lab/sim/consensus/knobs.ts';
-import type { FaultKind } from '#src/lab/faults.ts';
-import { drawnKinds } from '#src/lab/sim/consensus/knobs.ts';
-import { drawCase, type ConsensusResult } from '#src/lab/sim/consensus/run.ts';
-import type { Profile } from '#src/lab/sim/faults.ts';
+import { drawConsensusKnobs } from '#src/lab/sim/consensus/knobs.ts';
+import type { InjectedFaultKind } from '#src/lab/faults.ts';
+import { consensusFaultKinds } from '#src/lab/sim/consensus/knobs.ts';
+import { drawConsensusCase, type ConsensusResult } from '#src/lab/sim/consensus/run.ts';
+import type { FaultProfile } from '#src/lab/sim/faults.ts';
 import { isLong, seedsOf } from './seeds.ts';
 
-const run = (seed: number, profile: Profile, safetyMs?: number): Promise<ConsensusResult> =>
-  runConsensusCase(drawCase({ seed, profile, safetyMs }));
+const run = (seed: number, profile: FaultProfile, safetyMs?: number): Promise<ConsensusResult> =>
+  runConsensusCase(drawConsensusCase({ seed, profile, safetyMs }));
 
-const SEEDS: [Profile, number, number][] = [
+const SEEDS: [FaultProfile, number, number][] = [
   ['calm', 1, seedsOf(0.1)],
   ['flaky', 1001, seedsOf(0.8)],
   ['hostile', 2001, seedsOf(1.2)],
@@ -50,7 +50,7 @@ if (isLong)
  * The trace hashes that another machine got for these seeds. After an intended change to the core, the log or the
  * simulator, update them from the failing test's output. A difference between two machines at the same commit is a bug.
  */
-const SEEN_ELSEWHERE: [number, Profile, string][] = [
+const SEEN_ELSEWHERE: [number, FaultProfile, string][] = [
   [11, 'calm', '33c66bad'],
   [12, 'flaky', 'c7e969ed'],
   [13, 'hostile', '70d666d7'],
@@ -79,19 +79,19 @@ test("replaying a run's recorded faults reproduces the same trace", async (t) =>
 });
 
 test('with the rule `completes`, a majority that is connected only through one member makes progress', async (t) => {
-  const drawn = drawCase({ seed: 4, profile: 'hostile', safetyMs: 3000 });
+  const drawn = drawConsensusCase({ seed: 4, profile: 'hostile', safetyMs: 3000 });
   const { violations, marks } = await runConsensusCaseWithRules(drawn, { completes: () => true });
   t.deepEqual(violations, []);
   t.true('raft: candidate was sent the entries that it lacked' in marks);
 });
 
 test('each seed draws its own settings and faults, and every kind of fault is drawn by some seeds', (t) => {
-  const knobs = Array.from({ length: 1000 }, (_, seed) => drawKnobs({ seed, profile: 'hostile' }));
+  const knobs = Array.from({ length: 1000 }, (_, seed) => drawConsensusKnobs({ seed, profile: 'hostile' }));
   // These faults are drawn rarely. A stall in the middle of an event-loop turn matters only with lease reads and when
   // nothing else is broken. A wrong value is injected only with two voters. A removed member seldom asks to rejoin.
-  const rare: readonly FaultKind[] = ['stall', 'wrong-value', 'return'];
-  const least = (kind: FaultKind): number => (rare.includes(kind) ? 10 : 50);
-  for (const kind of drawnKinds) {
+  const rare: readonly InjectedFaultKind[] = ['stall', 'wrong-value', 'return'];
+  const least = (kind: InjectedFaultKind): number => (rare.includes(kind) ? 10 : 50);
+  for (const kind of consensusFaultKinds) {
     const with_ = knobs.filter(({ weights }) => weights[kind] !== undefined).length;
     t.true(with_ > least(kind) && with_ < 1000, `${kind} is drawn by ${with_} of 1000`);
   }
@@ -99,5 +99,5 @@ test('each seed draws its own settings and faults, and every kind of fault is dr
     [...new Set(knobs.map(({ voters }) => voters))].sort((a, b) => a - b),
     [1, 2, 3, 4, 5, 7],
   );
-  t.deepEqual(drawKnobs({ seed: 5, profile: 'flaky' }), drawKnobs({ seed: 5, profile: 'flaky' }));
+  t.deepEqual(drawConsensusKnobs({ seed: 5, profile: 'flaky' }), drawConsensusKnobs({ seed: 5, profile: 'flaky' }));
 });

@@ -13,15 +13,20 @@ import { createSimHost } from '#src/cli/sim/event-loop.ts';
 import { readSavedSearchCase } from '#src/cli/sim/saved-case.ts';
 import { usedCpuSeconds } from '#src/cli/sim/search.ts';
 import { SEARCH_WORLDS } from '#src/cli/sim/worlds.ts';
-import type { CoreChoice } from '#src/lab/experiment.ts';
-import { drawCase, runConsensus, type ConsensusCase, type ConsensusResult } from '#src/lab/sim/consensus/run.ts';
+import type { ConsensusCoreChoice } from '#src/lab/experiment.ts';
+import {
+  drawConsensusCase,
+  runConsensus,
+  type ConsensusCase,
+  type ConsensusResult,
+} from '#src/lab/sim/consensus/run.ts';
 import type { Core, CoreMaker, Start } from '#src/lab/sim/cores/core.ts';
-import type { Profile } from '#src/lab/sim/faults.ts';
+import type { FaultProfile } from '#src/lab/sim/faults.ts';
 import type { Prng } from '#src/lab/sim/random.ts';
-import { replay } from '#src/lab/sim/search/finding.ts';
+import { replaySearchCase } from '#src/lab/sim/search/finding.ts';
 import type { ReplicasSetup } from '#src/lab/sim/search/replica-setup.ts';
-import { replicasWorld } from '#src/lab/sim/search/replicas.ts';
-import { search } from '#src/lab/sim/search/search.ts';
+import { createReplicasSearchWorld } from '#src/lab/sim/search/replicas.ts';
+import { searchWorldsGuided } from '#src/lab/sim/search/search.ts';
 import { isLong } from './seeds.ts';
 
 async function play(core: CoreMaker | undefined, played: ConsensusCase): Promise<ConsensusResult> {
@@ -33,9 +38,10 @@ async function play(core: CoreMaker | undefined, played: ConsensusCase): Promise
   }
 }
 
-const drawn = (seed: number, profile: Profile, safetyMs = 2000): ConsensusCase => drawCase({ seed, profile, safetyMs });
+const drawn = (seed: number, profile: FaultProfile, safetyMs = 2000): ConsensusCase =>
+  drawConsensusCase({ seed, profile, safetyMs });
 
-const SEEDS: [number, Profile][] = [
+const SEEDS: [number, FaultProfile][] = [
   [8, 'hostile'],
   [16, 'flaky'],
 ];
@@ -50,7 +56,7 @@ for (const [name, load] of EXAMPLES)
     async (t) => {
       const maker = await load();
       const seeds = isLong
-        ? Array.from({ length: 200 }, (_, i): [number, Profile] => [i, i % 3 ? 'hostile' : 'flaky'])
+        ? Array.from({ length: 200 }, (_, i): [number, FaultProfile] => [i, i % 3 ? 'hostile' : 'flaky'])
         : SEEDS;
       for (const [seed, profile] of seeds) {
         const { violations, details, counts } = await play(maker, drawn(seed, profile));
@@ -79,7 +85,7 @@ for (const [name, core, seeds] of [
   ['raft.ts', resolve(FOLDER, 'raft.ts'), 6],
   ['paxos.ts', resolve(FOLDER, 'paxos.ts'), 6],
   ['raft.py', { run: ['python3', `${FOLDER}/raft.py`] }, 1],
-] as [string, CoreChoice, number][])
+] as [string, ConsensusCoreChoice, number][])
   test.serial(`in ${name}, the other members replace a leader that can send but not receive`, async (t) => {
     const saved = (await readSavedSearchCase('test/lab/sim/search/paused-leader.json')).setup as ReplicasSetup;
     const world = await SEARCH_WORLDS['replicas']!.load({ core });
@@ -99,14 +105,14 @@ test.serial('in Multi-Paxos a member that restarts under the same leader catches
   for (const id of ['n1', 'n2']) {
     const kill = { do: 'fault', kind: 'kill', nodes: [id], lastsMs: 50, amount: 0 };
     const steps = [{ do: 'pass', ms: 300 }, kill, { do: 'pass', ms: 100 }, { do: 'heal' }];
-    t.is((await replay(world, { setup, steps })).broken, undefined, id);
+    t.is((await replaySearchCase(world, { setup, steps })).broken, undefined, id);
   }
 });
 
 test.serial('the search finds the bug in a core that forgets its vote only on restart', async (t) => {
   const make = (start: Start): Core =>
     raft({ ...start, recovered: start.recovered.map((write) => ({ ...(write as object), votedFor: undefined })) });
-  const world = replicasWorld({ createHost: createSimHost, core: { make } });
+  const world = createReplicasSearchWorld({ createHost: createSimHost, core: { make } });
   const drawSetup = (prng: Prng): ReplicasSetup => {
     for (let tries = 0; tries < 100; tries += 1) {
       const setup = world.drawSetup(prng);
@@ -114,7 +120,7 @@ test.serial('the search finds the bug in a core that forgets its vote only on re
     }
     throw new Error('no setup has faults at elections');
   };
-  const { finding } = await search([{ ...world, drawSetup }], {
+  const { finding } = await searchWorldsGuided([{ ...world, drawSetup }], {
     seed: 1,
     seconds: Infinity,
     usedSeconds: usedCpuSeconds,
@@ -192,7 +198,10 @@ test.serial('a core whose messages multiply without bound ends the run with an e
     };
     return idle({ receive, next: () => works.shift() });
   };
-  const { violations } = await play({ make, isTrusted: true }, drawCase({ seed: 3, profile: 'calm', nodes: 3 }));
+  const { violations } = await play(
+    { make, isTrusted: true },
+    drawConsensusCase({ seed: 3, profile: 'calm', nodes: 3 }),
+  );
   t.regex(violations[0]?.message ?? '', /do not come to rest: \d+ events in \d+ ms/);
 });
 

@@ -2,13 +2,13 @@
 import test from 'ava';
 
 import { createSimHost } from '#src/cli/sim/event-loop.ts';
-import { FEDERATION_FAULTS, runFederation, type FederationResult } from '#src/lab/sim/federation/run.ts';
+import { FEDERATION_FAULTS, runFederationSim, type FederationRunResult } from '#src/lab/sim/federation/run.ts';
 import { isLong, seedsOf } from './seeds.ts';
 
-async function run(seed: number, faultsMs: number): Promise<FederationResult> {
+async function run(seed: number, faultsMs: number): Promise<FederationRunResult> {
   const host = createSimHost();
   try {
-    return await runFederation({ seed, faultsMs }, host);
+    return await runFederationSim({ seed, faultsMs }, host);
   } finally {
     host.close();
   }

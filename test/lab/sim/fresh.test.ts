@@ -4,14 +4,14 @@
  */
 import test from 'ava';
 import { runConsensusCase } from '#src/cli/sim/consensus.ts';
-import { drawCase } from '#src/lab/sim/consensus/run.ts';
-import type { Profile } from '#src/lab/sim/faults.ts';
-import { marksMissed } from '#src/lab/sim/state-checks.ts';
+import { drawConsensusCase } from '#src/lab/sim/consensus/run.ts';
+import type { FaultProfile } from '#src/lab/sim/faults.ts';
+import { missedCoverageMarks } from '#src/lab/sim/state-checks.ts';
 import { isLong, seedsOf } from './seeds.ts';
 
 const DAY_MS = 86_400_000;
 const first = isLong ? Math.floor(Date.now() / DAY_MS) * 1000 : 3001;
-const LOTS: [Profile, number, number][] = isLong
+const LOTS: [FaultProfile, number, number][] = isLong
   ? [
       ['hostile', first, seedsOf(0.5)],
       ['flaky', first + 500, seedsOf(0.15)],
@@ -65,11 +65,11 @@ test(`seeds from ${first} on run without a violation, and with enough seeds reac
   const met = new Set<string>();
   for (const [profile, from, count] of LOTS) {
     for (let seed = from; seed < from + count; seed += 1) {
-      const { violations, details, marks } = await runConsensusCase(drawCase({ seed, profile }));
+      const { violations, details, marks } = await runConsensusCase(drawConsensusCase({ seed, profile }));
       t.deepEqual(violations, [], `kontiki sim --tier consensus --seed ${seed} --profile ${profile}\n${details}`);
       for (const mark of Object.keys(marks)) met.add(mark);
     }
   }
-  const missed = marksMissed(met).filter((mark) => !RARE_MARKS.includes(mark));
+  const missed = missedCoverageMarks(met).filter((mark) => !RARE_MARKS.includes(mark));
   if ((LOTS[0]?.[2] ?? 0) >= SEEDS_FOR_COVERAGE) t.deepEqual(missed, []);
 });

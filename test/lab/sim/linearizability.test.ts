@@ -3,13 +3,13 @@ import test from 'ava';
 import fc, { runs } from '#test/support/fast-check.ts';
 import {
   checkLinearizable,
-  type Operation,
+  type HistoryOperation,
   type RegisterInput,
   registerModel,
   type RegisterOutcome,
 } from '#src/lab/sim/linearizability.ts';
 
-type Op = Operation<RegisterInput>;
+type Op = HistoryOperation<RegisterInput>;
 const at = (input: RegisterInput, invokedAt: number, completedAt?: number): Op => ({ input, invokedAt, completedAt });
 const put = (token: string, outcome: RegisterOutcome = 'ok'): RegisterInput => ({ type: 'put', token, outcome });
 const create = (token: string, outcome: RegisterOutcome = 'ok'): RegisterInput => ({ type: 'create', token, outcome });

@@ -4,9 +4,9 @@
  */
 import test from 'ava';
 import { runConsensusCase } from '#src/cli/sim/consensus.ts';
-import { drawCase } from '#src/lab/sim/consensus/run.ts';
-import type { Profile } from '#src/lab/sim/faults.ts';
-import type { Violation } from '#src/lab/sim/history.ts';
+import { drawConsensusCase } from '#src/lab/sim/consensus/run.ts';
+import type { FaultProfile } from '#src/lab/sim/faults.ts';
+import type { SimViolation } from '#src/lab/sim/history.ts';
 import { REPLICA_MUTATIONS, type ReplicaMutation } from '#src/consensus/replica/replica.ts';
 import { isLong } from './seeds.ts';
 
@@ -17,7 +17,7 @@ const safetyMs = 6000;
  * A planted bug with the violation, profile and seed that last exposed it. Any change to the simulation changes which
  * seeds do.
  */
-type Found = [ReplicaMutation, Violation['kind'], Profile, number];
+type Found = [ReplicaMutation, SimViolation['kind'], FaultProfile, number];
 /**
  * One planted bug per kind of violation, so that an ordinary test run exercises each checker. These seeds run quickly.
  */
@@ -92,16 +92,16 @@ test('every replica mutation is listed in this test file', (t) => {
 const sound = new Map<string, boolean>();
 
 /** Returns whether the seed passes without a planted bug. The result is cached, because many bugs share a seed. */
-async function isSound(profile: Profile, seed: number): Promise<boolean> {
+async function isSound(profile: FaultProfile, seed: number): Promise<boolean> {
   const key = `${profile} ${seed}`;
   const known =
-    sound.get(key) ?? (await runConsensusCase(drawCase({ profile, seed, safetyMs }))).violations.length === 0;
+    sound.get(key) ?? (await runConsensusCase(drawConsensusCase({ profile, seed, safetyMs }))).violations.length === 0;
   sound.set(key, known);
   return known;
 }
 
 /** Yields the seed known to expose the bug, then all seeds from the first on. */
-function* tries(profile: Profile, seed: number): Generator<{ profile: Profile; seed: number }> {
+function* tries(profile: FaultProfile, seed: number): Generator<{ profile: FaultProfile; seed: number }> {
   yield { profile, seed };
   for (let next = 1; next <= SEEDS_MAX; next += 1) yield { profile: next % 3 === 0 ? 'flaky' : 'hostile', seed: next };
 }
@@ -109,7 +109,7 @@ function* tries(profile: Profile, seed: number): Generator<{ profile: Profile; s
 for (const [mutation, kind, profile, known] of isLong ? [...EACH_KIND, ...OTHERS] : EACH_KIND) {
   test.serial(`the consensus tier finds the planted bug ${mutation}`, async (t) => {
     for (const one of tries(profile, known)) {
-      const { violations } = await runConsensusCase(drawCase({ ...one, safetyMs, mutations: [mutation] }));
+      const { violations } = await runConsensusCase(drawConsensusCase({ ...one, safetyMs, mutations: [mutation] }));
       const [first] = violations;
       if (first === undefined) continue;
       // A seed that also fails without the planted bug proves nothing about it.

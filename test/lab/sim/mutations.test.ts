@@ -5,20 +5,20 @@
  */
 import test from 'ava';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
-import type { Violation } from '#src/lab/sim/history.ts';
+import type { SimViolation } from '#src/lab/sim/history.ts';
 import { NotPlayed, playSeed, type Script } from './script.ts';
 import { askedTwice, figureEight, forgottenVote } from './scripts.ts';
 import { runSeed } from './node-seeds.ts';
 import { isLong } from './seeds.ts';
 
-const found = (violations: Violation[], kinds: Violation['kind'][]): boolean =>
+const found = (violations: SimViolation[], kinds: SimViolation['kind'][]): boolean =>
   violations.some(({ kind }) => kinds.includes(kind));
 
 /**
  * Planted bugs that are found by random faults, as a real bug would be. The seed that last exposed each one is tried
  * first.
  */
-const DRAWN: [ReplicaMutation, 'flaky' | 'hostile', number, Violation['kind'][], number][] = [
+const DRAWN: [ReplicaMutation, 'flaky' | 'hostile', number, SimViolation['kind'][], number][] = [
   ['lost-watch-event', 'flaky', 3, ['watch'], 1],
   ['ack-before-sync', 'hostile', 20, ['consensus', 'lost', 'diverged'], 11],
 ];
@@ -40,7 +40,7 @@ for (const [mutation, profile, seedsMax, kinds, known] of isLong ? DRAWN : []) {
  * Planted bugs that random faults expose so rarely that a script triggers them. The cluster and the checkers are the
  * same.
  */
-const SCRIPTED: [ReplicaMutation, string, Script, Violation['kind'][]][] = [
+const SCRIPTED: [ReplicaMutation, string, Script, SimViolation['kind'][]][] = [
   ['vote-not-durable', 'a voter forgets its vote', forgottenVote, ['consensus']],
   ['commit-old-term-by-counting', 'Raft figure 8', figureEight, ['consensus']],
   ['no-dedup', 'a create is asked twice', askedTwice, ['doubled']],

@@ -1,7 +1,7 @@
 /** Helpers that run seeds with full nodes, for the test files that divide the seeds among them. */
 import type { TestFn } from 'ava';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
-import type { Profile } from '#src/lab/sim/faults.ts';
+import type { FaultProfile } from '#src/lab/sim/faults.ts';
 import { runSimulation, type SimResult } from '#src/lab/sim/run.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 
@@ -10,20 +10,20 @@ const nodesOf = (seed: number): number => (seed % 5 === 0 ? 5 : 3);
 
 export function runSeed(
   seed: number,
-  profile: Profile,
+  profile: FaultProfile,
   options: { mutations?: ReplicaMutation[]; writes?: number } = {},
 ): Promise<SimResult> {
   return runSimulation({ seed, profile, ...options, nodes: nodesOf(seed), settle: waitForPromisesToSettle });
 }
 
 /** Returns the command that reproduces a run. */
-export function replay({ seed }: SimResult, profile: Profile): string {
+export function replay({ seed }: SimResult, profile: FaultProfile): string {
   return `npm run -s kontiki -- sim --seed ${seed} --profile ${profile} --nodes ${nodesOf(seed)}`;
 }
 
 export function testSeeds(
   test: TestFn,
-  options: { profile: Profile; first: number; count: number; writes?: number },
+  options: { profile: FaultProfile; first: number; count: number; writes?: number },
 ): void {
   const { profile, first, count, writes = 200 } = options;
   const lot = 5;

@@ -3,14 +3,14 @@
  */
 import test from 'ava';
 
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createSimDisk, type SimDisk, type SimDiskOptions } from '#src/lab/sim/disk.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { runEvents, runFor, settle } from '#test/support/virtual.ts';
 
 test('a simulated clock that runs fast fires its timers early in world time, and on time by its own reading', async (t) => {
-  const world = createWorld();
+  const world = createSimWorld();
   const fast = world.clock({ driftPpm: 100_000 });
   const fired: number[] = [];
   fast.after(110, () => fired.push(world.nowMs()));
@@ -20,7 +20,7 @@ test('a simulated clock that runs fast fires its timers early in world time, and
 });
 
 test('simulated wall clocks can differ by node and jump without affecting monotonic time', (t) => {
-  const world = createWorld();
+  const world = createSimWorld();
   const right = world.clock();
   const wrong = world.clock({ wallOffsetMs: -60_000 });
   t.is(right.wallMs() - wrong.wallMs(), 60_000);
@@ -30,7 +30,7 @@ test('simulated wall clocks can differ by node and jump without affecting monoto
 });
 
 test('an endOfTurn callback runs before all other callbacks that are due', async (t) => {
-  const world = createWorld();
+  const world = createSimWorld();
   const clock = world.clock();
   const order: string[] = [];
   clock.after(0, () => {
@@ -44,7 +44,7 @@ test('an endOfTurn callback runs before all other callbacks that are due', async
 });
 
 test('a paused clock fires its timers in order after it resumes, and a revoked clock never fires them', async (t) => {
-  const world = createWorld();
+  const world = createSimWorld();
   const slow = world.clock();
   const dead = world.clock();
   const fired: string[] = [];
@@ -61,7 +61,7 @@ test('a paused clock fires its timers in order after it resumes, and a revoked c
 });
 
 test('a clock under simulated load delays all callbacks, keeps their order, and does not split an event-loop turn', async (t) => {
-  const world = createWorld();
+  const world = createSimWorld();
   const clock = world.clock();
   const seen: string[] = [];
   const note = (what: string): void => void seen.push(`${what} ${world.nowMs()}`);
@@ -80,7 +80,7 @@ test('a clock under simulated load delays all callbacks, keeps their order, and 
 });
 
 test('cancelled timers are not counted and do not advance virtual time', (t) => {
-  const world = createWorld();
+  const world = createSimWorld();
   world.after(50, () => undefined).cancel();
   t.is(world.size(), 0);
   t.false(world.runNext());
@@ -103,7 +103,7 @@ const pattern = (byte: number, length = 2048): Uint8Array => new Uint8Array(leng
  * '-' if the file is gone.
  */
 async function afterCrash(seed: number, kind: 'power' | 'process', options: { nameSynced: boolean }): Promise<string> {
-  const world = createWorld();
+  const world = createSimWorld();
   const base: SimDiskOptions = { clock: world.clock(), prng: createPrng(seed) };
   const disk = createSimDisk(base);
   const write = async (): Promise<void> => {
@@ -157,7 +157,7 @@ test('a simulated kill -9 keeps all data that was written to the kernel, even un
 test('after a failed sync on the simulated disk, a second sync succeeds without making the data durable', async (t) => {
   const seen = new Set<string>();
   for (let seed = 1; seed <= 20; seed += 1) {
-    const world = createWorld();
+    const world = createSimWorld();
     const base: SimDiskOptions = { clock: world.clock(), prng: createPrng(seed) };
     const disk = createSimDisk(base);
     const file = await settle(world, disk.open('f', { create: true }));
@@ -173,7 +173,7 @@ test('after a failed sync on the simulated disk, a second sync succeeds without 
 });
 
 test('a crashed simulated disk completes no pending call and does not affect the next incarnation', async (t) => {
-  const world = createWorld();
+  const world = createSimWorld();
   const base: SimDiskOptions = { clock: world.clock(), prng: createPrng(1) };
   const disk = createSimDisk(base);
   const file = await settle(world, disk.open('f', { create: true }));
@@ -188,7 +188,7 @@ test('a crashed simulated disk completes no pending call and does not affect the
 });
 
 test('the simulated log keeps the level, subsystem and fields of the lines of all scopes, in order', (t) => {
-  const log = createSimLog(createWorld().clock());
+  const log = createSimLog(createSimWorld().clock());
   log.scope('raft').info('one', { term: 1 });
   log.warn('two');
   t.like(log.lines, [

@@ -9,12 +9,12 @@ import { createSimLog } from '#src/lab/sim/log.ts';
 import type { Leftover } from '#src/node/stopped-node-data.ts';
 import { beginAnew, type Held, look, mostComplete } from '#src/node/recover.ts';
 import { CONSENSUS_DIRECTORY } from '#src/node/rebuild.ts';
-import { apiPort } from '#src/lab/sim/node.ts';
+import { simApiPort } from '#src/lab/sim/node.ts';
 import type { SimCluster } from '#src/lab/sim/cluster.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createSimDisk, type DiskMedium, type SimDisk } from '#src/lab/sim/disk.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
-import { createWorkload } from '#src/lab/sim/workload.ts';
+import { createClusterWorkload } from '#src/lab/sim/workload.ts';
 import { Stage } from '#test/cluster/stage.ts';
 import { settle } from '#test/support/virtual.ts';
 import { isLong } from './seeds.ts';
@@ -54,7 +54,7 @@ async function disaster(seed: number, nodes: number): Promise<{ stage: Stage; le
   const stage = new Stage({ seed, nodes });
   const { cluster } = stage;
   await cluster.up();
-  const workload = createWorkload(cluster, { writers: 4, readers: 0, watchers: 0, thinkMs: 20 });
+  const workload = createClusterWorkload(cluster, { writers: 4, readers: 0, watchers: 0, thinkMs: 20 });
   workload.start();
   const prng = createPrng(seed, 'disaster');
   const names = cluster.nodes.map(({ name }) => name);
@@ -126,7 +126,7 @@ for (const [seed, nodes] of isLong ? DISASTERS : DISASTERS.slice(0, 1)) {
     for (const name of [...lost, ...left]) if (name !== chosen) t.not(stage.status(name)?.clusterId, clusterId);
 
     // With empty disks, the old nodes can join the new cluster under their old names.
-    const server = `https://${cluster.node(chosen).host}:${apiPort}`;
+    const server = `https://${cluster.node(chosen).host}:${simApiPort}`;
     const token = await settle(world, readToken(cluster, 'n1'));
     for (const name of [...lost, ...left].filter((one) => one !== chosen)) {
       cluster.crash(name, 'power');

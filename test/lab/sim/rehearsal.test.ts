@@ -1,14 +1,14 @@
 /** Tests that a restore rehearsal passes for a working state, and names what is wrong with a broken one. */
 import test, { type ExecutionContext } from 'ava';
 import { readIdentity } from '#src/cluster/identity.ts';
-import { ApiClient } from '#src/lab/sim/api-client.ts';
+import { SimApiClient } from '#src/lab/sim/api-client.ts';
 import { applyAlone } from '#src/node/rebuild.ts';
 import { loadStoreFromBackup } from '#src/backups/read-store.ts';
 import type { Crypto } from '#src/base/ports/crypto.ts';
 import { createSimCluster } from '#src/lab/sim/cluster.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
-import { rehearse, type RehearsalResult } from '#src/lab/sim/rehearsal.ts';
+import { simulateRestore, type RehearsalResult } from '#src/lab/sim/rehearsal.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 import { isSealed } from '#src/server/registry/encryption/sealed-value.ts';
@@ -66,7 +66,7 @@ async function save(): Promise<Saved> {
   const cluster = createSimCluster({ seed: 77, nodes: 2, settle: waitForPromisesToSettle, sealing: SEALING });
   await cluster.up();
   for (const { engine } of cluster.nodes) engine.programs.set('setup', { runMs: 100, exitCode: 0 });
-  const client = new ApiClient(cluster, 'operator');
+  const client = new SimApiClient(cluster, 'operator');
   await settle(cluster.world, client.send('POST', '/api/v1/namespaces/default/secrets', SECRET));
   await settle(cluster.world, client.send('POST', PATH, DEPLOYMENT));
   await cluster.until(() => false, 15_000);
@@ -90,7 +90,7 @@ async function play(change: (store: KeyValueStore, of: Saved['header']) => void)
   const given = { ...header };
   change(store, given);
   const options = { store, header: given, crypto: { ...made, ...SEALING }, settle: waitForPromisesToSettle };
-  return await rehearse(isLong ? options : { ...options, patience: { workMs: 20_000, stillMs: 60_000 } });
+  return await simulateRestore(isLong ? options : { ...options, patience: { workMs: 20_000, stillMs: 60_000 } });
 }
 
 const failedIn = (t: ExecutionContext, { checks }: RehearsalResult): string => {

@@ -2,12 +2,17 @@
  * Support for fault scripts, which inject exactly the faults that one planted bug needs to appear. They use the same
  * cluster and checkers as seeded runs.
  */
-import { ApiClient, configMapsPath, revisionOf, type TokenObject } from '#src/lab/sim/api-client.ts';
-import { describeNodes, type SimNode } from '#src/lab/sim/node.ts';
+import { configMapRevisionOf, configMapsPath, SimApiClient, type WorkloadConfigMap } from '#src/lab/sim/api-client.ts';
+import { describeSimNodes, type SimNode } from '#src/lab/sim/node.ts';
 import { createSimCluster, type SimCluster } from '#src/lab/sim/cluster.ts';
 import type { SimDisk } from '#src/lab/sim/disk.ts';
-import { checkHistory, type ReadOperation, type Violation, type WriteOperation } from '#src/lab/sim/history.ts';
-import { finalsOf } from '#src/lab/sim/run.ts';
+import {
+  checkClientHistory,
+  type ReadOperation,
+  type SimViolation,
+  type WriteOperation,
+} from '#src/lab/sim/history.ts';
+import { readFinalNodeStates } from '#src/lab/sim/run.ts';
 import type { Replica, ReplicaMutation, ReplicaSettings } from '#src/consensus/replica/replica.ts';
 import { waitForPromisesToSettle } from '#src/cli/sim/event-loop.ts';
 
@@ -58,7 +63,7 @@ export class Stage {
 
   async until(holds: () => boolean, withinMs = 10_000): Promise<void> {
     if (!(await this.cluster.until(holds, withinMs)))
-      throw new NotPlayed(`not within ${withinMs} ms: ${holds.toString()}\n${describeNodes(this.cluster.nodes)}`);
+      throw new NotPlayed(`not within ${withinMs} ms: ${holds.toString()}\n${describeSimNodes(this.cluster.nodes)}`);
   }
 
   async pass(ms: number): Promise<void> {
@@ -74,15 +79,15 @@ export class Stage {
     this.cluster.network.healAll();
   }
 
-  client(node: string): ApiClient {
+  client(node: string): SimApiClient {
     this.#clients += 1;
-    const client = new ApiClient(this.cluster, `script${this.#clients}`);
+    const client = new SimApiClient(this.cluster, `script${this.#clients}`);
     client.stayWith(node, 20_000);
     return client;
   }
 
   /** Creates one object. The operation is complete when the response has arrived. */
-  create(client: ApiClient, key: string, token = `token-${key}`): { write: WriteOperation; done: () => boolean } {
+  create(client: SimApiClient, key: string, token = `token-${key}`): { write: WriteOperation; done: () => boolean } {
     const write: WriteOperation = {
       type: 'write',
       client: client.name,
@@ -101,7 +106,7 @@ export class Stage {
       answered = true;
       write.outcome = outcome;
       if (outcome !== 'unknown') write.completedMs = this.cluster.world.nowMs();
-      if (outcome === 'ok') write.revision = revisionOf(body);
+      if (outcome === 'ok') write.revision = configMapRevisionOf(body);
     });
     return { write, done: () => answered };
   }
@@ -111,8 +116,8 @@ export class Stage {
     const invokedMs = this.cluster.world.nowMs();
     const found = await this.settle(client.send('GET', `${configMapsPath}/${key}`));
     const completedMs = this.cluster.world.nowMs();
-    const revision = revisionOf(found.body);
-    const { token } = (found.body as TokenObject).data ?? {};
+    const revision = configMapRevisionOf(found.body);
+    const { token } = (found.body as WorkloadConfigMap).data ?? {};
     this.#reads.push({ type: 'read', client: client.name, key, invokedMs, completedMs, revision, token });
     await this.settle(client.send('DELETE', `${configMapsPath}/${key}`));
   }
@@ -132,11 +137,11 @@ export class Stage {
     }
   }
 
-  judge(): Violation[] {
+  judge(): SimViolation[] {
     const { cluster, writes } = this;
     return [
       ...cluster.violations,
-      ...checkHistory({ writes, reads: this.#reads, watches: [], finals: finalsOf(cluster) }),
+      ...checkClientHistory({ writes, reads: this.#reads, watches: [], finals: readFinalNodeStates(cluster) }),
     ];
   }
 }
@@ -151,7 +156,7 @@ export async function playSeed(
   script: Script,
   seed: number,
   mutations: ReplicaMutation[],
-): Promise<Violation[] | NotPlayed> {
+): Promise<SimViolation[] | NotPlayed> {
   const { replica } = script;
   const cluster = createSimCluster({
     seed,

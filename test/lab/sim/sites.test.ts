@@ -4,8 +4,8 @@ import test from 'ava';
 import { loadExperimentFile } from '#src/cli/lab/file.ts';
 import { ExperimentRunner } from '#src/cli/lab/player.ts';
 import { runAsyncSimulation } from '#src/cli/sim/event-loop.ts';
-import { FOUND_AS, SITE_MISTAKES, type SiteMistake } from '#src/lab/sim/sites/mistakes.ts';
-import { runSites, SitesRun } from '#src/lab/sim/sites/run.ts';
+import { PLANTED_SITE_BUGS, type PlantedSiteBug, SITE_BUG_VIOLATION_KINDS } from '#src/lab/sim/sites/mistakes.ts';
+import { runSitesSimulation, SitesRun } from '#src/lab/sim/sites/run.ts';
 import { definitions } from '#test/scripts/federation/definitions.ts';
 import { isLong, seedsOf } from './seeds.ts';
 
@@ -21,9 +21,9 @@ test.serial(
       const { violations, story, edits } = run.result();
       t.deepEqual(violations, [], story.join('\n'));
       t.true(edits > 0);
-      for (const mistake of Object.keys(SITE_MISTAKES) as SiteMistake[]) {
+      for (const mistake of Object.keys(PLANTED_SITE_BUGS) as PlantedSiteBug[]) {
         const kinds = (await run.violationsOf(mistake)).map(({ kind }) => kind);
-        t.true(kinds.includes(FOUND_AS[mistake]), `${mistake}\n${story.join('\n')}`);
+        t.true(kinds.includes(SITE_BUG_VIOLATION_KINDS[mistake]), `${mistake}\n${story.join('\n')}`);
       }
     });
   },
@@ -34,7 +34,7 @@ if (isLong) {
     for (let seed = 1; seed <= seedsOf(0.1); seed += 1) {
       const profile = seed % 2 === 0 ? 'flaky' : 'hostile';
       const { violations, story } = await runAsyncSimulation((settle) =>
-        runSites({ seed, profile, federationKinds, settle }),
+        runSitesSimulation({ seed, profile, federationKinds, settle }),
       );
       const again = `npm run -s kontiki -- sim --tier federation --seed ${seed} --profile ${profile}`;
       t.deepEqual(violations, [], `${again}\n${story.join('\n')}`);

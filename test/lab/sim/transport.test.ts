@@ -1,7 +1,7 @@
 /** Tests of the simulated network beyond the transport contract: partitions, crashes, and which side notices them. */
 import test from 'ava';
 import type { TransportLink } from '#src/base/ports/transport.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createSimNetwork } from '#src/lab/sim/transport.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
@@ -10,7 +10,7 @@ import { runFor, settle } from '#test/support/virtual.ts';
 const address = '10.0.0.1:7443';
 
 async function twoNodes() {
-  const world = createWorld();
+  const world = createSimWorld();
   const network = createSimNetwork({ world, prng: createPrng(1) });
   const clocks = { a: world.clock(), b: world.clock() };
   const ports = { a: network.of('a', clocks.a, '10.0.0.1'), b: network.of('b', clocks.b, '10.0.0.2') };

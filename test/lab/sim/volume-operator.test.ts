@@ -1,7 +1,7 @@
 /** Seeded tests of a replicated volume, with an operator's actions injected as faults. */
 import test from 'ava';
 
-import { OPERATOR_ACTIONS, runOperator, type OperatorAction } from '#src/lab/sim/volumes/operator.ts';
+import { OPERATOR_ACTIONS, runVolumeOperatorSim, type OperatorAction } from '#src/lab/sim/volumes/operator.ts';
 import { RECORD_MUTATIONS, type RecordMutation } from '#src/volumes/replication/safeguards.ts';
 import { seedsOf } from './seeds.ts';
 
@@ -11,7 +11,7 @@ test("under any operator actions, flushed data stays in use or is set aside, and
   const seen = new Set<string>();
   let setAside = 0;
   for (let seed = 1; seed <= seedsOf(25); seed += 1) {
-    const result = await runOperator({ seed, faultsMs: FAULTS_MS });
+    const result = await runVolumeOperatorSim({ seed, faultsMs: FAULTS_MS });
     t.deepEqual(result.violations, [], `seed ${seed}`);
     setAside += result.setAside;
     for (const kind of Object.keys(result.actions)) seen.add(kind);
@@ -34,8 +34,8 @@ for (const mutation of RECORD_MUTATIONS)
   test(`the volume operator simulation finds the planted bug ${mutation}`, async (t) => {
     const run = { faultsMs: FAULTS_MS, actions: SHOWN_BY[mutation] };
     for (let seed = 1; seed <= SEEDS_MAX; seed += 1) {
-      if ((await runOperator({ seed, ...run, mutation })).violations.length === 0) continue;
-      t.deepEqual((await runOperator({ seed, ...run })).violations, [], `seed ${seed} without the mistake`);
+      if ((await runVolumeOperatorSim({ seed, ...run, mutation })).violations.length === 0) continue;
+      t.deepEqual((await runVolumeOperatorSim({ seed, ...run })).violations, [], `seed ${seed} without the mistake`);
       return;
     }
     t.fail(`not in ${SEEDS_MAX} runs`);

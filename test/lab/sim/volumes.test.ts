@@ -1,7 +1,7 @@
 /** Seeded tests of a replicated volume: one writer, its volume copies, and every fault that can affect them. */
 import test from 'ava';
 
-import { runVolume, VOLUME_FAULTS, type VolumeFault } from '#src/lab/sim/volumes/run.ts';
+import { runVolumeSimulation, VOLUME_FAULTS, type VolumeFault } from '#src/lab/sim/volumes/run.ts';
 import { VOLUME_MUTATIONS, type VolumeMutation } from '#src/volumes/replication/safeguards.ts';
 import { seedsOf } from './seeds.ts';
 
@@ -10,7 +10,7 @@ test('under random faults a replicated volume keeps flushed data, returns no sta
   let flushes = 0;
   let cuts = 0;
   for (let seed = 1; seed <= seedsOf(3); seed += 1) {
-    const result = await runVolume({ seed, faultsMs: 60_000 });
+    const result = await runVolumeSimulation({ seed, faultsMs: 60_000 });
     t.deepEqual(result.violations, [], `seed ${seed}`);
     t.true(
       result.acknowledged + result.reads > 20,
@@ -56,7 +56,7 @@ for (const mutation of VOLUME_MUTATIONS)
     const [from, ...faults] = SHOWN_BY[mutation];
     const run = { faultsMs: 60_000, mutation, faults, cuts: mutation.startsWith('cut-') };
     for (let seed = from; seed < from + SEEDS_MAX; seed += 1)
-      if ((await runVolume({ seed, ...run })).violations.length > 0) {
+      if ((await runVolumeSimulation({ seed, ...run })).violations.length > 0) {
         t.log(`seed ${seed}`);
         t.pass();
         return;

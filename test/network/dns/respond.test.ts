@@ -9,7 +9,7 @@ import { createSimDatagramNet, createSimDatagrams } from '#src/lab/sim/datagrams
 import { createSimLog } from '#src/lab/sim/log.ts';
 import { createForwarder } from '#src/network/dns/forward.ts';
 import { createResponder, type DnsSurroundings, type Responder } from '#src/network/dns/respond.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
 import { pod, service, slice, viewFrom } from './objects.ts';
@@ -41,7 +41,7 @@ interface Stage {
 }
 
 async function stage(resolver: Resolver, surroundings: Partial<DnsSurroundings> = {}): Promise<Stage> {
-  const world = createWorld();
+  const world = createSimWorld();
   const clock = world.clock();
   const net = createSimDatagramNet();
   const log = createSimLog(clock);
@@ -298,7 +298,7 @@ test('a forwarding loop through an upstream resolver is detected at once and rep
 });
 
 test('a forwarded name whose randomized case happens to be all lower case is not mistaken for a loop when another client queries it', async (t) => {
-  const world = createWorld();
+  const world = createSimWorld();
   const clock = world.clock();
   const forwarder = createForwarder({
     datagrams: createSimDatagrams(createSimDatagramNet(), { clock, address: '10.65.0.10' }),
@@ -313,7 +313,7 @@ test('a forwarded name whose randomized case happens to be all lower case is not
 });
 
 test('the randomized case of an upstream query does not appear in the answer to the client', async (t) => {
-  const world = createWorld();
+  const world = createSimWorld();
   const clock = world.clock();
   const net = createSimDatagramNet();
   await createSimDatagrams(net, { clock, address: RESOLVER.host }).serve({
@@ -338,7 +338,7 @@ test('the randomized case of an upstream query does not appear in the answer to 
 });
 
 test('an upstream resolver that fails for one name is still queried first for the next name', async (t) => {
-  const world = createWorld();
+  const world = createSimWorld();
   const clock = world.clock();
   const net = createSimDatagramNet();
   const asked: string[] = [];

@@ -6,7 +6,7 @@ import test from 'ava';
 import type { KubeObject } from '#src/api/object.ts';
 import type { Pod } from '#src/api/objects/pod.ts';
 import { FIRST_KEY } from '#src/base/store/view.ts';
-import type { Incarnation } from '#src/lab/sim/node.ts';
+import type { SimNodeProcess } from '#src/lab/sim/node.ts';
 import type { ProcessMode } from '#src/node/config.ts';
 import { MISSED_REPORTS_MAX, RETRY_MS } from '#src/node/controller-process/link.ts';
 import { LARGE, modeOf, SMALL_FOR_MS } from '#src/node/controller-process/placement.ts';
@@ -36,7 +36,7 @@ class Cluster {
     return this.stage.leader!.name;
   }
 
-  get leader(): Incarnation {
+  get leader(): SimNodeProcess {
     return this.stage.cluster.node(this.name).process!;
   }
 

@@ -3,7 +3,7 @@
  * with a delay.
  */
 import type { HelperProcesses } from '#src/base/ports/companions.ts';
-import type { NodeClock, World } from '#src/lab/sim/clock.ts';
+import type { NodeClock, SimWorld } from '#src/lab/sim/clock.ts';
 import type { SimClusterOptions } from '#src/lab/sim/cluster.ts';
 import type { ToProcess } from '#src/node/controller-process/messages.ts';
 import { createControllerProcess } from '#src/node/controller-process/process.ts';
@@ -18,7 +18,7 @@ export interface SimulatedProcess {
   kill(): void;
 }
 
-export function simulatedProcesses(world: () => World): {
+export function simulatedProcesses(world: () => SimWorld): {
   started: SimulatedProcess[];
   companionsOf: NonNullable<SimClusterOptions['companionsOf']>;
 } {

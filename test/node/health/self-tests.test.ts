@@ -3,7 +3,7 @@ import test from 'ava';
 import { createProblems } from '#src/base/problems.ts';
 import type { NetworkCheckResult } from '#src/base/ports/dataplane.ts';
 import type { Log } from '#src/base/ports/log.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createSelfTests, unlessPassed } from '#src/node/health/self-tests.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { runFor } from '#test/support/virtual.ts';
@@ -15,7 +15,7 @@ for (const [title, run, endMs] of [
   ['tests that hang', () => new Promise<never>(() => undefined), WAIT_MS],
 ] as const)
   test(`${title}: the requested self-test run ends after ${endMs} ms and leaves no timer`, async (t) => {
-    const world = createWorld();
+    const world = createSimWorld();
     const clock = world.clock();
     const log = { problems: createProblems(clock) } as Log;
     const tests = createSelfTests({ clock, log, probes: [{ tests: {}, run }] });
@@ -31,7 +31,7 @@ for (const [title, run, endMs] of [
   });
 
 test('a costly self-test waits for earlier tests to pass, is retried while it fails, and after passing runs only on request', async (t) => {
-  const world = createWorld();
+  const world = createSimWorld();
   const clock = world.clock();
   const kind = { part: 'test', effect: '' };
   const results: Record<string, NetworkCheckResult['result']> = { first: 'failed', costly: 'failed' };

@@ -3,7 +3,7 @@ import test from 'ava';
 import { openTexts } from '#src/page/laboratory/opened.ts';
 import { firstStep, statesAt, stepBy, walkOf } from '#src/page/laboratory/walk.ts';
 import type { Outcome } from '#src/lab/experiment.ts';
-import type { MemberState, RunTrace } from '#src/lab/trace.ts';
+import type { RunTrace, TracedMemberState } from '#src/lab/trace.ts';
 
 const outcome = (seed: number, failoverMs: number): Outcome => ({
   variant: 'today',
@@ -87,7 +87,7 @@ for (const [title, value, says] of wrong)
     t.throws(() => openTexts([{ name: 'x.json', text: JSON.stringify(value) ?? '{' }]), { message: says });
   });
 
-const state = (role: string): MemberState => ({
+const state = (role: string): TracedMemberState => ({
   role,
   term: 1,
   leader: undefined,

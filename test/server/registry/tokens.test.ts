@@ -8,7 +8,7 @@ import { decodeJwt } from '#src/server/registry/tokens/jwt.ts';
 import { ISSUER, jsonWebKeys } from '#src/server/registry/tokens/tokens.ts';
 import type { TokenRequestObject } from '#src/server/registry/tokens/token-request.ts';
 import { VERIFIED_TOKENS_MAX } from '#src/server/registry/tokens/token-judge.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { ADMIN, apiFixture, type ApiFixture } from '#test/support/api-fixture.ts';
@@ -332,7 +332,7 @@ test('the audit annotations record the id of an issued token', async (t) => {
 });
 
 test('after a signing key rotation, old tokens stay valid until they expire or the old key is retired', async (t) => {
-  const crypto = createSimCrypto({ clock: createWorld().clock(), prng: createPrng(5) });
+  const crypto = createSimCrypto({ clock: createSimWorld().clock(), prng: createPrng(5) });
   const seal = async (trust: TrustBundle): Promise<string> =>
     encodeHex(await encryptTrustWithKey(crypto, new Uint8Array(32), trust));
   const first = await createTrust(crypto);

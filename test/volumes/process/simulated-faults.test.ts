@@ -4,19 +4,28 @@
  */
 import test from 'ava';
 import { createSimHost } from '#src/cli/sim/event-loop.ts';
-import { ACT, create, deleteClaim, takeSnapshot } from '#src/lab/sim/volumes/process/actions.ts';
-import { refused } from '#src/lab/sim/volumes/process/bad-requests.ts';
-import { copyFolder, settle, until } from '#src/lab/sim/volumes/process/checks.ts';
-import type { Claim, Sim } from '#src/lab/sim/volumes/process/claim.ts';
-import { SimCluster } from '#src/lab/sim/volumes/process/cluster.ts';
-import { PAGE_BYTES } from '#src/lab/sim/volumes/process/files.ts';
-import { pagesOf, valueIn } from '#src/lab/sim/volumes/process/ledger.ts';
-import type { SimNode } from '#src/lab/sim/volumes/process/node.ts';
-import { REGION_PAGES } from '#src/lab/sim/volumes/process/pod.ts';
-import type { ProcessSetup } from '#src/lab/sim/volumes/process/setup.ts';
-import { damageHead, discardAll, runOn } from '#src/lab/sim/volumes/process/stories.ts';
+import {
+  createSimClaim,
+  deleteSimClaim,
+  takeSimClaimSnapshot,
+  VOLUME_ACTION_HANDLERS,
+} from '#src/lab/sim/volumes/process/actions.ts';
+import { expectRejection } from '#src/lab/sim/volumes/process/bad-requests.ts';
+import {
+  settleAndCheckVolumes,
+  simCopyFolderPath,
+  waitUntilNothingLacks,
+} from '#src/lab/sim/volumes/process/checks.ts';
+import type { SimVolumeClaim, VolumeProcessSim } from '#src/lab/sim/volumes/process/claim.ts';
+import { VolumeProcessCluster } from '#src/lab/sim/volumes/process/cluster.ts';
+import { SIM_DISK_PAGE_BYTES } from '#src/lab/sim/volumes/process/files.ts';
+import { buildNumberedPages, writeNumberInPage } from '#src/lab/sim/volumes/process/ledger.ts';
+import type { SimVolumeMachine } from '#src/lab/sim/volumes/process/node.ts';
+import { PAGES_PER_REGION } from '#src/lab/sim/volumes/process/pod.ts';
+import type { VolumeProcessSetup } from '#src/lab/sim/volumes/process/setup.ts';
+import { damageCopyHead, discardSetAsideCopies, moveSimPodTo } from '#src/lab/sim/volumes/process/stories.ts';
 
-const SETUP: ProcessSetup = {
+const SETUP: VolumeProcessSetup = {
   kind: 'process',
   seed: 1,
   nodes: 2,
@@ -30,11 +39,11 @@ const SETUP: ProcessSetup = {
 };
 
 interface Scene {
-  sim: Sim;
-  claim: Claim;
+  sim: VolumeProcessSim;
+  claim: SimVolumeClaim;
   /** The two nodes that have a copy of the volume. The Pod runs on n1. */
-  n1: SimNode;
-  n2: SimNode;
+  n1: SimVolumeMachine;
+  n2: SimVolumeMachine;
 }
 
 /** Defines a test whose scenario begins with an idle Pod. After the scenario, the system must recover completely. */
@@ -42,16 +51,16 @@ function story(title: string, play: (scene: Scene) => Promise<void>, agents = 0)
   test.serial(title, async (t) => {
     const host = createSimHost();
     t.teardown(() => host.close());
-    const sim = new SimCluster<Claim>(host, { ...SETUP, agents });
+    const sim = new VolumeProcessCluster<SimVolumeClaim>(host, { ...SETUP, agents });
     const run = async (): Promise<void> => {
-      const claim = await create(sim);
-      const [n1, n2] = sim.nodes as [SimNode, SimNode];
-      await runOn(sim, claim, n1);
-      await settle(sim);
+      const claim = await createSimClaim(sim);
+      const [n1, n2] = sim.nodes as [SimVolumeMachine, SimVolumeMachine];
+      await moveSimPodTo(sim, claim, n1);
+      await settleAndCheckVolumes(sim);
       await sim.sleep(15_000);
       sim.isCalm = false;
       await play({ sim, claim, n1, n2 });
-      await settle(sim);
+      await settleAndCheckVolumes(sim);
     };
     await sim.play(() => sim.settled('the story', sim.sleep(0).then(run), 3_600_000));
     t.deepEqual(sim.violations, []);
@@ -59,16 +68,16 @@ function story(title: string, play: (scene: Scene) => Promise<void>, agents = 0)
 }
 
 /** Resolves as soon as `holds` returns true. It checks every 0.1 ms of simulated time. */
-async function moment(sim: Sim, holds: () => boolean): Promise<void> {
+async function moment(sim: VolumeProcessSim, holds: () => boolean): Promise<void> {
   while (!holds()) await sim.sleep(0.1);
 }
 
-function reboot(node: SimNode): void {
+function reboot(node: SimVolumeMachine): void {
   node.losePower(1);
   node.start();
 }
 
-function upgrade(node: SimNode): void {
+function upgrade(node: SimVolumeMachine): void {
   node.stop();
   node.release += 1;
   node.start();
@@ -82,8 +91,8 @@ story('a flush covers a discard that waits for an earlier write', async ({ sim, 
 
 for (const call of ['read', 'write'] as const)
   story(`a failed ${call} of the checksums does not end the process`, async ({ sim, claim, n2 }) => {
-    for (const page of [1, REGION_PAGES + 1]) await claim.pod!.write(page, 1, sim.next());
-    await runOn(sim, claim, undefined);
+    for (const page of [1, PAGES_PER_REGION + 1]) await claim.pod!.write(page, 1, sim.next());
+    await moveSimPodTo(sim, claim, undefined);
     n2.disk.failing = { call, chance: 1 };
     await sim.sleep(20_000);
     n2.disk.failing = undefined;
@@ -110,16 +119,16 @@ story('the copies outlive the first power cut of all machines', async ({ sim }) 
 story('a volume that was unstaged is not mounted again after a power cut', async ({ sim, claim, n1 }) => {
   // The next process syncs the folder, which makes the list that includes this volume durable.
   n1.killProcess();
-  await settle(sim);
+  await settleAndCheckVolumes(sim);
   sim.isCalm = false;
-  await runOn(sim, claim, undefined);
+  await moveSimPodTo(sim, claim, undefined);
   reboot(n1);
   await sim.sleep(5000);
   sim.expectEqual('the mounts', [...n1.kernel.mounts.keys()], []);
 });
 
 story('a volume that was lent to a process is released after its crash', async ({ sim, claim, n1 }) => {
-  await runOn(sim, claim, undefined);
+  await moveSimPodTo(sim, claim, undefined);
   n1.process!.volumes.lend(claim.id, () => new Promise(() => undefined)).catch(() => undefined);
   await sim.sleep(1000);
   n1.killProcess();
@@ -128,17 +137,17 @@ story('a volume that was lent to a process is released after its crash', async (
 story(
   'a server repairs its copy of an unused volume from the one on an agent',
   async ({ sim, claim, n1, n2 }) => {
-    await runOn(sim, claim, n2);
+    await moveSimPodTo(sim, claim, n2);
     sim.cutOff.links.add(n1.name);
-    await runOn(sim, claim, n2);
-    await runOn(sim, claim, undefined);
+    await moveSimPodTo(sim, claim, n2);
+    await moveSimPodTo(sim, claim, undefined);
     sim.cutOff.links.clear();
   },
   1,
 );
 
 story('a volume that is staged while a successor starts is not lost in the handover', async ({ sim, claim, n1 }) => {
-  await runOn(sim, claim, undefined);
+  await moveSimPodTo(sim, claim, undefined);
   claim.isKubeletAway = true;
   upgrade(n1);
   await sim.sleep(40);
@@ -164,8 +173,8 @@ story('a volume that a successor cannot claim is mounted anew', async ({ sim, cl
 });
 
 story('a snapshot that is taken again after a crash has one content', async ({ sim, claim, n1, n2 }) => {
-  const taking = takeSnapshot(sim, claim, false);
-  const cuts = `${copyFolder(claim.id)}/cuts`;
+  const taking = takeSimClaimSnapshot(sim, claim, false);
+  const cuts = `${simCopyFolderPath(claim.id)}/cuts`;
   await moment(sim, () => n2.disk.namesIn(cuts).some((mark) => n2.disk.fileAt(`${cuts}/${mark}/head`)));
   n1.killProcess();
   await taking;
@@ -179,15 +188,19 @@ story('a second attempt to fill a volume does not clear what the first has finis
         volume,
         (async function* () {
           await sim.sleep(2000);
-          yield { offset: PAGE_BYTES, bytes: pagesOf(1, 1, value) };
+          yield { offset: SIM_DISK_PAGE_BYTES, bytes: buildNumberedPages(1, 1, value) };
         })(),
       ),
     );
   const first = fill(7);
   await sim.sleep(1000);
-  await refused(sim, 'the second attempt', 'VOLUME_FILLED', fill(8));
+  await expectRejection(sim, 'the second attempt', 'VOLUME_FILLED', fill(8));
   await first;
-  sim.expectEqual('the content', valueIn(1, n1.disk.fileAt(`${copyFolder('filled')}/data`)!.pages.get(1)), 7);
+  sim.expectEqual(
+    'the content',
+    writeNumberInPage(1, n1.disk.fileAt(`${simCopyFolderPath('filled')}/data`)!.pages.get(1)),
+    7,
+  );
 });
 
 story('the snapshot for a clone that is not being filled is deleted', async ({ claim, n1 }) => {
@@ -200,24 +213,24 @@ story('a snapshot is deleted through a process that has not heard of it yet', as
 });
 
 story('the scrub reads each of two regions', async ({ sim, claim, n2 }) => {
-  for (const page of [1, REGION_PAGES + 1]) await claim.pod!.write(page, 1, sim.next());
-  await runOn(sim, claim, undefined);
+  for (const page of [1, PAGES_PER_REGION + 1]) await claim.pod!.write(page, 1, sim.next());
+  await moveSimPodTo(sim, claim, undefined);
   // The next writer settles both regions, which then get their checksums.
-  await takeSnapshot(sim, claim, false);
+  await takeSimClaimSnapshot(sim, claim, false);
   await sim.sleep(25_000);
-  const file = n2.disk.fileAt(`${copyFolder(claim.id)}/data`)!;
+  const file = n2.disk.fileAt(`${simCopyFolderPath(claim.id)}/data`)!;
   const offsets = new Set<number>();
   const read = file.read.bind(file);
   file.read = (into, at) => {
     offsets.add(at);
     return read(into, at);
   };
-  await until(sim, () => (offsets.size < 2 ? 'a region is not read' : undefined), 400_000);
+  await waitUntilNothingLacks(sim, () => (offsets.size < 2 ? 'a region is not read' : undefined), 400_000);
 });
 
 story('a volume that was deleted just before a recovery of the cluster does not come back', async ({ sim, claim }) => {
-  await create(sim);
-  await deleteClaim(sim, claim);
+  await createSimClaim(sim);
+  await deleteSimClaim(sim, claim);
   await sim.sleep(3000);
   sim.restore(sim.backup());
   await sim.sleep(90_000);
@@ -225,11 +238,11 @@ story('a volume that was deleted just before a recovery of the cluster does not 
 });
 
 story('a copy that was discarded does not come back after a power cut', async ({ sim, claim }) => {
-  await damageHead(sim, claim);
-  await discardAll(sim, claim);
+  await damageCopyHead(sim, claim);
+  await discardSetAsideCopies(sim, claim);
   sim.isCalm = false;
   sim.nodes.forEach(reboot);
-  await settle(sim);
+  await settleAndCheckVolumes(sim);
   sim.expectEqual('what is set aside', sim.view(claim.id)!.setAside, undefined);
 });
 
@@ -239,7 +252,7 @@ story(
     const fenced = claim.pod!;
     await fenced.act(true);
     void fenced.burst();
-    await ACT['fence-pod'](sim, claim);
+    await VOLUME_ACTION_HANDLERS['fence-pod'](sim, claim);
     while (claim.pod === undefined) await sim.sleep(100);
     sim.expect(fenced.hasCrashed && fenced.isReplaced, 'the old Pod still has its volume');
     await fenced.act(true);

@@ -4,7 +4,7 @@
  */
 import type { KubeObject } from '#src/api/object.ts';
 import { Fault } from '#src/base/fault.ts';
-import type { Change, Time } from '#src/lab/controllers/stage.ts';
+import type { StageClock, StageWatchEvent } from '#src/lab/controllers/stage.ts';
 import {
   type ApiConnection,
   type LabObjectList,
@@ -34,19 +34,19 @@ interface Definition {
 export class ClusterObjectCache {
   /** The cached objects, keyed by API path. */
   readonly objects = new Map<string, KubeObject>();
-  readonly listeners = new Set<(change: Change) => void>();
+  readonly listeners = new Set<(change: StageWatchEvent) => void>();
   /** The revision of the last change that was reported. */
   revision = 0;
   readonly #api: ApiConnection;
-  readonly #time: Time;
+  readonly #time: StageClock;
   readonly #failed: (error: unknown) => void;
   /** The abort controller for each custom resource's watch, keyed by the name of its CustomResourceDefinition. */
   readonly #custom = new Map<string, AbortController>();
   readonly #closed = new AbortController();
   /** Changes that have not been reported yet, sorted by revision. */
-  readonly #waiting: { revision: number; path: string; change: Change }[] = [];
+  readonly #waiting: { revision: number; path: string; change: StageWatchEvent }[] = [];
 
-  constructor(api: ApiConnection, time: Time, failed: (error: unknown) => void) {
+  constructor(api: ApiConnection, time: StageClock, failed: (error: unknown) => void) {
     this.#api = api;
     this.#time = time;
     this.#failed = failed;
@@ -102,7 +102,7 @@ export class ClusterObjectCache {
     }
   }
 
-  #arrived(revision: number, path: string, change: Change): void {
+  #arrived(revision: number, path: string, change: StageWatchEvent): void {
     const at = this.#waiting.findLastIndex((one) => one.revision < revision) + 1;
     this.#waiting.splice(at, 0, { revision, path, change });
     this.#report(0);
@@ -127,7 +127,7 @@ export class ClusterObjectCache {
     }
   }
 
-  #defined({ type, object }: Change): void {
+  #defined({ type, object }: StageWatchEvent): void {
     const { name = '', resourceVersion = '' } = object.metadata ?? {};
     if (type === 'DELETED') this.#custom.get(name)?.abort();
     if (type !== 'ADDED') return;

@@ -5,7 +5,7 @@ import type { KubeObject } from '#src/api/object.ts';
 import { Fault } from '#src/base/fault.ts';
 import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import type { ControllerSpec } from '#src/lab/controllers/experiment.ts';
-import type { Gate, Instance, Time } from '#src/lab/controllers/stage.ts';
+import type { ControllerInstance, ControllerRequestGate, StageClock } from '#src/lab/controllers/stage.ts';
 import { ControllerCommandProcess } from './command.ts';
 import { DeploymentPod, INSTANCE_LABEL } from './deployment-pod.ts';
 import type { ControllerProgram } from './program.ts';
@@ -44,7 +44,7 @@ export interface ControllerInstancesSetup {
   manifests: readonly KubeObject[];
   cluster: LabClusterConnection;
   certificate: ProxyCertificate;
-  time: Time;
+  time: StageClock;
   pids: Set<number>;
   /** The cluster's directory, where the kubeconfigs are written. */
   data: string;
@@ -59,7 +59,7 @@ let count = 0;
 
 export class ControllerInstances {
   readonly #setup: ControllerInstancesSetup;
-  readonly #running = new Set<Instance>();
+  readonly #running = new Set<ControllerInstance>();
   #isOver = false;
 
   constructor(setup: ControllerInstancesSetup) {
@@ -67,7 +67,7 @@ export class ControllerInstances {
   }
 
   /** Starts a controller instance. Faults: LAB_CONTROLLER if the instance sends no request. */
-  async start(gate: Gate): Promise<Instance> {
+  async start(gate: ControllerRequestGate): Promise<ControllerInstance> {
     const { controller, cluster, certificate, time } = this.#setup;
     const token = randomUUID();
     const proxy = new ApiProxy({
@@ -153,7 +153,7 @@ export const isControllerInstancePod = ({ metadata }: KubeObject): boolean =>
   metadata?.labels?.[INSTANCE_LABEL] !== undefined;
 
 /** Wraps a gate so that no faults are injected at watch events of the instances' own Pods. */
-function withoutOwnPods(gate: Gate): Gate {
+function withoutOwnPods(gate: ControllerRequestGate): ControllerRequestGate {
   return {
     write: (request) => gate.write(request),
     read: () => gate.read(),

@@ -5,7 +5,7 @@
  */
 import { existsSync, readFileSync } from 'node:fs';
 import type { ControllerExperiment } from '#src/lab/controllers/experiment.ts';
-import type { Target } from '#src/lab/controllers/stage.ts';
+import type { ControllerLabTarget } from '#src/lab/controllers/stage.ts';
 import { laneDirectory } from '../local-cluster.ts';
 import type { InitialClusterState } from './first-states.ts';
 import { createLane, type LaneOptions, type ParallelRunLane } from './real-controller.ts';
@@ -22,7 +22,7 @@ const PORT_TAKEN = /address already in use|addrinuse/i;
 export function createRealControllerTarget(
   experiment: ControllerExperiment,
   { lanes: count = 1, ...options }: LaneOptions & { lanes?: number },
-): Target & { close(): Promise<void> } {
+): ControllerLabTarget & { close(): Promise<void> } {
   let standard: InitialClusterState | undefined;
   const all = Array.from({ length: count }, (_, index) => {
     const own = { data: laneDirectory(options.data, index), port: index === 0 ? options.port : 0 };

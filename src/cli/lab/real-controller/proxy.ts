@@ -1,5 +1,5 @@
 /**
- * The API server as one controller instance sees it: an HTTPS proxy that lets the experiment's `Gate` decide about each
+ * The API server as one controller instance sees it: an HTTPS proxy that lets the experiment's `ControllerRequestGate` decide about each
  * request and watch event. The proxy runs in the `kontiki lab` process, so nodes contain no code that could enable
  * these faults.
  */
@@ -13,7 +13,7 @@ import { pipeline } from 'node:stream/promises';
 import type { KubeObject } from '#src/api/object.ts';
 import { decodeProtobuf, isProtobufEnvelope } from '#src/api/protobuf.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import type { Gate } from '#src/lab/controllers/stage.ts';
+import type { ControllerRequestGate } from '#src/lab/controllers/stage.ts';
 import { BODY_BYTES_MAX, parseYaml } from '#src/server/apiserver/body.ts';
 import { type RequestInfo, requestInfoOf } from '#src/server/apiserver/request-info.ts';
 import { parseTarget } from '#src/server/apiserver/request-path.ts';
@@ -31,7 +31,7 @@ const WRITES = new Set(['create', 'update', 'patch', 'delete', 'deletecollection
 const REVIEW_GROUPS = new Set(['authentication.k8s.io', 'authorization.k8s.io']);
 
 export interface ProxySetup {
-  gate: Gate;
+  gate: ControllerRequestGate;
   upstream: ApiConnection;
   host: string;
   tls: { cert: string; key: string };

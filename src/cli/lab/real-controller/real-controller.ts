@@ -10,14 +10,14 @@ import { rmSync } from 'node:fs';
 import { relative } from 'node:path';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ControllerExperiment } from '#src/lab/controllers/experiment.ts';
-import type { Change, Stage, Target } from '#src/lab/controllers/stage.ts';
+import type { ControllerLabTarget, ControllerStage, StageWatchEvent } from '#src/lab/controllers/stage.ts';
 import { createObjectNormalizer, type InitialClusterState } from './first-states.ts';
 import { ControllerInstances, isControllerInstancePod, type ProxyCertificate, proxyCertificate } from './instances.ts';
 import { comparableObjectContent, LAB_NODE_NAME, ReusableCluster } from './reusable-cluster.ts';
 import { LoadCompensatedClock } from './stage-time.ts';
 
 /** One of the parallel slots of an experiment. It has its own cluster and executes one run at a time. */
-export interface ParallelRunLane extends Pick<Target, 'withStage'> {
+export interface ParallelRunLane extends Pick<ControllerLabTarget, 'withStage'> {
   /** The path of the file with the controller's output of the last run. */
   readonly log: string;
   close(): Promise<void>;
@@ -78,7 +78,7 @@ export function createLane(
       });
       const { admin, all, first } = connected;
       const translate = createObjectNormalizer(first, standardOf(first));
-      const stage: Stage = {
+      const stage: ControllerStage = {
         time: time.until(running),
         api: {
           // Reject requests from a finished run, so that they cannot affect the next one.
@@ -114,7 +114,10 @@ export function createLane(
  * Filters out changes that depend on the machine or on the number of instances: the real node's status, and the
  * controller's own Pods.
  */
-function ofTheStory(listener: (change: Change) => void, own?: { namespace: string; name: string }): typeof listener {
+function ofTheStory(
+  listener: (change: StageWatchEvent) => void,
+  own?: { namespace: string; name: string },
+): typeof listener {
   let node = '';
   const ownPod = own && new RegExp(`"targetRef":{[^}]*"name":"${RegExp.escape(own.name)}-\\d+"`);
   const hidden = new Set<string | undefined>();

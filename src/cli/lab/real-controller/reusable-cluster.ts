@@ -5,7 +5,7 @@
 import type { KubeObject } from '#src/api/object.ts';
 import { Fault } from '#src/base/fault.ts';
 import type { ControllerExperiment } from '#src/lab/controllers/experiment.ts';
-import type { Time } from '#src/lab/controllers/stage.ts';
+import type { StageClock } from '#src/lab/controllers/stage.ts';
 import { readAdminCredentials } from '../../local/admin.ts';
 import { runningPid } from '../../local/processes.ts';
 import { LocalCluster } from '../local-cluster.ts';
@@ -58,7 +58,7 @@ export interface LabClusterConnection {
 
 export class ReusableCluster {
   readonly #setup: ClusterSetup;
-  readonly #time: Time;
+  readonly #time: StageClock;
   #local: LocalCluster | undefined;
   #pid: number | undefined;
   #connected: LabClusterConnection | undefined;

@@ -3,7 +3,7 @@
  * processor or a disk, so a busy machine makes a run longer but not different.
  */
 import { UnloadedClock } from '#src/drivers/system/unloaded-clock.ts';
-import type { Time } from '#src/lab/controllers/stage.ts';
+import type { StageClock } from '#src/lab/controllers/stage.ts';
 
 const TICK_MS = 50;
 
@@ -17,7 +17,7 @@ export class LoadCompensatedClock {
   #nowMs = 0;
 
   /** Returns a view of this clock whose `sleep` rejects with the signal's reason once the signal is aborted. */
-  until(signal: AbortSignal): Time {
+  until(signal: AbortSignal): StageClock {
     return { nowMs: () => this.#nowMs, sleep: (ms) => this.#sleep(ms, signal) };
   }
 

@@ -9,9 +9,9 @@ import { logEndsBefore } from '#src/consensus/raft/doubt.ts';
 import { createClusterChecker, isDurableOnQuorum } from '#src/consensus/raft/invariants.ts';
 import { configurationInEntry, type Raft } from '#src/consensus/raft/raft.ts';
 import type { NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
-import type { GroupNode, GroupState } from './group-state.ts';
-import type { Delivery } from './network.ts';
-import { brokenRules, VoteRules } from './rules.ts';
+import type { GroupNode, RaftGroupState } from './group-state.ts';
+import type { PeerMessageDelivery } from './network.ts';
+import { findRaftRuleViolations, VoteRuleChecks } from './rules.ts';
 
 interface Seen {
   raft: Raft;
@@ -29,8 +29,8 @@ interface Promised {
   term: number;
 }
 
-export class GroupChecks {
-  readonly #group: GroupState;
+export class RaftGroupChecks {
+  readonly #group: RaftGroupState;
   readonly #elected: (leader: Raft) => void;
   readonly #checker = createClusterChecker();
   readonly #seen = new Map<NodeId, Seen>();
@@ -48,7 +48,7 @@ export class GroupChecks {
   readonly #votes = new Map<NodeId, { term: number; candidate: NodeId }>();
   readonly #reported = new Map<NodeId, number>();
   readonly #lostWrites = new Set<NodeId>();
-  readonly #voteRules: VoteRules;
+  readonly #voteRules: VoteRuleChecks;
   /** Members of any committed configuration. */
   readonly #everMembers = new Set<NodeId>();
   #commitMax = 0;
@@ -62,10 +62,10 @@ export class GroupChecks {
   }
 
   /** `elected` is called for the first leader of each term. */
-  constructor(group: GroupState, elected: (leader: Raft) => void) {
+  constructor(group: RaftGroupState, elected: (leader: Raft) => void) {
     this.#group = group;
     this.#elected = elected;
-    this.#voteRules = new VoteRules(
+    this.#voteRules = new VoteRuleChecks(
       (id) => group.nodes.get(id)?.process?.replica?.raft,
       (id) => group.nodes.get(id)?.process?.clock,
       group.knobs,
@@ -236,7 +236,8 @@ export class GroupChecks {
       this.#report(`the commit index of ${node.id} went from ${seen.commit} back to ${raft.commitIndex}`);
     if (raft.commitIndex > this.#commitMax) this.#committedMore(raft);
     const before = seen?.raft === raft ? seen : undefined;
-    for (const message of brokenRules(raft, before, this.#voteRules.toldTerm(raft.id))) this.#report(message);
+    for (const message of findRaftRuleViolations(raft, before, this.#voteRules.toldTerm(raft.id)))
+      this.#report(message);
   }
 
   /** CommittedIsDurable: an entry may be called committed only when a quorum has it on disk. */
@@ -289,7 +290,7 @@ export class GroupChecks {
   }
 
   /** Records votes and acknowledgements as they leave a node, because other nodes rely on them from then on. */
-  #observe({ from, to, channel, message }: Delivery): void {
+  #observe({ from, to, channel, message }: PeerMessageDelivery): void {
     if (channel !== 'raft' || this.#group.isForeign) return;
     const raftMessage = message as RaftMessage;
     const wrong = this.#voteRules.leaving({ from, to, channel, message });

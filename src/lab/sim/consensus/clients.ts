@@ -26,10 +26,10 @@ const refusals = [
   'REPLICA_VERSION',
 ];
 
-export type Answer<T> = { type: 'ok'; value: T } | { type: 'refused' } | { type: 'unknown' };
+export type GroupRequestResult<T> = { type: 'ok'; value: T } | { type: 'refused' } | { type: 'unknown' };
 
 /** The state that all clients of a run share. */
-export interface ClientWorld {
+export interface GroupClientContext {
   readonly group: SimGroup;
   /** Returns the next logical timestamp, which orders the starts and ends of all requests. */
   readonly tick: () => number;
@@ -38,13 +38,13 @@ export interface ClientWorld {
   readonly open: Map<number, { process: GroupProcess; sinceMs: number; what: string }>;
 }
 
-export class Client {
+export class RaftGroupClient {
   readonly name: string;
   readonly prng: Prng;
-  readonly world: ClientWorld;
+  readonly world: GroupClientContext;
   #process: (GroupProcess & { replica: Replica }) | undefined;
 
-  constructor(world: ClientWorld, name: string) {
+  constructor(world: GroupClientContext, name: string) {
     this.world = world;
     this.name = name;
     this.prng = world.group.prng.fork(`client/${name}`);
@@ -60,7 +60,7 @@ export class Client {
   }
 
   /** Proposes a transaction. `answer` is called once, at the latest when the client gives up. */
-  propose(transaction: Transaction, answer: (answer: Answer<TransactionResult>) => void): void {
+  propose(transaction: Transaction, answer: (answer: GroupRequestResult<TransactionResult>) => void): void {
     const { counts } = this.world;
     this.#ask(
       'proposal',
@@ -78,7 +78,7 @@ export class Client {
   }
 
   /** Reads the newest state. `look` runs in the turn in which the read was confirmed. */
-  read<T>(look: (view: StoreView) => T, answer: (answer: Answer<T>) => void): void {
+  read<T>(look: (view: StoreView) => T, answer: (answer: GroupRequestResult<T>) => void): void {
     this.#ask(
       'read',
       async (replica) => look(await replica.reads.confirm({ type: 'linearizable' }, { deadlineMs })),
@@ -104,7 +104,7 @@ export class Client {
     this.#process = undefined;
   }
 
-  #ask<T>(what: string, ask: (replica: Replica) => Promise<T>, answer: (answer: Answer<T>) => void): void {
+  #ask<T>(what: string, ask: (replica: Replica) => Promise<T>, answer: (answer: GroupRequestResult<T>) => void): void {
     const { group, open } = this.world;
     const process = this.process();
     if (process === undefined) {
@@ -113,7 +113,7 @@ export class Client {
     }
     const id = this.world.tick();
     let answered = false;
-    const end = (got: Answer<T>): void => {
+    const end = (got: GroupRequestResult<T>): void => {
       if (answered) return;
       answered = true;
       timer.cancel();
@@ -143,10 +143,10 @@ const decoder = new TextDecoder();
 const nothing = new Uint8Array(0);
 
 /** Builds the value of a put: a text, after which the store inserts the revision, and `padBytes` of padding. */
-export function textOf(text: string, padBytes = 0): { head: Uint8Array; tail: Uint8Array } {
+export function encodeTextValue(text: string, padBytes = 0): { head: Uint8Array; tail: Uint8Array } {
   return { head: encoder.encode(`${text}|`), tail: padBytes > 0 ? new Uint8Array(padBytes).fill(120) : nothing };
 }
 
-export function readText(value: { bytes: Uint8Array; revisionAt: number } | undefined): string | undefined {
+export function decodeTextValue(value: { bytes: Uint8Array; revisionAt: number } | undefined): string | undefined {
   return value === undefined ? undefined : decoder.decode(value.bytes.subarray(0, value.revisionAt - 1));
 }

@@ -1,8 +1,8 @@
 /** Draws the next fault and its victims from the run's seed and knobs. */
-import type { FaultKind } from '#src/lab/faults.ts';
+import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { Prng } from '../random.ts';
-import { drawKind, type FaultRecord } from '../engine.ts';
+import { drawWeightedKind, type FaultRecord } from '../engine.ts';
 import type { SimGroup } from './group.ts';
 
 const leaderChance = 0.5;
@@ -20,7 +20,7 @@ const membersMax = 9;
 /** The limit for the number of nodes in a run. */
 const nodesMax = 40;
 /** The message types that the `filter` fault can drop, indexed by the fault's `amount`. */
-export const filtered = [
+export const filterableMessageTypes = [
   'append',
   'appendReply',
   'heartbeat',
@@ -31,7 +31,7 @@ export const filtered = [
   'timeoutNow',
 ];
 
-export class FaultDraw {
+export class GroupFaultGenerator {
   readonly #group: SimGroup;
   readonly #prng: Prng;
 
@@ -48,7 +48,7 @@ export class FaultDraw {
   /** Draws the next fault; undefined if it has no possible victim. */
   draw(atMs: number): FaultRecord | undefined {
     const { knobs } = this.#group;
-    const kind = drawKind(this.#prng, knobs.weights);
+    const kind = drawWeightedKind(this.#prng, knobs.weights);
     const nodes = kind === undefined ? [] : this.#victims(kind);
     if (kind === undefined || nodes.length === 0) return undefined;
     return {
@@ -60,7 +60,7 @@ export class FaultDraw {
     };
   }
 
-  #amount(kind: FaultKind): number {
+  #amount(kind: InjectedFaultKind): number {
     const prng = this.#prng;
     switch (kind) {
       case 'crash-in-call':
@@ -68,7 +68,7 @@ export class FaultDraw {
       case 'one-way':
         return prng.below(2);
       case 'filter':
-        return prng.below(filtered.length);
+        return prng.below(filterableMessageTypes.length);
       case 'stall':
         return 1 + prng.below(maxLooksToStall);
       case 'loaded':
@@ -98,7 +98,7 @@ export class FaultDraw {
   }
 
   /** Chooses the nodes of a fault. The first is the victim; the others are also involved. */
-  #victims(kind: FaultKind): NodeId[] {
+  #victims(kind: InjectedFaultKind): NodeId[] {
     const group = this.#group;
     const { knobs } = group;
     const prng = this.#prng;

@@ -3,32 +3,32 @@
  * fault is recorded, so that a run can be repeated without some of them.
  * Read next: fault-draw.ts (choosing the next fault), network-faults.ts, machine-faults.ts.
  */
-import { presentName, type FaultKind } from '#src/lab/faults.ts';
+import { currentFaultName, type InjectedFaultKind } from '#src/lab/faults.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { FaultDraw } from './fault-draw.ts';
+import { GroupFaultGenerator } from './fault-draw.ts';
 import type { GroupProcess } from './group-state.ts';
-import { addressOf, type SimGroup } from './group.ts';
-import { lastWrite } from './last-write.ts';
-import { MachineFaults, takesNothing } from './machine-faults.ts';
-import { NetworkFaults } from './network-faults.ts';
-import { calmQuality } from './network.ts';
-import { Rot } from './rot.ts';
+import { groupNodeAddress, type SimGroup } from './group.ts';
+import { findLastWalBatch } from './last-write.ts';
+import { isDiskUnwritable, MachineFaults } from './machine-faults.ts';
+import { GroupNetworkFaults } from './network-faults.ts';
+import { calmPeerNetworkQuality } from './network.ts';
+import { CorruptionFaults } from './rot.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
-import { Faults, type FaultRecord } from '../engine.ts';
-import { sectorBytes } from '../inode.ts';
+import { FaultScheduler, type FaultRecord } from '../engine.ts';
+import { simSectorBytes } from '../inode.ts';
 
 const trickleMs = 200;
 
-export class GroupFaults {
+export class GroupFaultInjector {
   readonly #group: SimGroup;
-  readonly #links: NetworkFaults;
+  readonly #links: GroupNetworkFaults;
   readonly #machines: MachineFaults;
   readonly #members: MemberFaults;
   readonly #lostWrites: LostWrites;
   readonly #stops: Stops;
   readonly #script: readonly FaultRecord[] | undefined;
-  readonly #faults: Faults<FaultRecord>;
-  readonly #rot: Rot;
+  readonly #faults: FaultScheduler<FaultRecord>;
+  readonly #rot: CorruptionFaults;
   #trickles = true;
   /** The nodes whose faults have been healed while the faults of the other nodes continue. */
   healed: readonly NodeId[] | undefined;
@@ -36,16 +36,16 @@ export class GroupFaults {
   /** If `script` is given, its faults are injected at their recorded times and none are drawn. */
   constructor(group: SimGroup, script?: readonly FaultRecord[]) {
     this.#group = group;
-    const drawn = new FaultDraw(group);
-    this.#faults = new Faults(group.world, {
+    const drawn = new GroupFaultGenerator(group);
+    this.#faults = new FaultScheduler(group.world, {
       waitMs: () => drawn.waitMs(),
       draw: (atMs) => drawn.draw(atMs),
       // A shrunk script may name nodes that never joined.
       isPossible: ({ kind, nodes }) => kind === 'join' || nodes.every((id) => group.nodes.has(id)),
       begin: (fault) => this.#begin(fault),
     });
-    this.#links = new NetworkFaults(group);
-    this.#rot = new Rot(group, this.#links, () => this.#faults.isOn);
+    this.#links = new GroupNetworkFaults(group);
+    this.#rot = new CorruptionFaults(group, this.#links, () => this.#faults.isOn);
     this.#machines = new MachineFaults(group, this.#rot);
     this.#members = new MemberFaults(group);
     this.#lostWrites = new LostWrites(group);
@@ -57,7 +57,7 @@ export class GroupFaults {
     return this.#faults.records;
   }
 
-  get byKind(): Partial<Record<FaultKind, number>> {
+  get byKind(): Partial<Record<InjectedFaultKind, number>> {
     return this.#faults.byKind;
   }
 
@@ -75,7 +75,7 @@ export class GroupFaults {
     this.stop();
     this.healed = core;
     const { network } = this.#group;
-    network.quality = calmQuality;
+    network.quality = calmPeerNetworkQuality;
     network.filter = undefined;
     const isMended = (from: NodeId, to: NodeId): boolean =>
       from !== to && (hub === undefined || [from, to].includes(hub));
@@ -84,7 +84,7 @@ export class GroupFaults {
     for (const id of core) this.#mend(id);
     // A leader outside the healed core whose clock is frozen never notices that its disk is failing, and the core would
     // follow it forever.
-    for (const { process } of this.#group.running()) if (takesNothing(process)) process.clock.thaw();
+    for (const { process } of this.#group.running()) if (isDiskUnwritable(process)) process.clock.thaw();
   }
 
   /** Makes a small write periodically, so that states are compared even without clients. */
@@ -102,7 +102,7 @@ export class GroupFaults {
     this.healed = undefined;
     const { nodes, network } = this.#group;
     network.healAll();
-    network.quality = calmQuality;
+    network.quality = calmPeerNetworkQuality;
     this.#faults.heal();
     for (const id of nodes.keys()) this.#mend(id);
   }
@@ -234,12 +234,12 @@ class MemberFaults {
   /**
    * Sends an operator's request to the leader; the invariant checks verify the result. These faults need no undoing.
    */
-  change(kind: FaultKind, nodes: readonly NodeId[], amount: number): void {
+  change(kind: InjectedFaultKind, nodes: readonly NodeId[], amount: number): void {
     const group = this.#group;
     const [victim = ''] = nodes;
     const { world } = group;
     const replica = group.leader()?.process.replica;
-    const ask = (begin: () => Promise<unknown>): void => {
+    const requestChange = (begin: () => Promise<unknown>): void => {
       // The request was rejected or got no response. An operator would check the members again.
       begin().catch(() => undefined);
     };
@@ -255,25 +255,26 @@ class MemberFaults {
       group.checks.reportedDone(replica.raft.id, { index, term });
     };
     if (kind === 'join')
-      ask(async () => {
-        await committed(replica.members.addLearner(victim, addressOf(victim)));
+      requestChange(async () => {
+        await committed(replica.members.addLearner(victim, groupNodeAddress(victim)));
         group.checks.changeDone('join', victim);
       });
-    if (kind === 'promote') ask(() => replica.members.promote(victim, { deadlineMs: promoteDeadlineMs }));
-    if (kind === 'transfer') ask(() => replica.members.transferLeadership());
-    if (kind === 'set-address') ask(() => committed(replica.members.setAddress(victim, `${victim}:${amount}`)));
-    if (kind === 'set-voters') ask(() => committed(replica.members.setVoters([...nodes])));
-    if (kind === 'set-version') ask(() => replica.members.changeCommandVersion(amount));
+    if (kind === 'promote') requestChange(() => replica.members.promote(victim, { deadlineMs: promoteDeadlineMs }));
+    if (kind === 'transfer') requestChange(() => replica.members.transferLeadership());
+    if (kind === 'set-address')
+      requestChange(() => committed(replica.members.setAddress(victim, `${victim}:${amount}`)));
+    if (kind === 'set-voters') requestChange(() => committed(replica.members.setVoters([...nodes])));
+    if (kind === 'set-version') requestChange(() => replica.members.changeCommandVersion(amount));
     if (kind === 'remove-while-down') group.crash(victim, 'power');
     if (kind !== 'remove' && kind !== 'remove-while-down' && kind !== 'return') return;
-    ask(async () => {
+    requestChange(async () => {
       await committed(replica.members.remove(victim));
       group.checks.changeDone('remove', victim);
       // The removed node starts once more, finds that it is no member, and is switched off.
       world.after(removedLivesMs / 2, () => group.start(victim));
       world.after(removedLivesMs, () => this.#retire(victim));
       if (kind !== 'return') return;
-      await replica.members.addLearner(victim, addressOf(victim));
+      await replica.members.addLearner(victim, groupNodeAddress(victim));
       group.report({ kind: 'consensus', message: `${victim} was removed, and is a member again under its old id` });
     });
   }
@@ -335,24 +336,24 @@ class LostWrites {
   }
 
   #lose(victim: NodeId): boolean {
-    const write = lastWrite(this.#group.nodes.get(victim)?.medium);
-    if (write === undefined || !write.hasEntries || write.from === sectorBytes || write.isNoted) return false;
+    const write = findLastWalBatch(this.#group.nodes.get(victim)?.medium);
+    if (write === undefined || !write.hasEntries || write.from === simSectorBytes || write.isNoted) return false;
     write.file.flipBit(write.to, 3);
     return true;
   }
 }
 
 /** Updates the fault names in a recorded case to the current names. */
-export function withPresentNames<T extends { faults?: FaultRecord[]; knobs: { weights: object } }>(found: T): T {
+export function withCurrentFaultNames<T extends { faults?: FaultRecord[]; knobs: { weights: object } }>(found: T): T {
   const { faults, knobs } = found;
   const weights = Object.fromEntries(
-    Object.entries(knobs.weights).map(([kind, weight]) => [presentName(kind), weight]),
+    Object.entries(knobs.weights).map(([kind, weight]) => [currentFaultName(kind), weight]),
   );
   return {
     ...found,
     knobs: { ...knobs, weights },
     ...(faults === undefined
       ? {}
-      : { faults: faults.map((fault) => ({ ...fault, kind: presentName(fault.kind) as FaultKind })) }),
+      : { faults: faults.map((fault) => ({ ...fault, kind: currentFaultName(fault.kind) as InjectedFaultKind })) }),
   };
 }

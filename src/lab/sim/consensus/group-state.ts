@@ -2,14 +2,14 @@
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
-import type { NodeClock, World } from '../clock.ts';
+import type { NodeClock, SimWorld } from '../clock.ts';
 import type { DiskMedium, SimDisk } from '../disk.ts';
-import type { Violation } from '../history.ts';
+import type { SimViolation } from '../history.ts';
 import type { SimLog } from '../log.ts';
 import type { Prng } from '../random.ts';
-import type { Trace } from '../state-checks.ts';
-import type { Knobs } from './knobs.ts';
-import type { PlainNetwork } from './network.ts';
+import type { EventTraceHash } from '../state-checks.ts';
+import type { ConsensusKnobs } from './knobs.ts';
+import type { SimPeerNetwork } from './network.ts';
 
 /** A process of a node. */
 export interface GroupProcess {
@@ -43,22 +43,22 @@ export interface GroupNode {
   commands: { min: number; max: number } | undefined;
 }
 
-export type RunningNode = GroupNode & { process: GroupProcess & { replica: Replica } };
+export type RunningGroupNode = GroupNode & { process: GroupProcess & { replica: Replica } };
 
-export interface GroupState {
-  readonly world: World;
+export interface RaftGroupState {
+  readonly world: SimWorld;
   readonly prng: Prng;
-  readonly trace: Trace;
-  readonly network: PlainNetwork;
-  readonly knobs: Knobs;
+  readonly trace: EventTraceHash;
+  readonly network: SimPeerNetwork;
+  readonly knobs: ConsensusKnobs;
   readonly nodes: ReadonlyMap<NodeId, GroupNode>;
   /** True if the group runs a custom protocol, so that only protocol-independent invariants are checked. */
   readonly isForeign: boolean;
   /** False if an experiment overrides the rule for granting votes. */
   readonly favoursAsEver: boolean;
   /** Nodes whose process has a running replica. */
-  running(): Iterable<RunningNode>;
+  running(): Iterable<RunningGroupNode>;
   /** Schedules a power-cut test for a node that has just made a promise to other nodes, such as a vote. */
   suspect(id: NodeId): void;
-  report(violation: Violation): void;
+  report(violation: SimViolation): void;
 }

@@ -18,19 +18,19 @@ import {
 import type { Raft, RaftRules } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { isFault, errorMessageOf, type Fault } from '#src/base/fault.ts';
-import { createWorld, type World } from '../clock.ts';
+import { createSimWorld, type SimWorld } from '../clock.ts';
 import type { CoreMaker } from '../cores/core.ts';
 import { createCoreHost } from '../cores/host.ts';
 import { createSimDisk } from '../disk.ts';
-import { HostedStage, type SimHost } from '../engine.ts';
-import { createSimLog, type LogLine } from '../log.ts';
+import { type SimHost, SynchronousSimRunner } from '../engine.ts';
+import { createSimLog, type SimLogLine } from '../log.ts';
 import { createPrng, createSimRandom, type Prng } from '../random.ts';
-import { createTrace, type Trace } from '../state-checks.ts';
-import { GroupChecks } from './checks.ts';
-import type { GroupNode, GroupProcess, GroupState, RunningNode } from './group-state.ts';
-import { Promises } from './promises.ts';
-import type { Knobs } from './knobs.ts';
-import { PlainNetwork } from './network.ts';
+import { createEventTraceHash, type EventTraceHash } from '../state-checks.ts';
+import { RaftGroupChecks } from './checks.ts';
+import type { GroupNode, GroupProcess, RaftGroupState, RunningGroupNode } from './group-state.ts';
+import { RaftGuaranteeChecks } from './promises.ts';
+import type { ConsensusKnobs } from './knobs.ts';
+import { SimPeerNetwork } from './network.ts';
 
 /** The delay before a process that exited by itself is restarted, as a supervisor would restart it. */
 const restartMs = 300;
@@ -45,11 +45,11 @@ const snapshotsToCut = 4;
  */
 const calmStepsMax = 200_000;
 const calmStepsPerMs = 20;
-export const addressOf = (id: NodeId): string => `${id}:1`;
+export const groupNodeAddress = (id: NodeId): string => `${id}:1`;
 
-export interface GroupOptions {
+export interface SimGroupOptions {
   seed: number;
-  knobs: Knobs;
+  knobs: ConsensusKnobs;
   host: SimHost;
   mutations?: readonly ReplicaMutation[];
   /** Raft rule overrides for every member. Rules that are not given are those of this release. */
@@ -62,20 +62,20 @@ export interface GroupOptions {
   /** False leaves out the tests of power cuts, which take most of a run's time. */
   powerCuts?: boolean;
   /** The world that several groups share; by default a group has one of its own. */
-  world?: World;
+  world?: SimWorld;
 }
 
-export class SimGroup extends HostedStage implements GroupState {
-  readonly world: World;
+export class SimGroup extends SynchronousSimRunner implements RaftGroupState {
+  readonly world: SimWorld;
   readonly prng: Prng;
-  readonly trace: Trace = createTrace();
-  readonly network: PlainNetwork;
+  readonly trace: EventTraceHash = createEventTraceHash();
+  readonly network: SimPeerNetwork;
   readonly nodes = new Map<NodeId, GroupNode>();
   readonly marks = new Map<string, number>();
-  readonly knobs: Knobs;
-  readonly checks: GroupChecks;
-  readonly promises: Promises;
-  readonly #options: GroupOptions;
+  readonly knobs: ConsensusKnobs;
+  readonly checks: RaftGroupChecks;
+  readonly promises: RaftGuaranteeChecks;
+  readonly #options: SimGroupOptions;
   readonly #rules: Partial<RaftRules>;
   readonly #founders: NodeId[];
   readonly #mark = (name: string): void => void this.marks.set(name, (this.marks.get(name) ?? 0) + 1);
@@ -98,19 +98,19 @@ export class SimGroup extends HostedStage implements GroupState {
 
   protected override readonly keepsTimers = true;
 
-  constructor(options: GroupOptions) {
+  constructor(options: SimGroupOptions) {
     super(options.host);
     this.#options = options;
-    this.world = options.world ?? createWorld();
+    this.world = options.world ?? createSimWorld();
     // A member that fails because an experiment's rule is broken is reported as a rule violation, not as a bug.
     this.#rules = checkedRules(options.rules, ({ message }) => this.report({ kind: 'rule', message }));
     this.knobs = options.knobs;
     this.prng = createPrng(options.seed);
-    this.network = new PlainNetwork({ world: this.world, prng: this.prng.fork('network'), trace: this.trace });
+    this.network = new SimPeerNetwork({ world: this.world, prng: this.prng.fork('network'), trace: this.trace });
     this.network.quality = options.knobs.quality;
     this.#founders = Array.from({ length: options.knobs.voters }, (_, i) => `n${i + 1}`);
-    this.checks = new GroupChecks(this, (leader) => this.promises.elected(leader));
-    this.promises = new Promises(this, () => this.checks.committed);
+    this.checks = new RaftGroupChecks(this, (leader) => this.promises.elected(leader));
+    this.promises = new RaftGuaranteeChecks(this, () => this.checks.committed);
     for (const id of this.#founders) this.add(id, true);
   }
 
@@ -137,13 +137,13 @@ export class SimGroup extends HostedStage implements GroupState {
   }
 
   /** Yields the nodes that have a running replica. */
-  *running(): Generator<RunningNode> {
-    for (const node of this.nodes.values()) if (node.process?.replica !== undefined) yield node as RunningNode;
+  *running(): Generator<RunningGroupNode> {
+    for (const node of this.nodes.values()) if (node.process?.replica !== undefined) yield node as RunningGroupNode;
   }
 
   /** Returns the leader with the highest term, if there is one. */
-  leader(): RunningNode | undefined {
-    let best: RunningNode | undefined;
+  leader(): RunningGroupNode | undefined {
+    let best: RunningGroupNode | undefined;
     for (const node of this.running()) {
       const { raft } = node.process.replica;
       if (raft.role === 'leader' && raft.currentTerm > (best?.process.replica.raft.currentTerm ?? 0)) best = node;
@@ -217,7 +217,7 @@ export class SimGroup extends HostedStage implements GroupState {
           ? {
               bootstrap: {
                 voters: founders,
-                addresses: Object.fromEntries(founders.map((one) => [one, addressOf(one)])),
+                addresses: Object.fromEntries(founders.map((one) => [one, groupNodeAddress(one)])),
               },
             }
           : {}),
@@ -291,7 +291,7 @@ export class SimGroup extends HostedStage implements GroupState {
   }
 
   /** Counts events that are visible only in the log. */
-  #count(id: NodeId, { message }: LogLine): void {
+  #count(id: NodeId, { message }: SimLogLine): void {
     if (message === 'snapshot installed') this.told.installed += 1;
     if (message === 'snapshot saved') {
       this.told.saved += 1;
@@ -309,7 +309,7 @@ export class SimGroup extends HostedStage implements GroupState {
     if (isFault(error, 'LAB_CORE')) this.report({ kind: 'rule', message: why });
     else if (cause instanceof Error && !isFault(cause))
       this.report({ kind: 'consensus', message: `${node.id}: ${cause.stack ?? cause.message}` });
-    else if (isLost(node.fatals) && node.id !== this.knobs.rotten && node.id !== this.knobs.liar)
+    else if (mustRejoinGroup(node.fatals) && node.id !== this.knobs.rotten && node.id !== this.knobs.liar)
       this.report({
         kind: 'consensus',
         message: `${node.id} has to join anew, although its disk keeps its data: ${why}`,
@@ -399,7 +399,7 @@ export class SimGroup extends HostedStage implements GroupState {
  * Returns true if the node permanently refuses to start, because its disk damage may include its newest vote. An
  * operator would make the node rejoin. This is allowed only for a node whose disk is corrupted or fakes its syncs.
  */
-export function isLost(fatals: readonly string[]): boolean {
+export function mustRejoinGroup(fatals: readonly string[]): boolean {
   return fatals.at(-1)?.includes('let it rejoin') === true;
 }
 
@@ -437,20 +437,20 @@ function describeNode({ id, process, raft, retired, fatals }: GroupNode): string
 interface PowerCutOptions {
   host: SimHost;
   mutations: readonly ReplicaMutation[];
-  checks: Pick<GroupChecks, 'recovered' | 'checkState'>;
+  checks: Pick<RaftGroupChecks, 'recovered' | 'checkState'>;
 }
 
 /** The event limit for opening the copied disk. A log that needs more events to open is considered hung. */
 const openingStepsMax = 20_000;
 
 /** `cut` is the number of the test in this run, and gives each test its own random stream. */
-function tryPowerCut(group: GroupState, node: RunningNode, cut: number, options: PowerCutOptions): void {
+function tryPowerCut(group: RaftGroupState, node: RunningGroupNode, cut: number, options: PowerCutOptions): void {
   const { id } = node;
   const { knobs } = group;
   const { host, mutations, checks } = options;
   // This node's disk may lose acknowledged data.
   if (id === knobs.liar) return;
-  const world = createWorld();
+  const world = createSimWorld();
   const clock = world.clock();
   const medium = node.process.disk.afterPowerCut(group.prng.fork(`cut/${cut}`));
   const disk = createSimDisk({ clock, prng: group.prng.fork(`cut/${cut}/disk`), medium, sha256: host.sha256 });

@@ -2,14 +2,14 @@
  * Draws the conditions of a run before it begins (swarm testing, Groce et al. 2012): sizes, rates, and which faults
  * occur. The conditions are plain data, so that a run can be recorded, changed and replayed.
  */
-import type { FaultKind } from '#src/lab/faults.ts';
+import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { ReplicaSettings } from '#src/consensus/replica/replica.ts';
-import type { Profile } from '../faults.ts';
+import type { FaultProfile } from '../faults.ts';
 import { createPrng, type Prng } from '../random.ts';
-import type { PlainQuality } from './network.ts';
+import type { PeerNetworkQuality } from './network.ts';
 
-export interface Knobs {
+export interface ConsensusKnobs {
   voters: number;
   /** The length of the fault phase, in virtual ms. */
   safetyMs: number;
@@ -17,13 +17,13 @@ export interface Knobs {
   /** Setting overrides for individual members. */
   replicaOf?: Record<NodeId, Partial<ReplicaSettings>>;
   walSegmentBytes: number;
-  quality: PlainQuality;
+  quality: PeerNetworkQuality;
   clocks: { wallOffsetMs: number; driftPpm: number };
   syncMs: number;
   /** The longest time from one fault to the next; 0: no faults. */
   faultEveryMs: number;
   faultLastsMs: number;
-  weights: Partial<Record<FaultKind, number>>;
+  weights: Partial<Record<InjectedFaultKind, number>>;
   /**
    * The only node whose disk may be corrupted, so that a quorum has every byte (as in VOPR's fault atlas). If it is
    * set, members are not removed.
@@ -78,9 +78,9 @@ export interface Knobs {
   };
 }
 
-export interface KnobOptions {
+export interface ConsensusKnobOptions {
   seed: number;
-  profile: Profile;
+  profile: FaultProfile;
   /** The number of voters at the beginning; by default the seed draws 1 to 7. */
   nodes?: number | undefined;
   /** The length of the fault phase; the default depends on the profile. */
@@ -107,7 +107,7 @@ const smallLaggingBytes = 2000;
 /** An idle timeout short enough for the sessions of idle clients to expire. */
 const shortIdleMs = 200;
 /** Faults that only the hostile profile has. */
-const hostileOnly: readonly FaultKind[] = [
+const hostileOnly: readonly InjectedFaultKind[] = [
   'power-all',
   'broken-sync',
   'failed-write',
@@ -127,7 +127,7 @@ const hostileOnly: readonly FaultKind[] = [
   'old-program',
 ];
 /** Newer kinds of faults, which have probabilities of their own. */
-const drawnApart: readonly FaultKind[] = [
+const drawnApart: readonly InjectedFaultKind[] = [
   'rot-memory',
   'misdirected',
   'lying-sync',
@@ -162,7 +162,7 @@ interface Streams {
 
 /** Which parts of the world are broken in this run. */
 interface Flaws {
-  profile: Profile;
+  profile: FaultProfile;
   /** True if one node's disk gets corrupted. */
   rots: boolean;
   /** True if one node's memory gets corrupted. */
@@ -183,7 +183,7 @@ const pickFrom =
   <T>(values: readonly T[]): T =>
     values[prng.below(values.length)] as T;
 
-export function drawKnobs({ seed, profile, nodes, safetyMs }: KnobOptions): Knobs {
+export function drawConsensusKnobs({ seed, profile, nodes, safetyMs }: ConsensusKnobOptions): ConsensusKnobs {
   const streams: Streams = {
     first: createPrng(seed, 'knobs'),
     later: createPrng(seed, 'knobs/later'),
@@ -242,10 +242,10 @@ export function drawKnobs({ seed, profile, nodes, safetyMs }: KnobOptions): Knob
  */
 function drawFlaws(
   { first, later, disks, states, load }: Streams,
-  { seed, profile, voters }: { seed: number; profile: Profile; voters: number },
-  weights: Knobs['weights'],
+  { seed, profile, voters }: { seed: number; profile: FaultProfile; voters: number },
+  weights: ConsensusKnobs['weights'],
 ): Omit<Flaws, 'unordered'> {
-  const without = (...kinds: FaultKind[]): void => {
+  const without = (...kinds: InjectedFaultKind[]): void => {
     for (const kind of kinds) delete weights[kind];
   };
   const isHostile = profile === 'hostile';
@@ -311,7 +311,7 @@ function drawReplica(
   };
 }
 
-function drawQuality(prng: Prng, { profile, unordered, hurries }: Flaws): PlainQuality {
+function drawQuality(prng: Prng, { profile, unordered, hurries }: Flaws): PeerNetworkQuality {
   const pick = pickFrom(prng);
   const { tail, drop } = profileOf[profile];
   return {
@@ -329,12 +329,12 @@ function drawQuality(prng: Prng, { profile, unordered, hurries }: Flaws): PlainQ
 }
 
 /** In some runs the members are so far apart that ten round trips take longer than the configured election timeout. */
-function drawDistance(seed: number, profile: Profile): Partial<PlainQuality> {
+function drawDistance(seed: number, profile: FaultProfile): Partial<PeerNetworkQuality> {
   const prng = createPrng(seed, 'knobs/distance');
   return profile !== 'calm' && prng.chance(0.08) ? { minMs: pickFrom(prng)([15, 40]) } : {};
 }
 
-function drawClients(prng: Prng, { lies, hurries }: Flaws): Knobs['clients'] {
+function drawClients(prng: Prng, { lies, hurries }: Flaws): ConsensusKnobs['clients'] {
   const pick = pickFrom(prng);
   return {
     registers: 1 + prng.below(4),
@@ -349,9 +349,9 @@ function drawClients(prng: Prng, { lies, hurries }: Flaws): Knobs['clients'] {
   };
 }
 
-function drawWeights(prng: Prng, profile: Profile, onChance: number): Knobs['weights'] {
-  const weights: Knobs['weights'] = {};
-  for (const kind of drawnKinds) {
+function drawWeights(prng: Prng, profile: FaultProfile, onChance: number): ConsensusKnobs['weights'] {
+  const weights: ConsensusKnobs['weights'] = {};
+  for (const kind of consensusFaultKinds) {
     if (drawnApart.includes(kind)) continue;
     const on = prng.chance(onChance);
     const weight = 1 + prng.below(4);
@@ -361,7 +361,7 @@ function drawWeights(prng: Prng, profile: Profile, onChance: number): Knobs['wei
 }
 
 /** The kinds of fault that seeds of the consensus tier draw. Reordering them would change the run of every seed. */
-export const drawnKinds: readonly FaultKind[] = [
+export const consensusFaultKinds: readonly InjectedFaultKind[] = [
   'kill',
   'power',
   'power-all',

@@ -1,6 +1,6 @@
 /** Finds the last batch of a log on a simulated disk, for faults that damage it or have to spare it. */
 import type { DiskMedium } from '../disk.ts';
-import { sectorBytes, type Inode } from '../inode.ts';
+import { simSectorBytes, type SimInode } from '../inode.ts';
 
 const recordHeadBytes = 24;
 const isHardState = 1;
@@ -19,7 +19,9 @@ interface Batch {
  * Returns the last batch in the log; undefined if there is none or it is torn. `isNoted` is true if the log has
  * recorded that the batch was synced.
  */
-export function lastWrite(medium: DiskMedium | undefined): (Batch & { file: Inode; isNoted: boolean }) | undefined {
+export function findLastWalBatch(
+  medium: DiskMedium | undefined,
+): (Batch & { file: SimInode; isNoted: boolean }) | undefined {
   const names = medium?.names;
   const newest = names?.list('raft').findLast((name) => name.startsWith('segment-'));
   const file = newest === undefined ? undefined : names?.file(`raft/${newest}`);
@@ -27,13 +29,13 @@ export function lastWrite(medium: DiskMedium | undefined): (Batch & { file: Inod
   return batch && { ...batch, file, isNoted: notedEpoch(names?.file('raft/synced')) >= batch.epoch };
 }
 
-function lastBatch(file: Inode): Batch | undefined {
+function lastBatch(file: SimInode): Batch | undefined {
   const bytes = file.read(0, file.size);
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const numberAt = (at: number): number => view.getUint32(at, true) + view.getUint32(at + 4, true) * 2 ** 32;
   let last: Batch | undefined;
   let epoch = 0;
-  for (let at = sectorBytes; at + sectorBytes <= bytes.length;) {
+  for (let at = simSectorBytes; at + simSectorBytes <= bytes.length;) {
     // Reads the batches from the front, because the length of each follows from its records.
     let record = at;
     const first = { type: bytes[at + 4], kind: bytes[at + recordHeadBytes + 16], term: numberAt(at + recordHeadBytes) };
@@ -51,17 +53,17 @@ function lastBatch(file: Inode): Batch | undefined {
       first.type === isEntry || (first.type === isHardState && first.kind === isLogEnd && first.term > 0);
     const to = bytes.subarray(0, record).findLastIndex((byte) => byte !== 0);
     last = { from: at, to, epoch: its, hasEntries: hasEntries && to > at + 3 * recordHeadBytes };
-    at = Math.ceil(record / sectorBytes) * sectorBytes;
+    at = Math.ceil(record / simSectorBytes) * simSectorBytes;
   }
   return last;
 }
 
-function notedEpoch(notes: Inode | undefined): number {
+function notedEpoch(notes: SimInode | undefined): number {
   if (notes === undefined) return 0;
-  const bytes = notes.read(0, 2 * sectorBytes);
+  const bytes = notes.read(0, 2 * simSectorBytes);
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   return Math.max(
     0,
-    ...[0, sectorBytes].filter((at) => at + 16 <= bytes.length).map((at) => view.getUint32(at + 8, true)),
+    ...[0, simSectorBytes].filter((at) => at + 16 <= bytes.length).map((at) => view.getUint32(at + 8, true)),
   );
 }

@@ -11,7 +11,7 @@ import type { SimGroup } from './group.ts';
 
 const restartMs = 50;
 
-export class Lies {
+export class FakeSyncFaults {
   readonly #group: SimGroup;
 
   constructor(group: SimGroup) {

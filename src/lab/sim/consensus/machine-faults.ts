@@ -1,10 +1,10 @@
 /** Faults inside one machine: of its process, clock, disk, memory, or program version. */
-import type { FaultKind } from '#src/lab/faults.ts';
+import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { GroupProcess } from './group-state.ts';
 import type { SimGroup } from './group.ts';
-import { Lies } from './lies.ts';
-import type { Rot } from './rot.ts';
+import { FakeSyncFaults } from './lies.ts';
+import type { CorruptionFaults } from './rot.ts';
 
 /** The length of a stall, which exceeds the longest interruption that a lease read tolerates. */
 const stallMs = 60;
@@ -15,17 +15,17 @@ const restartMs = 50;
 
 export class MachineFaults {
   readonly #group: SimGroup;
-  readonly #rot: Rot;
-  readonly #lies: Lies;
+  readonly #rot: CorruptionFaults;
+  readonly #lies: FakeSyncFaults;
 
-  constructor(group: SimGroup, rot: Rot) {
+  constructor(group: SimGroup, rot: CorruptionFaults) {
     this.#group = group;
     this.#rot = rot;
-    this.#lies = new Lies(group);
+    this.#lies = new FakeSyncFaults(group);
   }
 
   /** Returns a function that ends the fault; undefined for other kinds of faults. */
-  begin(kind: FaultKind, victim: NodeId, amount: number): (() => void) | undefined {
+  begin(kind: InjectedFaultKind, victim: NodeId, amount: number): (() => void) | undefined {
     const group = this.#group;
     const process = group.nodes.get(victim)?.process;
     const nothing = (): void => undefined;
@@ -135,7 +135,7 @@ export class MachineFaults {
   }
 }
 
-export function takesNothing({ disk }: GroupProcess): boolean {
+export function isDiskUnwritable({ disk }: GroupProcess): boolean {
   const { full, spaceBytes, syncDelayMs } = disk.faults;
   return full || spaceBytes !== Number.POSITIVE_INFINITY || syncDelayMs === Number.POSITIVE_INFINITY;
 }

@@ -3,13 +3,13 @@
  * its fault.
  */
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { filtered } from './fault-draw.ts';
+import { filterableMessageTypes } from './fault-draw.ts';
 import type { FaultRecord } from '../engine.ts';
 import type { SimGroup } from './group.ts';
 
 const flapEveryMs = 60;
 
-export class NetworkFaults {
+export class GroupNetworkFaults {
   readonly #group: SimGroup;
 
   constructor(group: SimGroup) {
@@ -24,7 +24,7 @@ export class NetworkFaults {
     const rest = everyone.filter((id) => id !== victim);
     switch (kind) {
       case 'isolate':
-        return this.cut(both([victim], rest));
+        return this.cut(linksInBothDirections([victim], rest));
       case 'freeze-alone':
         return this.#freezeAlone(victim, rest);
       case 'deaf':
@@ -34,21 +34,21 @@ export class NetworkFaults {
       case 'one-way':
         return this.begin({ kind: amount === 1 ? 'deaf' : 'mute', nodes, amount, lastsMs, atMs: 0 });
       case 'cut':
-        return this.cut(both([victim], others));
+        return this.cut(linksInBothDirections([victim], others));
       case 'split': {
         const outside = everyone.filter((id) => !nodes.includes(id));
-        return this.cut(both(nodes, outside));
+        return this.cut(linksInBothDirections(nodes, outside));
       }
       case 'bridge': {
         const middle = Math.floor(others.length / 2);
-        return this.cut(both(others.slice(0, middle), others.slice(middle)));
+        return this.cut(linksInBothDirections(others.slice(0, middle), others.slice(middle)));
       }
       case 'flapping':
-        return this.flap(both([victim], rest), lastsMs);
+        return this.flap(linksInBothDirections([victim], rest), lastsMs);
       case 'swizzle':
         return this.swizzle(nodes, everyone, lastsMs);
       case 'filter':
-        return this.filter(victim, filtered[amount] ?? '');
+        return this.filter(victim, filterableMessageTypes[amount] ?? '');
       case 'broken-link':
         network.breakLink(victim, others[0] ?? victim);
         return () => undefined;
@@ -62,7 +62,7 @@ export class NetworkFaults {
 
   #freezeAlone(victim: NodeId, others: readonly NodeId[]): () => void {
     const process = this.#group.nodes.get(victim)?.process;
-    const heal = this.cut(both([victim], others));
+    const heal = this.cut(linksInBothDirections([victim], others));
     process?.clock.freeze();
     return () => {
       process?.clock.thaw();
@@ -110,7 +110,7 @@ export class NetworkFaults {
           undos.set(
             id,
             this.cut(
-              both(
+              linksInBothDirections(
                 [id],
                 everyone.filter((other) => other !== id),
               ),
@@ -141,6 +141,9 @@ export class NetworkFaults {
   }
 }
 
-export function both(some: readonly NodeId[], others: readonly NodeId[]): (readonly [NodeId, NodeId])[] {
+export function linksInBothDirections(
+  some: readonly NodeId[],
+  others: readonly NodeId[],
+): (readonly [NodeId, NodeId])[] {
   return some.flatMap((a) => others.flatMap((b) => [[a, b] as const, [b, a] as const]));
 }

@@ -10,13 +10,13 @@ import type { ByteStream, Peers, PeerState } from '#src/base/ports/peers.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { PING_INTERVAL_MS } from '#src/consensus/wire/heartbeat.ts';
-import type { NodeClock, World } from '../clock.ts';
+import type { NodeClock, SimWorld } from '../clock.ts';
 import type { Prng } from '../random.ts';
-import type { Trace } from '../state-checks.ts';
+import type { EventTraceHash } from '../state-checks.ts';
 import { createStreamPair } from './plain-stream.ts';
 
 /** The delays and failure rates of the network between simulated replicas. All probabilities are in [0, 1). */
-export interface PlainQuality {
+export interface PeerNetworkQuality {
   minMs: number;
   jitterMs: number;
   /**
@@ -45,7 +45,7 @@ export interface PlainQuality {
   chunkMs: number;
 }
 
-export const calmQuality: PlainQuality = {
+export const calmPeerNetworkQuality: PeerNetworkQuality = {
   minMs: 0.1,
   jitterMs: 0.3,
   tailChance: 0,
@@ -58,13 +58,13 @@ export const calmQuality: PlainQuality = {
 };
 
 /** Delays and losses that depend on the time alone, not on earlier messages (src/lab/chance.ts). */
-export interface LinkConditions {
+export interface PeerLinkConditions {
   delayMs(from: number, to: number, nowMs: number): number;
   isLost(from: number, to: number, nowMs: number): boolean;
 }
 
 /** A message with its sender and receiver. */
-export interface Delivery {
+export interface PeerMessageDelivery {
   from: NodeId;
   to: NodeId;
   channel: string;
@@ -72,7 +72,7 @@ export interface Delivery {
 }
 
 /** A sent message with its arrival time, which is undefined if the message is lost. */
-export interface Passage extends Delivery {
+export interface TimedPeerMessage extends PeerMessageDelivery {
   arrivesMs: number | undefined;
 }
 
@@ -89,19 +89,19 @@ const silenceMs = 1000;
 const redialMs = 100;
 const redialMsMax = 4000;
 
-interface Place {
+interface NetworkNode {
   readonly id: NodeId;
   readonly at: number;
   /** The Peers of the node's running process. */
   peers: PlainPeers | undefined;
 }
 
-export class PlainNetwork {
-  quality = calmQuality;
+export class SimPeerNetwork {
+  quality = calmPeerNetworkQuality;
   /** Replaces the delays and losses of `quality`. */
-  conditions: LinkConditions | undefined;
+  conditions: PeerLinkConditions | undefined;
   /** Called for each sent message, with its arrival or loss. */
-  witness: ((passage: Passage) => void) | undefined;
+  witness: ((passage: TimedPeerMessage) => void) | undefined;
   /** The number of delivered messages, requests, answers and chunks. */
   delivered = 0;
   /** A counter that increases with every cut and every `heal`. */
@@ -109,18 +109,18 @@ export class PlainNetwork {
   readonly lost = { cut: 0, drop: 0, filter: 0, gone: 0 };
   readonly extra = { duplicate: 0, replay: 0 };
   /** Messages for which this returns true are lost. */
-  filter: ((delivery: Delivery) => boolean) | undefined;
+  filter: ((delivery: PeerMessageDelivery) => boolean) | undefined;
   /** Called for each message that a running node sends. */
-  observe: ((delivery: Delivery) => void) | undefined;
+  observe: ((delivery: PeerMessageDelivery) => void) | undefined;
   /** Called for each message just before the node receives it. */
-  arriving: ((delivery: Delivery) => void) | undefined;
-  readonly world: World;
+  arriving: ((delivery: PeerMessageDelivery) => void) | undefined;
+  readonly world: SimWorld;
   readonly prng: Prng;
   /** A separate random stream for the kinds of network failure that were added later. */
   readonly latecomers: Prng;
-  readonly #trace: Trace;
+  readonly #trace: EventTraceHash;
   /** Every node that has ever been in the run, keyed by name. */
-  readonly #places = new Map<NodeId, Place>();
+  readonly #places = new Map<NodeId, NetworkNode>();
   /**
    * The number of active cuts in each direction, at index from * placesMax + to. `#lastDueMs` has the arrival time of
    * each direction's last ordered message.
@@ -130,10 +130,10 @@ export class PlainNetwork {
   /** The smoothed message delay in each direction. `#measuredMs` has the time of its last measurement. */
   readonly #usualMs = new Float64Array(placesMax * placesMax);
   readonly #measuredMs = new Float64Array(placesMax * placesMax).fill(-Infinity);
-  readonly #remembered: { delivery: Delivery; from: Place; to: Place }[] = [];
+  readonly #remembered: { delivery: PeerMessageDelivery; from: NetworkNode; to: NetworkNode }[] = [];
   readonly #noStreams = new Set<NodeId>();
 
-  constructor({ world, prng, trace }: { world: World; prng: Prng; trace: Trace }) {
+  constructor({ world, prng, trace }: { world: SimWorld; prng: Prng; trace: EventTraceHash }) {
     this.world = world;
     this.prng = prng;
     this.latecomers = prng.fork('latecomers');
@@ -226,7 +226,7 @@ export class PlainNetwork {
     return !this.#noStreams.has(id);
   }
 
-  place(id: NodeId): Place {
+  place(id: NodeId): NetworkNode {
     let place = this.#places.get(id);
     if (place === undefined) {
       if (this.#places.size >= placesMax)
@@ -237,16 +237,16 @@ export class PlainNetwork {
     return place;
   }
 
-  way(from: Place, to: Place): number {
+  way(from: NetworkNode, to: NetworkNode): number {
     return from.at * placesMax + to.at;
   }
 
-  isOpen(from: Place, to: Place): boolean {
+  isOpen(from: NetworkNode, to: NetworkNode): boolean {
     return this.#cuts[from.at * placesMax + to.at] === 0;
   }
 
   /** Sends a consensus message, which may be lost, delayed, duplicated, or delivered again much later. */
-  send(from: Place, to: Place, delivery: Delivery): void {
+  send(from: NetworkNode, to: NetworkNode, delivery: PeerMessageDelivery): void {
     this.observe?.(delivery);
     const { quality, prng, conditions } = this;
     const isLost =
@@ -285,14 +285,14 @@ export class PlainNetwork {
    * Returns the round-trip time between two nodes; undefined until it has been measured. Members use it to decide how
    * long to wait before an election.
    */
-  rttMs(one: Place, other: Place): number | undefined {
+  rttMs(one: NetworkNode, other: NetworkNode): number | undefined {
     const there = this.#usualMs[this.way(one, other)]!;
     const back = this.#usualMs[this.way(other, one)]!;
     return there > 0 && back > 0 ? there + back : undefined;
   }
 
   /** The delay of a message. */
-  delayMs(from: Place, to: Place): number {
+  delayMs(from: NetworkNode, to: NetworkNode): number {
     const now = this.world.nowMs();
     if (this.conditions !== undefined) return this.#inOrder(from, to, this.conditions.delayMs(from.at, to.at, now));
     const { minMs, jitterMs, tailChance, tailMax, reorder } = this.quality;
@@ -301,7 +301,7 @@ export class PlainNetwork {
     return reorder ? delay : this.#inOrder(from, to, delay);
   }
 
-  #inOrder(from: Place, to: Place, delay: number): number {
+  #inOrder(from: NetworkNode, to: NetworkNode, delay: number): number {
     const way = this.way(from, to);
     const now = this.world.nowMs();
     const due = Math.max(now + delay, this.#lastDueMs[way]!);
@@ -310,7 +310,7 @@ export class PlainNetwork {
   }
 
   /** Runs `act` in the receiving node after the delay, unless the link is cut by then. */
-  pass(from: Place, to: Place, delayMs: number, act: (peers: PlainPeers) => void): void {
+  pass(from: NetworkNode, to: NetworkNode, delayMs: number, act: (peers: PlainPeers) => void): void {
     this.world.after(delayMs, () => {
       const { peers } = to;
       if (peers === undefined) this.lost.gone += 1;
@@ -323,7 +323,7 @@ export class PlainNetwork {
     });
   }
 
-  #carry(from: Place, to: Place, delivery: Delivery, delayMs: number): void {
+  #carry(from: NetworkNode, to: NetworkNode, delivery: PeerMessageDelivery, delayMs: number): void {
     if (this.filter?.(delivery) === true) {
       this.lost.filter += 1;
       return;
@@ -334,7 +334,7 @@ export class PlainNetwork {
     });
   }
 
-  #remember(from: Place, to: Place, delivery: Delivery): void {
+  #remember(from: NetworkNode, to: NetworkNode, delivery: PeerMessageDelivery): void {
     const { prng } = this;
     if (this.#remembered.length < rememberedMax) this.#remembered.push({ delivery, from, to });
     else if (prng.chance(0.1)) this.#remembered[prng.below(rememberedMax)] = { delivery, from, to };
@@ -344,7 +344,7 @@ export class PlainNetwork {
     this.#carry(old.from, old.to, old.delivery, prng.below(replayAfterMs));
   }
 
-  #notify(place: Place, about: NodeId, reason: string): void {
+  #notify(place: NetworkNode, about: NodeId, reason: string): void {
     const { peers } = place;
     if (peers === undefined) return;
     this.world.after(this.quality.minMs, () => {
@@ -362,8 +362,8 @@ class PlainPeers implements Peers {
   readonly self: NodeId;
   readonly clock: NodeClock;
   alive = true;
-  readonly #network: PlainNetwork;
-  readonly #place: Place;
+  readonly #network: SimPeerNetwork;
+  readonly #place: NetworkNode;
   readonly #messages = new Map<string, MessageHandler>();
   readonly #requests = new Map<string, RequestHandler>();
   readonly #streams = new Map<string, StreamHandler>();
@@ -374,7 +374,7 @@ class PlainPeers implements Peers {
   /** The pending requests: maps the function that fails each request to its target node. */
   readonly #waiting = new Map<(fault: Fault) => void, NodeId>();
 
-  constructor(network: PlainNetwork, place: Place, clock: NodeClock) {
+  constructor(network: SimPeerNetwork, place: NetworkNode, clock: NodeClock) {
     this.#network = network;
     this.#place = place;
     this.self = place.id;
@@ -387,7 +387,7 @@ class PlainPeers implements Peers {
     network.send(this.#place, network.place(to), { from: this.self, to, channel, message });
   }
 
-  receive({ from, channel, message }: Delivery): void {
+  receive({ from, channel, message }: PeerMessageDelivery): void {
     this.#messages.get(channel)?.(from, message);
   }
 
@@ -418,7 +418,7 @@ class PlainPeers implements Peers {
         end();
       };
       this.#waiting.set(fail, to);
-      const ask = (peers: PlainPeers): void => {
+      const deliverRequest = (peers: PlainPeers): void => {
         const answered = (end: () => void): void => {
           if (peers.alive)
             network.pass(there, from, network.delayMs(there, from), (asker) => asker === this && settle(end));
@@ -439,7 +439,7 @@ class PlainPeers implements Peers {
           },
         );
       };
-      network.pass(from, there, network.delayMs(from, there), ask);
+      network.pass(from, there, network.delayMs(from, there), deliverRequest);
       // An accepted request may be delivered again, which must do no harm. A rejected request is not repeated, because
       // a rejection is final: a link delivers each request once.
       const again = (handler: RequestHandler): void => {
@@ -478,8 +478,14 @@ class PlainPeers implements Peers {
     // A process that is still reading its disk has not registered any handler yet.
     if (network.quality.breakChance !== undefined && !far.#streams.has(method))
       return Promise.reject(new Fault('WIRE_REFUSED', `no such stream method '${method}'`, 'later'));
-    const carry = (from: Place, target: Place, receiver: PlainPeers, act: () => void, lost: () => void): void => {
-      network.world.after(calmQuality.minMs + chunkMs, () => {
+    const carry = (
+      from: NetworkNode,
+      target: NetworkNode,
+      receiver: PlainPeers,
+      act: () => void,
+      lost: () => void,
+    ): void => {
+      network.world.after(calmPeerNetworkQuality.minMs + chunkMs, () => {
         if (target.peers !== receiver || !network.isOpen(from, target) || !network.isOpen(target, from)) lost();
         else {
           network.delivered += 1;

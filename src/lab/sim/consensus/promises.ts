@@ -7,7 +7,7 @@ import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { NodeId, RaftMessage, RaftReady } from '#src/consensus/raft/types.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { NodeClock } from '../clock.ts';
-import type { GroupState } from './group-state.ts';
+import type { RaftGroupState } from './group-state.ts';
 
 /** The maximum number of pending reads that are tracked per core. Further reads are not checked. */
 const readsMax = 5000;
@@ -46,10 +46,10 @@ class WrittenLog {
   }
 }
 
-export class Promises {
+export class RaftGuaranteeChecks {
   /** A description of the first read that returned stale data. */
   staleRead: string | undefined;
-  readonly #group: GroupState;
+  readonly #group: RaftGroupState;
   readonly #committed: () => number;
   /** Leaders whose disk hangs, with the time of its last progress. */
   readonly #stuck = new Map<
@@ -58,7 +58,7 @@ export class Promises {
   >();
 
   /** `committed` returns the highest index that any member knew to be committed. */
-  constructor(group: GroupState, committed: () => number) {
+  constructor(group: RaftGroupState, committed: () => number) {
     this.#group = group;
     this.#committed = committed;
     group.world.after(hangLookMs, () => this.#lookForHangs());

@@ -1,12 +1,12 @@
 /** Faults that corrupt data on disk or in memory. */
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import type { FaultKind } from '#src/lab/faults.ts';
+import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import type { FaultRecord } from '../engine.ts';
-import { type Inode, sectorBytes } from '../inode.ts';
-import { textOf } from './clients.ts';
+import { type SimInode, simSectorBytes } from '../inode.ts';
+import { encodeTextValue } from './clients.ts';
 import type { SimGroup } from './group.ts';
-import { lastWrite } from './last-write.ts';
-import { both, type NetworkFaults } from './network-faults.ts';
+import { findLastWalBatch } from './last-write.ts';
+import { type GroupNetworkFaults, linksInBothDirections } from './network-faults.ts';
 
 /** Damage on a disk at rest. */
 type Damage = 'bit-flip' | 'misdirected';
@@ -17,22 +17,22 @@ type Damage = 'bit-flip' | 'misdirected';
  */
 const quietMs = 400;
 /** The faults during which the log may not record a sync within `quietMs`. */
-const DELAYING: readonly FaultKind[] = ['pause', 'freeze', 'slow-disk', 'late-power', 'hung-disk'];
+const DELAYING: readonly InjectedFaultKind[] = ['pause', 'freeze', 'slow-disk', 'late-power', 'hung-disk'];
 const rotReachBytes = 8 * 1024;
 const memoryKey = 'rot/memory';
 const memoryDelayMs = 50;
 const deadlineMs = 1500;
 
 /** Corrupts data: a bit on the disk of a node that is down, or a byte in the memory of a running node. */
-export class Rot {
+export class CorruptionFaults {
   readonly #group: SimGroup;
-  readonly #ways: NetworkFaults;
+  readonly #ways: GroupNetworkFaults;
   readonly #isRunning: () => boolean;
   readonly #delayedUntilMs = new Map<NodeId, number>();
   #writes = 0;
 
   /** `isRunning` returns true while new faults may still begin. */
-  constructor(group: SimGroup, ways: NetworkFaults, isRunning: () => boolean) {
+  constructor(group: SimGroup, ways: GroupNetworkFaults, isRunning: () => boolean) {
     this.#group = group;
     this.#ways = ways;
     this.#isRunning = isRunning;
@@ -53,7 +53,7 @@ export class Rot {
   disk(victim: NodeId, amount: number, damage: Damage): () => void {
     const group = this.#group;
     const others = [...group.nodes.keys()].filter((id) => id !== victim);
-    const heal = this.#ways.cut(both([victim], others));
+    const heal = this.#ways.cut(linksInBothDirections([victim], others));
     const node = group.nodes.get(victim);
     const life = node?.process === undefined ? undefined : node.incarnations;
     const sinceMs = group.world.nowMs();
@@ -66,7 +66,7 @@ export class Rot {
       if (life === undefined || node?.process?.replica === undefined || node.incarnations !== life) return;
       group.crash(victim, (amount >> 5) % 2 === 0 ? 'power' : 'process');
       const wasDelayed = (this.#delayedUntilMs.get(victim) ?? 0) > sinceMs;
-      if (!wasDelayed || lastWrite(node.medium)?.isNoted === true) this.#damage(victim, amount, damage);
+      if (!wasDelayed || findLastWalBatch(node.medium)?.isNoted === true) this.#damage(victim, amount, damage);
     });
     return () => void group.world.after(quietMs, () => group.start(victim));
   }
@@ -105,15 +105,15 @@ export class Rot {
   write(): void {
     const replica = this.#group.leader()?.process.replica;
     this.#writes += 1;
-    const put = { type: 'put', key: memoryKey, ...textOf(`a${this.#writes}`) } as const;
+    const put = { type: 'put', key: memoryKey, ...encodeTextValue(`a${this.#writes}`) } as const;
     // A rejected or uncertain write does not matter, because another write follows.
     replica?.writes.propose([{ conditions: [], operations: [put] }], { deadlineMs }).catch(() => undefined);
   }
 }
 
 /** Copies a block to a wrong offset, as a misdirected write does. The intended offset may be left empty. */
-function misdirect(file: Inode, reach: number, amount: number): void {
-  const blockBytes = amount % 5 < 3 ? sectorBytes : 8 * sectorBytes;
+function misdirect(file: SimInode, reach: number, amount: number): void {
+  const blockBytes = amount % 5 < 3 ? simSectorBytes : 8 * simSectorBytes;
   const blocks = Math.ceil(reach / blockBytes);
   const from = (amount % blocks) * blockBytes;
   const to = ((amount >> 3) % Math.ceil(file.size / blockBytes)) * blockBytes;

@@ -6,11 +6,11 @@ import { isJoint, isVoter } from '#src/consensus/raft/configuration.ts';
 import type { Raft } from '#src/consensus/raft/raft.ts';
 import type { NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
 import type { NodeClock } from '../clock.ts';
-import type { Knobs } from './knobs.ts';
-import type { Delivery } from './network.ts';
+import type { ConsensusKnobs } from './knobs.ts';
+import type { PeerMessageDelivery } from './network.ts';
 
 /** The state of a node after the previous event. */
-export interface Before {
+export interface PreviousRaftState {
   role: string;
   term: number;
   configuration: number;
@@ -22,7 +22,7 @@ export interface Before {
  * Returns the rules that a node broke in the last event. `toldTerm` is the highest term that it has received from other
  * nodes.
  */
-export function brokenRules(raft: Raft, before: Before | undefined, toldTerm: number): string[] {
+export function findRaftRuleViolations(raft: Raft, before: PreviousRaftState | undefined, toldTerm: number): string[] {
   const { log, id, role, currentTerm, commitIndex, configuration } = raft;
   const found: string[] = [];
   const { configurationIndex } = log;
@@ -63,7 +63,7 @@ export function brokenRules(raft: Raft, before: Before | undefined, toldTerm: nu
 }
 
 /** Checks that votes are refused while a leader is live, and that leadership is handed only to a member with every entry. */
-export class VoteRules {
+export class VoteRuleChecks {
   readonly #raftOf: (id: NodeId) => Raft | undefined;
   readonly #clockOf: (id: NodeId) => NodeClock | undefined;
   /** For each received vote request: whether the receiver had a live leader at every delivery. */
@@ -88,7 +88,7 @@ export class VoteRules {
   constructor(
     raftOf: (id: NodeId) => Raft | undefined,
     clockOf: (id: NodeId) => NodeClock | undefined,
-    { liar }: Pick<Knobs, 'liar'>,
+    { liar }: Pick<ConsensusKnobs, 'liar'>,
     heedsLeaders = true,
   ) {
     this.#heedsLeaders = heedsLeaders;
@@ -98,7 +98,7 @@ export class VoteRules {
   }
 
   /** Called when a message reaches a node. */
-  arriving({ from, to, channel, message }: Delivery): void {
+  arriving({ from, to, channel, message }: PeerMessageDelivery): void {
     const raftMessage = message as RaftMessage;
     if (channel !== 'raft') return;
     if (!('preVote' in raftMessage && raftMessage.preVote))
@@ -144,7 +144,7 @@ export class VoteRules {
   }
 
   /** Called when a message leaves a node. Returns a description of the rule that it breaks, if any. */
-  leaving({ from, to, message }: Delivery): string | undefined {
+  leaving({ from, to, message }: PeerMessageDelivery): string | undefined {
     const raftMessage = message as RaftMessage;
     if (
       this.#heedsLeaders &&

@@ -8,23 +8,23 @@ import { hasQuorum } from '#src/consensus/raft/configuration.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
-import type { CoreChoice } from '#src/lab/experiment.ts';
-import type { FaultKind } from '#src/lab/faults.ts';
+import type { ConsensusCoreChoice } from '#src/lab/experiment.ts';
+import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import type { CoreMaker } from '../cores/core.ts';
 import type { FaultRecord, SimHost } from '../engine.ts';
-import type { Profile } from '../faults.ts';
-import type { Violation } from '../history.ts';
-import { ownCode, ownFunctions } from '../lab/own-code.ts';
-import { GroupFaults } from './faults.ts';
-import { isLost, SimGroup } from './group.ts';
-import { drawKnobs, type Knobs } from './knobs.ts';
+import type { FaultProfile } from '../faults.ts';
+import type { SimViolation } from '../history.ts';
+import { createDeterministicRunner, wrapDeterministically } from '../lab/own-code.ts';
+import { GroupFaultInjector } from './faults.ts';
+import { mustRejoinGroup, SimGroup } from './group.ts';
+import { type ConsensusKnobs, drawConsensusKnobs } from './knobs.ts';
 import { createGroupWorkload, type GroupWorkload } from './workload.ts';
 
 /** The record of a run, which can be replayed completely or in part. */
 export interface ConsensusCase {
   seed: number;
-  profile: Profile;
-  knobs: Knobs;
+  profile: FaultProfile;
+  knobs: ConsensusKnobs;
   mutations: ReplicaMutation[];
   /** The faults to replay. If undefined, they are drawn from the seed during the run. */
   faults?: FaultRecord[];
@@ -32,13 +32,13 @@ export interface ConsensusCase {
    * A custom protocol, as named on the command line and in experiments; undefined uses Kontiki's replicas. The caller
    * loads it.
    */
-  core?: CoreChoice;
+  core?: ConsensusCoreChoice;
   /** The path of the module with the members' rules; undefined: the rules of this release. The caller loads the module. */
   rules?: string;
 }
 
 /** Called with the group before the first event. Returns a function that is called after each event. */
-export type Watcher = (group: SimGroup) => () => void;
+export type GroupRunObserver = (group: SimGroup) => () => void;
 
 export interface ConsensusCounts {
   /** The number of messages delivered to nodes. */
@@ -76,9 +76,9 @@ export interface ConsensusResult {
   seed: number;
   virtualMs: number;
   counts: ConsensusCounts;
-  faultsByKind: Partial<Record<FaultKind, number>>;
+  faultsByKind: Partial<Record<InjectedFaultKind, number>>;
   marks: Record<string, number>;
-  violations: Violation[];
+  violations: SimViolation[];
   /** A hash that is equal for two runs of one case. */
   traceHash: string;
   /** The run as it happened, faults included. */
@@ -100,7 +100,7 @@ const comparedMs = 6000;
  * Reduces the knobs to those that a custom protocol supports: membership is fixed, and disks never lose acknowledged
  * data.
  */
-export function knobsForCore(knobs: Knobs): Knobs {
+export function knobsForCustomCore(knobs: ConsensusKnobs): ConsensusKnobs {
   const { rotten: _r, liar: _l, forgetful: _f, losesWrites: _w, workMs: _o, weights, clients, ...rest } = knobs;
   const { undone: _u, hurried: _h, failing: _c, ...kinds } = clients;
   return {
@@ -108,26 +108,32 @@ export function knobsForCore(knobs: Knobs): Knobs {
     rotten: undefined,
     liar: undefined,
     forgetful: undefined,
-    weights: Object.fromEntries(Object.entries(weights).filter(([kind]) => CORE_FAULTS.has(kind as FaultKind))),
+    weights: Object.fromEntries(Object.entries(weights).filter(([kind]) => CORE_FAULTS.has(kind as InjectedFaultKind))),
     clients: { ...kinds, locks: 0 },
   };
 }
-const CORE_FAULTS: ReadonlySet<FaultKind> = new Set<FaultKind>([
+const CORE_FAULTS: ReadonlySet<InjectedFaultKind> = new Set<InjectedFaultKind>([
   ...(['kill', 'power', 'power-all', 'crash-in-call', 'pause', 'stop'] as const),
   ...(['isolate', 'one-way', 'cut', 'split', 'bridge', 'flapping', 'swizzle', 'broken-link'] as const),
   ...(['slow-disk', 'hung-disk', 'late-power', 'full-disk', 'little-space', 'drift', 'clock-jump'] as const),
 ]);
 
-export interface CaseOptions {
+export interface ConsensusCaseOptions {
   seed: number;
-  profile?: Profile;
+  profile?: FaultProfile;
   nodes?: number | undefined;
   safetyMs?: number | undefined;
   mutations?: readonly ReplicaMutation[];
 }
 
-export function drawCase({ seed, profile = 'flaky', nodes, safetyMs, mutations = [] }: CaseOptions): ConsensusCase {
-  return { seed, profile, knobs: drawKnobs({ seed, profile, nodes, safetyMs }), mutations: [...mutations] };
+export function drawConsensusCase({
+  seed,
+  profile = 'flaky',
+  nodes,
+  safetyMs,
+  mutations = [],
+}: ConsensusCaseOptions): ConsensusCase {
+  return { seed, profile, knobs: drawConsensusKnobs({ seed, profile, nodes, safetyMs }), mutations: [...mutations] };
 }
 
 export async function runConsensus(
@@ -137,12 +143,16 @@ export async function runConsensus(
     rules,
     core,
     watch,
-  }: { rules?: Partial<RaftRules> | undefined; core?: CoreMaker | undefined; watch?: Watcher | undefined } = {},
+  }: {
+    rules?: Partial<RaftRules> | undefined;
+    core?: CoreMaker | undefined;
+    watch?: GroupRunObserver | undefined;
+  } = {},
 ): Promise<ConsensusResult> {
   const { seed } = played;
-  const group = groupOf(played, host, { rules, core });
+  const group = createGroupForCase(played, host, { rules, core });
   group.afterEvent = watch?.(group);
-  const faults = new GroupFaults(group, played.faults);
+  const faults = new GroupFaultInjector(group, played.faults);
   const workload = createGroupWorkload(group);
   await group.play(() => describeRun(group, faults, workload));
   return {
@@ -159,7 +169,7 @@ export async function runConsensus(
 }
 
 /** Creates the group for a case. Custom code gets its time and its random numbers from the run. */
-export function groupOf(
+export function createGroupForCase(
   { seed, knobs, mutations }: Pick<ConsensusCase, 'seed' | 'knobs' | 'mutations'>,
   host: SimHost,
   { rules, core }: { rules?: Partial<RaftRules> | undefined; core?: CoreMaker | undefined },
@@ -169,21 +179,28 @@ export function groupOf(
     seed,
     mutations,
     host,
-    knobs: core === undefined ? knobs : knobsForCore(knobs),
-    rules: rules === undefined ? undefined : ownFunctions(rules, ownCode(seed, nowMs)),
-    core: core !== undefined && core.isTrusted !== true ? { ...core, within: ownCode(seed, nowMs) } : core,
+    knobs: core === undefined ? knobs : knobsForCustomCore(knobs),
+    rules: rules === undefined ? undefined : wrapDeterministically(rules, createDeterministicRunner(seed, nowMs)),
+    core:
+      core !== undefined && core.isTrusted !== true
+        ? { ...core, within: createDeterministicRunner(seed, nowMs) }
+        : core,
   });
   return group;
 }
 
-async function describeRun(group: SimGroup, faults: GroupFaults, workload: GroupWorkload): Promise<void> {
-  await form(group, faults, workload);
+async function describeRun(group: SimGroup, faults: GroupFaultInjector, workload: GroupWorkload): Promise<void> {
+  await startGroupScenario(group, faults, workload);
   await group.pass(group.knobs.safetyMs, () => group.steps > stepsMax);
-  await recover(group, faults, workload);
+  await healAndCheckGroup(group, faults, workload);
 }
 
 /** The first phase of a scenario: waits until a leader is elected, then starts the clients and the faults. */
-export async function form(group: SimGroup, faults: GroupFaults, workload: GroupWorkload): Promise<void> {
+export async function startGroupScenario(
+  group: SimGroup,
+  faults: GroupFaultInjector,
+  workload: GroupWorkload,
+): Promise<void> {
   for (const id of [...group.nodes.keys()]) group.start(id);
   group.boundEvents(true);
   await group.demand('no leader was elected', formMs, () => group.leader() !== undefined);
@@ -193,7 +210,11 @@ export async function form(group: SimGroup, faults: GroupFaults, workload: Group
 }
 
 /** The last phase of a scenario: ends the faults, first in a core of the group, and checks the client histories. */
-export async function recover(group: SimGroup, faults: GroupFaults, workload: GroupWorkload): Promise<void> {
+export async function healAndCheckGroup(
+  group: SimGroup,
+  faults: GroupFaultInjector,
+  workload: GroupWorkload,
+): Promise<void> {
   faults.stop();
   group.boundEvents(true);
 
@@ -219,7 +240,7 @@ export async function recover(group: SimGroup, faults: GroupFaults, workload: Gr
   await group.demand('no leader has committed all it has, although everything is mended', recoveryMs, isCommitted);
   faults.retireStrangers();
   const isRunning = (): boolean =>
-    [...group.nodes.values()].every((node) => node.retired || node.process?.replica || isLost(node.fatals));
+    [...group.nodes.values()].every((node) => node.retired || node.process?.replica || mustRejoinGroup(node.fatals));
   await group.demand('not every node runs, although everything is mended', recoveryMs, isRunning);
   await group.demand('clients still wait for answers', recoveryMs, () => workload.isIdle());
   await group.demand('a last write did not come to every watcher', recoveryMs, probe.done);
@@ -251,7 +272,7 @@ function drawCore(group: SimGroup): NodeId[] {
   const rafts = [...group.nodes.values()].flatMap(({ raft }) => (raft === undefined ? [] : [raft]));
   const configurations = rafts.map(({ configuration }) => configuration).filter(({ voters }) => voters.length > 0);
   const able = [...group.nodes.values()]
-    .filter(({ retired, raft, fatals }) => !retired && raft !== undefined && !isLost(fatals))
+    .filter(({ retired, raft, fatals }) => !retired && raft !== undefined && !mustRejoinGroup(fatals))
     .map(({ id }) => id);
   for (let i = able.length - 1; i > 0; i -= 1) {
     const j = prng.below(i + 1);
@@ -307,7 +328,7 @@ function coreWorks(group: SimGroup, core: readonly NodeId[]): () => boolean {
         voters.includes(id) &&
         !network.isCut(leader.id, id) &&
         !network.isCut(id, leader.id) &&
-        !isLost(group.nodes.get(id)?.fatals ?? []),
+        !mustRejoinGroup(group.nodes.get(id)?.fatals ?? []),
     );
     // A leader whose state is corrupt cannot send a snapshot, and only a member outside the core could replace that
     // state.
@@ -335,7 +356,7 @@ function isLevel(group: SimGroup): boolean {
   let level: number | undefined;
   for (const id of ids) {
     const node = group.nodes.get(id);
-    if (node?.retired === true || isLost(node?.fatals ?? [])) continue;
+    if (node?.retired === true || mustRejoinGroup(node?.fatals ?? [])) continue;
     const store = node?.process?.replica?.raft;
     if (store === undefined || store.appliedIndex !== store.commitIndex) return false;
     level ??= store.appliedIndex;

@@ -2,13 +2,13 @@
  * Shrinks a failing case to the smallest case that still fails in the same way: fewer faults, clients, nodes and
  * network failures.
  */
-import { type FaultRecord, smallest } from '../engine.ts';
-import type { Violation } from '../history.ts';
-import type { Knobs } from './knobs.ts';
-import { calmQuality } from './network.ts';
+import { type FaultRecord, shrinkFailingCase } from '../engine.ts';
+import type { SimViolation } from '../history.ts';
+import type { ConsensusKnobs } from './knobs.ts';
+import { calmPeerNetworkQuality } from './network.ts';
 import type { ConsensusCase, ConsensusResult } from './run.ts';
 
-export interface ShrinkOptions {
+export interface ConsensusShrinkOptions {
   /** The failed run. */
   failed: ConsensusResult;
   run: (played: ConsensusCase) => Promise<ConsensusResult>;
@@ -16,28 +16,33 @@ export interface ShrinkOptions {
   note?: (progress: { runs: number; faults: number; clients: number; voters: number }) => void;
 }
 
-export interface Shrunk {
-  kind: Violation['kind'];
+export interface ShrunkConsensusCase {
+  kind: SimViolation['kind'];
   message: string;
   played: ConsensusCase;
   runs: number;
 }
 
 /** Returns the smallest failing case, or undefined if the recorded failure cannot be reproduced. */
-export async function shrink({ failed, run, runsMax, note }: ShrinkOptions): Promise<Shrunk | undefined> {
+export async function shrinkConsensusCase({
+  failed,
+  run,
+  runsMax,
+  note,
+}: ConsensusShrinkOptions): Promise<ShrunkConsensusCase | undefined> {
   const [violation] = failed.violations;
   if (violation === undefined) return undefined;
   const { kind } = violation;
-  const shape = shapeOf(violation.message);
+  const shape = violationSignature(violation.message);
   let runs = 0;
   let { message } = violation;
-  const played = await smallest<ConsensusCase, FaultRecord>(failed.played, {
+  const played = await shrinkFailingCase<ConsensusCase, FaultRecord>(failed.played, {
     async fails(smaller) {
       if (runs >= runsMax) return undefined;
       runs += 1;
       const { violations, played: again } = await run(smaller);
       const [first] = violations;
-      if (first?.kind !== kind || shapeOf(first.message) !== shape) return undefined;
+      if (first?.kind !== kind || violationSignature(first.message) !== shape) return undefined;
       message = first.message;
       const { clients, voters } = again.knobs;
       if (runs > 1)
@@ -52,7 +57,7 @@ export async function shrink({ failed, run, runsMax, note }: ShrinkOptions): Pro
     },
     faultsOf: ({ faults = [] }) => faults,
     withFaults: (of, faults) => ({ ...of, faults }),
-    simpler: simplerKnobs.map((simpler) => (of) => {
+    simpler: consensusKnobSimplifiers.map((simpler) => (of) => {
       const knobs = simpler(of.knobs, of.faults ?? []);
       return knobs && { ...of, knobs };
     }),
@@ -61,20 +66,23 @@ export async function shrink({ failed, run, runsMax, note }: ShrinkOptions): Pro
 }
 
 /** Strips names and numbers from a message, so that it identifies the kind of violation. */
-export function shapeOf(message: string): string {
+export function violationSignature(message: string): string {
   const [first = ''] = message.split('\n');
   return first.replaceAll(/[a-z]*\d[\d.]*/g, '#').replaceAll(/(#,)+/g, '');
 }
 
 /** Each function simplifies one knob, or returns undefined if that knob is already simple. */
-export const simplerKnobs: ((knobs: Knobs, faults: readonly FaultRecord[]) => Knobs | undefined)[] = [
+export const consensusKnobSimplifiers: ((
+  knobs: ConsensusKnobs,
+  faults: readonly FaultRecord[],
+) => ConsensusKnobs | undefined)[] = [
   (knobs, faults) => {
     const last = faults.at(-1);
     const safetyMs = Math.ceil((last?.atMs ?? 0) + 2 * (last?.lastsMs ?? 0) + 100);
     return safetyMs < knobs.safetyMs ? { ...knobs, safetyMs } : undefined;
   },
   ...(['registers', 'lists', 'bank', 'watchers', 'locks'] as const).flatMap((kind) =>
-    [0, 1].map((count) => (knobs: Knobs) => {
+    [0, 1].map((count) => (knobs: ConsensusKnobs) => {
       const { clients } = knobs;
       return clients[kind] > count ? { ...knobs, clients: { ...clients, [kind]: count } } : undefined;
     }),
@@ -82,9 +90,11 @@ export const simplerKnobs: ((knobs: Knobs, faults: readonly FaultRecord[]) => Kn
   (knobs) => (knobs.clients.padBytes > 0 ? { ...knobs, clients: { ...knobs.clients, padBytes: 0 } } : undefined),
   (knobs) => (knobs.voters > 1 ? { ...knobs, voters: knobs.voters - 1 } : undefined),
   (knobs) =>
-    JSON.stringify(knobs.quality) === JSON.stringify(calmQuality) ? undefined : { ...knobs, quality: calmQuality },
+    JSON.stringify(knobs.quality) === JSON.stringify(calmPeerNetworkQuality)
+      ? undefined
+      : { ...knobs, quality: calmPeerNetworkQuality },
   ...(['dropChance', 'duplicateChance', 'replayChance', 'tailChance'] as const).map(
-    (key) => (knobs: Knobs) =>
+    (key) => (knobs: ConsensusKnobs) =>
       knobs.quality[key] > 0 ? { ...knobs, quality: { ...knobs.quality, [key]: 0 } } : undefined,
   ),
   (knobs) =>

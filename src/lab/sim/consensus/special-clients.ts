@@ -4,7 +4,7 @@
  */
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { Prng } from '../random.ts';
-import { readText, textOf, type Client } from './clients.ts';
+import { decodeTextValue, encodeTextValue, type RaftGroupClient } from './clients.ts';
 import type { GroupProcess } from './group-state.ts';
 import type { SimGroup } from './group.ts';
 
@@ -34,7 +34,7 @@ interface Holding {
  * Clients that share a lock under TTL leases. A client holds the lock until its lease expires or is revoked. The check
  * is that, in world time, no other client gets the lock and no lease expires before the holder's time is over.
  */
-export class Locks {
+export class LockClients {
   readonly #group: SimGroup;
   readonly #holdings: Holding[] = [];
   readonly counts = { taken: 0, renewed: 0, lost: 0 };
@@ -45,7 +45,7 @@ export class Locks {
     this.#group = group;
   }
 
-  start(client: Client): void {
+  start(client: RaftGroupClient): void {
     this.#take(client);
   }
 
@@ -53,14 +53,14 @@ export class Locks {
     this.#running = false;
   }
 
-  #take(client: Client): void {
+  #take(client: RaftGroupClient): void {
     if (!this.#running) return;
     const { world } = this.#group;
     this.#leases += 1;
     const lease = `${client.name}-${this.#leases}`;
     const ttlMs = ttlsMs[client.prng.below(ttlsMs.length)] as number;
     const renewedMs = world.nowMs();
-    const put = { type: 'put', key: lockKey, lease, ...textOf(lease) } as const;
+    const put = { type: 'put', key: lockKey, lease, ...encodeTextValue(lease) } as const;
     const operations = [{ type: 'grantLease', lease, ttlMs } as const, put];
     client.propose({ conditions: [{ type: 'absent', key: lockKey }], operations }, (got) => {
       if (got.type !== 'ok' || !got.value.ok) return client.later(() => this.#take(client));
@@ -72,7 +72,7 @@ export class Locks {
     });
   }
 
-  #hold(client: Client, holding: Holding): void {
+  #hold(client: RaftGroupClient, holding: Holding): void {
     if (!this.#running) return;
     const dice = client.prng.below(10);
     if (dice === 0) {
@@ -96,7 +96,7 @@ export class Locks {
     this.#renew(client, holding);
   }
 
-  #renew(client: Client, holding: Holding): void {
+  #renew(client: RaftGroupClient, holding: Holding): void {
     if (!this.#running) return;
     const askedMs = this.#group.world.nowMs();
     client.propose({ conditions: [], operations: [{ type: 'keepAlive', lease: holding.lease }] }, (got) => {
@@ -142,7 +142,7 @@ const noLease = 'undo/never-granted';
 const neverWritten = 'undo/never-written';
 
 /** Sends transactions whose second part fails. No effect of their first part may ever be visible. */
-export class Undo {
+export class RollbackClients {
   readonly #group: SimGroup;
   #running = true;
 
@@ -154,18 +154,18 @@ export class Undo {
     this.#running = false;
   }
 
-  loop(client: Client): void {
+  loop(client: RaftGroupClient): void {
     if (!this.#running) return;
     const key = `undo/${client.name}`;
     const operations = [
-      { type: 'put', key, ...textOf('never') } as const,
+      { type: 'put', key, ...encodeTextValue('never') } as const,
       { type: 'keepAlive', lease: noLease } as const,
     ];
     client.propose({ conditions: [], operations }, (got) => {
       if (got.type === 'ok' && (got.value.ok || got.value.failed.type !== 'operation' || got.value.failed.index !== 1))
         this.#report(`${client.name} kept a lease alive that was never granted: ${JSON.stringify(got.value)}`);
       client.read(
-        (view) => readText(view.get(key)),
+        (view) => decodeTextValue(view.get(key)),
         (read) => {
           if (read.type === 'ok' && read.value !== undefined)
             this.#report(`${client.name} reads ${read.value}, which was undone with the rest of its transaction`);
@@ -176,12 +176,12 @@ export class Undo {
   }
 
   /** Like `loop`, but with a counter and without leases, so that it runs at every command version. */
-  loopWithCounter(client: Client): void {
+  loopWithCounter(client: RaftGroupClient): void {
     if (!this.#running) return;
     const key = `undo/${client.name}`;
     const operations = [
       { type: 'addBounded', key, delta: 1, max: 1 } as const,
-      { type: 'put', key, ...textOf('never') } as const,
+      { type: 'put', key, ...encodeTextValue('never') } as const,
       { type: 'delete', key: neverWritten } as const,
     ];
     client.propose({ conditions: [], operations }, () =>
@@ -213,7 +213,7 @@ const counterMax = 2 ** 40;
  * Sends many writes from one proposer so fast that its session forgets requests that are still in flight. Such a
  * request must be answered `unknown` and never executed. Each write adds one to a counter.
  */
-export class Hurry {
+export class BurstWriter {
   readonly #group: SimGroup;
   readonly #prng: Prng;
   #running = false;
@@ -271,4 +271,4 @@ export class Hurry {
   }
 }
 
-export const countedIn = (store: { counter(key: string): number }): number => store.counter(counterKey);
+export const readBurstCounter = (store: { counter(key: string): number }): number => store.counter(counterKey);

@@ -7,7 +7,7 @@ import type { StoreWatch } from '#src/base/store/view.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import { errorMessageOf, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
-import { readText, type Client } from './clients.ts';
+import { decodeTextValue, type RaftGroupClient } from './clients.ts';
 import type { GroupProcess } from './group-state.ts';
 import type { SimGroup } from './group.ts';
 
@@ -34,14 +34,14 @@ interface Segment {
   ends: Set<number>;
 }
 
-export class WatchClient {
+export class GroupWatchClient {
   readonly segments: Segment[] = [];
   readonly name: string;
-  readonly #client: Client;
+  readonly #client: RaftGroupClient;
   readonly #range: { from: string; to: string };
   readonly wrong: string[] = [];
 
-  constructor(client: Client, range: { from: string; to: string }) {
+  constructor(client: RaftGroupClient, range: { from: string; to: string }) {
     this.#client = client;
     this.name = client.name;
     this.#range = range;
@@ -72,7 +72,7 @@ export class WatchClient {
     // A client is not notified that its node has died.
     const sinceMs = group.world.nowMs();
     let seen = this.throughRevision;
-    const look = (): void => {
+    const checkLiveness = (): void => {
       if (attempt !== this.#attempt) return;
       // A client is not notified either that its node was removed and gets no new entries.
       const idle = seen === this.throughRevision && group.world.nowMs() - sinceMs > idleMs;
@@ -80,9 +80,9 @@ export class WatchClient {
       if (process.dead || idle) {
         this.#client.leave();
         this.#resume();
-      } else group.world.after(resumeMs * 3, look);
+      } else group.world.after(resumeMs * 3, checkLiveness);
     };
-    group.world.after(resumeMs * 3, look);
+    group.world.after(resumeMs * 3, checkLiveness);
   }
 
   #open(process: GroupProcess & { replica: Replica }, attempt: number): void {
@@ -157,7 +157,7 @@ export class WatchClient {
 }
 
 /** The true sequence of events, read from the history of the node that has applied the most entries. */
-export class Truth {
+export class CommittedEventHistory {
   readonly #group: SimGroup;
   /** The events, keyed by revision. */
   readonly #events = new Map<number, WatchedEvent>();
@@ -204,7 +204,7 @@ export class Truth {
       if (events === undefined) break;
       for (const { key, revision, type, value } of events) {
         this.#events.set(revision, { key, revision, deleted: type === 'delete' });
-        if (type === 'put') this.#noteToken(key, revision, readText(value) ?? '');
+        if (type === 'put') this.#noteToken(key, revision, decodeTextValue(value) ?? '');
       }
     }
     watch.cancel();
@@ -261,7 +261,7 @@ export class Truth {
 
   readonly #acknowledged: WatchedEvent[] = [];
 
-  judge(watcher: WatchClient): string[] {
+  judge(watcher: GroupWatchClient): string[] {
     const wrong = [...watcher.wrong];
     this.#checkAcknowledged();
     const sorted = [...this.#events.values()].sort((a, b) => a.revision - b.revision);

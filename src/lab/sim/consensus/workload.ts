@@ -1,12 +1,18 @@
 /** The clients of a run, which use registers, lists, a bank and watches, and the checks of their observations. */
 import type { Transaction, TransactionResult } from '#src/base/store/command.ts';
 import type { StoreView } from '#src/base/store/view.ts';
-import { checkLinearizable, type Operation, type RegisterInput, registerModel } from '../linearizability.ts';
-import { Client, readText, textOf, type Answer, type ClientWorld } from './clients.ts';
+import { checkLinearizable, type HistoryOperation, type RegisterInput, registerModel } from '../linearizability.ts';
+import {
+  RaftGroupClient,
+  decodeTextValue,
+  encodeTextValue,
+  type GroupRequestResult,
+  type GroupClientContext,
+} from './clients.ts';
 import type { SimGroup } from './group.ts';
 import { checkListAppend, type ListTransaction } from '../list-append.ts';
-import { countedIn, Hurry, Locks, Undo } from './special-clients.ts';
-import { Truth, WatchClient } from './watches.ts';
+import { BurstWriter, LockClients, readBurstCounter, RollbackClients } from './special-clients.ts';
+import { CommittedEventHistory, GroupWatchClient } from './watches.ts';
 
 /** The number of registers in use at one time. They are replaced by new ones after some operations. */
 const registersAtOnce = 3;
@@ -16,10 +22,10 @@ const transactionsOfLists = 150;
 const accounts = 4;
 const openingBalance = 1000;
 const balanceMax = accounts * openingBalance;
-export const dataRange = { from: 'd/', to: 'd0' };
+export const workloadKeyRange = { from: 'd/', to: 'd0' };
 
 export interface GroupWorkload {
-  readonly counts: ClientWorld['counts'];
+  readonly counts: GroupClientContext['counts'];
   start(): void;
   /** Stops sending new requests. */
   stop(): void;
@@ -32,7 +38,7 @@ export interface GroupWorkload {
   /** Writes a new value. `done` returns true when every watcher has seen it. */
   probe(): { done: () => boolean };
   /** Counters of locks that were taken, renewed and lost. */
-  readonly locks: Pick<Locks, 'counts'>;
+  readonly locks: Pick<LockClients, 'counts'>;
   /** The number of checked histories. */
   readonly judged: { registers: number; lists: number; watches: number; events: number };
 }
@@ -45,16 +51,16 @@ class Workload implements GroupWorkload {
   readonly counts = { acknowledged: 0, refused: 0, unknown: 0, reads: 0, events: 0 };
   readonly judged = { registers: 0, lists: 0, watches: 0, events: 0 };
   readonly #group: SimGroup;
-  readonly #world: ClientWorld;
-  readonly #registers = new Map<string, Operation<RegisterInput>[]>();
+  readonly #world: GroupClientContext;
+  readonly #registers = new Map<string, HistoryOperation<RegisterInput>[]>();
   /** The number of the current set of registers. Registers of earlier sets are no longer written. */
   #epochNow = 0;
   readonly #lists: ListTransaction[] = [];
-  readonly #watchers: WatchClient[] = [];
-  readonly #truth: Truth;
-  readonly locks: Locks;
-  readonly #undo: Undo;
-  readonly #hurry: Hurry;
+  readonly #watchers: GroupWatchClient[] = [];
+  readonly #truth: CommittedEventHistory;
+  readonly locks: LockClients;
+  readonly #undo: RollbackClients;
+  readonly #hurry: BurstWriter;
   #tick = 0;
   #busy = 0;
   #running = false;
@@ -63,23 +69,23 @@ class Workload implements GroupWorkload {
   constructor(group: SimGroup) {
     this.#group = group;
     this.#world = { group, counts: this.counts, open: new Map(), tick: () => (this.#tick += 1) };
-    this.#truth = new Truth(group);
-    this.locks = new Locks(group);
-    this.#undo = new Undo(group);
-    this.#hurry = new Hurry(group);
+    this.#truth = new CommittedEventHistory(group);
+    this.locks = new LockClients(group);
+    this.#undo = new RollbackClients(group);
+    this.#hurry = new BurstWriter(group);
   }
 
   start(): void {
     this.#running = true;
     const { clients } = this.#group.knobs;
-    const each = (count: number, kind: string, begin: (client: Client) => void): void => {
-      for (let i = 0; i < count; i += 1) begin(new Client(this.#world, `${kind}${i + 1}`));
+    const each = (count: number, kind: string, begin: (client: RaftGroupClient) => void): void => {
+      for (let i = 0; i < count; i += 1) begin(new RaftGroupClient(this.#world, `${kind}${i + 1}`));
     };
     each(clients.registers, 'register', (client) => this.#registerLoop(client, undefined));
     each(clients.lists, 'list', (client) => this.#listLoop(client));
-    if (clients.bank > 0) this.#openBank(new Client(this.#world, 'teller'));
+    if (clients.bank > 0) this.#openBank(new RaftGroupClient(this.#world, 'teller'));
     each(clients.watchers, 'watcher', (client) => {
-      const watcher = new WatchClient(client, dataRange);
+      const watcher = new GroupWatchClient(client, workloadKeyRange);
       this.#watchers.push(watcher);
       watcher.start();
     });
@@ -111,11 +117,11 @@ class Workload implements GroupWorkload {
   }
 
   probe(): { done: () => boolean } {
-    const client = new Client(this.#world, `probe${this.#token()}`);
+    const client = new RaftGroupClient(this.#world, `probe${this.#token()}`);
     let revision: number | undefined;
     const write = (): void =>
       client.propose(
-        { conditions: [], operations: [{ type: 'put', key: 'd/probe', ...textOf(this.#token()) }] },
+        { conditions: [], operations: [{ type: 'put', key: 'd/probe', ...encodeTextValue(this.#token()) }] },
         (got) => {
           if (got.type === 'ok' && got.value.ok) revision = got.value.revisions[0];
           else this.#group.world.after(20, write);
@@ -129,14 +135,17 @@ class Workload implements GroupWorkload {
 
   // ── registers ───────────────────────────────────────────────────────────────────────────────
 
-  #registerLoop(client: Client, known: { key: string; token: string | undefined; revision: number } | undefined): void {
+  #registerLoop(
+    client: RaftGroupClient,
+    known: { key: string; token: string | undefined; revision: number } | undefined,
+  ): void {
     if (!this.#running) return;
     const key = `d/r${client.prng.below(this.#group.knobs.clients.hotKey === true ? 1 : registersAtOnce)}-${this.#epoch()}`;
     const again = (next?: typeof known): void => client.later(() => this.#registerLoop(client, next));
     const dice = client.prng.below(10);
     if (dice < 4) return this.#readRegister(client, key, again);
     const token = this.#token();
-    const put = { type: 'put', key, ...textOf(token, this.#group.knobs.clients.padBytes) } as const;
+    const put = { type: 'put', key, ...encodeTextValue(token, this.#group.knobs.clients.padBytes) } as const;
     if (known !== undefined && known.key === key && known.token !== undefined && dice < 7)
       return this.#writeRegister(client, key, again, {
         input: { type: 'swap', expected: known.token, token, outcome: 'unknown' },
@@ -159,7 +168,7 @@ class Workload implements GroupWorkload {
   }
 
   #readRegister(
-    client: Client,
+    client: RaftGroupClient,
     key: string,
     again: (known?: { key: string; token: string | undefined; revision: number }) => void,
   ): void {
@@ -167,7 +176,7 @@ class Workload implements GroupWorkload {
     client.read(
       (view) => {
         const value = view.get(key);
-        return { token: readText(value), revision: value?.modRevision ?? 0 };
+        return { token: decodeTextValue(value), revision: value?.modRevision ?? 0 };
       },
       (got) => {
         const completedAt = this.#end();
@@ -180,12 +189,12 @@ class Workload implements GroupWorkload {
   }
 
   #writeRegister(
-    client: Client,
+    client: RaftGroupClient,
     key: string,
     again: () => void,
     { input, transaction }: { input: Exclude<RegisterInput, { type: 'read' }>; transaction: Transaction },
   ): void {
-    const operation: Operation<RegisterInput> = { input, invokedAt: this.#begin(), completedAt: undefined };
+    const operation: HistoryOperation<RegisterInput> = { input, invokedAt: this.#begin(), completedAt: undefined };
     client.propose(transaction, (got) => {
       const completedAt = this.#end();
       // A refused request is left out of the history, so that any effect of it becomes a violation.
@@ -200,7 +209,7 @@ class Workload implements GroupWorkload {
     });
   }
 
-  #note(key: string, operation: Operation<RegisterInput>): void {
+  #note(key: string, operation: HistoryOperation<RegisterInput>): void {
     const history = this.#registers.get(key);
     if (history) history.push(operation);
     else this.#registers.set(key, [operation]);
@@ -208,7 +217,7 @@ class Workload implements GroupWorkload {
 
   // ── lists ───────────────────────────────────────────────────────────────────────────────────
 
-  #listLoop(client: Client): void {
+  #listLoop(client: RaftGroupClient): void {
     if (!this.#running) return;
     const epoch = Math.floor(this.#lists.length / transactionsOfLists);
     const keys = [0, 1, 2].map(() => `d/l${client.prng.below(listsAtOnce)}-${epoch}`);
@@ -237,7 +246,7 @@ class Workload implements GroupWorkload {
         }
         const found = got.value.map(({ key, value }) => ({
           key,
-          list: listOf(readText(value)),
+          list: listOf(decodeTextValue(value)),
           revision: value?.modRevision ?? 0,
         }));
         entry.operations = found.map(({ key, list }) => ({ type: 'read', key, list }));
@@ -250,7 +259,7 @@ class Workload implements GroupWorkload {
           if (!writes.includes(key)) continue;
           const element = this.#token();
           entry.operations.push({ type: 'append', key, element });
-          transaction.operations.push({ type: 'put', key, ...textOf([...list, element].join(' ')) });
+          transaction.operations.push({ type: 'put', key, ...encodeTextValue([...list, element].join(' ')) });
         }
         client.propose(transaction, (answer) => {
           if (answer.type === 'ok') this.#acknowledged(answer, transaction);
@@ -262,12 +271,12 @@ class Workload implements GroupWorkload {
 
   // ── the bank: money moves, its sum does not ─────────────────────────────────────────────────
 
-  #openBank(client: Client): void {
+  #openBank(client: RaftGroupClient): void {
     if (!this.#running) return;
     const transaction: Transaction = {
       conditions: [{ type: 'absent', key: 'd/bank' }],
       operations: [
-        { type: 'put', key: 'd/bank', ...textOf('open') },
+        { type: 'put', key: 'd/bank', ...encodeTextValue('open') },
         ...Array.from({ length: accounts }, (_, i) => ({
           type: 'addBounded' as const,
           key: `account${i}`,
@@ -285,7 +294,7 @@ class Workload implements GroupWorkload {
     });
   }
 
-  #bankLoop(client: Client): void {
+  #bankLoop(client: RaftGroupClient): void {
     if (!this.#running) return;
     const next = (): void => {
       this.#end();
@@ -353,12 +362,12 @@ class Workload implements GroupWorkload {
     for (const message of this.#truth.contradictions) group.report({ kind: 'lost', message });
     for (const node of group.running()) {
       const { store } = node.process.replica;
-      this.#hurry.judge(node.id, countedIn(store));
+      this.#hurry.judge(node.id, readBurstCounter(store));
       if (store.get('d/bank') !== undefined) this.#checkSum(node.id, balances(store));
     }
   }
 
-  #acknowledged(got: Answer<TransactionResult> & { type: 'ok' }, transaction: Transaction): void {
+  #acknowledged(got: GroupRequestResult<TransactionResult> & { type: 'ok' }, transaction: Transaction): void {
     if (!got.value.ok) return;
     const { revisions } = got.value;
     this.#truth.acknowledge(revisions, transaction);

@@ -8,14 +8,14 @@ import type { Random } from '#src/base/ports/random.ts';
 import type { Http, HttpRequest, HttpResponse } from '#src/base/ports/http.ts';
 import type { StoredValue } from '#src/base/store/command.ts';
 import type { Identity } from '#src/client/client.ts';
-import type { Api, Change } from '#src/lab/controllers/stage.ts';
-import { CommittedLog, type Entry } from '#src/lab/sim/search/federation/log.ts';
+import type { StageApiClient, StageWatchEvent } from '#src/lab/controllers/stage.ts';
+import { CommittedLog, type CommittedLogEntry } from '#src/lab/sim/search/federation/log.ts';
 import { createApiServer } from '#src/server/apiserver/apiserver.ts';
 import { decodeValue } from '#src/server/registry/bytes.ts';
 import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
 import { createRegistry, type Registry, type RegistryPorts } from '#src/server/registry/registry.ts';
 
-export const ADMIN: Identity = { user: 'admin', groups: ['system:masters', 'system:authenticated'] };
+export const BARE_CLUSTER_ADMIN: Identity = { user: 'admin', groups: ['system:masters', 'system:authenticated'] };
 /**
  * The latency of a request. Without it, a scenario's next request would arrive before any controller had seen the
  * previous one.
@@ -35,12 +35,12 @@ const VERSION = {
   platform: 'simulator',
 };
 
-export type BarePorts = { clock: Clock; log: Log; random: Random } & Pick<
+export type BareClusterPorts = { clock: Clock; log: Log; random: Random } & Pick<
   RegistryPorts,
   'tokens' | 'isFederated' | 'measureNode'
 >;
 
-export class BareCluster implements Api {
+export class BareCluster implements StageApiClient {
   /** The committed log, whose term serves as the leader's term. */
   readonly log: CommittedLog;
   readonly registry: Registry;
@@ -48,7 +48,7 @@ export class BareCluster implements Api {
   readonly #handle: (request: HttpRequest, response: HttpResponse) => void;
 
   /** `entries`: the log of another cluster, which this one continues. */
-  constructor(ports: BarePorts, entries?: readonly Entry[]) {
+  constructor(ports: BareClusterPorts, entries?: readonly CommittedLogEntry[]) {
     const { clock, log } = ports;
     this.log = new CommittedLog(entries);
     const { store } = this.log;
@@ -71,10 +71,15 @@ export class BareCluster implements Api {
   }
 
   async createNamespaces(): Promise<void> {
-    await applyFirstObjects(this.registry.clientFor(ADMIN), firstNamespaces(), { isChecked: true });
+    await applyFirstObjects(this.registry.clientFor(BARE_CLUSTER_ADMIN), firstNamespaces(), { isChecked: true });
   }
 
-  async send(method: string, url: string, body?: unknown, contentType = 'application/json'): ReturnType<Api['send']> {
+  async send(
+    method: string,
+    url: string,
+    body?: unknown,
+    contentType = 'application/json',
+  ): ReturnType<StageApiClient['send']> {
     await pause(this.#clock, LATENCY_MS);
     const bytes = new TextEncoder().encode(body === undefined ? '' : JSON.stringify(body));
     const { response, answer } = collected();
@@ -85,7 +90,7 @@ export class BareCluster implements Api {
         headers: { 'content-type': contentType },
         httpVersion: '2',
         remoteAddress: '127.0.0.1:1',
-        client: { commonName: ADMIN.user, organizations: ['system:masters'] },
+        client: { commonName: BARE_CLUSTER_ADMIN.user, organizations: ['system:masters'] },
         body: () => Promise.resolve(bytes),
       },
       response,
@@ -94,9 +99,9 @@ export class BareCluster implements Api {
   }
 
   /** Reports all object changes from a single store watch, in log order. Event objects are omitted. */
-  follow(listener: (change: Change) => void): void {
+  follow(listener: (change: StageWatchEvent) => void): void {
     const { store } = this.log;
-    const report = (type: Change['type'], key: string, value: StoredValue): void => {
+    const report = (type: StageWatchEvent['type'], key: string, value: StoredValue): void => {
       if (!key.startsWith('/registry/core/events/')) listener({ type, object: decodeValue(value, true) as KubeObject });
     };
     for (const { key, value } of store.range({ ...OBJECTS, ...WHOLE_RANGE }).items) report('ADDED', key, value);
@@ -109,7 +114,7 @@ export class BareCluster implements Api {
   }
 }
 
-function collected(): { response: HttpResponse; answer: ReturnType<Api['send']> } {
+function collected(): { response: HttpResponse; answer: ReturnType<StageApiClient['send']> } {
   const { promise, resolve, reject } = Promise.withResolvers<{ code: number; text: string }>();
   const decoder = new TextDecoder();
   const closers: (() => void)[] = [];

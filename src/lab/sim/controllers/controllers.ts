@@ -8,13 +8,18 @@ import { IMPOSSIBLE_TRANSITION } from '#actors/controllers/actor-host.ts';
 import { errorMessageOf, Fault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import { type Client, type ObjectWatch, writingVerbs } from '#src/client/client.ts';
-import type { Gate, Instance, Stage, Target } from '#src/lab/controllers/stage.ts';
-import { createWorld, simEpochMs, type World } from '#src/lab/sim/clock.ts';
+import type {
+  ControllerInstance,
+  ControllerLabTarget,
+  ControllerRequestGate,
+  ControllerStage,
+} from '#src/lab/controllers/stage.ts';
+import { createSimWorld, simEpochMs, type SimWorld } from '#src/lab/sim/clock.ts';
 import { createSimLog } from '#src/lab/sim/log.ts';
 import { createPrng, createSimRandom, type Prng } from '#src/lab/sim/random.ts';
-import type { Entry } from '#src/lab/sim/search/federation/log.ts';
-import { ADMIN, BareCluster, type BarePorts } from './bare-cluster.ts';
-import { gatedClient, writeAlone } from './gated-client.ts';
+import type { CommittedLogEntry } from '#src/lab/sim/search/federation/log.ts';
+import { BARE_CLUSTER_ADMIN, BareCluster, type BareClusterPorts } from './bare-cluster.ts';
+import { createGatedClient, sendUnbatchedWrite } from './gated-client.ts';
 import { BUILT_INS, type BuiltInOptions, builtIns, type Process, type Program } from './programs.ts';
 
 const HOUR_MS = 3_600_000;
@@ -27,7 +32,7 @@ const FORM_MS = 2000;
 const EVENTS_MAX = 5_000_000;
 const DEFAULTS = { quietMs: 5000, patienceMs: 120_000 };
 
-export interface Simulation {
+export interface ControllerSimulation {
   /** Calls `play` with a function that lets all promises settle. Rejects if there is an unhandled error. */
   withTurns: <T>(play: (settle: () => Promise<void>) => Promise<T>) => Promise<T>;
   signal?: AbortSignal;
@@ -37,25 +42,25 @@ export interface Simulation {
   others?: readonly string[];
   builtIn?: BuiltInOptions;
   /** Called before each run to add whatever else the controller under test needs, such as drivers or other clusters. */
-  surround?: ((ground: Ground) => Promise<void>) | undefined;
+  surround?: ((ground: ControllerSimContext) => Promise<void>) | undefined;
   /** If true, runs start from a cluster in which no controller has run yet. */
   isNew?: boolean;
-  registry?: Omit<BarePorts, 'clock' | 'log' | 'random'>;
+  registry?: Omit<BareClusterPorts, 'clock' | 'log' | 'random'>;
 }
 
-export interface Ground {
+export interface ControllerSimContext {
   cluster: BareCluster;
   /** Creates a clock, a log and a random source for an additional simulated component. */
   portsOf: (name: string) => Pick<Process, 'clock' | 'log' | 'random'>;
 }
 
-export function simulatedTarget(simulation: Simulation): Target {
+export function createSimControllerTarget(simulation: ControllerSimulation): ControllerLabTarget {
   const { withTurns, isNew = false } = simulation;
-  let formed: readonly Entry[] | undefined;
+  let formed: readonly CommittedLogEntry[] | undefined;
   /**
    * The initial writes of the built-in controllers would take much of each run, so they are recorded once and reused.
    */
-  const form = (): Promise<readonly Entry[]> => {
+  const form = (): Promise<readonly CommittedLogEntry[]> => {
     const stage = new SimulatedStage({ ...simulation, others: BUILT_INS, surround: undefined }, -1);
     return withTurns((settle) => stage.run(() => stage.time.sleep(FORM_MS).then(() => stage.api.log.entries), settle));
   };
@@ -69,11 +74,11 @@ export function simulatedTarget(simulation: Simulation): Target {
   };
 }
 
-class SimulatedStage implements Stage {
+class SimulatedStage implements ControllerStage {
   readonly api: BareCluster;
-  readonly time: Stage['time'];
-  readonly #simulation: Simulation;
-  readonly #world: World;
+  readonly time: ControllerStage['time'];
+  readonly #simulation: ControllerSimulation;
+  readonly #world: SimWorld;
   readonly #prng: Prng;
   readonly #subject: Program;
   /** The built-in controllers that are not under test. */
@@ -82,11 +87,11 @@ class SimulatedStage implements Stage {
   /** Rejects the scenario's waits once the controller has thrown. */
   readonly #thrown = Promise.withResolvers<never>();
 
-  constructor(simulation: Simulation, seed: number, entries?: readonly Entry[]) {
+  constructor(simulation: ControllerSimulation, seed: number, entries?: readonly CommittedLogEntry[]) {
     const { subject, builtIn, registry } = simulation;
     this.#simulation = simulation;
     // Each seed starts at a different hour, which reveals the names and fields that contain times.
-    this.#world = createWorld(simEpochMs + (seed % 10_000) * HOUR_MS);
+    this.#world = createSimWorld(simEpochMs + (seed % 10_000) * HOUR_MS);
     this.#prng = createPrng(seed, 'controllers');
     const ports = this.#portsOf('server');
     this.api = new BareCluster({ ...ports, ...registry }, entries);
@@ -99,7 +104,7 @@ class SimulatedStage implements Stage {
     this.#others = simulation.others ?? BUILT_INS.filter((name) => !isSubject(name));
   }
 
-  async run<T>(play: (stage: Stage) => Promise<T>, settle: () => Promise<void>): Promise<T> {
+  async run<T>(play: (stage: ControllerStage) => Promise<T>, settle: () => Promise<void>): Promise<T> {
     let isOver = false;
     const played = this.#prepare().then(() => play(this));
     const end = (): void => void (isOver = true);
@@ -134,16 +139,16 @@ class SimulatedStage implements Stage {
       this.#simulation.builtIn,
     )({
       ...this.#portsOf('others'),
-      clientOf: (user) => unfenced(api.registry.clientFor({ ...ADMIN, user })),
+      clientOf: (user) => unfenced(api.registry.clientFor({ ...BARE_CLUSTER_ADMIN, user })),
       lead: () => api.log.term,
     });
   }
 
-  follow(listener: Parameters<Stage['follow']>[0]): Promise<void> {
+  follow(listener: Parameters<ControllerStage['follow']>[0]): Promise<void> {
     return Promise.resolve(this.api.follow(listener));
   }
 
-  async start(gate: Gate): Promise<Instance> {
+  async start(gate: ControllerRequestGate): Promise<ControllerInstance> {
     this.#instances += 1;
     const ports = this.#portsOf(`instance ${this.#instances}`);
     const { clock, random } = ports;
@@ -152,7 +157,7 @@ class SimulatedStage implements Stage {
     this.#subject({
       ...ports,
       clientOf: (user, by) =>
-        gatedClient(this.api.registry.clientFor({ ...ADMIN, user }), {
+        createGatedClient(this.api.registry.clientFor({ ...BARE_CLUSTER_ADMIN, user }), {
           gate,
           travel,
           by,
@@ -179,7 +184,7 @@ class SimulatedStage implements Stage {
     return log.term;
   }
 
-  #portsOf(name: string): Pick<Process, 'log' | 'random'> & { clock: ReturnType<World['clock']> } {
+  #portsOf(name: string): Pick<Process, 'log' | 'random'> & { clock: ReturnType<SimWorld['clock']> } {
     const clock = this.#world.clock();
     const log = createSimLog(clock, ({ message, fields }) => {
       if (message === IMPOSSIBLE_TRANSITION)
@@ -196,7 +201,7 @@ class SimulatedStage implements Stage {
 function unfenced(client: Client): Client {
   return {
     ...client,
-    ...writingVerbs((write, { term: _term, ...options }) => writeAlone(client, write, options)),
+    ...writingVerbs((write, { term: _term, ...options }) => sendUnbatchedWrite(client, write, options)),
     batch: (writes, { term: _term, ...options } = {}) => client.batch(writes, options),
   };
 }

@@ -14,12 +14,12 @@ import {
   type WriteOptions,
   writingVerbs,
 } from '#src/client/client.ts';
-import type { Gate, WriteRequest } from '#src/lab/controllers/stage.ts';
+import type { ControllerRequestGate, InterceptedWrite } from '#src/lab/controllers/stage.ts';
 
 type Result = Awaited<ReturnType<Client['batch']>>[number];
 
-export interface GatedSetup {
-  gate: Gate;
+export interface GatedClientOptions {
+  gate: ControllerRequestGate;
   /** Waits for the time that a request takes to reach the server. */
   travel: () => Promise<void>;
   /** The name of the controller that uses this client, if an instance runs several. */
@@ -28,7 +28,7 @@ export interface GatedSetup {
   onWatch: (watch: ObjectWatch) => void;
 }
 
-export function gatedClient(client: Client, { gate, travel, by, onWatch }: GatedSetup): Client {
+export function createGatedClient(client: Client, { gate, travel, by, onWatch }: GatedClientOptions): Client {
   const read = async <T>(ask: () => Promise<T>): Promise<T> => {
     await gate.read();
     return await ask();
@@ -76,8 +76,9 @@ export function gatedClient(client: Client, { gate, travel, by, onWatch }: Gated
         ? read(() => client.batch(writes, options))
         : gated(writes, async (write) => (await client.batch([write], options))[0]!),
     ...writingVerbs(async (write, options) => {
-      if (isQuestion(write) || options.dryRun === true) return await read(() => writeAlone(client, write, options));
-      const result = (await gated([write], () => resultOf(writeAlone(client, write, options))))[0]!;
+      if (isReview(write) || options.dryRun === true)
+        return await read(() => sendUnbatchedWrite(client, write, options));
+      const result = (await gated([write], () => resultOf(sendUnbatchedWrite(client, write, options))))[0]!;
       if (!result.ok) throw result.error;
       return result.object;
     }),
@@ -85,7 +86,7 @@ export function gatedClient(client: Client, { gate, travel, by, onWatch }: Gated
 }
 
 /** Returns true for an authentication or authorization review, which uses the create verb but stores nothing. */
-const isQuestion = (write: Write): boolean =>
+const isReview = (write: Write): boolean =>
   write.verb === 'create' && /^auth(orization|entication)\.k8s\.io$/.test(write.resource.group);
 
 const resultOf = (written: Promise<KubeObject>): Promise<Result> =>
@@ -95,7 +96,7 @@ const resultOf = (written: Promise<KubeObject>): Promise<Result> =>
   );
 
 /** Sends a write on its own, because a batch cannot answer reviews or return a Scale. */
-export function writeAlone(client: Client, write: Write, options: WriteOptions): Promise<KubeObject> {
+export function sendUnbatchedWrite(client: Client, write: Write, options: WriteOptions): Promise<KubeObject> {
   const { namespace } = write;
   const subresource = 'subresource' in write ? write.subresource : undefined;
   const all = {
@@ -110,7 +111,11 @@ export function writeAlone(client: Client, write: Write, options: WriteOptions):
   return client.delete(write.resource, write.name, all);
 }
 
-function gatedWatch<T extends KubeObject>(watch: ObjectWatch<T>, resource: string, gate: Gate): ObjectWatch<T> {
+function gatedWatch<T extends KubeObject>(
+  watch: ObjectWatch<T>,
+  resource: string,
+  gate: ControllerRequestGate,
+): ObjectWatch<T> {
   return {
     async next() {
       const event = await watch.next();
@@ -124,7 +129,7 @@ function gatedWatch<T extends KubeObject>(watch: ObjectWatch<T>, resource: strin
   };
 }
 
-function requestOf(write: Write): WriteRequest {
+function requestOf(write: Write): InterceptedWrite {
   const { namespace } = write;
   if (write.verb === 'bind' || write.verb === 'evict') {
     const subresource = write.verb === 'bind' ? 'binding' : 'eviction';

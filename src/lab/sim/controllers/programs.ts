@@ -10,7 +10,7 @@ import { createCache } from '#src/client/cache.ts';
 import type { Client } from '#src/client/client.ts';
 import { createInformer, type Informer } from '#src/client/informer.ts';
 import type { ChangeHandler } from '#src/client/object-copy.ts';
-import type { Gate } from '#src/lab/controllers/stage.ts';
+import type { ControllerRequestGate } from '#src/lab/controllers/stage.ts';
 
 export const BUILT_INS: readonly string[] = [...CONTROLLER_NAMES, 'scheduler'];
 
@@ -25,7 +25,7 @@ export interface Process {
   /** `by` names the controller in findings. */
   clientOf: (user: string, by?: string) => Client;
   /** The gate for writes that do not go through a client; absent if the program is not under test. */
-  gate?: Gate;
+  gate?: ControllerRequestGate;
   /** Makes this instance the leader, and returns its term. */
   lead: () => number;
 }

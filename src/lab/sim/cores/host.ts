@@ -23,7 +23,7 @@ const READ = 'core/read';
 const READABLE = 'core/readable';
 /** A command that is not decided within this time is proposed again, possibly at another member. */
 const AGAIN_MS = 250;
-const LOOK_MS = 25;
+const POLL_MS = 25;
 /** The retry delay after a write failed on a full disk. */
 const FULL_MS = 100;
 /**
@@ -33,7 +33,7 @@ const FULL_MS = 100;
 const HUNG_MS = 2000;
 const VERSION = 2;
 
-export interface HostOptions {
+export interface CoreHostOptions {
   maker: CoreMaker;
   self: NodeId;
   members: readonly NodeId[];
@@ -55,7 +55,7 @@ const CHANGES = [
   ...['addLearner', 'promote', 'remove', 'setAddress', 'setVoters', 'changeCommandVersion', 'transferLeadership'],
 ];
 
-interface Asked<T> {
+interface PendingRequest<T> {
   untilMs: number;
   askedMs: number;
   /** True if the request may have reached a core, so that without a response its outcome is unknown. */
@@ -63,10 +63,10 @@ interface Asked<T> {
   done: (value: T) => void;
   failed: (fault: Fault) => void;
 }
-type Proposal = Asked<TransactionResult[]> & { command: Uint8Array };
-type Reading = Asked<StoreView> & { id: number; slot: number | undefined };
+type Proposal = PendingRequest<TransactionResult[]> & { command: Uint8Array };
+type Reading = PendingRequest<StoreView> & { id: number; slot: number | undefined };
 
-export async function createCoreHost(options: HostOptions): Promise<Replica> {
+export async function createCoreHost(options: CoreHostOptions): Promise<Replica> {
   const journal = await Journal.open(options);
   const host = new CoreHost(options, journal);
   // Clients, faults and checks use only the parts of a replica that the host implements.
@@ -90,7 +90,7 @@ class CoreHost {
     // transferred.
     ...Object.fromEntries(CHANGES.map((name) => [name, () => Promise.reject(new Fault('LAB_CORE', name, 'never'))])),
   };
-  readonly #options: HostOptions;
+  readonly #options: CoreHostOptions;
   readonly #journal: Journal;
   readonly #core: CheckedCore;
   readonly #session: string;
@@ -109,7 +109,7 @@ class CoreHost {
   leader: NodeId | undefined;
   shown: Record<string, string | number> = {};
 
-  constructor(options: HostOptions, journal: Journal) {
+  constructor(options: CoreHostOptions, journal: Journal) {
     const { maker, self, members, clock, random, peers } = options;
     this.#options = options;
     this.#journal = journal;
@@ -316,7 +316,7 @@ class CoreHost {
     const nowMs = this.#options.clock.monotonicMs();
     if (nowMs - this.#journal.sinceMs > HUNG_MS)
       return this.#fail(new Fault('REPLICA_FAILED', `the disk has not answered for ${HUNG_MS} ms`, 'elsewhere'));
-    for (const requests of [this.#proposals, this.#readings] as Map<number, Asked<never>>[])
+    for (const requests of [this.#proposals, this.#readings] as Map<number, PendingRequest<never>>[])
       for (const [id, { untilMs, isOut, failed }] of [...requests]) {
         if (untilMs > nowMs) continue;
         requests.delete(id);
@@ -324,7 +324,7 @@ class CoreHost {
         failed(new Fault(code, 'no core has decided it in time', 'later'));
       }
     if (this.#proposals.size + this.#readings.size > 0) this.#do(() => this.#askAgain());
-    this.#options.clock.after(LOOK_MS, () => this.#look());
+    this.#options.clock.after(POLL_MS, () => this.#look());
   }
 }
 
@@ -379,7 +379,7 @@ class Journal {
     this.#records = records;
   }
 
-  static async open({ disk, records, clock }: HostOptions): Promise<Journal> {
+  static async open({ disk, records, clock }: CoreHostOptions): Promise<Journal> {
     const journal = new Journal(await disk.open('journal', { create: true }), records, clock);
     await disk.syncDirectory('');
     const size = await journal.#file.size();
@@ -448,7 +448,7 @@ class Journal {
 // ── what others see ─────────────────────────────────────────────────────────────────────────────
 
 /** Presents the member with the fields of a Raft core that faults, phases and traces expect. */
-function seenAsRaft(host: Pick<CoreHost, 'slot' | 'leader' | 'shown'>, { self, members }: HostOptions) {
+function seenAsRaft(host: Pick<CoreHost, 'slot' | 'leader' | 'shown'>, { self, members }: CoreHostOptions) {
   const log = {
     firstIndex: 1,
     configurationIndex: 0,

@@ -8,47 +8,47 @@ import { ClusterMember } from '#src/federation/cluster-member.ts';
 import type { Federation } from '#src/federation/federation.ts';
 import { type FederationMember, placeholderMemberAddress } from '#src/federation/member.ts';
 import type { FederationMembership } from '#src/federation/own-records.ts';
-import { GroupChecks } from '../consensus/checks.ts';
-import type { GroupNode, GroupState, RunningNode } from '../consensus/group-state.ts';
+import { RaftGroupChecks } from '../consensus/checks.ts';
+import type { GroupNode, RaftGroupState, RunningGroupNode } from '../consensus/group-state.ts';
 import { SimGroup } from '../consensus/group.ts';
-import { drawKnobs, type Knobs } from '../consensus/knobs.ts';
-import { calmQuality, PlainNetwork, type Delivery } from '../consensus/network.ts';
-import { createWorld, type World, type NodeClock } from '../clock.ts';
-import { HostedStage, type SimHost } from '../engine.ts';
-import type { Violation } from '../history.ts';
+import { type ConsensusKnobs, drawConsensusKnobs } from '../consensus/knobs.ts';
+import { calmPeerNetworkQuality, SimPeerNetwork, type PeerMessageDelivery } from '../consensus/network.ts';
+import { createSimWorld, type SimWorld, type NodeClock } from '../clock.ts';
+import { type SimHost, SynchronousSimRunner } from '../engine.ts';
+import type { SimViolation } from '../history.ts';
 import { createPrng, createSimRandom, type Prng } from '../random.ts';
-import { createTrace, type Trace } from '../state-checks.ts';
+import { createEventTraceHash, type EventTraceHash } from '../state-checks.ts';
 import { FEDERATION_TIMES, federationReplicaSettings } from '#src/federation/settings.ts';
 
 const NODES = 3;
 /** The links between clusters are slow. */
-const WIDE = { ...calmQuality, minMs: 15, jitterMs: 20, chunkMs: 15 };
+const WIDE = { ...calmPeerNetworkQuality, minMs: 15, jitterMs: 20, chunkMs: 15 };
 
-export interface SimCluster {
+export interface SimFederatedCluster {
   name: string;
   group: SimGroup;
 }
 
 /** The federation member that belongs to a node's process. */
 interface Attached {
-  process: RunningNode['process'];
+  process: RunningGroupNode['process'];
   member: ClusterMember;
   federation: Federation | undefined;
 }
 
-export class SimFederation extends HostedStage implements GroupState {
-  readonly world: World = createWorld();
+export class SimFederation extends SynchronousSimRunner implements RaftGroupState {
+  readonly world: SimWorld = createSimWorld();
   readonly prng: Prng;
-  readonly trace: Trace = createTrace();
+  readonly trace: EventTraceHash = createEventTraceHash();
   /** The messages between clusters, addressed by cluster name. */
-  readonly network: PlainNetwork;
+  readonly network: SimPeerNetwork;
   readonly wide: WideLinks;
-  readonly knobs: Knobs;
+  readonly knobs: ConsensusKnobs;
   readonly nodes = new Map<string, GroupNode>();
   readonly isForeign = false;
   readonly favoursAsEver = true;
-  readonly clusters: SimCluster[];
-  readonly checks: GroupChecks;
+  readonly clusters: SimFederatedCluster[];
+  readonly checks: RaftGroupChecks;
   /** The number of times that a federation member was opened. */
   opened = 0;
   readonly #attached = new Map<string, Attached>();
@@ -56,14 +56,14 @@ export class SimFederation extends HostedStage implements GroupState {
   constructor({ seed, names, host }: { seed: number; names: string[]; host: SimHost }) {
     super(host);
     this.prng = createPrng(seed, 'federation');
-    const network = (label: string): PlainNetwork =>
-      new PlainNetwork({ world: this.world, prng: this.prng.fork(label), trace: this.trace });
+    const network = (label: string): SimPeerNetwork =>
+      new SimPeerNetwork({ world: this.world, prng: this.prng.fork(label), trace: this.trace });
     this.network = network('seen');
     this.wide = new WideLinks(network('wide'), this.network);
     this.wide.network.quality = WIDE;
-    const knobs = drawKnobs({ seed, profile: 'calm', nodes: NODES });
+    const knobs = drawConsensusKnobs({ seed, profile: 'calm', nodes: NODES });
     this.knobs = { ...knobs, liar: undefined, replica: federationReplicaSettings(FEDERATION_TIMES) };
-    this.checks = new GroupChecks(this, () => undefined);
+    this.checks = new RaftGroupChecks(this, () => undefined);
     this.clusters = names.map((name, at) => {
       const group = new SimGroup({ seed: seed * 10 + at, knobs, host, world: this.world, powerCuts: false });
       this.nodes.set(name, {
@@ -82,8 +82,8 @@ export class SimFederation extends HostedStage implements GroupState {
     });
   }
 
-  *running(): Generator<RunningNode> {
-    for (const node of this.nodes.values()) if (node.process?.replica !== undefined) yield node as RunningNode;
+  *running(): Generator<RunningGroupNode> {
+    for (const node of this.nodes.values()) if (node.process?.replica !== undefined) yield node as RunningGroupNode;
   }
 
   suspect(): void {
@@ -91,7 +91,7 @@ export class SimFederation extends HostedStage implements GroupState {
   }
 
   /** All violations, also those inside clusters. */
-  allViolations(): Violation[] {
+  allViolations(): SimViolation[] {
     return [...this.violations, ...this.clusters.flatMap(({ group }) => group.violations)];
   }
 
@@ -99,7 +99,7 @@ export class SimFederation extends HostedStage implements GroupState {
   federationOf(cluster: string): Federation | undefined {
     const { group } = this.clusters.find(({ name }) => name === cluster)!;
     const leader = group.leader();
-    return leader && this.#attached.get(placeOf(cluster, leader.id))?.federation;
+    return leader && this.#attached.get(qualifiedNodeName(cluster, leader.id))?.federation;
   }
 
   /** Every federation that a node holds, those of deposed leaders included. */
@@ -108,12 +108,12 @@ export class SimFederation extends HostedStage implements GroupState {
       if (federation !== undefined && !process.dead) yield federation;
   }
 
-  start(cluster: SimCluster, node: string): void {
+  start(cluster: SimFederatedCluster, node: string): void {
     cluster.group.start(node);
   }
 
-  crash(cluster: SimCluster, node: string, kind: 'power' | 'process'): void {
-    const place = placeOf(cluster.name, node);
+  crash(cluster: SimFederatedCluster, node: string, kind: 'power' | 'process'): void {
+    const place = qualifiedNodeName(cluster.name, node);
     const own = this.nodes.get(cluster.name)!;
     if (own.process?.replica === this.#attached.get(place)?.member.member?.replica) own.process = undefined;
     cluster.group.crash(node, kind);
@@ -129,8 +129,8 @@ export class SimFederation extends HostedStage implements GroupState {
   }
 
   /** Makes a newly started replica run the cluster's federation member whenever it is leader. */
-  #attach({ name }: SimCluster, { id, process }: RunningNode): void {
-    const place = placeOf(name, id);
+  #attach({ name }: SimFederatedCluster, { id, process }: RunningGroupNode): void {
+    const place = qualifiedNodeName(name, id);
     if (this.#attached.get(place)?.process === process) return;
     const { replica, clock, log } = process;
     const attached: Attached = {
@@ -188,8 +188,8 @@ interface Process {
   term: number;
 }
 
-export const placeOf = (cluster: string, node: string): string => `${cluster}/${node}`;
-const isPreVote = ({ channel, message }: Delivery): boolean =>
+export const qualifiedNodeName = (cluster: string, node: string): string => `${cluster}/${node}`;
+const isPreVote = ({ channel, message }: PeerMessageDelivery): boolean =>
   channel === 'raft' && (message as { preVote?: boolean }).preVote === true;
 const clusterOf = (place: string): string => place.split('/', 1)[0]!;
 
@@ -199,14 +199,14 @@ const clusterOf = (place: string): string => place.split('/', 1)[0]!;
  * leader that some clusters can still reach keeps participating for them, as on real machines.
  */
 class WideLinks {
-  readonly network: PlainNetwork;
+  readonly network: SimPeerNetwork;
   /** The processes of each cluster's member, the newest first. */
   readonly #processes = new Map<string, Process[]>();
 
   /** `seen` receives the messages of all processes, labelled with the names of their clusters. */
-  constructor(network: PlainNetwork, seen: Pick<PlainNetwork, 'observe' | 'arriving'>) {
+  constructor(network: SimPeerNetwork, seen: Pick<SimPeerNetwork, 'observe' | 'arriving'>) {
     this.network = network;
-    const named = (delivery: Delivery): Delivery => ({
+    const named = (delivery: PeerMessageDelivery): PeerMessageDelivery => ({
       ...delivery,
       from: clusterOf(delivery.from),
       to: clusterOf(delivery.to),
@@ -279,6 +279,6 @@ class WideLinks {
     if (cluster === clusterOf(from)) return from;
     const all = this.#processes.get(cluster) ?? [];
     const open = all.find(({ place }) => !this.network.isCut(from, place) && !this.network.isCut(place, from));
-    return (open ?? all[0])?.place ?? placeOf(cluster, 'nobody');
+    return (open ?? all[0])?.place ?? qualifiedNodeName(cluster, 'nobody');
   }
 }

@@ -2,11 +2,11 @@
  * Runs a federation from a seed: clients write and read through all clusters, while clusters lose their leaders, are
  * cut off and recover. At the end, every cluster must have every acknowledged record.
  */
-import type { PlainNetwork } from '../consensus/network.ts';
-import { Faults, Rounds, type FaultRecord, type SimHost } from '../engine.ts';
-import type { Violation } from '../history.ts';
+import type { SimPeerNetwork } from '../consensus/network.ts';
+import { FaultScheduler, RecurringAction, type FaultRecord, type SimHost } from '../engine.ts';
+import type { SimViolation } from '../history.ts';
 import type { Prng } from '../random.ts';
-import { SimFederation, placeOf, type SimCluster } from './clusters.ts';
+import { SimFederation, qualifiedNodeName, type SimFederatedCluster } from './clusters.ts';
 
 const NAMES = ['amsterdam', 'berlin', 'cairo'];
 const FORM_MS = 60_000;
@@ -27,8 +27,8 @@ export const FEDERATION_FAULTS = [
 ] as const;
 type Kind = (typeof FEDERATION_FAULTS)[number];
 
-export interface FederationResult {
-  violations: Violation[];
+export interface FederationRunResult {
+  violations: SimViolation[];
   acknowledged: number;
   reads: number;
   /** How often a cluster has opened its member. */
@@ -40,15 +40,15 @@ export interface FederationResult {
   traceHash: string;
 }
 
-export async function runFederation(
+export async function runFederationSim(
   { seed, faultsMs }: { seed: number; faultsMs: number },
   host: SimHost,
-): Promise<FederationResult> {
+): Promise<FederationRunResult> {
   const sim = new SimFederation({ seed, names: NAMES, host });
   const { world, clusters } = sim;
   const clients = new Clients(sim);
   const prng = sim.prng.fork('faults');
-  const faults = new Faults<FederationFault>(world, {
+  const faults = new FaultScheduler<FederationFault>(world, {
     waitMs: () => 1 + prng.below(2 * FAULT_EVERY_MS),
     draw: (atMs) => drawFault(sim, prng, atMs),
     begin: (fault) => begin(sim, fault),
@@ -95,14 +95,14 @@ class Clients {
   reads = 0;
   readonly #sim: SimFederation;
   readonly #prng: Prng;
-  readonly #rounds: Rounds;
+  readonly #rounds: RecurringAction;
   #newest = 0;
   #count = 0;
 
   constructor(sim: SimFederation) {
     this.#sim = sim;
     this.#prng = sim.prng.fork('clients');
-    this.#rounds = new Rounds(
+    this.#rounds = new RecurringAction(
       sim.world,
       () => CLIENT_EVERY_MS,
       () => this.#act(),
@@ -224,17 +224,17 @@ function begin(sim: SimFederation, { kind, nodes: [name, other] }: FederationFau
 
 function cutWide(
   sim: SimFederation,
-  { from, nodes, targets }: { from: SimCluster; nodes: string[]; targets: readonly SimCluster[] },
+  { from, nodes, targets }: { from: SimFederatedCluster; nodes: string[]; targets: readonly SimFederatedCluster[] },
 ): () => void {
   const far = targets
     .filter((other) => other !== from)
-    .flatMap((other) => [...other.group.nodes.keys()].map((id) => placeOf(other.name, id)));
-  const ways = far.flatMap((there) => nodes.map((near) => [placeOf(from.name, near), there] as const));
+    .flatMap((other) => [...other.group.nodes.keys()].map((id) => qualifiedNodeName(other.name, id)));
+  const ways = far.flatMap((there) => nodes.map((near) => [qualifiedNodeName(from.name, near), there] as const));
   return cutWays(sim.wide.network, ways);
 }
 
 /** Cuts both directions of each link. */
-function cutWays(network: PlainNetwork, ways: readonly (readonly [string, string])[]): () => void {
+function cutWays(network: SimPeerNetwork, ways: readonly (readonly [string, string])[]): () => void {
   for (const [a, b] of ways) {
     network.cut(a, b);
     network.cut(b, a);

@@ -3,9 +3,15 @@
  * planned time, to one node after another until one responds. The responses are checked like any other history in the
  * simulator.
  */
-import { requestsOf, type Request } from '#src/lab/chance.ts';
-import type { World } from '#src/lab/experiment.ts';
-import { checkHistory, type FinalState, type ReadOperation, type Violation, type WriteOperation } from '../history.ts';
+import { drawLoadRequests, type LoadRequest } from '#src/lab/chance.ts';
+import type { ExperimentWorld } from '#src/lab/experiment.ts';
+import {
+  checkClientHistory,
+  type FinalNodeState,
+  type ReadOperation,
+  type SimViolation,
+  type WriteOperation,
+} from '../history.ts';
 
 const path = '/api/v1/namespaces/default/configmaps';
 const retryMs = 50;
@@ -13,7 +19,7 @@ const retryMs = 50;
 const giveUpMs = 10_000;
 
 /** Access to the nodes, and the clock. */
-export interface ApiHost {
+export interface ApiLoadHost {
   nowMs(): number;
   wait(ms: number): Promise<void>;
   /**
@@ -28,7 +34,7 @@ interface Stored {
   data?: { token?: string };
 }
 
-export class ApiLoad {
+export class ApiLoadGenerator {
   readonly writesMs: number[] = [];
   readonly readsMs: number[] = [];
   readonly #writes: WriteOperation[] = [];
@@ -36,30 +42,30 @@ export class ApiLoad {
   #refusedReads = 0;
   #staleReads = 0;
   #open = 0;
-  readonly #host: ApiHost;
+  readonly #host: ApiLoadHost;
   /** The prefix of all names that this run writes, because objects of earlier runs may remain. */
   readonly #prefix: string;
   /** Acknowledged writes, the newest last. */
   readonly #known: { key: string; revision: number }[] = [];
 
-  constructor(host: ApiHost, prefix: string) {
+  constructor(host: ApiLoadHost, prefix: string) {
     this.#host = host;
     this.#prefix = prefix;
   }
 
   /** Sends the load and resolves at the end of the measured period. Pending requests continue. */
-  async play(world: World, seed: number): Promise<void> {
+  async play(world: ExperimentWorld, seed: number): Promise<void> {
     const host = this.#host;
     const startedMs = host.nowMs();
     let count = 0;
-    const begin = async (request: Request): Promise<void> => {
+    const begin = async (request: LoadRequest): Promise<void> => {
       this.#open += 1;
       count += 1;
       if (request.kind === 'write') await this.#write(request, `${this.#prefix}-${count}`, world.load.valueBytes);
       else await this.#read(request, world.load.reads === 'local');
       this.#open -= 1;
     };
-    for (const request of requestsOf(world, seed)) {
+    for (const request of drawLoadRequests(world, seed)) {
       await host.wait(Math.max(0, startedMs + request.atMs - host.nowMs()));
       void begin(request);
     }
@@ -72,8 +78,8 @@ export class ApiLoad {
   }
 
   /** Checks the history together with the final state of each node. */
-  judge(finals: FinalState[]): Violation[] {
-    return checkHistory({ writes: this.#writes, reads: this.#reads, watches: [], finals });
+  judge(finals: FinalNodeState[]): SimViolation[] {
+    return checkClientHistory({ writes: this.#writes, reads: this.#reads, watches: [], finals });
   }
 
   values(): Record<string, number> {
@@ -87,7 +93,7 @@ export class ApiLoad {
     };
   }
 
-  async #write({ member }: Request, key: string, valueBytes: number): Promise<void> {
+  async #write({ member }: LoadRequest, key: string, valueBytes: number): Promise<void> {
     const host = this.#host;
     const invokedMs = host.nowMs();
     const write: WriteOperation = {
@@ -121,7 +127,7 @@ export class ApiLoad {
   }
 
   /** With `isLocal`, reads the queried node's own state (resourceVersion=0), which may be stale. */
-  async #read({ member, key: place }: Request, isLocal: boolean): Promise<void> {
+  async #read({ member, key: place }: LoadRequest, isLocal: boolean): Promise<void> {
     const host = this.#host;
     const wanted = this.#known.at(-1 - (place % Math.max(1, this.#known.length)));
     if (wanted === undefined) return;
@@ -144,7 +150,7 @@ export class ApiLoad {
 }
 
 /** Builds the final state of a real node from its response to a list request. */
-export function finalOf(node: string, list: unknown, prefix: string): FinalState {
+export function finalStateFromList(node: string, list: unknown, prefix: string): FinalNodeState {
   const { items, metadata } = list as { items: Stored[]; metadata: { resourceVersion: string } };
   const own = items.filter((item) => item.metadata.name.startsWith(prefix));
   return {

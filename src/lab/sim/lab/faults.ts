@@ -2,19 +2,19 @@
  * Injects the faults of an experiment in the consensus tier: the simulator's faults, and some that only experiments
  * need.
  */
-import type { World } from '#src/lab/experiment.ts';
-import type { FaultKind } from '#src/lab/faults.ts';
-import { linkConditionsOf, type PlannedFault, type LinkConditions } from '#src/lab/chance.ts';
+import type { ExperimentWorld } from '#src/lab/experiment.ts';
+import type { InjectedFaultKind } from '#src/lab/faults.ts';
+import { createLinkConditions, type TimedFault, type SeededLinkConditions } from '#src/lab/chance.ts';
 import type { NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
-import { GroupFaults } from '../consensus/faults.ts';
+import { GroupFaultInjector } from '../consensus/faults.ts';
 import type { SimGroup } from '../consensus/group.ts';
-import type { Delivery } from '../consensus/network.ts';
+import type { PeerMessageDelivery } from '../consensus/network.ts';
 
 /**
  * The faults that act on a process and so have no effect on a node that is down. Link faults, in contrast, also apply
  * to the node's next process.
  */
-export const OF_PROCESSES: ReadonlySet<FaultKind> = new Set<FaultKind>([
+export const PROCESS_FAULT_KINDS: ReadonlySet<InjectedFaultKind> = new Set<InjectedFaultKind>([
   'kill',
   'power',
   'pause',
@@ -30,9 +30,9 @@ interface LinkTrouble {
   loss: number;
 }
 
-export class LabFaults {
+export class LabFaultInjector {
   readonly #group: SimGroup;
-  readonly #faults: GroupFaults;
+  readonly #faults: GroupFaultInjector;
   readonly #links = new Set<LinkTrouble>();
   /** The faults that have happened, with their victims. */
   readonly told: { atMs: number; text: string }[] = [];
@@ -42,13 +42,13 @@ export class LabFaults {
   /** The number of process faults whose victims were all down. */
   idle = 0;
 
-  constructor(group: SimGroup, world: World, seed: number) {
+  constructor(group: SimGroup, world: ExperimentWorld, seed: number) {
     this.#group = group;
-    this.#faults = new GroupFaults(group, []);
-    group.network.conditions = this.#troubled(linkConditionsOf(world, seed), seed);
+    this.#faults = new GroupFaultInjector(group, []);
+    group.network.conditions = this.#troubled(createLinkConditions(world, seed), seed);
   }
 
-  start(planned: readonly PlannedFault[]): void {
+  start(planned: readonly TimedFault[]): void {
     this.#faults.start();
     for (const fault of planned) this.#group.world.after(fault.atMs, () => this.#happen(fault));
   }
@@ -59,7 +59,7 @@ export class LabFaults {
     this.#faults.heal();
   }
 
-  #happen({ kind, victims, lastsMs, amount, part }: PlannedFault): void {
+  #happen({ kind, victims, lastsMs, amount, part }: TimedFault): void {
     const group = this.#group;
     const nodes = [...new Set(victims.flatMap((victim) => this.#named(victim)))];
     const [first] = nodes;
@@ -67,7 +67,8 @@ export class LabFaults {
       this.missed += 1;
       return;
     }
-    if (OF_PROCESSES.has(kind) && nodes.every((id) => group.nodes.get(id)?.process === undefined)) this.idle += 1;
+    if (PROCESS_FAULT_KINDS.has(kind) && nodes.every((id) => group.nodes.get(id)?.process === undefined))
+      this.idle += 1;
     const text = `${kind} ${nodes.join(', ')}`;
     this.told.push({ atMs: group.world.nowMs(), text });
     this.onFault?.(text);
@@ -89,7 +90,11 @@ export class LabFaults {
     return follower === undefined ? [] : [follower.id];
   }
 
-  #troubleLinks(kind: FaultKind, nodes: NodeId[], { lastsMs, amount }: { lastsMs: number; amount: number }): void {
+  #troubleLinks(
+    kind: InjectedFaultKind,
+    nodes: NodeId[],
+    { lastsMs, amount }: { lastsMs: number; amount: number },
+  ): void {
     const places = [...this.#group.nodes.keys()];
     for (const id of nodes) {
       const isSlow = kind === 'slow-link';
@@ -99,9 +104,9 @@ export class LabFaults {
     }
   }
 
-  #troubled(conditions: LinkConditions, seed: number): LinkConditions {
+  #troubled(conditions: SeededLinkConditions, seed: number): SeededLinkConditions {
     const links = this.#links;
-    const lossy = linkConditionsOf({ network: { delayMs: 0, jitterMs: 1, loss: 0 } }, seed + 2);
+    const lossy = createLinkConditions({ network: { delayMs: 0, jitterMs: 1, loss: 0 } }, seed + 2);
     return {
       delayMs: (from, to, nowMs) => {
         let delay = conditions.delayMs(from, to, nowMs);
@@ -135,7 +140,7 @@ export class LabFaults {
       if (network.filter === filter) network.filter = undefined;
       this.#faults.happen({ atMs: 0, kind: 'power', nodes: [leader.id], lastsMs, amount: 0 });
     };
-    const filter = ({ from, to, message }: Delivery): boolean => {
+    const filter = ({ from, to, message }: PeerMessageDelivery): boolean => {
       const told = message as RaftMessage;
       if (from !== leader.id) return false;
       if (told.type === 'heartbeat' && !isDying && world.nowMs() > unevenMs) {

@@ -4,11 +4,11 @@
  * read must return at least the newest revision that any client knew before the read began, and each revision must have
  * the text that was written with it.
  */
-import type { Load, World, Ending } from '#src/lab/experiment.ts';
-import { requestsOf, type Request } from '#src/lab/chance.ts';
+import type { ClientLoadSpec, ExperimentWorld, RunEnding } from '#src/lab/experiment.ts';
+import { drawLoadRequests, type LoadRequest } from '#src/lab/chance.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import { isFault } from '#src/base/fault.ts';
-import { readText, textOf } from '../consensus/clients.ts';
+import { decodeTextValue, encodeTextValue } from '../consensus/clients.ts';
 import type { GroupProcess } from '../consensus/group-state.ts';
 import type { SimGroup } from '../consensus/group.ts';
 
@@ -22,7 +22,7 @@ const noticeMs = 25;
 
 type Asked = GroupProcess & { replica: Replica };
 
-export class LabLoad {
+export class GroupLoadGenerator {
   readonly writesMs: number[] = [];
   readonly readsMs: number[] = [];
   readonly counts = { writes: 0, reads: 0, staleReads: 0, refusedReads: 0, refusedWrites: 0, unknownWrites: 0 };
@@ -35,7 +35,7 @@ export class LabLoad {
   readonly #longMs: number;
   #endMs = Infinity;
   readonly #group: SimGroup;
-  readonly #load: Load;
+  readonly #load: ClientLoadSpec;
   /** The newest revision that any client knows, by key. */
   readonly #newest = new Map<string, number>();
   /** The written texts, by revision. */
@@ -44,7 +44,7 @@ export class LabLoad {
   readonly #open = new Map<number, { asked: Asked | undefined; lost: () => void }>();
   #asked = 0;
 
-  constructor(group: SimGroup, { load, network, disk }: World) {
+  constructor(group: SimGroup, { load, network, disk }: ExperimentWorld) {
     this.#group = group;
     this.#load = load;
     this.#longMs = LONG_MS + LONG_TRIPS * (network.delayMs + network.jitterMs + disk.syncMs);
@@ -58,11 +58,11 @@ export class LabLoad {
     this.#waitingSinceMs = undefined;
   }
 
-  start(world: World, seed: number): void {
+  start(world: ExperimentWorld, seed: number): void {
     const startedMs = this.#group.world.nowMs();
     this.#endMs = startedMs + world.durationMs;
     this.#group.world.after(world.durationMs, () => this.#answered());
-    const requests = requestsOf(world, seed);
+    const requests = drawLoadRequests(world, seed);
     const next = (): void => {
       const { value } = requests.next();
       if (value === undefined) return;
@@ -85,17 +85,17 @@ export class LabLoad {
     return this.#open.size === 0;
   }
 
-  #begin(request: Request): void {
+  #begin(request: LoadRequest): void {
     this.#asked += 1;
     const key = `d/k${request.key}`;
     if (request.kind === 'write') this.#write(request, key);
     else this.#read(request, key);
   }
 
-  #write({ member }: Request, key: string): void {
+  #write({ member }: LoadRequest, key: string): void {
     const token = String(this.#asked);
     this.#waitingSinceMs ??= this.#group.world.nowMs();
-    const put = { type: 'put', key, ...textOf(token, this.#load.valueBytes) } as const;
+    const put = { type: 'put', key, ...encodeTextValue(token, this.#load.valueBytes) } as const;
     this.#ask(member, {
       ask: (replica, deadlineMs) => replica.writes.propose([{ conditions: [], operations: [put] }], { deadlineMs }),
       done: (results, tookMs) => {
@@ -110,14 +110,14 @@ export class LabLoad {
     });
   }
 
-  #read({ member }: Request, key: string): void {
+  #read({ member }: LoadRequest, key: string): void {
     const isLocal = this.#load.reads === 'local';
     const newest = this.#newest.get(key) ?? 0;
     this.#ask(member, {
       ask: async (replica, deadlineMs) => {
         const view = await replica.reads.confirm({ type: isLocal ? 'any' : 'linearizable' }, { deadlineMs });
         const value = view.get(key);
-        return { token: readText(value), revision: value?.modRevision ?? 0 };
+        return { token: decodeTextValue(value), revision: value?.modRevision ?? 0 };
       },
       done: ({ token, revision }, tookMs) => {
         this.counts.reads += 1;
@@ -228,7 +228,7 @@ const WHY_MAX = 3;
 type Found = readonly { kind: string; message: string }[];
 
 /** Returns how a run with these violations ended; undefined if there are none. */
-export function endingFor(violations: Found): Ending | undefined {
+export function endingForViolations(violations: Found): RunEnding | undefined {
   const [first] = violations;
   if (first === undefined) return undefined;
   // All other violations may follow from the broken rule.
@@ -237,7 +237,7 @@ export function endingFor(violations: Found): Ending | undefined {
 }
 
 /** Formats the violations as the reasons for a run's ending. Pure. */
-export function whyOf(violations: Found): string[] {
+export function formatViolationReasons(violations: Found): string[] {
   const broken = violations.filter(({ kind }) => kind === 'rule');
   if (broken.length > 0) return broken.slice(0, WHY_MAX).map(({ message }) => message);
   return violations.slice(0, WHY_MAX).map(({ kind, message }) => `${kind}: ${message.split('\n')[0]}`);

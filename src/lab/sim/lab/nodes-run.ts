@@ -6,24 +6,24 @@
 import { machinesFromModule } from '#actors/lifecycles.ts';
 import { errorMessageOf } from '#src/base/fault.ts';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
-import { faultsOf, type PlannedFault } from '#src/lab/chance.ts';
-import type { Ending, Outcome, Run } from '#src/lab/experiment.ts';
-import type { FaultKind } from '#src/lab/faults.ts';
+import { drawTimedFaults, type TimedFault } from '#src/lab/chance.ts';
+import type { Outcome, Run, RunEnding } from '#src/lab/experiment.ts';
+import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import type { NodeTimes } from '#src/node/config.ts';
-import { ApiClient } from '../api-client.ts';
+import { SimApiClient } from '../api-client.ts';
 import { createSimCluster, type SimCluster, type SimClusterOptions } from '../cluster.ts';
-import { Faults } from '../engine.ts';
-import type { Violation } from '../history.ts';
-import { beginNodeFault, cutBetween } from '../node-faults.ts';
+import { FaultScheduler } from '../engine.ts';
+import type { SimViolation } from '../history.ts';
+import { beginNodeFault, cutNodeLinks } from '../node-faults.ts';
 import type { SimNode } from '../node.ts';
-import { areLevel, finalsOf } from '../run.ts';
-import { createTrace } from '../state-checks.ts';
-import { type ApiHost, ApiLoad } from './api-load.ts';
-import { OF_PROCESSES } from './faults.ts';
-import { ownCode } from './own-code.ts';
+import { haveSameAppliedIndex, readFinalNodeStates } from '../run.ts';
+import { createEventTraceHash } from '../state-checks.ts';
+import { ApiLoadGenerator, type ApiLoadHost } from './api-load.ts';
+import { PROCESS_FAULT_KINDS } from './faults.ts';
+import { createDeterministicRunner } from './own-code.ts';
 import { createSimPolicies } from './policies.ts';
-import { Rollouts } from './rollouts.ts';
-import { hostsIn, RunningPods } from './running-pods.ts';
+import { RolloutMeter } from './rollouts.ts';
+import { podHostsOfCluster, RunningPodMeter } from './running-pods.ts';
 
 const deploymentsPath = '/apis/apps/v1/namespaces/default/deployments';
 const quotasPath = '/api/v1/namespaces/default/resourcequotas';
@@ -34,7 +34,7 @@ const whyMax = 3;
 /** The time after the end of the run within which all nodes must reach the same state. */
 const levelMs = 60_000;
 /** The faults that the tier of nodes can cause. */
-export const NODE_FAULTS: readonly FaultKind[] = [
+export const NODE_FAULTS: readonly InjectedFaultKind[] = [
   'kill',
   'power',
   'pause',
@@ -46,7 +46,7 @@ export const NODE_FAULTS: readonly FaultKind[] = [
 ];
 
 /** `policy` and `lifecycle` are the exports of the variant's modules, if it names any. Faults: LAB_LIFECYCLE. */
-export async function playWithNodes(
+export async function runNodesExperiment(
   run: Run,
   policy: unknown,
   settle: () => Promise<void>,
@@ -58,7 +58,7 @@ export async function playWithNodes(
    */
   const moduleFaults = new Set<string>();
   const onFault = (why: string): void => void moduleFaults.add(why);
-  const own = ownCode(seed, () => cluster.world.nowMs());
+  const own = createDeterministicRunner(seed, () => cluster.world.nowMs());
   let refusedCreates = 0;
   const cluster: SimCluster = clusterFor(run, policy, {
     settle,
@@ -68,12 +68,12 @@ export async function playWithNodes(
       onRefusal: ({ verb }) => void (refusedCreates += verb === 'create' ? 1 : 0),
     },
   });
-  const rollouts = world.pods.rollouts ? new Rollouts(cluster, `${deploymentsPath}/web`) : undefined;
-  const planned = faultsOf(world, seed);
-  const pods = new RunningPods(hostsIn(cluster), world.pods.replicas);
+  const rollouts = world.pods.rollouts ? new RolloutMeter(cluster, `${deploymentsPath}/web`) : undefined;
+  const planned = drawTimedFaults(world, seed);
+  const pods = new RunningPodMeter(podHostsOfCluster(cluster), world.pods.replicas);
   const told = { missed: 0, idle: 0 };
-  const faults = new Faults<PlannedFault>(cluster.world, { begin: (fault) => begin(cluster, fault, told) });
-  const load = new ApiLoad(hostOf(cluster), 'lab');
+  const faults = new FaultScheduler<TimedFault>(cluster.world, { begin: (fault) => begin(cluster, fault, told) });
+  const load = new ApiLoadGenerator(hostOf(cluster), 'lab');
   const isAsked = world.load.writesPerSecond + world.load.readsPerSecond > 0;
   let beganMs = 0;
   await cluster.play(async () => {
@@ -97,8 +97,8 @@ export async function playWithNodes(
     pods.end();
     if (isAsked && moduleFaults.size === 0) await judge(cluster, load);
   });
-  const [ending, why] = endingOf(cluster.violations, [...moduleFaults]);
-  const trace = createTrace();
+  const [ending, why] = endingOfNodesRun(cluster.violations, [...moduleFaults]);
+  const trace = createEventTraceHash();
   trace.text(JSON.stringify(planned));
   return {
     variant: variant.name,
@@ -135,7 +135,7 @@ function clusterFor(
   options: Pick<SimClusterOptions, 'settle' | 'onPolicyFault' | 'controllers'>,
 ): SimCluster {
   const hasPolicy = variant.policy !== undefined;
-  const policies = createSimPolicies(ownCode(seed, () => cluster.world.nowMs()));
+  const policies = createSimPolicies(createDeterministicRunner(seed, () => cluster.world.nowMs()));
   if (hasPolicy) policies.put(policyFile, policy);
   const cluster: SimCluster = createSimCluster({
     seed,
@@ -152,7 +152,10 @@ function clusterFor(
 }
 
 /** How a run with these violations ended, and why. */
-export function endingOf(violations: readonly Violation[], moduleFaults: readonly string[] = []): [Ending, string[]] {
+export function endingOfNodesRun(
+  violations: readonly SimViolation[],
+  moduleFaults: readonly string[] = [],
+): [RunEnding, string[]] {
   const [first] = violations;
   const why = violations.slice(0, whyMax).map(({ kind, message }) => `${kind}: ${message.split('\n')[0]}`);
   if (first !== undefined && first.kind !== 'liveness' && !(first.kind === 'mistake' && moduleFaults.length > 0))
@@ -162,16 +165,16 @@ export function endingOf(violations: readonly Violation[], moduleFaults: readonl
 }
 
 /** Creates the load generator's host, which uses the world's time and one client per node. */
-function hostOf(cluster: SimCluster): ApiHost {
+function hostOf(cluster: SimCluster): ApiLoadHost {
   const { nodes, world } = cluster;
-  const clients: ApiClient[] = [];
+  const clients: SimApiClient[] = [];
   return {
     nowMs: () => world.nowMs(),
     wait: (ms) => new Promise((resolve) => void world.after(ms, resolve)),
     call(turn, method, path, body) {
       const at = turn % nodes.length;
       const { name } = nodes[at]!;
-      clients[at] ??= new ApiClient(cluster, `lab-${name}`);
+      clients[at] ??= new SimApiClient(cluster, `lab-${name}`);
       clients[at].stayWith(name);
       return clients[at].send(method, path, body);
     },
@@ -182,12 +185,14 @@ function hostOf(cluster: SimCluster): ApiHost {
  * Checks the clients' responses against the final state, once every request has been answered and all nodes have the
  * same state.
  */
-async function judge(cluster: SimCluster, load: ApiLoad): Promise<void> {
+async function judge(cluster: SimCluster, load: ApiLoadGenerator): Promise<void> {
   const isMended = (): boolean =>
-    load.isIdle() && cluster.nodes.every(({ process }) => process?.stage === 'running') && areLevel(cluster);
+    load.isIdle() &&
+    cluster.nodes.every(({ process }) => process?.stage === 'running') &&
+    haveSameAppliedIndex(cluster);
   if (!(await cluster.until(() => cluster.violations.length > 0 || isMended(), levelMs)))
     cluster.report({ kind: 'liveness', message: `${levelMs} ms after the end the nodes have not applied the same` });
-  for (const violation of load.judge(finalsOf(cluster))) cluster.report(violation);
+  for (const violation of load.judge(readFinalNodeStates(cluster))) cluster.report(violation);
 }
 
 function timesOf(settings: Run['variant']['settings']): Partial<NodeTimes> {
@@ -206,7 +211,7 @@ async function deploy(
   { replicas, cpu, quota }: Run['world']['pods'],
   more: { schedulerName?: string },
 ): Promise<void> {
-  const client = new ApiClient(cluster, 'operator');
+  const client = new SimApiClient(cluster, 'operator');
   const labels = { app: 'web' };
   const requests = { cpu: `${cpu}m` };
   const body = {
@@ -234,14 +239,14 @@ async function deploy(
   await create(cluster, client, deploymentsPath, body);
 }
 
-async function create(cluster: SimCluster, client: ApiClient, path: string, body: object): Promise<void> {
+async function create(cluster: SimCluster, client: SimApiClient, path: string, body: object): Promise<void> {
   let isThere = false;
-  const ask = async (): Promise<void> => {
+  const tryCreate = async (): Promise<void> => {
     const { status } = await client.send('POST', path, body);
     if (status === 201 || status === 409) isThere = true;
-    else cluster.world.after(retryMs, () => void ask());
+    else cluster.world.after(retryMs, () => void tryCreate());
   };
-  void ask();
+  void tryCreate();
   await cluster.until(() => isThere, readyMs);
 }
 
@@ -251,7 +256,7 @@ async function create(cluster: SimCluster, client: ApiClient, path: string, body
  */
 function begin(
   cluster: SimCluster,
-  { kind, victims, amount }: PlannedFault,
+  { kind, victims, amount }: TimedFault,
   told: { missed: number; idle: number },
 ): (() => void) | undefined {
   const up = cluster.nodes.filter(({ process }) => process?.stage === 'running');
@@ -268,8 +273,8 @@ function begin(
     told.missed += 1;
     return undefined;
   }
-  if (OF_PROCESSES.has(kind) && nodes.every(({ process }) => process === undefined)) told.idle += 1;
-  if (kind === 'cut') return cutBetween(cluster, first, others);
+  if (PROCESS_FAULT_KINDS.has(kind) && nodes.every(({ process }) => process === undefined)) told.idle += 1;
+  if (kind === 'cut') return cutNodeLinks(cluster, first, others);
   const ends = nodes.map((node) =>
     kind === 'slow-disk' ? slowDisk(node, amount) : beginNodeFault(cluster, kind, node),
   );

@@ -9,9 +9,9 @@ import { createPrng } from '../random.ts';
  * Runs a function with the seeded Math.random and Date. The function must be synchronous, because other code shares the
  * process.
  */
-export type OwnCode = <T>(act: () => T) => T;
+export type DeterministicRunner = <T>(act: () => T) => T;
 
-export function ownCode(seed: number, nowMs: () => number): OwnCode {
+export function createDeterministicRunner(seed: number, nowMs: () => number): DeterministicRunner {
   const prng = createPrng(seed, 'lab/own-code');
   const wallMs = (): number => Math.floor(simEpochMs + nowMs());
   const random = (): number => prng.uint32() / 2 ** 32;
@@ -30,7 +30,10 @@ export function ownCode(seed: number, nowMs: () => number): OwnCode {
 }
 
 /** Wraps each function of an object so that it runs with the seeded Math.random and Date. */
-export function ownFunctions<Functions extends object>(functions: Functions, own: OwnCode): Functions {
+export function wrapDeterministically<Functions extends object>(
+  functions: Functions,
+  own: DeterministicRunner,
+): Functions {
   const wrapped = Object.entries(functions).map(([name, act]) => [
     name,
     (...given: unknown[]): unknown => own(() => (act as (...all: unknown[]) => unknown).apply(functions, given)),

@@ -1,28 +1,28 @@
 /** Records the steps that `lab trace` shows: every message with its arrival or loss, and each change of a member's state. */
 import { formatUserValue } from '#src/base/shape.ts';
 import type { RaftMessage } from '#src/consensus/raft/types.ts';
-import type { MemberState, RunTrace, Step } from '#src/lab/trace.ts';
+import type { RunTrace, TracedMemberState, TraceStep } from '#src/lab/trace.ts';
 import type { SimGroup } from '../consensus/group.ts';
 import type { CheckedCore } from '../cores/core.ts';
 
 /** The limit for the number of steps. */
 const STEPS_MAX = 20_000;
 
-export interface Window {
+export interface TraceTimeWindow {
   fromMs: number;
   toMs: number;
 }
 
-export class Recorder {
+export class RunTraceRecorder {
   readonly #group: SimGroup;
-  readonly #window: Window;
-  readonly #steps: Step[] = [];
+  readonly #window: TraceTimeWindow;
+  readonly #steps: TraceStep[] = [];
   readonly #states = new Map<string, string>();
   /** Virtual time at which the load begins. */
   readonly #zeroMs: number;
   #isCut = false;
 
-  constructor(group: SimGroup, { window, zeroMs }: { window: Window; zeroMs: number }) {
+  constructor(group: SimGroup, { window, zeroMs }: { window: TraceTimeWindow; zeroMs: number }) {
     this.#group = group;
     this.#window = window;
     this.#zeroMs = zeroMs;
@@ -39,7 +39,7 @@ export class Recorder {
         atMs,
         from,
         to,
-        text: group.isForeign ? tellAny(message) : tellMessage(message as RaftMessage),
+        text: group.isForeign ? formatCustomMessage(message) : formatRaftMessage(message as RaftMessage),
         arrivesMs: arrives,
       });
     };
@@ -58,7 +58,7 @@ export class Recorder {
   look(): void {
     for (const { id, process } of this.#group.nodes.values()) {
       const raft = process?.replica?.raft;
-      const state: MemberState | undefined =
+      const state: TracedMemberState | undefined =
         raft === undefined
           ? undefined
           : {
@@ -82,7 +82,7 @@ export class Recorder {
     const members = [...this.#group.nodes.keys()];
     const { fromMs } = this.#window;
     // Before the window only the last state of each member counts.
-    const before = new Map<string, Step>();
+    const before = new Map<string, TraceStep>();
     for (const step of this.#steps)
       if (step.type === 'state' && step.atMs < fromMs) before.set(step.member, { ...step, atMs: fromMs });
     const steps = [...before.values(), ...this.#steps.filter(({ atMs }) => atMs >= fromMs)];
@@ -93,7 +93,7 @@ export class Recorder {
     return this.#group.world.nowMs() - this.#zeroMs;
   }
 
-  #add(step: Step, early = false): void {
+  #add(step: TraceStep, early = false): void {
     if (step.atMs > this.#window.toMs || (!early && step.atMs < this.#window.fromMs)) return;
     if (this.#steps.length < STEPS_MAX) this.#steps.push(step);
     else this.#isCut = true;
@@ -101,7 +101,7 @@ export class Recorder {
 }
 
 /** Formats a message of a custom protocol: its type and any short fields. */
-function tellAny(message: unknown): string {
+function formatCustomMessage(message: unknown): string {
   const fields = Object.entries(Object(message) as Record<string, unknown>);
   const told = fields.map(([name, value]) => {
     if (name === 'type') return String(value);
@@ -115,7 +115,7 @@ function tellAny(message: unknown): string {
 }
 const TEXT_MAX = 100;
 
-function tellMessage(message: RaftMessage): string {
+function formatRaftMessage(message: RaftMessage): string {
   const { term } = message;
   switch (message.type) {
     case 'vote':

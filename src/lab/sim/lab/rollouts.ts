@@ -1,12 +1,12 @@
 /** Rolls the Deployment of an experiment out again and again, and measures how long each rollout takes. */
 import type { Deployment } from '#src/api/objects/workloads.ts';
-import { ApiClient } from '../api-client.ts';
+import { SimApiClient } from '../api-client.ts';
 import type { SimCluster } from '../cluster.ts';
 
 /** The resolution of the measured times. */
 const POLL_MS = 25;
 
-export class Rollouts {
+export class RolloutMeter {
   /** The durations of the rollouts that have finished. */
   readonly finishedMs: number[] = [];
   readonly #cluster: SimCluster;
@@ -21,7 +21,7 @@ export class Rollouts {
   /** Performs `count` rollouts, each after the previous one has finished. The cluster must be up. */
   async play(count: number): Promise<void> {
     const { world } = this.#cluster;
-    const client = new ApiClient(this.#cluster, 'rollouts');
+    const client = new SimApiClient(this.#cluster, 'rollouts');
     for (let rollout = 1; rollout <= count; rollout += 1) {
       const beganMs = world.nowMs();
       const patch = { spec: { template: { metadata: { annotations: { rollout: String(rollout) } } } } };
@@ -33,7 +33,7 @@ export class Rollouts {
   }
 
   /** Returns true if the rollout is complete, by the same rule as `kubectl rollout status`. */
-  async #isFinished(client: ApiClient, rollout: number): Promise<boolean> {
+  async #isFinished(client: SimApiClient, rollout: number): Promise<boolean> {
     const answer = await client.send('GET', this.#path);
     if (answer.status !== 200) return false;
     const { metadata, spec, status } = answer.body as Deployment;

@@ -3,23 +3,23 @@
  * seed. All checks of the simulator run after every event.
  * Read next: load.ts, faults.ts; src/lab/chance.ts (the conditions).
  */
-import { faultsOf, noise, requestsOf, type PlannedFault } from '#src/lab/chance.ts';
-import type { Ending, Outcome, Run, World } from '#src/lab/experiment.ts';
+import { drawTimedFaults, linkNoise, drawLoadRequests, type TimedFault } from '#src/lab/chance.ts';
+import type { ExperimentWorld, Outcome, Run, RunEnding } from '#src/lab/experiment.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import type { NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
 import type { ReplicaMutation, ReplicaSettings, Replica } from '#src/consensus/replica/replica.ts';
-import type { GroupProcess, RunningNode } from '../consensus/group-state.ts';
+import type { GroupProcess, RunningGroupNode } from '../consensus/group-state.ts';
 import { SimGroup } from '../consensus/group.ts';
-import type { Knobs } from '../consensus/knobs.ts';
-import { calmQuality } from '../consensus/network.ts';
-import type { Passage } from '../consensus/network.ts';
+import type { ConsensusKnobs } from '../consensus/knobs.ts';
+import { calmPeerNetworkQuality } from '../consensus/network.ts';
+import type { TimedPeerMessage } from '../consensus/network.ts';
 import type { CoreMaker } from '../cores/core.ts';
-import type { Pace } from '../cores/kontiki.ts';
+import type { CoreTiming } from '../cores/kontiki.ts';
 import type { SimHost } from '../engine.ts';
-import { createTrace } from '../state-checks.ts';
-import { LabFaults } from './faults.ts';
-import { LabLoad, endingFor, whyOf } from './load.ts';
-import { ownCode, ownFunctions } from './own-code.ts';
+import { createEventTraceHash } from '../state-checks.ts';
+import { LabFaultInjector } from './faults.ts';
+import { GroupLoadGenerator, endingForViolations, formatViolationReasons } from './load.ts';
+import { createDeterministicRunner, wrapDeterministically } from './own-code.ts';
 import { hasQuorum } from '#src/consensus/raft/configuration.ts';
 
 /** The time that pending requests get to complete after the measured period. */
@@ -29,10 +29,10 @@ const stepsMax = 20_000_000;
 
 export interface LabHost extends SimHost {
   /** For `lab trace`: gets the group before the first event. The function that it returns is called after each event. */
-  watch?: (group: SimGroup, faults: LabFaults) => (() => void) | undefined;
+  watch?: (group: SimGroup, faults: LabFaultInjector) => (() => void) | undefined;
 }
 
-export async function playInGroup(
+export async function runConsensusExperiment(
   run: Run,
   rules: Partial<RaftRules> | undefined,
   host: LabHost,
@@ -45,20 +45,23 @@ export async function playInGroup(
     host,
     knobs: knobsOf(run),
     mutations: variant.mutations as ReplicaMutation[],
-    rules: rules === undefined ? undefined : ownFunctions(rules, ownCode(seed, nowMs)),
-    core: core === undefined || core.isTrusted === true ? core : { ...core, within: ownCode(seed, nowMs) },
+    rules: rules === undefined ? undefined : wrapDeterministically(rules, createDeterministicRunner(seed, nowMs)),
+    core:
+      core === undefined || core.isTrusted === true
+        ? core
+        : { ...core, within: createDeterministicRunner(seed, nowMs) },
     powerCuts: false,
   });
-  const planned = faultsOf(world, seed);
-  const faults = new LabFaults(group, world, seed);
-  const load = new LabLoad(group, world);
+  const planned = drawTimedFaults(world, seed);
+  const faults = new LabFaultInjector(group, world, seed);
+  const load = new GroupLoadGenerator(group, world);
   const leaders = new LeaderGaps(group);
   const traffic = new Traffic();
   group.network.witness = (passage) => traffic.note(passage);
   const after = host.watch?.(group, faults);
   // Members start at different times, because members with equal waits would never elect a leader.
   for (const [place, id] of [...group.nodes.keys()].entries())
-    group.world.after(noise(seed, place, 0) * (world.warmupMs / 4), () => group.start(id));
+    group.world.after(linkNoise(seed, place, 0) * (world.warmupMs / 4), () => group.start(id));
   const endMs = world.warmupMs + world.durationMs;
   const before = { term: 0, messages: 0, bytes: 0, steps: 0 };
   group.world.after(world.warmupMs, () => {
@@ -100,9 +103,9 @@ export async function playInGroup(
 
 function resultsOf(played: {
   group: SimGroup;
-  world: World;
-  load: LabLoad;
-  faults: LabFaults;
+  world: ExperimentWorld;
+  load: GroupLoadGenerator;
+  faults: LabFaultInjector;
   /** The counts during the measured period. */
   counted: { elections: number; messages: number; bytes: number };
   gaps: [number, number][];
@@ -133,10 +136,10 @@ function resultsOf(played: {
   };
 }
 
-function endingOf(group: SimGroup, isLeaderless: boolean): [Ending, string[]] {
+function endingOf(group: SimGroup, isLeaderless: boolean): [RunEnding, string[]] {
   const { violations } = group;
-  const ending = endingFor(violations);
-  if (ending !== undefined) return [ending, whyOf(violations)];
+  const ending = endingForViolations(violations);
+  if (ending !== undefined) return [ending, formatViolationReasons(violations)];
   if (group.steps > stepsMax) return ['hung', [`more than ${stepsMax} events`]];
   if (isLeaderless) return ['leaderless', ['nobody led at any time']];
   return ['measured', []];
@@ -145,7 +148,7 @@ function endingOf(group: SimGroup, isLeaderless: boolean): [Ending, string[]] {
 /** The parts of the gaps within the measured time. */
 function gapsWithin(
   gaps: readonly { fromMs: number; toMs: number }[],
-  { warmupMs, durationMs }: World,
+  { warmupMs, durationMs }: ExperimentWorld,
 ): [number, number][] {
   return gaps
     .map(({ fromMs, toMs }): [number, number] => [
@@ -160,7 +163,7 @@ class Traffic {
   messages = 0;
   bytes = 0;
 
-  note({ channel, message }: Passage): void {
+  note({ channel, message }: TimedPeerMessage): void {
     if (channel !== 'raft') return;
     this.messages += 1;
     this.bytes += MESSAGE_BYTES;
@@ -173,10 +176,10 @@ class Traffic {
 const MESSAGE_BYTES = 60;
 const ENTRY_BYTES = 20;
 
-function hashOf(world: World, seed: number, planned: readonly PlannedFault[]): string {
-  const trace = createTrace();
+function hashOf(world: ExperimentWorld, seed: number, planned: readonly TimedFault[]): string {
+  const trace = createEventTraceHash();
   trace.text(JSON.stringify(planned));
-  for (const { atMs, key, member, kind } of requestsOf(world, seed)) {
+  for (const { atMs, key, member, kind } of drawLoadRequests(world, seed)) {
     trace.number(atMs);
     trace.text(`${kind} ${key} ${member}`);
   }
@@ -192,18 +195,18 @@ function replicaOf(settings: Run['variant']['settings']): Partial<ReplicaSetting
 }
 
 /** Returns the timing settings for running Kontiki's Raft core on its own. */
-export function paceOf(settings: Run['variant']['settings']): Pace {
+export function coreTimingOf(settings: Run['variant']['settings']): CoreTiming {
   const { tickMs = 10, electionMs = 250, heartbeatMs = 50 } = replicaOf(settings);
   return { tickMs, electionMs, heartbeatMs };
 }
 
-function knobsOf({ world, variant }: Run): Knobs {
+function knobsOf({ world, variant }: Run): ConsensusKnobs {
   return {
     voters: world.members,
     safetyMs: world.durationMs,
     replica: replicaOf(variant.settings),
     walSegmentBytes: 32 * 1024,
-    quality: { ...calmQuality, minMs: world.network.delayMs, jitterMs: world.network.jitterMs },
+    quality: { ...calmPeerNetworkQuality, minMs: world.network.delayMs, jitterMs: world.network.jitterMs },
     clocks: { wallOffsetMs: 0, driftPpm: 0 },
     syncMs: world.disk.syncMs,
     faultEveryMs: 0,
@@ -265,8 +268,8 @@ class LeaderGaps {
     if (this.#holder === undefined) this.gaps.push({ fromMs: this.#emptySinceMs, toMs: this.#group.world.nowMs() });
   }
 
-  #find(): RunningNode | undefined {
-    let best: RunningNode | undefined;
+  #find(): RunningGroupNode | undefined {
+    let best: RunningGroupNode | undefined;
     let newest = 0;
     for (const node of this.#group.running()) {
       const { raft } = node.process.replica;
@@ -279,7 +282,7 @@ class LeaderGaps {
     return best;
   }
 
-  #reachesQuorum({ id, process }: RunningNode): boolean {
+  #reachesQuorum({ id, process }: RunningGroupNode): boolean {
     const { network, nodes } = this.#group;
     const reaches = (other: NodeId): boolean =>
       other === id ||

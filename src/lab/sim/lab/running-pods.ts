@@ -1,11 +1,11 @@
 /** Measures how many Pods of an experiment run, and for how long some are missing. */
-import type { World } from '../clock.ts';
+import type { SimWorld } from '../clock.ts';
 import type { SimCluster } from '../cluster.ts';
 import type { SimNode } from '../node.ts';
 
 /** The nodes of a cluster, or of several. */
 export interface PodHosts {
-  readonly world: World;
+  readonly world: SimWorld;
   readonly nodes: readonly SimNode[];
   /** Checks that run after every event. */
   readonly checks: { push(check: () => void): unknown };
@@ -13,7 +13,7 @@ export interface PodHosts {
   isCutOff(node: SimNode): boolean;
 }
 
-export const hostsIn = ({ world, nodes, checks, network }: SimCluster): PodHosts => ({
+export const podHostsOfCluster = ({ world, nodes, checks, network }: SimCluster): PodHosts => ({
   world,
   nodes,
   checks,
@@ -22,7 +22,7 @@ export const hostsIn = ({ world, nodes, checks, network }: SimCluster): PodHosts
 });
 
 /** Counts running Pods. A Pod on an isolated node does not count, because nobody can reach it. */
-export class RunningPods {
+export class RunningPodMeter {
   readonly #hosts: PodHosts;
   readonly #wanted: number;
   /** The duration of each episode in which Pods were missing. */

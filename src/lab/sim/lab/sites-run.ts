@@ -4,17 +4,17 @@
  * Read next: sites/sites.ts (the clusters), nodes-run.ts (the same for one cluster).
  */
 import type { KubeObject } from '#src/api/object.ts';
-import { faultsOf, type PlannedFault } from '#src/lab/chance.ts';
+import { drawTimedFaults, type TimedFault } from '#src/lab/chance.ts';
 import type { Outcome, Run } from '#src/lab/experiment.ts';
-import { Faults } from '../engine.ts';
+import { FaultScheduler } from '../engine.ts';
 import type { SimNode } from '../node.ts';
-import { SiteRules } from '../sites/rules.ts';
-import { Shop } from '../sites/shop.ts';
+import { FederationInvariantChecks } from '../sites/rules.ts';
+import { FederationUsers } from '../sites/shop.ts';
 import { beginSiteFault, type SiteFaultKind } from '../sites/site-faults.ts';
-import { type Site, Sites } from '../sites/sites.ts';
-import { createTrace } from '../state-checks.ts';
-import { endingOf } from './nodes-run.ts';
-import { type PodHosts, RunningPods } from './running-pods.ts';
+import { type SimSite, SimSites } from '../sites/sites.ts';
+import { createEventTraceHash } from '../state-checks.ts';
+import { endingOfNodesRun } from './nodes-run.ts';
+import { type PodHosts, RunningPodMeter } from './running-pods.ts';
 
 const SETTLED_MS = 60_000;
 const DYNAMIC = { weightPreference: { dynamicWeight: 'AvailableReplicas' } };
@@ -24,11 +24,11 @@ interface SitesHost {
   settle: () => Promise<void>;
 }
 
-export async function playWithSites(run: Run, host: SitesHost): Promise<Outcome> {
+export async function runFederationExperiment(run: Run, host: SitesHost): Promise<Outcome> {
   const { world, variant, seed } = run;
   const { replicaDivisionPreference = 'Weighted', clusterGraceMs } = variant.settings;
   const { delayMs: minMs, jitterMs, loss } = world.network;
-  const sites = new Sites({
+  const sites = new SimSites({
     seed,
     sites: world.sites ?? [],
     ...host,
@@ -41,24 +41,24 @@ export async function playWithSites(run: Run, host: SitesHost): Promise<Outcome>
     replicaDivisionPreference,
     ...(replicaDivisionPreference === 'Weighted' ? DYNAMIC : {}),
   };
-  const shop = new Shop({
+  const shop = new FederationUsers({
     sites,
     home: sites.all[0]!,
     placement: { replicaScheduling },
     cpuMillis: world.pods.cpu,
     replicas: { web: world.pods.replicas, db: 0 },
   });
-  const rules = new SiteRules({ sites, shop });
-  const isolated = new Set<Site>();
+  const rules = new FederationInvariantChecks({ sites, shop });
+  const isolated = new Set<SimSite>();
   let idleFaults = 0;
-  const faults = new Faults<PlannedFault>(sites.world, {
+  const faults = new FaultScheduler<TimedFault>(sites.world, {
     begin(fault) {
       if (isIdle(sites, fault)) idleFaults += 1;
       return begin({ sites, rules, isolated }, fault);
     },
   });
-  const pods = new RunningPods(hostsIn(sites, isolated), world.pods.replicas);
-  const planned = faultsOf(world, seed);
+  const pods = new RunningPodMeter(hostsIn(sites, isolated), world.pods.replicas);
+  const planned = drawTimedFaults(world, seed);
   let beganMs = 0;
   await sites.play(async () => {
     await sites.form();
@@ -72,8 +72,8 @@ export async function playWithSites(run: Run, host: SitesHost): Promise<Outcome>
     await sites.pass(world.durationMs);
   });
   pods.end();
-  const [ending, why] = endingOf(sites.violations);
-  const trace = createTrace();
+  const [ending, why] = endingOfNodesRun(sites.violations);
+  const trace = createEventTraceHash();
   trace.text(JSON.stringify(planned));
   return {
     variant: variant.name,
@@ -95,7 +95,7 @@ export async function playWithSites(run: Run, host: SitesHost): Promise<Outcome>
   };
 }
 
-const hostsIn = (sites: Sites, isolated: ReadonlySet<Site>): PodHosts => {
+const hostsIn = (sites: SimSites, isolated: ReadonlySet<SimSite>): PodHosts => {
   const siteOf = new Map(sites.all.flatMap((site) => site.cluster.nodes.map((node) => [node, site] as const)));
   return {
     world: sites.world,
@@ -105,17 +105,17 @@ const hostsIn = (sites: Sites, isolated: ReadonlySet<Site>): PodHosts => {
   };
 };
 
-const hitBy = ({ all }: Sites, { victims }: PlannedFault): readonly Site[] =>
+const hitBy = ({ all }: SimSites, { victims }: TimedFault): readonly SimSite[] =>
   victims.includes('all') ? all : all.filter(({ name }) => victims.includes(name));
 
 /** Returns true if the fault would have no effect, because its victims are already down. */
-const isIdle = (sites: Sites, fault: PlannedFault): boolean =>
+const isIdle = (sites: SimSites, fault: TimedFault): boolean =>
   (fault.kind === 'power' || fault.kind === 'kill') &&
   hitBy(sites, fault).every(({ cluster }) => cluster.nodes.every(({ process }) => process === undefined));
 
 function begin(
-  { sites, rules, isolated }: { sites: Sites; rules: SiteRules; isolated: Set<Site> },
-  fault: PlannedFault,
+  { sites, rules, isolated }: { sites: SimSites; rules: FederationInvariantChecks; isolated: Set<SimSite> },
+  fault: TimedFault,
 ): () => void {
   const { kind, amount } = fault;
   const hit = hitBy(sites, fault);

@@ -1,10 +1,10 @@
 /** Counts what a search has covered in one world. */
-import { hash } from '../random.ts';
+import { fnv1aHashOfText } from '../random.ts';
 
 /** The maximum number of distinct situations that are counted. */
-export const SITUATIONS_MAX = 4_000_000;
+export const COVERED_SITUATIONS_MAX = 4_000_000;
 
-export class Coverage {
+export class SearchCoverage {
   /** The number of states that were reached and checked, excluding those that were only replayed. */
   states = 0;
   setups = 0;
@@ -19,7 +19,7 @@ export class Coverage {
   readonly mark = (name: string): void => void this.#marks.add(name);
 
   met(situation: string): void {
-    if (this.#situations.size < SITUATIONS_MAX) this.#situations.add(hash(situation));
+    if (this.#situations.size < COVERED_SITUATIONS_MAX) this.#situations.add(fnv1aHashOfText(situation));
   }
 
   get situations(): number {

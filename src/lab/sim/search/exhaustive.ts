@@ -2,17 +2,17 @@
  * Visits every state of a small setup. Among states that differ only in their `options` (the steps available), those
  * with the most options subsume the others.
  */
-import type { Coverage } from './coverage.ts';
-import { extended, stepsOf, type Path } from './path.ts';
-import type { Branching, Broken } from './world.ts';
+import type { SearchCoverage } from './coverage.ts';
+import { extendSearchPath, searchPathSteps, type SearchPath } from './path.ts';
+import type { CopyableSearchState, GuaranteeViolation } from './world.ts';
 
 /** The most states that fit into memory. Beyond this, the search reports that it is incomplete. */
 const STATES_MAX = 3_000_000;
 const STATES_PER_LOOK = 256;
 
 interface Reached<Step> {
-  state: Branching<Step>;
-  path: Path<Step>;
+  state: CopyableSearchState<Step>;
+  path: SearchPath<Step>;
 }
 
 interface Kept<Step> {
@@ -21,16 +21,16 @@ interface Kept<Step> {
   open: Reached<Step> | undefined;
 }
 
-export interface Exhausted<Step> {
+export interface ExhaustiveSearchResult<Step> {
   /** True if every state within the bounds was visited. */
   isComplete: boolean;
-  found?: { steps: Step[]; broken: Broken };
+  found?: { steps: Step[]; broken: GuaranteeViolation };
 }
 
-export function visitAll<Step>(
-  first: Branching<Step>,
-  { coverage, isOver }: { coverage: Coverage; isOver: () => boolean },
-): Exhausted<Step> {
+export function searchExhaustively<Step>(
+  first: CopyableSearchState<Step>,
+  { coverage, isOver }: { coverage: SearchCoverage; isOver: () => boolean },
+): ExhaustiveSearchResult<Step> {
   const seen = new Map<string, Kept<Step>[]>();
   const stack: Kept<Step>[] = [];
   const keep = (open: Reached<Step>): void => {
@@ -58,7 +58,7 @@ export function visitAll<Step>(
     if (count > STATES_MAX || (count % STATES_PER_LOOK === 0 && isOver())) return { isComplete: false };
     for (const next of successors(open)) {
       const { broken } = next.state;
-      if (broken !== undefined) return { isComplete: false, found: { steps: stepsOf(next.path), broken } };
+      if (broken !== undefined) return { isComplete: false, found: { steps: searchPathSteps(next.path), broken } };
       keep(next);
     }
   }
@@ -75,9 +75,9 @@ function successors<Step>(from: Reached<Step>): Reached<Step>[] {
   for (const step of state.steps()) {
     const next = state.after(step);
     if (next === undefined) continue;
-    if (next.broken !== undefined) return [{ state: next, path: extended(path, step) }];
-    if (next.key === state.key) [state, path] = [next, extended(path, step)];
-    else branches.push({ state: next, path: extended(path, step) });
+    if (next.broken !== undefined) return [{ state: next, path: extendSearchPath(path, step) }];
+    if (next.key === state.key) [state, path] = [next, extendSearchPath(path, step)];
+    else branches.push({ state: next, path: extendSearchPath(path, step) });
   }
   return state === from.state ? branches : [{ state, path }];
 }

@@ -1,22 +1,22 @@
 /** Replays a case, shrinks a finding, and describes it step by step. */
-import { smallest } from '../engine.ts';
-import type { Broken, Case, Finding, World } from './world.ts';
+import { shrinkFailingCase } from '../engine.ts';
+import type { GuaranteeViolation, SearchCase, SearchFinding, SearchWorld } from './world.ts';
 
-export interface Replayed<Step> {
+export interface CaseReplayResult<Step> {
   /** The steps that were possible, up to the one that broke a guarantee. */
   steps: Step[];
-  broken: Broken | undefined;
+  broken: GuaranteeViolation | undefined;
   /** One line of description for each of those steps, if descriptions were requested. */
   story: string[];
   /** The number of steps that were not possible. */
   skipped: number;
 }
 
-export async function replay<Setup, Step>(
-  world: World<Setup, Step>,
-  { setup, steps }: Pick<Case<Setup, Step>, 'setup' | 'steps'>,
+export async function replaySearchCase<Setup, Step>(
+  world: SearchWorld<Setup, Step>,
+  { setup, steps }: Pick<SearchCase<Setup, Step>, 'setup' | 'steps'>,
   { tells = false } = {},
-): Promise<Replayed<Step>> {
+): Promise<CaseReplayResult<Step>> {
   const run = await world.begin(setup, () => undefined);
   const taken: Step[] = [];
   const story: string[] = [];
@@ -40,18 +40,18 @@ export async function replay<Setup, Step>(
  * Shrinks a finding to the smallest case that breaks the same rule, as far as time allows. Returns undefined if the
  * finding cannot be reproduced.
  */
-export function shrunk<Setup, Step>(
-  world: World<Setup, Step>,
-  found: Finding<Setup, Step>,
+export function shrinkSearchFinding<Setup, Step>(
+  world: SearchWorld<Setup, Step>,
+  found: SearchFinding<Setup, Step>,
   isOver: () => boolean,
-): Promise<Finding<Setup, Step> | undefined> {
-  type Found = Finding<Setup, Step>;
+): Promise<SearchFinding<Setup, Step> | undefined> {
+  type Found = SearchFinding<Setup, Step>;
   const simplerCount = world.simpler?.(found.setup).length ?? 0;
-  const signatureOf = (broken: Broken): string => world.signatureOf?.(broken) ?? broken.rule;
-  return smallest<Found, Step>(found, {
+  const signatureOf = (broken: GuaranteeViolation): string => world.signatureOf?.(broken) ?? broken.rule;
+  return shrinkFailingCase<Found, Step>(found, {
     async fails(smaller) {
       if (smaller !== found && isOver()) return undefined;
-      const { steps, broken } = await replay(world, smaller);
+      const { steps, broken } = await replaySearchCase(world, smaller);
       const isSame = broken !== undefined && signatureOf(broken) === signatureOf(found.broken);
       return isSame ? { ...smaller, steps, broken } : undefined;
     },
@@ -65,11 +65,11 @@ export function shrunk<Setup, Step>(
 }
 
 /** The lines that describe a case: its setup, each step with its effect, and the verdict. */
-export async function storyOf<Setup, Step>(
-  world: World<Setup, Step>,
-  played: Case<Setup, Step>,
-): Promise<{ lines: string[]; broken: Broken | undefined }> {
-  const { story, broken, skipped } = await replay(world, played, { tells: true });
+export async function describeSearchCase<Setup, Step>(
+  world: SearchWorld<Setup, Step>,
+  played: SearchCase<Setup, Step>,
+): Promise<{ lines: string[]; broken: GuaranteeViolation | undefined }> {
+  const { story, broken, skipped } = await replaySearchCase(world, played, { tells: true });
   const passed =
     skipped === 0
       ? '✔ no guarantee is broken'

@@ -5,9 +5,9 @@
  * pays the product.
  */
 import type { Prng } from '../random.ts';
-import type { Coverage } from './coverage.ts';
-import { extended, lengthOf, stepsOf, type Path } from './path.ts';
-import type { Finding, Situation, World } from './world.ts';
+import type { SearchCoverage } from './coverage.ts';
+import { extendSearchPath, searchPathLength, searchPathSteps, type SearchPath } from './path.ts';
+import type { SearchFinding, SearchSituation, SearchWorld } from './world.ts';
 
 /** The number of paths stored for one situation. They differ in details that the situation's summary omits. */
 const PATHS_MAX = 4;
@@ -18,14 +18,14 @@ const TOURNAMENT = 30;
 const LOOKS_PER_SETUP = 100;
 
 interface Cell<Step> {
-  readonly paths: Path<Step>[];
+  readonly paths: SearchPath<Step>[];
   readonly worth: number;
   tried: number;
 }
 
-export interface Guidance {
+export interface GuidedSearchOptions {
   prng: Prng;
-  coverage: Coverage;
+  coverage: SearchCoverage;
   isOver: () => boolean;
 }
 
@@ -33,11 +33,11 @@ export interface Guidance {
  * Searches one setup. Returns the first finding, not yet shrunk, or undefined when the setup's step budget or the time
  * runs out.
  */
-export async function searchSetup<Setup, Step>(
-  world: World<Setup, Step>,
+export async function runGuidedSearch<Setup, Step>(
+  world: SearchWorld<Setup, Step>,
   setup: Setup,
-  { prng, coverage, isOver }: Guidance,
-): Promise<Finding<Setup, Step> | undefined> {
+  { prng, coverage, isOver }: GuidedSearchOptions,
+): Promise<SearchFinding<Setup, Step> | undefined> {
   const archive = new Archive<Step>(prng, coverage);
   coverage.setups += 1;
   const stepsMax = world.stepsPerSetup * (world.effortFor?.(setup) ?? 1);
@@ -50,7 +50,7 @@ export async function searchSetup<Setup, Step>(
     let path = archive.next();
     const run = await world.begin(setup, coverage.mark);
     try {
-      for (const step of stepsOf(path)) {
+      for (const step of searchPathSteps(path)) {
         // A world without promises is many times faster when nothing is awaited.
         const taking = run.take(step);
         if (taking instanceof Promise) await taking;
@@ -59,25 +59,26 @@ export async function searchSetup<Setup, Step>(
       for (const step of run.broken === undefined ? run.walk(prng) : []) {
         const taking = run.take(step);
         if (!(taking instanceof Promise ? await taking : taking)) continue;
-        path = extended(path, step);
+        path = extendSearchPath(path, step);
         coverage.states += 1;
         if (run.broken !== undefined) break;
         const situation = run.situation();
         if (situation !== undefined && situation.name !== last) archive.add(situation, path);
         last = situation?.name;
       }
-      if (run.broken !== undefined) return { world: world.name, setup, steps: stepsOf(path), broken: run.broken };
+      if (run.broken !== undefined)
+        return { world: world.name, setup, steps: searchPathSteps(path), broken: run.broken };
     } finally {
       run.close?.();
     }
-    spent += lengthOf(path) + 1;
+    spent += searchPathLength(path) + 1;
   }
   return undefined;
 }
 
 class Archive<Step> {
   readonly #prng: Prng;
-  readonly #coverage: Coverage;
+  readonly #coverage: SearchCoverage;
   /**
    * The cells, grouped by score. A group is drawn first, because the few cells close to a violation would otherwise be
    * lost among thousands.
@@ -86,12 +87,12 @@ class Archive<Step> {
   readonly #classOfWorth = new Map([[0, this.#classes[0]!]]);
   readonly #byName = new Map<string, Cell<Step>>();
 
-  constructor(prng: Prng, coverage: Coverage) {
+  constructor(prng: Prng, coverage: SearchCoverage) {
     this.#prng = prng;
     this.#coverage = coverage;
   }
 
-  add({ name, worth = 1 }: Situation, path: Path<Step>): void {
+  add({ name, worth = 1 }: SearchSituation, path: SearchPath<Step>): void {
     const cell = this.#byName.get(name);
     if (cell === undefined) {
       const fresh = { paths: [path], worth, tried: 0 };
@@ -102,7 +103,7 @@ class Archive<Step> {
     else {
       // Short paths are cheaper to replay. A longer path is accepted occasionally, to keep the paths diverse.
       const at = this.#prng.below(PATHS_MAX);
-      if (lengthOf(path) <= lengthOf(cell.paths[at]) || this.#prng.chance(0.05)) cell.paths[at] = path;
+      if (searchPathLength(path) <= searchPathLength(cell.paths[at]) || this.#prng.chance(0.05)) cell.paths[at] = path;
     }
   }
 
@@ -117,7 +118,7 @@ class Archive<Step> {
   }
 
   /** Returns the path to the situation from which the next walk begins. */
-  next(): Path<Step> {
+  next(): SearchPath<Step> {
     const pick = <T>(values: readonly T[]): T => values[this.#prng.below(values.length)]!;
     // Half of the walks choose a group uniformly, because the cells that seem closest to a violation may all be dead
     // ends.

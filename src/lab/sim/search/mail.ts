@@ -5,7 +5,7 @@
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { Prng } from '../random.ts';
 
-export interface Letter<Message = unknown> {
+export interface SearchEnvelope<Message = unknown> {
   readonly from: NodeId;
   readonly to: NodeId;
   readonly type: string;
@@ -18,7 +18,7 @@ export interface Letter<Message = unknown> {
  * The step that delivers a message. It identifies the message by content, so that it keeps its meaning when other steps
  * are removed.
  */
-export interface Delivery {
+export interface DeliverMessageStep {
   do: 'deliver';
   on: NodeId;
   from: NodeId;
@@ -29,15 +29,21 @@ export interface Delivery {
 /** The maximum number of messages in flight. Beyond it, the oldest are lost. */
 const LETTERS_MAX = 96;
 
-export const deliveryOf = ({ from, to, type, id }: Letter): Delivery => ({ do: 'deliver', on: to, from, type, id });
+export const deliveryStepFor = ({ from, to, type, id }: SearchEnvelope): DeliverMessageStep => ({
+  do: 'deliver',
+  on: to,
+  from,
+  type,
+  id,
+});
 
-export class Mail<Message> {
+export class InFlightMessages<Message> {
   /** Messages that have not arrived yet, the oldest first. */
-  readonly pending: Letter<Message>[] = [];
+  readonly pending: SearchEnvelope<Message>[] = [];
   /** Messages that have arrived, and may do so again. */
-  readonly #arrived: Letter<Message>[] = [];
+  readonly #arrived: SearchEnvelope<Message>[] = [];
 
-  post(letter: Letter<Message>): void {
+  post(letter: SearchEnvelope<Message>): void {
     const { id, from, to, type } = letter;
     if (this.pending.some((other) => other.id === id && other.to === to && other.from === from && other.type === type))
       return;
@@ -48,32 +54,33 @@ export class Mail<Message> {
    * Takes the message that the step names. If it no longer exists because steps were removed, takes the newest message
    * of that type on that link.
    */
-  take({ on, from, type, id }: Delivery): Letter<Message> | undefined {
-    const isAlike = (letter: Letter): boolean => letter.to === on && letter.from === from && letter.type === type;
-    const isSame = (letter: Letter): boolean => letter.id === id && isAlike(letter);
+  take({ on, from, type, id }: DeliverMessageStep): SearchEnvelope<Message> | undefined {
+    const isAlike = (letter: SearchEnvelope): boolean =>
+      letter.to === on && letter.from === from && letter.type === type;
+    const isSame = (letter: SearchEnvelope): boolean => letter.id === id && isAlike(letter);
     let at = this.pending.findIndex(isSame);
     const again = at < 0 ? this.#arrived.find(isSame) : undefined;
     if (again !== undefined) return again;
     if (at < 0) at = this.pending.findLastIndex(isAlike);
     if (at < 0) return undefined;
-    const [letter] = this.pending.splice(at, 1) as [Letter<Message>];
+    const [letter] = this.pending.splice(at, 1) as [SearchEnvelope<Message>];
     if (this.#arrived.push(letter) > LETTERS_MAX) this.#arrived.shift();
     return letter;
   }
 
   /** Draws a message that the current network conditions let through. */
-  draw(weather: Weather, prng: Prng): Delivery | undefined {
+  draw(weather: WalkNetworkConditions, prng: Prng): DeliverMessageStep | undefined {
     const isAgain = prng.chance(weather.repeats);
     const passing = (isAgain ? this.#arrived : this.pending).filter((letter) => weather.passes(letter));
     if (passing.length === 0) return undefined;
     const reach = isAgain || prng.chance(0.1) ? passing.length : Math.min(passing.length, weather.reach);
     const at = prng.below(reach);
-    return deliveryOf(passing[weather.isNewestFirst ? passing.length - 1 - at : at]!);
+    return deliveryStepFor(passing[weather.isNewestFirst ? passing.length - 1 - at : at]!);
   }
 }
 
 /** Which members and links work for a part of a walk. Messages that cannot pass wait. */
-export class Weather {
+export class WalkNetworkConditions {
   /** The members that take steps. */
   readonly awake: NodeId[];
   /** The probability that a message is delivered again. */
@@ -106,7 +113,7 @@ export class Weather {
     this.#held = prng.chance(0.35) ? pick(holdable) : [];
   }
 
-  passes({ from, to, type }: Letter): boolean {
+  passes({ from, to, type }: SearchEnvelope): boolean {
     return !this.#held.includes(type) && this.#links.get(from)?.includes(to) === true;
   }
 }

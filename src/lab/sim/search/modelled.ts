@@ -5,10 +5,19 @@
  * Read next: store/world.ts, log/world.ts, wire/world.ts.
  */
 import { errorMessageOf } from '#src/base/fault.ts';
-import { drawKind } from '../engine.ts';
+import { drawWeightedKind } from '../engine.ts';
 import { createPrng, type Prng } from '../random.ts';
-import { amount, count, each, fields, mapOf, tagged, type CaseRules, type Rules } from './case-fields.ts';
-import type { Broken, Run, World } from './world.ts';
+import {
+  nonNegativeRule,
+  countRule,
+  recordWithSameValue,
+  objectRule,
+  mapRule,
+  taggedUnionRule,
+  type SavedCaseSchema,
+  type CaseFieldValidators,
+} from './case-fields.ts';
+import type { GuaranteeViolation, SearchRun, SearchWorld } from './world.ts';
 
 /**
  * A step of a model-based world. Its details are derived from its seed and the current state, so it stays possible when
@@ -25,7 +34,7 @@ export type ModelledSetup<Sizes> = Sizes & {
   weights: Record<string, number>;
 };
 
-export interface Subject<Kind extends string> {
+export interface ModelledComponent<Kind extends string> {
   /**
    * Performs a step and returns a description of what happened. `heal` ends all faults and checks everything. Throws if
    * a guarantee is broken.
@@ -34,7 +43,7 @@ export interface Subject<Kind extends string> {
   close?(): void;
 }
 
-export interface Modelled<Kind extends string, Sizes> {
+export interface ModelledWorldSpec<Kind extends string, Sizes> {
   name: string;
   marks: readonly string[];
   /** The usual weight of each kind of step. */
@@ -42,7 +51,7 @@ export interface Modelled<Kind extends string, Sizes> {
   stepsPerWalk: number;
   drawSizes: (prng: Prng) => Sizes;
   describe: (sizes: Sizes) => string;
-  open: (setup: ModelledSetup<Sizes>, mark: (name: string) => void) => Subject<Kind>;
+  open: (setup: ModelledSetup<Sizes>, mark: (name: string) => void) => ModelledComponent<Kind>;
 }
 
 export class BrokenGuarantee extends Error {
@@ -54,28 +63,36 @@ export class BrokenGuarantee extends Error {
   }
 }
 
-export function demand(holds: boolean, rule: string, message: string | (() => string)): asserts holds {
+export function assertGuarantee(holds: boolean, rule: string, message: string | (() => string)): asserts holds {
   if (!holds) throw new BrokenGuarantee(rule, typeof message === 'string' ? message : message());
 }
 
 const SHOWN_CHARS = 300;
 
 /** Throws unless `found` equals `wanted`. They are compared as JSON, so the order of fields matters. */
-export function demandEqual(rule: string, what: string, { found, wanted }: { found: unknown; wanted: unknown }): void {
+export function assertEqualToModel(
+  rule: string,
+  what: string,
+  { found, wanted }: { found: unknown; wanted: unknown },
+): void {
   const is = JSON.stringify(found) ?? 'nothing';
   const should = JSON.stringify(wanted) ?? 'nothing';
-  demand(is === should, rule, () => `${what} is ${is.slice(0, SHOWN_CHARS)}, not ${should.slice(0, SHOWN_CHARS)}`);
+  assertGuarantee(
+    is === should,
+    rule,
+    () => `${what} is ${is.slice(0, SHOWN_CHARS)}, not ${should.slice(0, SHOWN_CHARS)}`,
+  );
 }
 
-export const pick = <T>(values: readonly T[], prng: Prng): T => values[prng.below(values.length)]!;
+export const pickWithPrng = <T>(values: readonly T[], prng: Prng): T => values[prng.below(values.length)]!;
 
-export function modelledWorld<Kind extends string, Sizes>(
-  modelled: Modelled<Kind, Sizes>,
-): World<ModelledSetup<Sizes>, ModelledStep<Kind>> {
+export function createModelledWorld<Kind extends string, Sizes>(
+  modelled: ModelledWorldSpec<Kind, Sizes>,
+): SearchWorld<ModelledSetup<Sizes>, ModelledStep<Kind>> {
   const { name, marks, weights, stepsPerWalk, drawSizes, describe, open } = modelled;
   const drawWeights = (prng: Prng): Record<string, number> =>
     Object.fromEntries(
-      Object.entries<number>(weights).map(([kind, usual]) => [kind, usual * pick([0, 1, 1, 4], prng)]),
+      Object.entries<number>(weights).map(([kind, usual]) => [kind, usual * pickWithPrng([0, 1, 1, 4], prng)]),
     );
   return {
     name,
@@ -88,19 +105,19 @@ export function modelledWorld<Kind extends string, Sizes>(
 }
 
 /** Returns the schema for saved cases of a model-based world. */
-export const modelledCases = (weights: object, sizes: Rules): CaseRules => ({
-  setup: fields({ seed: count, weights: mapOf(amount), ...sizes }),
-  step: () => tagged('do', each([...Object.keys(weights), 'heal'], { seed: count })),
+export const modelledCaseSchema = (weights: object, sizes: CaseFieldValidators): SavedCaseSchema => ({
+  setup: objectRule({ seed: countRule, weights: mapRule(nonNegativeRule), ...sizes }),
+  step: () => taggedUnionRule('do', recordWithSameValue([...Object.keys(weights), 'heal'], { seed: countRule })),
 });
 
-class ModelledRun<Kind extends string> implements Run<ModelledStep<Kind>> {
-  broken: Broken | undefined;
-  readonly #subject: Subject<Kind>;
+class ModelledRun<Kind extends string> implements SearchRun<ModelledStep<Kind>> {
+  broken: GuaranteeViolation | undefined;
+  readonly #subject: ModelledComponent<Kind>;
   readonly #weights: Record<string, number>;
   readonly #stepsPerWalk: number;
   #outcome = '';
 
-  constructor(subject: Subject<Kind>, weights: Record<string, number>, stepsPerWalk: number) {
+  constructor(subject: ModelledComponent<Kind>, weights: Record<string, number>, stepsPerWalk: number) {
     this.#subject = subject;
     this.#weights = weights;
     this.#stepsPerWalk = stepsPerWalk;
@@ -109,7 +126,7 @@ class ModelledRun<Kind extends string> implements Run<ModelledStep<Kind>> {
   *walk(prng: Prng): Generator<ModelledStep<Kind>, void, void> {
     const isEmpty = Object.values(this.#weights).every((weight) => weight === 0);
     for (let left = isEmpty ? 0 : this.#stepsPerWalk; left > 0; left -= 1)
-      yield { do: drawKind(prng, this.#weights) as Kind, seed: prng.uint32() };
+      yield { do: drawWeightedKind(prng, this.#weights) as Kind, seed: prng.uint32() };
     yield { do: 'heal', seed: prng.uint32() };
   }
 

@@ -1,12 +1,12 @@
 /** The conditions of the world `replicas`, and how they are drawn. */
-import type { FaultKind } from '#src/lab/faults.ts';
+import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import { DRILL_NAMES } from '../consensus/drills/drills.ts';
-import { drawKnobs, type Knobs } from '../consensus/knobs.ts';
+import { type ConsensusKnobs, drawConsensusKnobs } from '../consensus/knobs.ts';
 import type { Prng } from '../random.ts';
 
 export interface ReplicasSetup {
   seed: number;
-  knobs: Knobs;
+  knobs: ConsensusKnobs;
   /** True if the members use the rule `completes`. */
   completes: boolean;
   /** If set, a single walk of this virtual duration is taken. Otherwise the search takes many short, guided walks. */
@@ -26,12 +26,12 @@ export interface ReplicasSetup {
  * The disk corruption faults. The faults of other broken components are recognized by weights above
  * `COMMON_WEIGHT_MAX`.
  */
-const OF_ROT: readonly string[] = ['bit-flip', 'misdirected'] satisfies FaultKind[];
+const OF_ROT: readonly string[] = ['bit-flip', 'misdirected'] satisfies InjectedFaultKind[];
 const COMMON_WEIGHT_MAX = 4;
 /** Faults by which a member falls behind, or a leader is replaced. */
-const ABSENCES: readonly FaultKind[] = ['kill', 'power', 'pause', 'isolate', 'one-way', 'split'];
-const CHANGES: readonly FaultKind[] = ['join', 'promote', 'remove', 'set-address', 'set-voters', 'transfer'];
-const OF_DISKS: readonly FaultKind[] = [
+const ABSENCES: readonly InjectedFaultKind[] = ['kill', 'power', 'pause', 'isolate', 'one-way', 'split'];
+const CHANGES: readonly InjectedFaultKind[] = ['join', 'promote', 'remove', 'set-address', 'set-voters', 'transfer'];
+const OF_DISKS: readonly InjectedFaultKind[] = [
   'hung-disk',
   'slow-disk',
   'broken-sync',
@@ -51,7 +51,7 @@ const THEMES = [broad, broad, narrow, narrow, narrow, narrow, lagging, lagging, 
 /** The themes of short setups, which get most of the draws and about a third of the time. */
 const SHORT_THEMES = [drilled, drilled, drilled, drilled, drilled, breakingLinks];
 
-export function drawSetup(prng: Prng): ReplicasSetup {
+export function drawReplicasSetup(prng: Prng): ReplicasSetup {
   const other = prng.fork('variation');
   const setup = pick(other.chance(0.27) ? THEMES : SHORT_THEMES, prng)(prng.uint32(), prng);
   const { knobs, walkMs } = setup;
@@ -71,7 +71,7 @@ export function drawSetup(prng: Prng): ReplicasSetup {
   };
 }
 
-function drawWorkload(prng: Prng): Partial<Knobs['clients']> {
+function drawWorkload(prng: Prng): Partial<ConsensusKnobs['clients']> {
   return {
     ...(prng.chance(0.25) && { failing: 1 }),
     ...(prng.chance(0.25) && { hotKey: true }),
@@ -82,7 +82,7 @@ function drawWorkload(prng: Prng): Partial<Knobs['clients']> {
 
 /** A setup with hardly any faults or clients, followed by every drill. */
 function drilled(seed: number, prng: Prng): ReplicasSetup {
-  const knobs = drawKnobs({ seed, profile: 'calm', nodes: pick([1, 2, 3, 3, 3, 3, 4], prng) });
+  const knobs = drawConsensusKnobs({ seed, profile: 'calm', nodes: pick([1, 2, 3, 3, 3, 3, 4], prng) });
   const early = { ...knobs, ...(prng.chance(0.5) && earlySnapshots(knobs, prng)) };
   const { sessionIdleMs: _short, ...replica } = early.replica;
   return {
@@ -103,7 +103,7 @@ function drilled(seed: number, prng: Prng): ReplicasSetup {
 
 /** A setup in which links break during forwarded writes and reads, so that their outcome is unknown. */
 function breakingLinks(seed: number, prng: Prng): ReplicasSetup {
-  const knobs = drawKnobs({ seed, profile: 'calm', nodes: 3 });
+  const knobs = drawConsensusKnobs({ seed, profile: 'calm', nodes: 3 });
   return {
     seed,
     knobs: {
@@ -122,7 +122,7 @@ function breakingLinks(seed: number, prng: Prng): ReplicasSetup {
  * Draws a setup for a custom protocol core. It favours elections, which the `core` world cannot search for such a core,
  * and has no membership changes.
  */
-export const drawSetupForCore = (prng: Prng): ReplicasSetup =>
+export const drawCustomCoreSetup = (prng: Prng): ReplicasSetup =>
   pick([broad, narrow, narrow, lagging, electing, electing, electing, guided], prng)(prng.uint32(), prng);
 
 /**
@@ -130,7 +130,7 @@ export const drawSetupForCore = (prng: Prng): ReplicasSetup =>
  * arrives.
  */
 function electing(seed: number, prng: Prng): ReplicasSetup {
-  const knobs = drawKnobs({ seed, profile: 'flaky', nodes: pick([3, 3, 3, 5], prng) });
+  const knobs = drawConsensusKnobs({ seed, profile: 'flaky', nodes: pick([3, 3, 3, 5], prng) });
   return {
     seed,
     knobs: {
@@ -146,7 +146,7 @@ function electing(seed: number, prng: Prng): ReplicasSetup {
 
 /** A setup with the conditions of a random run, which finds bugs that need rare settings or long histories. */
 function broad(seed: number, prng: Prng): ReplicasSetup {
-  const knobs = drawKnobs({ seed, profile: pick(['hostile', 'hostile', 'flaky'] as const, prng) });
+  const knobs = drawConsensusKnobs({ seed, profile: pick(['hostile', 'hostile', 'flaky'] as const, prng) });
   return { seed, knobs, completes: prng.chance(0.2), walkMs: 6000 };
 }
 
@@ -155,7 +155,7 @@ function broad(seed: number, prng: Prng): ReplicasSetup {
  * in many ways, and can outlast a timeout before another fault kills its victim (Groce et al., "Swarm testing", 2012).
  */
 function narrow(seed: number, prng: Prng): ReplicasSetup {
-  const knobs = drawKnobs({ seed, profile: 'hostile', nodes: pick([undefined, 3, 3], prng) });
+  const knobs = drawConsensusKnobs({ seed, profile: 'hostile', nodes: pick([undefined, 3, 3], prng) });
   const all = Object.entries(knobs.weights);
   const special = all.filter(([kind, weight]) => weight > COMMON_WEIGHT_MAX || OF_ROT.includes(kind));
   const common = Array.from({ length: 2 + prng.below(4) }, () => pick(all, prng));
@@ -177,7 +177,7 @@ function narrow(seed: number, prng: Prng): ReplicasSetup {
 
 /** A setup in which members miss entries and need snapshots, while leadership changes. */
 function lagging(seed: number, prng: Prng): ReplicasSetup {
-  const knobs = drawKnobs({ seed, profile: 'flaky', nodes: pick([3, 3, 3, 5], prng) });
+  const knobs = drawConsensusKnobs({ seed, profile: 'flaky', nodes: pick([3, 3, 3, 5], prng) });
   return {
     seed,
     knobs: {
@@ -195,7 +195,7 @@ function lagging(seed: number, prng: Prng): ReplicasSetup {
 
 /** A setup in which the membership changes while leadership changes. */
 function changing(seed: number, prng: Prng): ReplicasSetup {
-  const knobs = drawKnobs({ seed, profile: 'flaky', nodes: pick([3, 3, 4, 5], prng) });
+  const knobs = drawConsensusKnobs({ seed, profile: 'flaky', nodes: pick([3, 3, 4, 5], prng) });
   const changes = CHANGES.filter(() => prng.chance(0.6)).map((kind) => [kind, 1] as const);
   return {
     seed,
@@ -214,7 +214,7 @@ function changing(seed: number, prng: Prng): ReplicasSetup {
 
 /** A setup in which disks hang, fail or fill up for longer than the timeouts that detect this. */
 function failingDisks(seed: number, prng: Prng): ReplicasSetup {
-  const knobs = drawKnobs({ seed, profile: 'hostile', nodes: pick([3, 3, 5], prng) });
+  const knobs = drawConsensusKnobs({ seed, profile: 'hostile', nodes: pick([3, 3, 5], prng) });
   const faults = Array.from({ length: 3 }, () => [pick(OF_DISKS, prng), 2] as const);
   return {
     seed,
@@ -231,11 +231,11 @@ function failingDisks(seed: number, prng: Prng): ReplicasSetup {
   };
 }
 
-const absences = (count: number, prng: Prng): Knobs['weights'] =>
+const absences = (count: number, prng: Prng): ConsensusKnobs['weights'] =>
   Object.fromEntries(Array.from({ length: count }, () => [pick(ABSENCES, prng), 2]));
 
 function guided(seed: number, prng: Prng): ReplicasSetup {
-  const knobs = drawKnobs({ seed, profile: 'hostile', nodes: pick([undefined, 3, 3, 3, 5], prng) });
+  const knobs = drawConsensusKnobs({ seed, profile: 'hostile', nodes: pick([undefined, 3, 3, 3, 5], prng) });
   // Only a few of the common faults are enabled, so that they overlap often.
   const weights = Object.entries(knobs.weights).filter(
     ([kind, weight]) => weight >= COMMON_WEIGHT_MAX || kind === 'kill' || prng.chance(0.4),
@@ -258,7 +258,7 @@ function guided(seed: number, prng: Prng): ReplicasSetup {
  * Lowers the snapshot thresholds, because few entries are written. Members get different settings, since they would
  * otherwise all drop the same entries.
  */
-function earlySnapshots({ replica, voters }: Knobs, prng: Prng): Partial<Knobs> {
+function earlySnapshots({ replica, voters }: ConsensusKnobs, prng: Prng): Partial<ConsensusKnobs> {
   const early = { snapshotEntries: pick([10, 10, 25, 60], prng), trailingEntries: pick([1, 5, 20], prng) };
   const keepers = Array.from({ length: voters }, (_, i) => `n${i + 1}`).filter(() => prng.chance(0.35));
   return {

@@ -2,7 +2,7 @@
 import { isJoint } from '#src/consensus/raft/configuration.ts';
 import type { GroupNode } from '../consensus/group-state.ts';
 import type { SimGroup } from '../consensus/group.ts';
-import type { Situation } from './world.ts';
+import type { SearchSituation } from './world.ts';
 
 const TRAITS = {
   'is down': 1,
@@ -38,20 +38,20 @@ const BRIEF =
   TRAITS['hands over'];
 
 /** The brief traits that any member has now. */
-export function briefTraitsOf({ nodes, isForeign }: SimGroup): number {
+export function briefReplicaTraits({ nodes, isForeign }: SimGroup): number {
   let all = 0;
   for (const node of nodes.values()) all |= ownTraits(node, isForeign);
   return all & BRIEF;
 }
 
 /** One bit for each member that leads. */
-export function leadersOf({ nodes }: SimGroup): number {
+export function leaderBitmask({ nodes }: SimGroup): number {
   let bits = 0;
   for (const { process } of nodes.values()) bits = 2 * bits + (process?.replica?.raft.role === 'leader' ? 1 : 0);
   return bits;
 }
 
-export function traitsOf({ nodes, isForeign }: SimGroup): number[] {
+export function replicaTraitBits({ nodes, isForeign }: SimGroup): number[] {
   const all: number[] = [];
   // A custom protocol core exposes only its role.
   for (const node of nodes.values())
@@ -92,15 +92,15 @@ function lagOf({ raft }: GroupNode, others: Iterable<GroupNode>): number {
   );
 }
 
-export function situationOf(group: SimGroup): Situation {
-  const all = traitsOf(group);
+export function sketchReplicasSituation(group: SimGroup): SearchSituation {
+  const all = replicaTraitBits(group);
   const rarest = Math.max(...all.map((traits) => RARE.filter((trait) => traits & trait).length));
   // Nodes with equal traits count once. Otherwise five nodes would yield too many situations to try any twice.
   return { name: [...new Set(all)].sort((a, b) => a - b).join(), worth: 5 ** rarest };
 }
 
-export function inWords(group: SimGroup): string {
-  const all = traitsOf(group);
+export function describeReplicaTraits(group: SimGroup): string {
+  const all = replicaTraitBits(group);
   const lines = [...group.nodes.values()].map(({ id, process }, at) => {
     const words = Object.entries(TRAITS).flatMap(([name, bit]) => (all[at]! & bit ? [name] : []));
     const raft = group.isForeign ? undefined : process?.replica?.raft;

@@ -8,21 +8,27 @@ import { COMPLETES_MARKS } from '#src/consensus/raft/marks.ts';
 import type { RaftRules } from '#src/consensus/raft/raft.ts';
 import { TODAYS_RULES } from '#src/consensus/raft/rules.ts';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
-import { FAULTS } from '#src/lab/faults.ts';
-import { drill, DRILL_NAMES, type Drill } from '../consensus/drills/drills.ts';
-import { FaultDraw } from '../consensus/fault-draw.ts';
-import { GroupFaults } from '../consensus/faults.ts';
+import { FAULT_DESCRIPTIONS } from '#src/lab/faults.ts';
+import { runDrill, DRILL_NAMES, type DrillName } from '../consensus/drills/drills.ts';
+import { GroupFaultGenerator } from '../consensus/fault-draw.ts';
+import { GroupFaultInjector } from '../consensus/faults.ts';
 import type { SimGroup } from '../consensus/group.ts';
-import { form, groupOf, recover } from '../consensus/run.ts';
-import { shapeOf, simplerKnobs } from '../consensus/shrink.ts';
+import { createGroupForCase, healAndCheckGroup, startGroupScenario } from '../consensus/run.ts';
+import { consensusKnobSimplifiers, violationSignature } from '../consensus/shrink.ts';
 import { createGroupWorkload, type GroupWorkload } from '../consensus/workload.ts';
 import type { CoreMaker } from '../cores/core.ts';
 import type { FaultRecord, SimHost } from '../engine.ts';
 import type { Prng } from '../random.ts';
-import { knownMarks } from '../state-checks.ts';
-import { drawSetup, drawSetupForCore, type ReplicasSetup } from './replica-setup.ts';
-import { briefTraitsOf, inWords, leadersOf, situationOf, traitsOf } from './replica-traits.ts';
-import type { Broken, Run, Situation, World } from './world.ts';
+import { knownCoverageMarks } from '../state-checks.ts';
+import { drawCustomCoreSetup, drawReplicasSetup, type ReplicasSetup } from './replica-setup.ts';
+import {
+  briefReplicaTraits,
+  describeReplicaTraits,
+  leaderBitmask,
+  replicaTraitBits,
+  sketchReplicasSituation,
+} from './replica-traits.ts';
+import type { GuaranteeViolation, SearchRun, SearchSituation, SearchWorld } from './world.ts';
 
 export type ReplicasStep =
   /** Waits until the situation has changed `changes` times, for at most `ms`. */
@@ -37,9 +43,9 @@ export type ReplicasStep =
   /** Ends all faults, waits for the group to recover, and checks the responses that clients got. */
   | { do: 'heal' }
   /** Runs a drill: calls that must succeed or fail in a specific way. Allowed only after `heal`. */
-  | { do: 'drill'; name: Drill; seed: number };
+  | { do: 'drill'; name: DrillName; seed: number };
 
-export interface ReplicasCode {
+export interface ReplicasCodeUnderTest {
   /** Each run gets a host of its own. */
   createHost: () => SimHost & { close(): void };
   mutations?: readonly ReplicaMutation[];
@@ -62,20 +68,20 @@ const ELECTION_WAIT_MS = 1000;
 /** The length of the message prefix that identifies a violation. The details after it differ in a shrunk run. */
 const SIGNATURE_CHARS = 60;
 
-export function replicasWorld(code: ReplicasCode): World<ReplicasSetup, ReplicasStep> {
+export function createReplicasSearchWorld(code: ReplicasCodeUnderTest): SearchWorld<ReplicasSetup, ReplicasStep> {
   return {
     name: 'replicas',
-    marks: code.core === undefined ? [...knownMarks, ...COMPLETES_MARKS] : [],
+    marks: code.core === undefined ? [...knownCoverageMarks, ...COMPLETES_MARKS] : [],
     stepsPerSetup: 800,
     effortFor: ({ walkMs }) => (walkMs === undefined ? 1 : Number.EPSILON),
-    drawSetup: code.core === undefined ? drawSetup : drawSetupForCore,
+    drawSetup: code.core === undefined ? drawReplicasSetup : drawCustomCoreSetup,
     describe: ({ knobs: { voters, replica }, completes }) =>
       `${voters} voters, elections after ${replica.electionMs} ms, a snapshot every ${replica.snapshotEntries} entries` +
       `${replica.reads === 'lease' ? ', leases' : ''}${completes ? ', missing' : ''}`,
-    signatureOf: ({ rule, message }) => `${rule} ${shapeOf(message).slice(0, SIGNATURE_CHARS)}`,
+    signatureOf: ({ rule, message }) => `${rule} ${violationSignature(message).slice(0, SIGNATURE_CHARS)}`,
     simpler: (setup) => [
       ...(setup.completes ? [{ ...setup, completes: false }] : []),
-      ...simplerKnobs
+      ...consensusKnobSimplifiers
         .slice(1)
         .flatMap((simpler) => simpler(setup.knobs, []) ?? [])
         .map((knobs) => ({ ...setup, knobs })),
@@ -113,10 +119,10 @@ function* afterElection(group: SimGroup, prng: Prng): Generator<ReplicasStep, vo
   yield { do: 'await-leader', ms: ELECTION_WAIT_MS };
 }
 
-class ReplicasRun implements Run<ReplicasStep> {
+class ReplicasRun implements SearchRun<ReplicasStep> {
   readonly #host: SimHost & { close(): void };
   readonly #group: SimGroup;
-  readonly #faults: GroupFaults;
+  readonly #faults: GroupFaultInjector;
   readonly #workload: GroupWorkload;
   readonly #mark: (name: string) => void;
   readonly #walkMs: number | undefined;
@@ -126,17 +132,17 @@ class ReplicasRun implements Run<ReplicasStep> {
 
   constructor(
     { seed, knobs, completes, walkMs, atElections, drills = 0, checksRules }: ReplicasSetup,
-    code: ReplicasCode,
+    code: ReplicasCodeUnderTest,
     mark: (name: string) => void,
   ) {
     const own = checksRules === true ? { ...TODAYS_RULES, ...code.rules } : code.rules;
     const rules = completes ? { ...own, completes: () => true, ...code.rules } : own;
     this.#host = code.createHost();
-    this.#group = groupOf({ seed, knobs, mutations: [...(code.mutations ?? [])] }, this.#host, {
+    this.#group = createGroupForCase({ seed, knobs, mutations: [...(code.mutations ?? [])] }, this.#host, {
       rules,
       core: code.core,
     });
-    this.#faults = new GroupFaults(this.#group, []);
+    this.#faults = new GroupFaultInjector(this.#group, []);
     this.#workload = createGroupWorkload(this.#group);
     this.#mark = mark;
     this.#walkMs = walkMs;
@@ -146,11 +152,11 @@ class ReplicasRun implements Run<ReplicasStep> {
   }
 
   async formed(): Promise<this> {
-    await this.#group.play(() => form(this.#group, this.#faults, this.#workload));
+    await this.#group.play(() => startGroupScenario(this.#group, this.#faults, this.#workload));
     return this;
   }
 
-  get broken(): Broken | undefined {
+  get broken(): GuaranteeViolation | undefined {
     const [first] = this.#group.violations;
     return first && { rule: first.kind, message: first.message };
   }
@@ -161,7 +167,7 @@ class ReplicasRun implements Run<ReplicasStep> {
 
   *#longWalk(prng: Prng, walkMs: number): Generator<ReplicasStep, void, void> {
     const group = this.#group;
-    const faults = new FaultDraw(group, prng);
+    const faults = new GroupFaultGenerator(group, prng);
     const endMs = group.world.nowMs() + walkMs;
     while (group.world.nowMs() < endMs && group.steps < LONG_EVENTS) {
       if (this.#isAtElections) {
@@ -180,7 +186,7 @@ class ReplicasRun implements Run<ReplicasStep> {
   }
 
   *#shortWalk(prng: Prng): Generator<ReplicasStep, void, void> {
-    const faults = new FaultDraw(this.#group, prng);
+    const faults = new GroupFaultGenerator(this.#group, prng);
     const untilEvents = this.#group.steps + EVENTS_MAX / 2;
     for (let count = 4 + prng.below(16); count > 0 && this.#group.steps < untilEvents; count -= 1) {
       const fault = prng.chance(0.55) ? faults.draw(0) : undefined;
@@ -194,18 +200,18 @@ class ReplicasRun implements Run<ReplicasStep> {
   async take(step: ReplicasStep): Promise<boolean> {
     const group = this.#group;
     if (this.#isHealed !== (step.do === 'drill')) return false;
-    if (step.do === 'drill') await group.play(() => drill(group, step.name, step.seed));
+    if (step.do === 'drill') await group.play(() => runDrill(group, step.name, step.seed));
     else if (step.do === 'fault') {
       if (step.kind !== 'join' && !step.nodes.every((id) => group.nodes.has(id))) return false;
       const { do: _do, ...fault } = step;
       await this.#asEvent(() => this.#faults.happen({ ...fault, atMs: group.world.nowMs() }));
     } else if (step.do === 'mend') await this.#asEvent(() => this.#faults.endPresent());
     else if (step.do === 'pass') await this.#pass(step);
-    else if (step.do === 'await') await this.#awaitBit(briefTraitsOf, step.ms);
-    else if (step.do === 'await-leader') await this.#awaitBit(leadersOf, step.ms);
+    else if (step.do === 'await') await this.#awaitBit(briefReplicaTraits, step.ms);
+    else if (step.do === 'await-leader') await this.#awaitBit(leaderBitmask, step.ms);
     else {
       this.#isHealed = true;
-      await group.play(() => recover(group, this.#faults, this.#workload));
+      await group.play(() => healAndCheckGroup(group, this.#faults, this.#workload));
     }
     return true;
   }
@@ -253,12 +259,12 @@ class ReplicasRun implements Run<ReplicasStep> {
    */
   #code(): number {
     let code = this.#group.marks.size;
-    for (const traits of traitsOf(this.#group)) code = (Math.imul(code, 8191) + traits) | 0;
+    for (const traits of replicaTraitBits(this.#group)) code = (Math.imul(code, 8191) + traits) | 0;
     return code;
   }
 
-  situation(): Situation | undefined {
-    return this.#isHealed || this.#group.steps > EVENTS_MAX ? undefined : situationOf(this.#group);
+  situation(): SearchSituation | undefined {
+    return this.#isHealed || this.#group.steps > EVENTS_MAX ? undefined : sketchReplicasSituation(this.#group);
   }
 
   tell(step: ReplicasStep): string {
@@ -270,8 +276,8 @@ class ReplicasRun implements Run<ReplicasStep> {
     const { world } = this.#group;
     const at = `${world.nowMs().toFixed(1)} ms:`;
     if (step.do === 'fault')
-      return `${at} ${step.kind} ${step.nodes.join(', ')} for ${step.lastsMs} ms (${FAULTS[step.kind]})`;
-    if (step.do === 'drill') return `${at} the drill ${step.name} has ended; ${inWords(this.#group)}`;
+      return `${at} ${step.kind} ${step.nodes.join(', ')} for ${step.lastsMs} ms (${FAULT_DESCRIPTIONS[step.kind]})`;
+    if (step.do === 'drill') return `${at} the drill ${step.name} has ended; ${describeReplicaTraits(this.#group)}`;
     if (step.do === 'mend') return `${at} the faults that have begun end`;
     const { healed } = this.#faults;
     const ended =
@@ -279,7 +285,7 @@ class ReplicasRun implements Run<ReplicasStep> {
         ? 'all faults have ended'
         : `the faults of ${healed.join(', ')} have ended, and those of the others stay`;
     if (step.do === 'heal') return `${at} ${ended}\n${this.#group.describe()}`;
-    return `${at} ${inWords(this.#group)}`;
+    return `${at} ${describeReplicaTraits(this.#group)}`;
   }
 
   close(): void {

@@ -4,12 +4,12 @@
  * Read next: world.ts (the interface), guided.ts, exhaustive.ts, finding.ts; the worlds: core/world.ts, replicas.ts.
  */
 import { createPrng } from '../random.ts';
-import { Coverage } from './coverage.ts';
-import { visitAll } from './exhaustive.ts';
-import { searchSetup } from './guided.ts';
-import type { Finding, World } from './world.ts';
+import { SearchCoverage } from './coverage.ts';
+import { searchExhaustively } from './exhaustive.ts';
+import { runGuidedSearch } from './guided.ts';
+import type { SearchFinding, SearchWorld } from './world.ts';
 
-export interface SearchOptions {
+export interface SimSearchOptions {
   seed: number;
   /** The processor time for all worlds together. */
   seconds: number;
@@ -23,37 +23,44 @@ export interface SearchOptions {
   /** Aborts the search early. */
   signal?: AbortSignal;
   /** Awaited after each setup, so that the caller can print progress and handle signals. */
-  between?: (searched: readonly Searched[]) => Promise<void>;
+  between?: (searched: readonly WorldSearchStats[]) => Promise<void>;
 }
 
 /** The search statistics of one world. */
-export interface Searched {
-  readonly world: World;
-  readonly coverage: Coverage;
+export interface WorldSearchStats {
+  readonly world: SearchWorld;
+  readonly coverage: SearchCoverage;
   seconds: number;
   /** For an exhaustive search: the setup, and whether all its states were visited. */
   bounds?: { setup: unknown; isComplete: boolean };
 }
 
-export interface Outcome {
-  searched: Searched[];
+export interface SimSearchOutcome {
+  searched: WorldSearchStats[];
   /** The first finding, not yet shrunk. */
-  finding: Finding | undefined;
+  finding: SearchFinding | undefined;
 }
 
 /** Gives each world an equal share of the time, until the first finding. The setups of a world follow from the seed and its name. */
-export async function search(worlds: readonly World[], options: SearchOptions): Promise<Outcome> {
+export async function searchWorldsGuided(
+  worlds: readonly SearchWorld[],
+  options: SimSearchOptions,
+): Promise<SimSearchOutcome> {
   const { seed, seconds, usedSeconds, setups = Infinity, signal, between } = options;
   const endSeconds = usedSeconds() + seconds;
   const isOver = (): boolean => usedSeconds() >= endSeconds || signal?.aborted === true;
-  const searched: Searched[] = worlds.map((world) => ({ world, coverage: new Coverage(world.marks), seconds: 0 }));
+  const searched: WorldSearchStats[] = worlds.map((world) => ({
+    world,
+    coverage: new SearchCoverage(world.marks),
+    seconds: 0,
+  }));
   while (!isOver()) {
     const [next] = searched.filter(({ coverage }) => coverage.setups < setups).sort((a, b) => a.seconds - b.seconds);
     if (next === undefined) break;
     const { world, coverage } = next;
     const prng = createPrng(seed, `${world.name}/${coverage.setups}`);
     const beganSeconds = usedSeconds();
-    const finding = await searchSetup(world, world.drawSetup(prng), { prng, coverage, isOver });
+    const finding = await runGuidedSearch(world, world.drawSetup(prng), { prng, coverage, isOver });
     next.seconds += usedSeconds() - beganSeconds;
     if (finding !== undefined) return { searched, finding };
     await between?.(searched);
@@ -62,18 +69,21 @@ export async function search(worlds: readonly World[], options: SearchOptions): 
 }
 
 /** Visits all states of each small setup of these worlds, until the first finding or the end of the time. */
-export function searchAll(worlds: readonly World[], options: Pick<SearchOptions, 'seconds' | 'usedSeconds'>): Outcome {
+export function searchWorldsExhaustively(
+  worlds: readonly SearchWorld[],
+  options: Pick<SimSearchOptions, 'seconds' | 'usedSeconds'>,
+): SimSearchOutcome {
   const { seconds, usedSeconds } = options;
   const endSeconds = usedSeconds() + seconds;
   const isOver = (): boolean => usedSeconds() >= endSeconds;
-  const searched: Searched[] = [];
+  const searched: WorldSearchStats[] = [];
   for (const world of worlds) {
     const { small } = world;
     if (small === undefined) continue;
     for (const setup of small.setups) {
-      const coverage = new Coverage(world.marks);
+      const coverage = new SearchCoverage(world.marks);
       const beganSeconds = usedSeconds();
-      const { isComplete, found } = visitAll(small.begin(setup, coverage.mark), { coverage, isOver });
+      const { isComplete, found } = searchExhaustively(small.begin(setup, coverage.mark), { coverage, isOver });
       searched.push({ world, coverage, seconds: usedSeconds() - beganSeconds, bounds: { setup, isComplete } });
       if (found !== undefined) return { searched, finding: { world: world.name, setup, ...found } };
     }

@@ -8,11 +8,11 @@ import type { VolumeMutation } from '#src/volumes/replication/safeguards.ts';
 import type { FaultRecord } from '../engine.ts';
 import type { Prng } from '../random.ts';
 import { VOLUME_LOADS, type VolumeLoad } from '../volumes/pods.ts';
-import { prepareVolume, VOLUME_FAULTS, type PreparedVolume, type VolumeFault } from '../volumes/run.ts';
-import type { SimNode, SimVolume } from '../volumes/world.ts';
-import type { Broken, Run, Situation, World } from './world.ts';
+import { prepareVolumeRun, VOLUME_FAULTS, type PreparedVolumeRun, type VolumeFault } from '../volumes/run.ts';
+import type { SimVolume, SimVolumeNode } from '../volumes/world.ts';
+import type { GuaranteeViolation, SearchRun, SearchSituation, SearchWorld } from './world.ts';
 
-export interface VolumeSetup {
+export interface VolumeSearchSetup {
   seed: number;
   faults: VolumeFault[];
   cuts: boolean;
@@ -20,7 +20,7 @@ export interface VolumeSetup {
   load?: VolumeLoad;
 }
 
-export type VolumeStep =
+export type VolumeSearchStep =
   /** Waits until the situation has changed `changes` times, for at most `ms`. */
   | { do: 'pass'; changes: number; ms: number }
   | ({ do: 'fault' } & Pick<FaultRecord<VolumeFault>, 'kind' | 'nodes' | 'lastsMs'>)
@@ -67,7 +67,7 @@ const RARE = [
 ];
 const markOf = (trait: string): string => `volume: a fault hits while a node ${trait}`;
 
-export function volumeWorld(mutation?: VolumeMutation): World<VolumeSetup, VolumeStep> {
+export function createVolumeSearchWorld(mutation?: VolumeMutation): SearchWorld<VolumeSearchSetup, VolumeSearchStep> {
   return {
     name: 'volume',
     marks: Object.keys(TRAITS).map(markOf),
@@ -87,31 +87,31 @@ export function volumeWorld(mutation?: VolumeMutation): World<VolumeSetup, Volum
     describe: ({ seed, cuts, load = 'mixed' }) =>
       `disks, links and Pods of seed ${seed}, with the load ${load}${cuts ? ', with cuts' : ''}`,
     simpler: (setup) => (setup.cuts ? [{ ...setup, cuts: false }] : []),
-    begin: (setup, mark) => new VolumeRun(setup, prepareVolume({ ...setup, ...(mutation && { mutation }) }), mark),
+    begin: (setup, mark) => new VolumeRun(setup, prepareVolumeRun({ ...setup, ...(mutation && { mutation }) }), mark),
   };
 }
 
 const pick = <T>(prng: Prng, values: readonly T[]): T => values[prng.below(values.length)]!;
 
-class VolumeRun implements Run<VolumeStep> {
-  readonly #setup: VolumeSetup;
-  readonly #volume: PreparedVolume;
+class VolumeRun implements SearchRun<VolumeSearchStep> {
+  readonly #setup: VolumeSearchSetup;
+  readonly #volume: PreparedVolumeRun;
   readonly #mark: (name: string) => void;
   #isHealed = false;
 
-  constructor(setup: VolumeSetup, volume: PreparedVolume, mark: (name: string) => void) {
+  constructor(setup: VolumeSearchSetup, volume: PreparedVolumeRun, mark: (name: string) => void) {
     this.#setup = setup;
     this.#volume = volume;
     this.#mark = mark;
     volume.start([]);
   }
 
-  get broken(): Broken | undefined {
+  get broken(): GuaranteeViolation | undefined {
     const [first] = this.#volume.sim.violations;
     return first && { rule: first.kind, message: first.message };
   }
 
-  *walk(prng: Prng): Generator<VolumeStep, void, void> {
+  *walk(prng: Prng): Generator<VolumeSearchStep, void, void> {
     const { sim } = this.#volume;
     const names = [...sim.nodes.keys()];
     if (!sim.isUsed) yield { do: 'pass', changes: 8, ms: 1_000 };
@@ -126,7 +126,7 @@ class VolumeRun implements Run<VolumeStep> {
     if (prng.chance(HEAL_CHANCE)) yield { do: 'heal' };
   }
 
-  async take(step: VolumeStep): Promise<boolean> {
+  async take(step: VolumeSearchStep): Promise<boolean> {
     const { sim, faults, isPossible, heal } = this.#volume;
     if (this.#isHealed || (step.do === 'fault' && !isPossible(step.kind, step.nodes[0]!))) return false;
     this.#isHealed = step.do === 'heal';
@@ -162,7 +162,7 @@ class VolumeRun implements Run<VolumeStep> {
     return [...sim.nodes.values()].map((node) => traitsOf(sim, node));
   }
 
-  situation(): Situation | undefined {
+  situation(): SearchSituation | undefined {
     if (this.#isHealed || this.#volume.sim.world.nowMs() > MS_MAX) return undefined;
     const all = this.#traits();
     const rare = all.reduce((sum, traits) => sum | traits, 0);
@@ -170,7 +170,7 @@ class VolumeRun implements Run<VolumeStep> {
     return { name: all.toSorted((a, b) => a - b).join(), worth };
   }
 
-  tell(step: VolumeStep): string {
+  tell(step: VolumeSearchStep): string {
     const { sim } = this.#volume;
     const at = `${sim.world.nowMs().toFixed(1)} ms:`;
     if (step.do === 'fault') return `${at} ${step.kind} ${step.nodes.join(', ')} for ${step.lastsMs} ms`;
@@ -185,7 +185,7 @@ class VolumeRun implements Run<VolumeStep> {
 }
 
 /** Returns the traits of a node as a bitmask. It is computed after every event. */
-function traitsOf({ record, cuts }: SimVolume, { name, process, disk, hasCluster }: SimNode): number {
+function traitsOf({ record, cuts }: SimVolume, { name, process, disk, hasCluster }: SimVolumeNode): number {
   let traits = process === undefined ? TRAITS['is down'] : 0;
   const isBehind = record.copies.some(({ node, state }) => node === name && state === 'behind');
   if (isBehind) traits |= TRAITS['is behind'];

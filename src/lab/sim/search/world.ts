@@ -7,7 +7,7 @@
  */
 import type { Prng } from '../random.ts';
 
-export interface World<Setup = unknown, Step = unknown> {
+export interface SearchWorld<Setup = unknown, Step = unknown> {
   /** The name in `--world` and in saved cases. */
   readonly name: string;
   /** The rare branches that the code in this world reports. The search lists those that it never reached. */
@@ -16,7 +16,7 @@ export interface World<Setup = unknown, Step = unknown> {
    * The world's kinds of setup (kinds.ts), each as a world that draws only that kind. `--world NAME/KIND` searches one
    * of them.
    */
-  readonly kinds?: Readonly<Record<string, World>>;
+  readonly kinds?: Readonly<Record<string, SearchWorld>>;
   /** The number of steps, replayed ones included, after which the search draws another setup. Aim at a second or two. */
   readonly stepsPerSetup: number;
   /** Returns the fraction of `stepsPerSetup` that this setup gets. The default is 1. */
@@ -24,7 +24,7 @@ export interface World<Setup = unknown, Step = unknown> {
   /** Draws the conditions of some runs: sizes, settings, kinds of faults. */
   drawSetup(prng: Prng): Setup;
   /** Starts a run. The run must call `mark` for each marked branch that it takes. */
-  begin(setup: Setup, mark: (name: string) => void): Run<Step> | Promise<Run<Step>>;
+  begin(setup: Setup, mark: (name: string) => void): SearchRun<Step> | Promise<SearchRun<Step>>;
   /** Describes the setup, for the heading of a case description. */
   describe(setup: Setup): string;
   /** Explains the abbreviations in a case description. */
@@ -33,26 +33,26 @@ export interface World<Setup = unknown, Step = unknown> {
    * Returns the signature that a shrunk finding must share with the original, for rules that can break in several ways.
    * The default is the rule's name.
    */
-  signatureOf?(broken: Broken): string;
+  signatureOf?(broken: GuaranteeViolation): string;
   /** Setups that are simpler than this one, to shrink a finding. */
   simpler?(setup: Setup): Setup[];
   /** The setups that are small enough for an exhaustive search, smallest first. */
   readonly small?: {
     readonly setups: readonly Setup[];
-    begin(setup: Setup, mark: (name: string) => void): Branching<Step>;
+    begin(setup: Setup, mark: (name: string) => void): CopyableSearchState<Step>;
   };
 }
 
 /** A violation of a guarantee. */
-export interface Broken {
+export interface GuaranteeViolation {
   /** The display name of the guarantee. */
   rule: string;
   message: string;
 }
 
-export interface Run<Step = unknown> {
+export interface SearchRun<Step = unknown> {
   /** The first guarantee that was broken. No step is taken after it. */
-  readonly broken: Broken | undefined;
+  readonly broken: GuaranteeViolation | undefined;
   /**
    * Proposes steps from the current state, each after the previous one was taken, and ends when the walk is long
    * enough. It must not change the run. To check liveness or histories, end some walks with a step that repairs
@@ -65,13 +65,13 @@ export interface Run<Step = unknown> {
    */
   take(step: Step): boolean | Promise<boolean>;
   /** Summarizes the current state; undefined if it is not worth returning to, as after the final check. */
-  situation(): Situation | undefined;
+  situation(): SearchSituation | undefined;
   /** Describes the step that was just taken and its effect. Called only when a case is being described. */
   tell(step: Step): string;
   close?(): void;
 }
 
-export interface Situation {
+export interface SearchSituation {
   /**
    * A coarse summary of the state: roles, which members lack what, and what is in flight. Leave out names, times and
    * counters. The search continues from the summaries that it has tried least. A few thousand per setup work well; with
@@ -86,8 +86,8 @@ export interface Situation {
  * A run that can be copied, for the exhaustive search. Its steps must also be replayable on a run from the world's
  * `begin`.
  */
-export interface Branching<Step = unknown> {
-  readonly broken: Broken | undefined;
+export interface CopyableSearchState<Step = unknown> {
+  readonly broken: GuaranteeViolation | undefined;
   /** A key that is equal for two states that allow the same futures, given equal `options`. */
   readonly key: string;
   /**
@@ -97,16 +97,16 @@ export interface Branching<Step = unknown> {
   readonly options: bigint;
   steps(): Step[];
   /** Returns the state after this step; undefined if the step changes nothing or exceeds the bounds. */
-  after(step: Step): Branching<Step> | undefined;
+  after(step: Step): CopyableSearchState<Step> | undefined;
 }
 
 /** A run that can be replayed. */
-export interface Case<Setup = unknown, Step = unknown> {
+export interface SearchCase<Setup = unknown, Step = unknown> {
   world: string;
   setup: Setup;
   steps: Step[];
 }
 
-export interface Finding<Setup = unknown, Step = unknown> extends Case<Setup, Step> {
-  broken: Broken;
+export interface SearchFinding<Setup = unknown, Step = unknown> extends SearchCase<Setup, Step> {
+  broken: GuaranteeViolation;
 }

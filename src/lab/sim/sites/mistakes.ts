@@ -4,24 +4,24 @@
  */
 import { SHARED_OBJECTS_PREFIX, SHARED_PLACEMENTS_PREFIX } from '#src/federation/shared-records.ts';
 import type { ObjectRecord, PlacementRecord } from '#src/federation/workloads/records.ts';
-import type { Violation } from '../history.ts';
-import { ifStill, sharedRecord, writeOf } from './shared-records.ts';
-import { sharedKeyOf, type Shop } from './shop.ts';
-import type { Sites } from './sites.ts';
+import type { SimViolation } from '../history.ts';
+import { readSharedSimRecord, sharedRecordOperation, unchangedSinceCondition } from './shared-records.ts';
+import { type FederationUsers, sharedKeyOfWorkload } from './shop.ts';
+import type { SimSites } from './sites.ts';
 
 const DEADLINE_MS = 5000;
 
-export const SITE_MISTAKES = {
+export const PLANTED_SITE_BUGS = {
   'lost-placement': 'a placement is removed, while its object is there',
   'one-too-few': 'the placement of a Deployment has one replica less than people want',
   'dropped-edits': 'changes that were made to copies are dropped before the object at home has them',
   'same-ordinals': 'a StatefulSet begins with the same ordinal in all clusters',
 } as const;
-export type SiteMistake = keyof typeof SITE_MISTAKES;
-export const isSiteMistake = (name: string): name is SiteMistake => Object.hasOwn(SITE_MISTAKES, name);
+export type PlantedSiteBug = keyof typeof PLANTED_SITE_BUGS;
+export const isPlantedSiteBug = (name: string): name is PlantedSiteBug => Object.hasOwn(PLANTED_SITE_BUGS, name);
 
 /** The kind of violation that each planted bug must cause. */
-export const FOUND_AS: Record<SiteMistake, Violation['kind']> = {
+export const SITE_BUG_VIOLATION_KINDS: Record<PlantedSiteBug, SimViolation['kind']> = {
   'lost-placement': 'lost',
   'one-too-few': 'lost',
   'dropped-edits': 'lost',
@@ -29,17 +29,20 @@ export const FOUND_AS: Record<SiteMistake, Violation['kind']> = {
 };
 
 /** Plants a bug and returns a function that removes it. What the bug has already written remains. */
-export function makeMistake(mistake: SiteMistake, { sites, shop }: { sites: Sites; shop: Shop }): () => void {
+export function plantSiteBug(
+  mistake: PlantedSiteBug,
+  { sites, shop }: { sites: SimSites; shop: FederationUsers },
+): () => void {
   switch (mistake) {
     case 'lost-placement':
-      return rewrite<PlacementRecord>(sites, SHARED_PLACEMENTS_PREFIX + sharedKeyOf('web'), () => 'removed');
+      return rewrite<PlacementRecord>(sites, SHARED_PLACEMENTS_PREFIX + sharedKeyOfWorkload('web'), () => 'removed');
     case 'one-too-few':
       // Clusters keep replicas that a successful placement omits, so the bug also marks the placement as unschedulable.
-      return rewrite<PlacementRecord>(sites, SHARED_PLACEMENTS_PREFIX + sharedKeyOf('web'), (placement) =>
+      return rewrite<PlacementRecord>(sites, SHARED_PLACEMENTS_PREFIX + sharedKeyOfWorkload('web'), (placement) =>
         sumOf(placement) < shop.wanted.web ? placement : { ...withOneLess(placement), reason: 'Unschedulable' },
       );
     case 'dropped-edits':
-      return rewrite<ObjectRecord>(sites, SHARED_OBJECTS_PREFIX + sharedKeyOf('web'), ({ edits, ...record }) =>
+      return rewrite<ObjectRecord>(sites, SHARED_OBJECTS_PREFIX + sharedKeyOfWorkload('web'), ({ edits, ...record }) =>
         edits === undefined ? undefined : record,
       );
     case 'same-ordinals':
@@ -51,7 +54,7 @@ export function makeMistake(mistake: SiteMistake, { sites, shop }: { sites: Site
 type Rewritten<T> = T | 'removed' | undefined;
 
 /** Rewrites a record each time it changes. If `change` returns undefined, the record is left as it is. */
-function rewrite<T extends object>(sites: Sites, key: string, change: (record: T) => Rewritten<T>): () => void {
+function rewrite<T extends object>(sites: SimSites, key: string, change: (record: T) => Rewritten<T>): () => void {
   let isOn = true;
   let seen: number | undefined;
   sites.watch(() => {
@@ -62,13 +65,13 @@ function rewrite<T extends object>(sites: Sites, key: string, change: (record: T
     const { leading } = sites;
     if (leading === undefined) return;
     seen = revision;
-    const record = sharedRecord<T>(shared, key)!;
+    const record = readSharedSimRecord<T>(shared, key)!;
     const next = change(record);
     if (next === undefined || next === record) return;
-    const operations = [writeOf(key, next === 'removed' ? undefined : next)];
+    const operations = [sharedRecordOperation(key, next === 'removed' ? undefined : next)];
     // If another writer is faster, the record changes again and triggers another rewrite.
     leading.proposer
-      .propose([{ conditions: [ifStill(key, revision)], operations }], { deadlineMs: DEADLINE_MS })
+      .propose([{ conditions: [unchangedSinceCondition(key, revision)], operations }], { deadlineMs: DEADLINE_MS })
       .catch(() => undefined);
   });
   return () => {

@@ -9,29 +9,29 @@
 import { readSharedRecords, SHARED_OBJECTS_PREFIX, SHARED_PLACEMENTS_PREFIX } from '#src/federation/shared-records.ts';
 import type { PlacementRecord } from '#src/federation/workloads/records.ts';
 import type { SimRuntimeHost } from '../runtime-host.ts';
-import { sharedKeyOf, type Shop, type Workload, WORKLOADS } from './shop.ts';
-import type { Site, Sites } from './sites.ts';
-import { tellCounts } from './story.ts';
+import { type FederationUsers, sharedKeyOfWorkload, SITE_WORKLOAD_NAMES, type SiteWorkloadName } from './shop.ts';
+import type { SimSite, SimSites } from './sites.ts';
+import { formatSiteCounts } from './story.ts';
 
 /** Replica counts that change again within this time are reported only once. */
 const CALM_MS = 400;
 
-export class SiteRules {
+export class FederationInvariantChecks {
   readonly running: Running;
-  readonly #sites: Sites;
-  readonly #shop: Shop;
+  readonly #sites: SimSites;
+  readonly #shop: FederationUsers;
   /**
    * For each workload, the desired replica count that has been reached in the placed clusters. The running count must
    * not fall below it.
    */
-  readonly #reached = new Map<Workload, number>();
+  readonly #reached = new Map<SiteWorkloadName, number>();
   readonly #placements = new Map<string, PlacementRecord>();
   #revision = -1;
   #isFounded = false;
   #reported = '';
   #changed = { text: '', atMs: 0 };
 
-  constructor({ sites, shop }: { sites: Sites; shop: Shop }) {
+  constructor({ sites, shop }: { sites: SimSites; shop: FederationUsers }) {
     this.#sites = sites;
     this.#shop = shop;
     this.running = new Running(sites);
@@ -57,19 +57,21 @@ export class SiteRules {
 
   /** Lists what is not yet running or displayed as users requested. It may still converge. */
   unsettled(): string[] {
-    const numbers = WORKLOADS.flatMap((name) => {
+    const numbers = SITE_WORKLOAD_NAMES.flatMap((name) => {
       const counts = this.running.counts(name);
       const all = counts.reduce((sum, [, count]) => sum + count, 0);
       const wanted = this.#shop.wanted[name];
-      return all === wanted ? [] : [`${all} replicas of ${name} run instead of ${wanted} (${tellCounts(counts)})`];
+      return all === wanted
+        ? []
+        : [`${all} replicas of ${name} run instead of ${wanted} (${formatSiteCounts(counts)})`];
     });
     return [...numbers, ...this.#unshown()];
   }
 
   /** Lists the ResourceBindings in the owner cluster that differ from the placement agreed by the clusters. */
   #unshown(): string[] {
-    return WORKLOADS.flatMap((name) => {
-      const placement = this.#placements.get(sharedKeyOf(name));
+    return SITE_WORKLOAD_NAMES.flatMap((name) => {
+      const placement = this.#placements.get(sharedKeyOfWorkload(name));
       const shown = this.#shop.bindingOf(name);
       const clusters = Object.entries(placement?.shares ?? {}).map(
         ([cluster, { replicas }]) => `${cluster} ${replicas}`,
@@ -84,17 +86,17 @@ export class SiteRules {
    * Records the start of a fault, during which replica counts may fall. The site `lost` is unreachable until `returned`
    * is called.
    */
-  disturbed(lost?: Site): void {
+  disturbed(lost?: SimSite): void {
     this.#reached.clear();
     if (lost !== undefined) this.#sites.lost.add(lost);
   }
 
-  returned(site: Site): void {
+  returned(site: SimSite): void {
     this.#sites.lost.delete(site);
   }
 
   /** Returns the number of replicas that run in reachable sites. */
-  answering(workload: Workload): number {
+  answering(workload: SiteWorkloadName): number {
     return this.#sites.all.reduce(
       (sum, site) => sum + (this.#sites.lost.has(site) ? 0 : this.running.podsOf(site, workload).length),
       0,
@@ -105,7 +107,7 @@ export class SiteRules {
     this.running.look();
     this.#checkIdentities();
     this.#checkPlacements();
-    if (this.#isFounded) for (const workload of WORKLOADS) this.#checkNumber(workload);
+    if (this.#isFounded) for (const workload of SITE_WORKLOAD_NAMES) this.#checkNumber(workload);
     this.#report();
   }
 
@@ -121,12 +123,12 @@ export class SiteRules {
     }
   }
 
-  #checkNumber(workload: Workload): void {
+  #checkNumber(workload: SiteWorkloadName): void {
     const wanted = Math.min(this.#shop.wanted[workload], this.#shop.inForce(workload) ?? 0);
     const answering = this.answering(workload);
     const least = Math.min(wanted, this.#reached.get(workload) ?? 0);
     if (answering < least) {
-      const counts = tellCounts(this.running.counts(workload));
+      const counts = formatSiteCounts(this.running.counts(workload));
       const message = `${answering} replicas of ${workload} answer, and ${least} are wanted and were there (${counts})`;
       this.#sites.report({ kind: 'lost', message });
     }
@@ -134,8 +136,8 @@ export class SiteRules {
   }
 
   /** Returns true if all replicas run where they are placed. Extra replicas may briefly run elsewhere. */
-  #isInPlace(workload: Workload, wanted: number): boolean {
-    const shares = Object.entries(this.#placements.get(sharedKeyOf(workload))?.shares ?? {});
+  #isInPlace(workload: SiteWorkloadName, wanted: number): boolean {
+    const shares = Object.entries(this.#placements.get(sharedKeyOfWorkload(workload))?.shares ?? {});
     const isThere = ([name, { replicas }]: (typeof shares)[number]): boolean => {
       const site = this.#sites.all.find((one) => one.name === name)!;
       return !this.#sites.lost.has(site) && this.running.podsOf(site, workload).length >= replicas;
@@ -181,7 +183,9 @@ export class SiteRules {
 
   /** Logs the replica counts once they have settled. */
   #report(): void {
-    const text = WORKLOADS.map((name) => `${name}: ${tellCounts(this.running.counts(name))}`).join('; ');
+    const text = SITE_WORKLOAD_NAMES.map((name) => `${name}: ${formatSiteCounts(this.running.counts(name))}`).join(
+      '; ',
+    );
     const nowMs = this.#sites.world.nowMs();
     if (text !== this.#changed.text) this.#changed = { text, atMs: nowMs };
     if (text === this.#reported || nowMs < this.#changed.atMs + CALM_MS) return;
@@ -192,7 +196,7 @@ export class SiteRules {
 
 function placed(key: string, { shares, lost, reason }: PlacementRecord): string {
   const counts = (of: PlacementRecord['shares']): string =>
-    tellCounts(Object.entries(of).map(([name, { replicas }]) => [name, replicas] as const));
+    formatSiteCounts(Object.entries(of).map(([name, { replicas }]) => [name, replicas] as const));
   const missing = lost === undefined ? '' : `; lost: ${counts(lost)}`;
   return `${key} is placed: ${reason === 'Success' ? counts(shares) : reason}${missing}`;
 }
@@ -202,12 +206,12 @@ function placed(key: string, { shares, lost, reason }: PlacementRecord): string 
  * says.
  */
 class Running {
-  readonly #sites: Sites;
+  readonly #sites: SimSites;
   /** The names of Pods by their uid, on each engine. */
   readonly #names = new Map<SimRuntimeHost, Map<string, string>>();
-  #pods: ReadonlyMap<Site, string[]> = new Map();
+  #pods: ReadonlyMap<SimSite, string[]> = new Map();
 
-  constructor(sites: Sites) {
+  constructor(sites: SimSites) {
     this.#sites = sites;
   }
 
@@ -219,7 +223,7 @@ class Running {
   }
 
   /** Returns the distinct Pods of this workload that run in a site. */
-  podsOf(site: Site, workload: string): string[] {
+  podsOf(site: SimSite, workload: string): string[] {
     return (this.#pods.get(site) ?? []).filter((name) => name.startsWith(`${workload}-`));
   }
 
@@ -228,7 +232,7 @@ class Running {
     return this.#sites.all.map((site) => [site.name, this.podsOf(site, workload).length]);
   }
 
-  #podsIn({ cluster }: Site): string[] {
+  #podsIn({ cluster }: SimSite): string[] {
     const found: string[] = [];
     for (const { engine } of cluster.nodes)
       for (const { state } of engine.containers.values())

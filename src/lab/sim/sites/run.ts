@@ -5,27 +5,27 @@
  * Read next: sites.ts (the clusters), rules.ts (what is checked after every event), planted-bugs.ts (what the checks
  * must find).
  */
-import { Faults } from '../engine.ts';
-import type { Profile } from '../faults.ts';
+import { FaultScheduler } from '../engine.ts';
+import type { FaultProfile } from '../faults.ts';
 import type { KubeObject } from '#src/api/object.ts';
 import type { ReplicaMutation } from '#src/consensus/replica/replica.ts';
-import type { Quality } from '../connection.ts';
-import type { Violation } from '../history.ts';
-import { describeNodes } from '../node.ts';
+import type { LinkLatency } from '../connection.ts';
+import type { SimViolation } from '../history.ts';
+import { describeSimNodes } from '../node.ts';
 import { createPrng, type Prng } from '../random.ts';
-import { FOUND_AS, makeMistake, SITE_MISTAKES, type SiteMistake } from './mistakes.ts';
-import { SiteRules } from './rules.ts';
-import { Shop, WORKLOADS } from './shop.ts';
-import { beginLeaderFault, beginSiteFault, leaderOf, type SiteFaultKind } from './site-faults.ts';
-import { type Site, Sites } from './sites.ts';
+import { PLANTED_SITE_BUGS, type PlantedSiteBug, plantSiteBug, SITE_BUG_VIOLATION_KINDS } from './mistakes.ts';
+import { FederationInvariantChecks } from './rules.ts';
+import { FederationUsers, SITE_WORKLOAD_NAMES } from './shop.ts';
+import { beginLeaderFault, beginSiteFault, leaderNodeOfSite, type SiteFaultKind } from './site-faults.ts';
+import { type SimSite, SimSites } from './sites.ts';
 
 const NAMES = ['amsterdam', 'berlin', 'cairo'];
 /** The latency of the wide-area links between sites. */
-const WIDE: Quality = { minMs: 10, jitterMs: 10, slowChance: 0.01, slowMs: 100 };
+const WIDE: LinkLatency = { minMs: 10, jitterMs: 10, slowChance: 0.01, slowMs: 100 };
 const SLOW_MS_MAX = 400;
 /** The time within which all requested workloads must run, at the start and after each fault. */
 const WHOLE_MS = 30_000;
-const LOOK_MS = 100;
+const POLL_MS = 100;
 /** The time within which a planted bug shows. Otherwise it shows in the final check. */
 const SHOWN_MS = 3000;
 /**
@@ -38,13 +38,13 @@ const LEADER_LASTS_MS = 2500;
 
 export interface SitesRunOptions {
   seed: number;
-  profile?: Profile;
+  profile?: FaultProfile;
   /** The number of nodes in each cluster; by default it is drawn from the seed. */
   nodes?: number | undefined;
   /** The number of site faults, which are injected one after another. */
   rounds?: number;
   mutations?: readonly ReplicaMutation[];
-  mistake?: SiteMistake | undefined;
+  mistake?: PlantedSiteBug | undefined;
   federationKinds: readonly KubeObject[];
   settle: () => Promise<void>;
 }
@@ -57,7 +57,7 @@ export interface SitesResult {
   edits: number;
   leaderChanges: number;
   faultsByKind: Record<string, number>;
-  violations: Violation[];
+  violations: SimViolation[];
   traceHash: string;
   /** The human-readable account of the run. */
   story: string[];
@@ -71,7 +71,7 @@ interface Drawn {
   graceMs: number;
   home: number;
   placement: object;
-  replicas: Record<(typeof WORKLOADS)[number], number>;
+  replicas: Record<(typeof SITE_WORKLOAD_NAMES)[number], number>;
 }
 
 function draw(prng: Prng, nodes: number | undefined): Drawn {
@@ -92,7 +92,7 @@ function draw(prng: Prng, nodes: number | undefined): Drawn {
   };
 }
 
-export async function runSites(options: SitesRunOptions): Promise<SitesResult> {
+export async function runSitesSimulation(options: SitesRunOptions): Promise<SitesResult> {
   const run = new SitesRun(options);
   await run.play();
   return run.result();
@@ -100,15 +100,15 @@ export async function runSites(options: SitesRunOptions): Promise<SitesResult> {
 
 export class SitesRun {
   readonly #options: SitesRunOptions;
-  readonly #sites: Sites;
+  readonly #sites: SimSites;
   readonly #prng: Prng;
-  readonly #shop: Shop;
-  readonly #rules: SiteRules;
+  readonly #shop: FederationUsers;
+  readonly #rules: FederationInvariantChecks;
   readonly #graceMs: number;
   readonly #faults: Record<string, number> = {};
-  readonly #leaderFaults: Faults<LeaderFault>;
+  readonly #leaderFaults: FaultScheduler<LeaderFault>;
   /** Sites whose machines are all down. */
-  readonly #down = new Set<Site>();
+  readonly #down = new Set<SimSite>();
   /** True while waiting for something with a time limit, so that no further faults delay it. */
   #isWaiting = false;
   #events = 0;
@@ -120,10 +120,10 @@ export class SitesRun {
     const sites = NAMES.map((name, at) => ({ name, nodes: drawn.nodes[at]! }));
     const times = { clusterGraceMs: graceMs };
     this.#graceMs = graceMs;
-    this.#sites = new Sites({ seed, sites, times, settle, federationKinds, mutations, quality: WIDE });
+    this.#sites = new SimSites({ seed, sites, times, settle, federationKinds, mutations, quality: WIDE });
     this.#prng = this.#sites.prng.fork('faults');
-    this.#shop = new Shop({ sites: this.#sites, placement, replicas, home: this.#sites.all[home]! });
-    this.#rules = new SiteRules({ sites: this.#sites, shop: this.#shop });
+    this.#shop = new FederationUsers({ sites: this.#sites, placement, replicas, home: this.#sites.all[home]! });
+    this.#rules = new FederationInvariantChecks({ sites: this.#sites, shop: this.#shop });
     this.#leaderFaults = this.#faultsOfLeaders();
     this.#sites.story.tell(
       `${sites.map(({ name, nodes: count }) => `${name} has ${count}`).join(', ')} nodes; a silent cluster is lost after ${graceMs} ms`,
@@ -155,20 +155,20 @@ export class SitesRun {
   }
 
   /** Plants a bug and returns a function that removes it. */
-  #plant(mistake: SiteMistake): () => void {
-    this.#sites.story.tell(`planted mistake: ${SITE_MISTAKES[mistake]}`);
-    return makeMistake(mistake, { sites: this.#sites, shop: this.#shop });
+  #plant(mistake: PlantedSiteBug): () => void {
+    this.#sites.story.tell(`planted mistake: ${PLANTED_SITE_BUGS[mistake]}`);
+    return plantSiteBug(mistake, { sites: this.#sites, shop: this.#shop });
   }
 
   /**
    * Plants a bug and lets users work until it is detected or everything has converged. Returns the violations, and
    * repairs the damage.
    */
-  async violationsOf(mistake: SiteMistake): Promise<Violation[]> {
+  async violationsOf(mistake: PlantedSiteBug): Promise<SimViolation[]> {
     const end = this.#plant(mistake);
     void this.#shop.editCopy('web');
     const { violations } = this.#sites;
-    const isFound = (): boolean => violations.some(({ kind }) => kind === FOUND_AS[mistake]);
+    const isFound = (): boolean => violations.some(({ kind }) => kind === SITE_BUG_VIOLATION_KINDS[mistake]);
     if (!(await this.#sites.until(isFound, SHOWN_MS)))
       await this.#sites.play(() => this.#whole(`after the mistake ${mistake}`));
     const found = [...violations];
@@ -195,12 +195,12 @@ export class SitesRun {
       violations,
       traceHash: this.#sites.trace.digest(),
       story: this.#sites.story.lines,
-      details: violations.length === 0 ? '' : clusters.map(({ nodes }) => describeNodes(nodes)).join('\n'),
+      details: violations.length === 0 ? '' : clusters.map(({ nodes }) => describeSimNodes(nodes)).join('\n'),
     };
   }
 
   /** Injects one site fault and waits for the site to recover. */
-  async #round(profile: Profile): Promise<void> {
+  async #round(profile: FaultProfile): Promise<void> {
     const site = this.#sites.all[this.#prng.below(NAMES.length)]!;
     const kind = KINDS[this.#prng.below(KINDS.length)]!;
     const isLong = this.#prng.chance(0.7);
@@ -237,11 +237,13 @@ export class SitesRun {
   }
 
   /** Waits until the other clusters run all the desired replicas. */
-  async #takenOver(site: Site): Promise<void> {
+  async #takenOver(site: SimSite): Promise<void> {
     const isDone = (): boolean =>
-      WORKLOADS.every((name) => this.#rules.answering(name) >= (this.#shop.inForce(name) ?? Infinity));
+      SITE_WORKLOAD_NAMES.every((name) => this.#rules.answering(name) >= (this.#shop.inForce(name) ?? Infinity));
     if (await this.#waited(isDone, this.#graceMs + TAKEN_OVER_MS)) return;
-    const missing = WORKLOADS.map((name) => `${this.#rules.answering(name)} of ${this.#shop.inForce(name)} ${name}`);
+    const missing = SITE_WORKLOAD_NAMES.map(
+      (name) => `${this.#rules.answering(name)} of ${this.#shop.inForce(name)} ${name}`,
+    );
     const message = `the others did not take over from ${site.name}: ${missing.join(', ')}`;
     this.#sites.report({ kind: 'liveness', message });
   }
@@ -251,7 +253,7 @@ export class SitesRun {
     const isWhole = (): boolean => {
       // The full comparison is too slow to run after every event.
       if (this.#sites.world.nowMs() < lookMs) return false;
-      lookMs = this.#sites.world.nowMs() + LOOK_MS;
+      lookMs = this.#sites.world.nowMs() + POLL_MS;
       return this.#shop.isIdle() && this.#shop.missing().length + this.#rules.unsettled().length === 0;
     };
     if (await this.#waited(isWhole, WHOLE_MS)) return;
@@ -264,17 +266,17 @@ export class SitesRun {
   /**
    * Creates the faults of cluster leaders. Containers survive these faults, so the number of replicas must not fall.
    */
-  #faultsOfLeaders(): Faults<LeaderFault> {
+  #faultsOfLeaders(): FaultScheduler<LeaderFault> {
     const { world, all, story, prng: ofSites } = this.#sites;
     const prng = ofSites.fork('leaders');
     const everyMs = this.#options.profile === 'hostile' ? LEADER_EVERY_MS / 3 : LEADER_EVERY_MS;
-    return new Faults(world, {
+    return new FaultScheduler(world, {
       waitMs: () => prng.below(everyMs),
       draw: (atMs) => {
         const site = all[prng.below(NAMES.length)]!;
         const kind = LEADER_FAULTS[prng.below(LEADER_FAULTS.length)]!;
         const lastsMs = prng.below(LEADER_LASTS_MS);
-        const isPossible = !this.#isWaiting && leaderOf(site) !== undefined;
+        const isPossible = !this.#isWaiting && leaderNodeOfSite(site) !== undefined;
         return isPossible ? { atMs, kind, site, lastsMs } : undefined;
       },
       begin: ({ kind, site, lastsMs }) => {
@@ -292,11 +294,11 @@ const LEADER_FAULTS = ['kill', 'pause', 'isolate'] as const;
 interface LeaderFault {
   atMs: number;
   kind: (typeof LEADER_FAULTS)[number];
-  site: Site;
+  site: SimSite;
   lastsMs: number;
 }
 
-function describeFault(kind: (typeof KINDS)[number], { name }: Site, amount: number): string {
+function describeFault(kind: (typeof KINDS)[number], { name }: SimSite, amount: number): string {
   if (kind === 'isolate') return `${name} is cut off from all others`;
   if (kind === 'slow-link') return `all links of ${name} are slower by ${amount} ms`;
   return kind === 'power' ? `the power of ${name} goes` : `all processes of ${name} end`;

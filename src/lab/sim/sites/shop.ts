@@ -8,12 +8,12 @@ import { applyMergePatch } from '#src/api/patch/merge-patch.ts';
 import type { StoreView } from '#src/base/store/view.ts';
 import { SHARED_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
 import type { ObjectRecord } from '#src/federation/workloads/records.ts';
-import { ApiClient } from '../api-client.ts';
-import { newestView } from '../node.ts';
-import { Rounds } from '../engine.ts';
+import { SimApiClient } from '../api-client.ts';
+import { newestStoreView } from '../node.ts';
+import { RecurringAction } from '../engine.ts';
 import type { Prng } from '../random.ts';
-import { sharedRecord } from './shared-records.ts';
-import type { Site, Sites } from './sites.ts';
+import { readSharedSimRecord } from './shared-records.ts';
+import type { SimSite, SimSites } from './sites.ts';
 
 const MERGE_PATCH = 'application/merge-patch+json';
 const RETRY_MS = 200;
@@ -52,9 +52,9 @@ const KINDS: Record<string, Kind> = {
     notes: (token) => ({ data: { [token]: 'yes' } }),
   },
 };
-export const WORKLOADS = ['web', 'db'] as const;
-export type Workload = (typeof WORKLOADS)[number];
-export const sharedKeyOf = (name: string): string => KINDS[name]!.shared;
+export const SITE_WORKLOAD_NAMES = ['web', 'db'] as const;
+export type SiteWorkloadName = (typeof SITE_WORKLOAD_NAMES)[number];
+export const sharedKeyOfWorkload = (name: string): string => KINDS[name]!.shared;
 
 interface Edit {
   token: string;
@@ -62,37 +62,37 @@ interface Edit {
   site: string;
 }
 
-export interface ShopOptions {
-  sites: Sites;
+export interface FederationUsersOptions {
+  sites: SimSites;
   /** The owner cluster, in which all objects are created. */
-  home: Site;
-  replicas: Record<Workload, number>;
+  home: SimSite;
+  replicas: Record<SiteWorkloadName, number>;
   /** Karmada's `placement` for both workloads. */
   placement: object;
   cpuMillis?: number;
 }
 
-export class Shop {
+export class FederationUsers {
   readonly edits: Edit[] = [];
   /** The last acknowledged replica count of each workload. */
-  readonly wanted: Record<Workload, number>;
-  readonly #options: ShopOptions;
+  readonly wanted: Record<SiteWorkloadName, number>;
+  readonly #options: FederationUsersOptions;
   readonly #prng: Prng;
-  readonly #clients = new Map<Site, ApiClient>();
+  readonly #clients = new Map<SimSite, SimApiClient>();
   /**
    * A cache of the replica counts in effect. It is queried after every event, and refreshed when the shared state
    * changes.
    */
-  #forced: { revision: number } & Partial<Record<Workload, number | undefined>> = { revision: -1 };
-  readonly #rounds: Rounds;
+  #forced: { revision: number } & Partial<Record<SiteWorkloadName, number | undefined>> = { revision: -1 };
+  readonly #rounds: RecurringAction;
   #isScaling = false;
   #tokens = 0;
 
-  constructor(options: ShopOptions) {
+  constructor(options: FederationUsersOptions) {
     this.#options = options;
     this.#prng = options.sites.prng.fork('shop');
     const waitMs = (): number => 1 + this.#prng.below(ACT_EVERY_MS);
-    this.#rounds = new Rounds(options.sites.world, waitMs, () => this.#act());
+    this.#rounds = new RecurringAction(options.sites.world, waitMs, () => this.#act());
     this.wanted = { ...options.replicas };
   }
 
@@ -103,7 +103,7 @@ export class Shop {
       apiVersion: 'policy.karmada.io/v1alpha1',
       kind: 'PropagationPolicy',
       metadata: { name: 'workloads' },
-      spec: { placement, resourceSelectors: WORKLOADS.map((name) => selectorOf(name)) },
+      spec: { placement, resourceSelectors: SITE_WORKLOAD_NAMES.map((name) => selectorOf(name)) },
     });
     await this.#create(home, '/apis/policy.karmada.io/v1alpha1/namespaces/default/propagationpolicies', {
       apiVersion: 'policy.karmada.io/v1alpha1',
@@ -111,7 +111,7 @@ export class Shop {
       metadata: { name: 'settings' },
       spec: { resourceSelectors: [selectorOf('settings')] },
     });
-    for (const name of WORKLOADS) await this.#create(home, KINDS[name]!.path, this.#workload(name));
+    for (const name of SITE_WORKLOAD_NAMES) await this.#create(home, KINDS[name]!.path, this.#workload(name));
     const settings = { apiVersion: 'v1', kind: 'ConfigMap', metadata: { name: 'settings' }, data: { first: 'yes' } };
     await this.#create(home, KINDS['settings']!.path, settings);
     const { web, db } = this.wanted;
@@ -124,7 +124,7 @@ export class Shop {
    * Applies these overrides to the workload's copies in all clusters except the owner. An empty list removes the
    * overrides.
    */
-  async override(name: Workload, plaintext: object[]): Promise<void> {
+  async override(name: SiteWorkloadName, plaintext: object[]): Promise<void> {
     const { home, sites } = this.#options;
     const path = '/apis/policy.karmada.io/v1alpha1/namespaces/default/overridepolicies';
     if (plaintext.length === 0) {
@@ -152,7 +152,7 @@ export class Shop {
   }
 
   /** Returns the replica count in effect across all clusters; undefined before the object is shared. */
-  inForce(name: Workload): number | undefined {
+  inForce(name: SiteWorkloadName): number | undefined {
     const { shared } = this.#options.sites;
     if (shared.revision !== this.#forced.revision)
       this.#forced = { revision: shared.revision, web: replicasIn(shared, 'web'), db: replicasIn(shared, 'db') };
@@ -160,7 +160,7 @@ export class Shop {
   }
 
   /** Changes a workload in a cluster other than its owner. */
-  async editCopy(name: Workload): Promise<void> {
+  async editCopy(name: SiteWorkloadName): Promise<void> {
     const { home, sites } = this.#options;
     const holder = sites.all.find((site) => site !== home && this.#textIn(site, name) !== undefined);
     if (holder !== undefined) await this.#note(holder, name);
@@ -174,23 +174,23 @@ export class Shop {
         .filter(({ token, name }) => texts.get(name)?.includes(`"${token}":"yes"`) === false)
         .map((edit) => `${edit.token} of ${edit.name}, made in ${edit.site}, is not in ${site.name}`);
     });
-    const scaled = WORKLOADS.filter((name) => this.inForce(name) !== this.wanted[name]).map(
+    const scaled = SITE_WORKLOAD_NAMES.filter((name) => this.inForce(name) !== this.wanted[name]).map(
       (name) => `${name} was scaled to ${this.wanted[name]}, and ${this.inForce(name)} are in force`,
     );
     return [...lacking, ...scaled];
   }
 
   /** Returns an object's text from a cluster's store; undefined if the store lacks it. */
-  #textIn({ cluster }: Site, name: string): string | undefined {
-    const bytes = newestView(cluster.nodes)?.get(KINDS[name]!.stored)?.bytes;
+  #textIn({ cluster }: SimSite, name: string): string | undefined {
+    const bytes = newestStoreView(cluster.nodes)?.get(KINDS[name]!.stored)?.bytes;
     return bytes && new TextDecoder().decode(bytes);
   }
 
   /** Returns the placement that users see in the owner cluster; undefined if there is none. */
-  bindingOf(name: Workload): string | undefined {
+  bindingOf(name: SiteWorkloadName): string | undefined {
     const kind = name === 'db' ? 'statefulset' : 'deployment';
     const key = `/registry/work.karmada.io/resourcebindings/default/${name}-${kind}`;
-    const bytes = newestView(this.#options.home.cluster.nodes)?.get(key)?.bytes;
+    const bytes = newestStoreView(this.#options.home.cluster.nodes)?.get(key)?.bytes;
     if (bytes === undefined) return undefined;
     const { spec } = JSON.parse(new TextDecoder().decode(bytes)) as {
       spec: { clusters?: { name: string; replicas: number }[] };
@@ -209,11 +209,11 @@ export class Shop {
     const scales = this.#prng.chance(SCALE_CHANCE);
     const at = this.#prng.below(3);
     const replicas = this.#prng.below(REPLICAS_MAX);
-    if (scales) await this.#scale(site, WORKLOADS[at % 2]!, 1 + replicas);
+    if (scales) await this.#scale(site, SITE_WORKLOAD_NAMES[at % 2]!, 1 + replicas);
     else await this.#note(site, Object.keys(KINDS)[at]!);
   }
 
-  async #note(site: Site, name: string): Promise<void> {
+  async #note(site: SimSite, name: string): Promise<void> {
     const token = `edit-${(this.#tokens += 1)}`;
     if ((await this.#patch(site, name, KINDS[name]!.notes(token))) !== 200) return;
     this.edits.push({ token, name, site: site.name });
@@ -223,7 +223,7 @@ export class Shop {
   /**
    * Scales a workload, one request at a time, because either of two concurrent counts in different clusters may win.
    */
-  async #scale(site: Site, name: Workload, replicas: number): Promise<void> {
+  async #scale(site: SimSite, name: SiteWorkloadName, replicas: number): Promise<void> {
     if (this.#isScaling || this.inForce(name) !== this.wanted[name] || !this.#knowsNumber(site, name)) return;
     // Skip an unchanged count: its arrival in the other clusters could not be observed, and it might arrive after the
     // next count.
@@ -248,19 +248,20 @@ export class Shop {
    * Returns true if a cluster has received the last requested count. Otherwise scaling there would be concurrent with
    * the other clusters.
    */
-  #knowsNumber(site: Site, name: Workload): boolean {
+  #knowsNumber(site: SimSite, name: SiteWorkloadName): boolean {
     const { sites, home } = this.#options;
-    const { edits } = sharedRecord<ObjectRecord>(sites.shared, SHARED_OBJECTS_PREFIX + sharedKeyOf(name)) ?? {};
+    const { edits } =
+      readSharedSimRecord<ObjectRecord>(sites.shared, SHARED_OBJECTS_PREFIX + sharedKeyOfWorkload(name)) ?? {};
     return !sites.lost.has(site) && (site !== home || edits === undefined);
   }
 
-  async #patch(site: Site, name: string, body: object, subresource = ''): Promise<number> {
+  async #patch(site: SimSite, name: string, body: object, subresource = ''): Promise<number> {
     const path = `${KINDS[name]!.path}/${name}${subresource}`;
     const { status } = await this.#clientOf(site).send('PATCH', path, body, MERGE_PATCH);
     return status;
   }
 
-  async #create(site: Site, path: string, body: object): Promise<void> {
+  async #create(site: SimSite, path: string, body: object): Promise<void> {
     for (;;) {
       const { status } = await this.#clientOf(site).send('POST', path, body);
       if (status === 201 || status === 409) return;
@@ -268,13 +269,13 @@ export class Shop {
     }
   }
 
-  #clientOf(site: Site): ApiClient {
+  #clientOf(site: SimSite): SimApiClient {
     let client = this.#clients.get(site);
-    if (client === undefined) this.#clients.set(site, (client = new ApiClient(site.cluster, `${site.name}-people`)));
+    if (client === undefined) this.#clients.set(site, (client = new SimApiClient(site.cluster, `${site.name}-people`)));
     return client;
   }
 
-  #workload(name: Workload): object {
+  #workload(name: SiteWorkloadName): object {
     const labels = { app: name };
     const requests = { cpu: `${this.#options.cpuMillis ?? 100}m` };
     const template = {
@@ -293,8 +294,8 @@ export class Shop {
 }
 
 /** Returns the shared replica count, including the edits that the owner cluster has not applied yet. */
-function replicasIn(shared: StoreView, name: Workload): number | undefined {
-  const record = sharedRecord<ObjectRecord>(shared, SHARED_OBJECTS_PREFIX + sharedKeyOf(name));
+function replicasIn(shared: StoreView, name: SiteWorkloadName): number | undefined {
+  const record = readSharedSimRecord<ObjectRecord>(shared, SHARED_OBJECTS_PREFIX + sharedKeyOfWorkload(name));
   if (record === undefined) return undefined;
   const object = (record.edits ?? []).reduce<unknown>(applyMergePatch, record.object);
   return (object as { spec?: { replicas?: number } }).spec?.replicas;

@@ -2,24 +2,24 @@
  * Faults of whole sites, which the simulator draws (run.ts) and experiments plan (lab/sites-run.ts). They have the names of the faults of
  * nodes (src/lab/faults.ts), with a site as the victim.
  */
-import type { FaultKind } from '#src/lab/faults.ts';
+import type { InjectedFaultKind } from '#src/lab/faults.ts';
 import { beginNodeFault } from '../node-faults.ts';
 import type { SimNode } from '../node.ts';
-import type { Site, Sites } from './sites.ts';
+import type { SimSite, SimSites } from './sites.ts';
 
-export const SITE_FAULTS = ['isolate', 'power', 'kill', 'cut', 'slow-link'] as const satisfies FaultKind[];
+export const SITE_FAULTS = ['isolate', 'power', 'kill', 'cut', 'slow-link'] as const satisfies InjectedFaultKind[];
 export type SiteFaultKind = (typeof SITE_FAULTS)[number];
 
 export interface SiteFault {
   kind: SiteFaultKind;
   /** The victims. A `cut` has two sites, which cannot reach each other. */
-  sites: readonly Site[];
+  sites: readonly SimSite[];
   /** For `slow-link`: the delay added in each direction, in ms. */
   amount?: number;
 }
 
 /** Begins a site fault and returns a function that ends it. */
-export function beginSiteFault(sites: Sites, { kind, sites: victims, amount = 0 }: SiteFault): () => void {
+export function beginSiteFault(sites: SimSites, { kind, sites: victims, amount = 0 }: SiteFault): () => void {
   const ends =
     kind === 'cut' ? [cutBetween(sites, victims)] : victims.map((site) => begin(sites, kind, { site, amount }));
   return () => {
@@ -27,7 +27,7 @@ export function beginSiteFault(sites: Sites, { kind, sites: victims, amount = 0 
   };
 }
 
-function begin(sites: Sites, kind: SiteFaultKind, { site, amount }: { site: Site; amount: number }): () => void {
+function begin(sites: SimSites, kind: SiteFaultKind, { site, amount }: { site: SimSite; amount: number }): () => void {
   const { cluster } = site;
   if (kind === 'isolate') return cutWays(sites, sites.placesOf(site), sites.placesBeyond(site));
   if (kind === 'slow-link') {
@@ -40,12 +40,12 @@ function begin(sites: Sites, kind: SiteFaultKind, { site, amount }: { site: Site
   };
 }
 
-const cutBetween = (sites: Sites, [one, other]: readonly Site[]): (() => void) =>
+const cutBetween = (sites: SimSites, [one, other]: readonly SimSite[]): (() => void) =>
   one === undefined || other === undefined
     ? () => undefined
     : cutWays(sites, sites.placesOf(one), sites.placesOf(other));
 
-function cutWays({ network }: Sites, near: readonly string[], far: readonly string[]): () => void {
+function cutWays({ network }: SimSites, near: readonly string[], far: readonly string[]): () => void {
   const ways = near.flatMap((a) => far.map((b) => [a, b] as const));
   for (const [a, b] of ways) network.partition(a, b);
   return () => {
@@ -53,14 +53,17 @@ function cutWays({ network }: Sites, near: readonly string[], far: readonly stri
   };
 }
 
-export const leaderOf = ({ cluster }: Site): SimNode | undefined =>
+export const leaderNodeOfSite = ({ cluster }: SimSite): SimNode | undefined =>
   cluster.nodes.find(({ process }) => process?.stage === 'running' && process.node.inspect()?.raft.role === 'leader');
 
 /**
  * Begins a fault of the site's leader, so that another node takes over if there is one. Returns a function that ends
  * the fault, or undefined if there is currently no leader.
  */
-export function beginLeaderFault(site: Site, kind: 'kill' | 'power' | 'pause' | 'isolate'): (() => void) | undefined {
-  const leader = leaderOf(site);
+export function beginLeaderFault(
+  site: SimSite,
+  kind: 'kill' | 'power' | 'pause' | 'isolate',
+): (() => void) | undefined {
+  const leader = leaderNodeOfSite(site);
   return leader && beginNodeFault(site.cluster, kind, leader);
 }

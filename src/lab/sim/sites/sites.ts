@@ -13,18 +13,18 @@ import type { FederationTimes } from '#src/federation/settings.ts';
 import { startWitness, type Witness } from '#src/federation/witness.ts';
 import type { NodeTimes } from '#src/node/config.ts';
 import { versionOf } from '#src/node/version.ts';
-import { ApiClient } from '../api-client.ts';
-import type { World } from '../clock.ts';
-import { createGround, createSimCluster, type SimCluster, type SimGround } from '../cluster.ts';
-import type { Quality } from '../connection.ts';
+import { SimApiClient } from '../api-client.ts';
+import type { SimWorld } from '../clock.ts';
+import { createSimCluster, createSimInfrastructure, type SimCluster, type SimInfrastructure } from '../cluster.ts';
+import type { LinkLatency } from '../connection.ts';
 import { createSimCrypto } from '../crypto.ts';
 import { createSimDisk } from '../disk.ts';
-import { Stage } from '../engine.ts';
-import type { Violation } from '../history.ts';
+import { SimRunner } from '../engine.ts';
+import type { SimViolation } from '../history.ts';
 import { createSimLog } from '../log.ts';
-import { apiPort } from '../node.ts';
+import { simApiPort } from '../node.ts';
 import { createPrng, createSimRandom, type Prng } from '../random.ts';
-import { Story } from './story.ts';
+import { RunNarrative } from './story.ts';
 
 const FEDERATION_PATH = '/cluster/v1/federation';
 const WITNESS = 'witness';
@@ -38,17 +38,17 @@ const PODS_FROM = 192;
 const ANSWER_MS = 60_000;
 const FORM_MS = 60_000;
 
-export interface Site {
+export interface SimSite {
   readonly name: string;
   readonly cluster: SimCluster;
 }
 
-export interface SitesOptions {
+export interface SimSitesOptions {
   seed: number;
   /** The clusters with their numbers of nodes. */
   sites: readonly { name: string; nodes: number }[];
   /** The latency of the links between sites. */
-  quality: Quality;
+  quality: LinkLatency;
   times: Partial<NodeTimes>;
   federationKinds: readonly KubeObject[];
   mutations?: readonly ReplicaMutation[];
@@ -69,24 +69,24 @@ async function loadCode(): Promise<void> {
   ]);
 }
 
-export class Sites extends Stage<Promise<boolean>> {
+export class SimSites extends SimRunner<Promise<boolean>> {
   readonly prng: Prng;
   /** The human-readable account of the run. */
-  readonly story: Story;
-  readonly all: readonly Site[];
+  readonly story: RunNarrative;
+  readonly all: readonly SimSite[];
   /** The sites that are currently unreachable from outside. */
-  readonly lost = new Set<Site>();
-  readonly #ground: SimGround;
-  readonly #options: SitesOptions;
+  readonly lost = new Set<SimSite>();
+  readonly #ground: SimInfrastructure;
+  readonly #options: SimSitesOptions;
   #witness: Witness | undefined;
 
-  constructor(options: SitesOptions) {
+  constructor(options: SimSitesOptions) {
     super();
     this.#options = options;
     const { seed, sites, settle, times, federationKinds, mutations = [] } = options;
     this.prng = createPrng(seed, 'sites');
-    this.#ground = createGround({ prng: this.prng });
-    this.story = new Story(this.#ground.world);
+    this.#ground = createSimInfrastructure({ prng: this.prng });
+    this.story = new RunNarrative(this.#ground.world);
     this.all = sites.map(({ name, nodes }, at) => {
       const cluster = createSimCluster({
         seed: seed * sites.length + at,
@@ -113,20 +113,20 @@ export class Sites extends Stage<Promise<boolean>> {
     for (const site of this.all) this.setQuality(site);
   }
 
-  get world(): World {
+  get world(): SimWorld {
     return this.#ground.world;
   }
 
-  get trace(): SimGround['trace'] {
+  get trace(): SimInfrastructure['trace'] {
     return this.#ground.trace;
   }
 
-  get network(): SimGround['network'] {
+  get network(): SimInfrastructure['network'] {
     return this.#ground.network;
   }
 
   /** The latency of the links between sites when there is no fault. */
-  get quality(): Quality {
+  get quality(): LinkLatency {
     return this.#options.quality;
   }
 
@@ -144,7 +144,7 @@ export class Sites extends Stage<Promise<boolean>> {
       .find((federation) => federation?.leadingTerm() !== undefined);
   }
 
-  override report(violation: Violation): void {
+  override report(violation: SimViolation): void {
     const { length } = this.violations;
     super.report(violation);
     if (this.violations.length > length) this.story.tell(`✘ ${violation.kind}: ${violation.message}`);
@@ -165,16 +165,16 @@ export class Sites extends Stage<Promise<boolean>> {
   }
 
   /** Returns the network host names of a site's nodes. `placesBeyond` returns those of all other sites. */
-  placesOf(site: Site): string[] {
+  placesOf(site: SimSite): string[] {
     return site.cluster.nodes.map(({ name }) => name);
   }
 
-  placesBeyond(site: Site): string[] {
+  placesBeyond(site: SimSite): string[] {
     return [...this.all.filter((other) => other !== site).flatMap((other) => this.placesOf(other)), WITNESS];
   }
 
   /** Sets the latency of all links between a site and the others; undefined restores the initial latency. */
-  setQuality(site: Site, quality: Quality = this.#options.quality): void {
+  setQuality(site: SimSite, quality: LinkLatency = this.#options.quality): void {
     for (const near of this.placesOf(site))
       for (const far of this.placesBeyond(site)) this.network.fabric.setQuality(near, far, quality);
   }
@@ -197,13 +197,13 @@ export class Sites extends Stage<Promise<boolean>> {
   }
 
   async #invite(): Promise<string> {
-    const [{ cluster }] = this.all as [Site];
+    const [{ cluster }] = this.all as [SimSite];
     const { token } = (await this.#ask(this.all[0]!, 'invite', {})) as { token: string };
-    return `${token}@${cluster.nodes[0]!.host}:${apiPort}`;
+    return `${token}@${cluster.nodes[0]!.host}:${simApiPort}`;
   }
 
-  async #ask(site: Site, task: string, body: object): Promise<unknown> {
-    const client = new ApiClient(site.cluster, `${site.name}-${task}`);
+  async #ask(site: SimSite, task: string, body: object): Promise<unknown> {
+    const client = new SimApiClient(site.cluster, `${site.name}-${task}`);
     client.stayWith(site.cluster.nodes[0]!.name, ANSWER_MS);
     const sent = client.send('POST', `${FEDERATION_PATH}/${task}`, body);
     const answer = await this.settled(`${task} in ${site.name}`, sent, ANSWER_MS);

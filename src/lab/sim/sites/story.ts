@@ -1,13 +1,13 @@
 /** A timestamped, human-readable log of a run, for diagnosing a failure. */
-import type { World } from '../clock.ts';
+import type { SimWorld } from '../clock.ts';
 
 const LINES_MAX = 2000;
 
-export class Story {
+export class RunNarrative {
   readonly lines: string[] = [];
-  readonly #world: World;
+  readonly #world: SimWorld;
 
-  constructor(world: World) {
+  constructor(world: SimWorld) {
     this.#world = world;
   }
 
@@ -19,5 +19,5 @@ export class Story {
 }
 
 /** Formats counts per site, as in `amsterdam 2, berlin 0`. */
-export const tellCounts = (counts: Iterable<readonly [string, number]>): string =>
+export const formatSiteCounts = (counts: Iterable<readonly [string, number]>): string =>
   [...counts].map(([name, count]) => `${name} ${count}`).join(', ');

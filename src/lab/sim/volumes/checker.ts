@@ -4,10 +4,10 @@
  * writes must never reappear.
  */
 import type { Answer, Writer } from '#src/volumes/replication/writer.ts';
-import { Rounds } from '../engine.ts';
-import type { Violation } from '../history.ts';
+import { RecurringAction } from '../engine.ts';
+import type { SimViolation } from '../history.ts';
 import type { Prng } from '../random.ts';
-import type { Process, SimNode, SimVolume } from './world.ts';
+import type { SimCopyProcess, SimVolume, SimVolumeNode } from './world.ts';
 
 export interface CellWrite {
   value: number;
@@ -27,7 +27,7 @@ export interface CellRead {
 }
 
 export class VolumeChecker {
-  readonly #report: (violation: Violation) => void;
+  readonly #report: (violation: SimViolation) => void;
   readonly #cells = new Map<number, CellWrite[]>();
   readonly #writes = new Map<number, CellWrite>();
   readonly #unflushed = new Set<CellWrite>();
@@ -36,7 +36,7 @@ export class VolumeChecker {
   /** Writes of this generation and older ones may be lost or reappear, because all in-sync copies were rolled back. */
   #rolledBack = 0;
 
-  constructor(report: (violation: Violation) => void) {
+  constructor(report: (violation: SimViolation) => void) {
     this.#report = report;
   }
 
@@ -156,7 +156,7 @@ const DROPPED = 0.4;
  * Takes and checks cuts (point-in-time snapshots) of the simulated volume. A cut must equal a read of the whole volume
  * at one moment, on each copy that holds it, and must never change, whatever happens to the copy afterwards.
  */
-export class Cuts {
+export class VolumeCutChecker {
   made = 0;
   readonly #sim: SimVolume;
   readonly #prng: Prng;
@@ -164,19 +164,22 @@ export class Cuts {
   /** The pending cut requests, keyed by request number, which is also the cut's name. */
   readonly #asked = new Map<number, { writer: Writer; startMs: number }>();
   readonly #content = new Map<string, { cells: readonly number[]; nodes: string[] }>();
-  readonly #rounds: Rounds;
+  readonly #rounds: RecurringAction;
   #next = -1;
 
   /** `current` returns the volume's current writer, if there is one. */
   constructor(
     sim: SimVolume,
     prng: Prng,
-    { checker, current }: { checker: VolumeChecker; current: () => { node: SimNode; process: Process } | undefined },
+    {
+      checker,
+      current,
+    }: { checker: VolumeChecker; current: () => { node: SimVolumeNode; process: SimCopyProcess } | undefined },
   ) {
     this.#sim = sim;
     this.#prng = prng;
     this.#checker = checker;
-    this.#rounds = new Rounds(
+    this.#rounds = new RecurringAction(
       sim.world,
       () => prng.below(2 * CUT_EVERY_MS),
       () => {
@@ -195,11 +198,11 @@ export class Cuts {
   }
 
   /** Requests a cut, unless this writer still has an unanswered cut request. */
-  askUnlessPending(writing: { node: SimNode; process: Process }): void {
+  askUnlessPending(writing: { node: SimVolumeNode; process: SimCopyProcess }): void {
     if ([...this.#asked.values()].every(({ writer }) => writer !== writing.process.writer)) this.#ask(writing);
   }
 
-  #ask({ node, process }: { node: SimNode; process: Process }): void {
+  #ask({ node, process }: { node: SimVolumeNode; process: SimCopyProcess }): void {
     const request = this.#next--;
     const startMs = this.#sim.world.nowMs();
     this.#checker.serves(process.writer!.generation, startMs);

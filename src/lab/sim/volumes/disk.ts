@@ -9,8 +9,8 @@ import type { Safeguards } from '#src/volumes/replication/safeguards.ts';
 import { type Snapshot, SnapshotChain } from '#src/volumes/replication/snapshot-chain.ts';
 import type { Prng } from '../random.ts';
 
-export const CELL_BYTES = 2 ** 16;
-const CELLS_PER_REGION = REGION_BYTES / CELL_BYTES;
+export const SIM_VOLUME_CELL_BYTES = 2 ** 16;
+const CELLS_PER_REGION = REGION_BYTES / SIM_VOLUME_CELL_BYTES;
 
 /**
  * The data that the core passes on without inspecting it: the write numbers of some cells, in an array with the length
@@ -20,15 +20,15 @@ export interface CellData extends Uint8Array {
   cells: number[];
 }
 const nothing = new ArrayBuffer(REGION_BYTES);
-export const dataOf = (cells: number[]): CellData =>
-  Object.assign(new Uint8Array(nothing, 0, cells.length * CELL_BYTES), { cells });
+export const cellDataOf = (cells: number[]): CellData =>
+  Object.assign(new Uint8Array(nothing, 0, cells.length * SIM_VOLUME_CELL_BYTES), { cells });
 
 /** The files of a copy at one moment, in the page cache and on the platter. */
-export interface DiskImage {
+export interface CopyDiskImage {
   cells: number[];
   durable: number[];
   unsynced: { cell: number; value: number }[];
-  stored: VolumeDisk['stored'];
+  stored: SimCopyDisk['stored'];
   progress: Progress | undefined;
   durableProgress: Progress | undefined;
   life: number;
@@ -41,7 +41,7 @@ interface SimSnapshot extends Snapshot {
   kept: Map<number, number[]>;
 }
 
-export class VolumeDisk {
+export class SimCopyDisk {
   /**
    * The value that a read of each cell returns now. `#durable` and `#unsynced` determine its possible values after a
    * power cut.
@@ -118,7 +118,7 @@ export class VolumeDisk {
     );
   }
 
-  image(): DiskImage {
+  image(): CopyDiskImage {
     return structuredClone({
       cells: this.cells,
       durable: this.#durable,
@@ -133,7 +133,7 @@ export class VolumeDisk {
   }
 
   /** Restores an image, including its page cache and boot id. The process must have exited. */
-  restore(original: DiskImage): void {
+  restore(original: CopyDiskImage): void {
     const image = structuredClone(original);
     this.cells.splice(0, Infinity, ...image.cells);
     this.#durable.splice(0, Infinity, ...image.durable);
@@ -149,7 +149,7 @@ export class VolumeDisk {
   }
 
   /** Replaces the folder with a backup that read the data at one moment and the other files at another. */
-  restoreFolder({ data, metadata }: Record<'data' | 'metadata', DiskImage>): void {
+  restoreFolder({ data, metadata }: Record<'data' | 'metadata', CopyDiskImage>): void {
     const { cells } = data;
     const origin = ++this.#lastNumber;
     this.restore({ ...metadata, cells, durable: [...cells], unsynced: [], life: this.life, origin, snapshots: [] });
@@ -178,11 +178,11 @@ export class VolumeDisk {
 
   #end(work: DiskWork, finished: number): { data?: Uint8Array; error?: DiskError } {
     if (work.type === 'read' || work.type === 'checksums') {
-      const from = work.at / CELL_BYTES;
-      for (let cell = from; cell < from + work.length / CELL_BYTES; cell += 1)
+      const from = work.at / SIM_VOLUME_CELL_BYTES;
+      for (let cell = from; cell < from + work.length / SIM_VOLUME_CELL_BYTES; cell += 1)
         if (this.damaged.has(cell)) return { error: 'damaged' };
-      const cells = this.cells.slice(from, from + work.length / CELL_BYTES);
-      return { data: work.type === 'read' ? dataOf(cells) : new Uint8Array(Float64Array.from(cells).buffer) };
+      const cells = this.cells.slice(from, from + work.length / SIM_VOLUME_CELL_BYTES);
+      return { data: work.type === 'read' ? cellDataOf(cells) : new Uint8Array(Float64Array.from(cells).buffer) };
     }
     if (work.type === 'write') {
       this.#write(work, () => !this.isFull || this.#prng.chance(0.5));
@@ -213,7 +213,7 @@ export class VolumeDisk {
   #write({ at, data }: DiskWork & { type: 'write' }, isDone: () => boolean): void {
     (data as CellData).cells.forEach((value, index) => {
       if (!isDone()) return;
-      const cell = at / CELL_BYTES + index;
+      const cell = at / SIM_VOLUME_CELL_BYTES + index;
       this.cells[cell] = value;
       this.damaged.delete(cell);
       this.#unsynced.push({ cell, value });

@@ -4,10 +4,10 @@
  * that value or a descendant. Every flushed write must be in use or set aside, and every statement of `kontiki volume`
  * must be true of the disks.
  */
-import { CELL_BYTES } from './disk.ts';
-import { ID, type OperatedVolume, type Stored } from './operated.ts';
+import { SIM_VOLUME_CELL_BYTES } from './disk.ts';
+import { OPERATED_VOLUME_ID, type OperatedVolume, type SimCopyFolder } from './operated.ts';
 
-export class Histories {
+export class VolumeHistoryChecker {
   readonly #sim: OperatedVolume;
   readonly #writes = new Map<number, { cell: number; parent: number; isFlushed: boolean }>();
   /** The flushed writes of all histories that have no flushed descendant. */
@@ -57,13 +57,13 @@ export class Histories {
   }
 
   /** Returns true if these files hold a flushed write that no other files hold. */
-  isLastWith(files: readonly Stored[]): boolean {
+  isLastWith(files: readonly SimCopyFolder[]): boolean {
     const others = this.#all().filter((stored) => !files.includes(stored));
     return [...this.#owed].some((value) => !others.some((stored) => this.#has(stored, value)));
   }
 
   /** Records that the operator has discarded the writes that this copy has beyond the history in use. */
-  discarded(stored: Stored): void {
+  discarded(stored: SimCopyFolder): void {
     const used = new Set(this.#inUse.values());
     for (const value of this.#owed) if (!used.has(value) && this.#has(stored, value)) this.#owed.delete(value);
   }
@@ -92,11 +92,11 @@ export class Histories {
     const { view, holders, record } = this.#sim;
     const named = (view.setAside ?? []).map(({ node, name }) => holders.get(node)!.setAside.get(name)!);
     for (const value of this.#owed) {
-      const isInside = this.#writes.get(value)!.cell * CELL_BYTES < view.bytes;
+      const isInside = this.#writes.get(value)!.cell * SIM_VOLUME_CELL_BYTES < view.bytes;
       const isInUse = isInside && view.copies.every(({ node }) => this.#has(holders.get(node)!.own, value));
       if (!isInUse && !named.some((stored) => this.#has(stored, value)))
         this.#lost(
-          `the flushed write ${value} is neither in ${ID} of ${view.bytes} bytes, nor in a copy that is named as set aside`,
+          `the flushed write ${value} is neither in ${OPERATED_VOLUME_ID} of ${view.bytes} bytes, nor in a copy that is named as set aside`,
         );
     }
     for (const { id } of record.snapshots) {
@@ -108,11 +108,11 @@ export class Histories {
     }
   }
 
-  #all(): Stored[] {
+  #all(): SimCopyFolder[] {
     return [...this.#sim.holders.values()].flatMap(({ own, setAside }) => [own, ...setAside.values()]);
   }
 
-  #has({ disk }: Stored, value: number): boolean {
+  #has({ disk }: SimCopyFolder, value: number): boolean {
     return this.#descends(disk.cells[this.#writes.get(value)!.cell]!, value);
   }
 

@@ -12,10 +12,10 @@ import { repairedCopies, type Place } from '#src/volumes/records/placement.ts';
 import { factsOf, viewOf, type Rooms } from '#src/volumes/records/reports.ts';
 import type { Safeguards } from '#src/volumes/replication/safeguards.ts';
 import type { Prng } from '../random.ts';
-import type { VolumeDisk } from './disk.ts';
+import type { SimCopyDisk } from './disk.ts';
 import { SimVolume } from './world.ts';
 
-export const ID = 'pvc-1';
+export const OPERATED_VOLUME_ID = 'pvc-1';
 const NODE_MS = 400;
 const LEADER_MS = 2000;
 /**
@@ -25,15 +25,15 @@ const LEADER_MS = 2000;
 const FORGOTTEN_MS = 5000;
 
 /** The folder of a volume copy. */
-export interface Stored {
-  disk: VolumeDisk;
+export interface SimCopyFolder {
+  disk: SimCopyDisk;
   bytes: number;
   label?: Pick<CopyFacts, 'cluster' | 'lineage'>;
 }
 
 interface Holder {
-  own: Stored;
-  setAside: Map<string, Stored>;
+  own: SimCopyFolder;
+  setAside: Map<string, SimCopyFolder>;
   /** The node's cached record. This field and those below are in the memory of its process. */
   record?: VolumeRecord | undefined;
   /** The epoch in which writers may use the copy; undefined if no writer may use it. */
@@ -153,7 +153,7 @@ export class OperatedVolume extends SimVolume {
     }));
     const isNamed = record.copies.some(({ node }) => node === name);
     const state = { copy: this.#factsOf(name), setAside, ...(isNamed && { revision: record.revision! }) };
-    holder.room = { freeBytes: Infinity, reportsCopies: true, states: { [ID]: state } };
+    holder.room = { freeBytes: Infinity, reportsCopies: true, states: { [OPERATED_VOLUME_ID]: state } };
   }
 
   // ── the leader (src/volumes/records/audit.ts, keeper.ts) ────────────────────────────────────
@@ -201,7 +201,7 @@ export class OperatedVolume extends SimVolume {
   }
 }
 
-function factsIn({ disk, bytes, label }: Stored): CopyFacts {
+function factsIn({ disk, bytes, label }: SimCopyFolder): CopyFacts {
   const { generation = 0, even = 0 } = disk.stored?.head ?? {};
   return { ...label, bytes, generation, even, cuts: disk.cutNames };
 }

@@ -12,12 +12,12 @@ import type { CopiesOrder } from '#src/volumes/records/placement.ts';
 import { lostWith } from '#src/volumes/records/reports.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import { safeguardsWith, type RecordMutation } from '#src/volumes/replication/safeguards.ts';
-import { Faults, Rounds, type FaultRecord } from '../engine.ts';
-import type { Violation } from '../history.ts';
+import { FaultScheduler, RecurringAction, type FaultRecord } from '../engine.ts';
+import type { SimViolation } from '../history.ts';
 import { createPrng, type Prng } from '../random.ts';
-import { Histories } from './histories.ts';
-import { ID, OperatedVolume } from './operated.ts';
-import { Workload } from './workload.ts';
+import { VolumeHistoryChecker } from './histories.ts';
+import { OPERATED_VOLUME_ID, OperatedVolume } from './operated.ts';
+import { OperatedVolumeWorkload } from './workload.ts';
 
 const NODES = ['n1', 'n2', 'n3', 'n4'];
 const REGIONS = 4;
@@ -47,25 +47,25 @@ export const OPERATOR_ACTIONS = [
 ] as const;
 export type OperatorAction = (typeof OPERATOR_ACTIONS)[number];
 
-export interface OperatorResult {
-  violations: Violation[];
+export interface VolumeOperatorResult {
+  violations: SimViolation[];
   flushes: number;
   /** The number of copies that are set aside at the end. */
   setAside: number;
   actions: Partial<Record<OperatorAction, number>>;
 }
 
-export async function runOperator(options: {
+export async function runVolumeOperatorSim(options: {
   seed: number;
   faultsMs: number;
   mutation?: RecordMutation;
   actions?: readonly OperatorAction[];
   log?: (line: string) => void;
-}): Promise<OperatorResult> {
+}): Promise<VolumeOperatorResult> {
   const { seed, faultsMs, mutation, actions = OPERATOR_ACTIONS, log } = options;
   const prng = createPrng(seed, 'volume operator');
   const copies = NODES.slice(0, 1 + prng.below(3)).map((node) => ({ node, state: 'whole' as const }));
-  const about = { id: ID, bytes: REGION_BYTES, wanted: copies.length, generation: 0, snapshots: [] };
+  const about = { id: OPERATED_VOLUME_ID, bytes: REGION_BYTES, wanted: copies.length, generation: 0, snapshots: [] };
   const sim = new OperatedVolume({
     prng: prng.fork('world'),
     nodes: NODES,
@@ -74,8 +74,8 @@ export async function runOperator(options: {
     record: { ...about, copies, cluster: 'cluster-0', revision: 1 },
   });
   if (log !== undefined) sim.log = (line) => log(`${sim.world.nowMs().toFixed(1)} ${line}`);
-  const histories = new Histories(sim);
-  const workload = new Workload(sim, prng.fork('workload'), histories);
+  const histories = new VolumeHistoryChecker(sim);
+  const workload = new OperatedVolumeWorkload(sim, prng.fork('workload'), histories);
   const operator = new Operator(sim, prng.fork('operator'), { histories, workload });
   const faults = operator.faults(actions);
   const isWhole = (): boolean =>
@@ -83,7 +83,7 @@ export async function runOperator(options: {
   const demand = (what: string, holds: () => boolean): Promise<void> =>
     sim.demand(() => `without faults ${what}: ${JSON.stringify(sim.view)}`, HEAL_MS, everyMs(sim, CHECK_MS, holds));
   await sim.play(async () => {
-    new Rounds(
+    new RecurringAction(
       sim.world,
       () => CHECK_MS,
       () => histories.check(),
@@ -123,12 +123,16 @@ type End = (() => void) | undefined;
 class Operator {
   readonly #sim: OperatedVolume;
   readonly #prng: Prng;
-  readonly #histories: Histories;
-  readonly #workload: Workload;
+  readonly #histories: VolumeHistoryChecker;
+  readonly #workload: OperatedVolumeWorkload;
   /** Every state that the record has had since the volume was first used. */
   readonly #past: VolumeRecord[] = [];
 
-  constructor(sim: OperatedVolume, prng: Prng, { histories, workload }: { histories: Histories; workload: Workload }) {
+  constructor(
+    sim: OperatedVolume,
+    prng: Prng,
+    { histories, workload }: { histories: VolumeHistoryChecker; workload: OperatedVolumeWorkload },
+  ) {
     this.#sim = sim;
     this.#prng = prng;
     this.#histories = histories;
@@ -139,9 +143,9 @@ class Operator {
     };
   }
 
-  faults(kinds: readonly OperatorAction[]): Faults<FaultRecord<OperatorAction>> {
+  faults(kinds: readonly OperatorAction[]): FaultScheduler<FaultRecord<OperatorAction>> {
     const prng = this.#prng;
-    return new Faults(this.#sim.world, {
+    return new FaultScheduler(this.#sim.world, {
       waitMs: () => prng.below(2 * ACTION_EVERY_MS),
       draw: (atMs) => {
         const holders = this.#sim.record.copies.map(({ node }) => node);
@@ -228,7 +232,8 @@ class Operator {
     const sim = this.#sim;
     const { cluster, rooms } = sim;
     const epoch = sim.record.lineage?.epoch;
-    if (rooms.get(name)?.states[ID] === undefined || lostWith(name, sim.view).length > 0) return undefined;
+    if (rooms.get(name)?.states[OPERATED_VOLUME_ID] === undefined || lostWith(name, sim.view).length > 0)
+      return undefined;
     sim.gone.add(name);
     let isAway = true;
     const end = this.#replaceDisk(
@@ -291,7 +296,9 @@ class Operator {
   use(): void {
     const sim = this.#sim;
     const [chosen] = sim.view.setAside ?? [];
-    const found = chosen && sim.rooms.get(chosen.node)!.states[ID]!.setAside!.find(({ name }) => name === chosen.name)!;
+    const found =
+      chosen &&
+      sim.rooms.get(chosen.node)!.states[OPERATED_VOLUME_ID]!.setAside!.find(({ name }) => name === chosen.name)!;
     if (found === undefined) return;
     sim.put(withSetAside({ ...sim.record, cluster: sim.cluster }, chosen!.node, { ...found.facts!, name: found.name }));
   }

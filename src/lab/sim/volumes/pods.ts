@@ -1,15 +1,15 @@
 /** The Pods of a simulated volume, which write, read and flush. The checker sees every response. */
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
 import type { Answer, Writer } from '#src/volumes/replication/writer.ts';
-import { Rounds } from '../engine.ts';
+import { RecurringAction } from '../engine.ts';
 import type { Prng } from '../random.ts';
 import { VolumeChecker } from './checker.ts';
-import { CELL_BYTES, type CellData, dataOf } from './disk.ts';
-import type { Process, SimNode, SimVolume } from './world.ts';
+import { type CellData, cellDataOf, SIM_VOLUME_CELL_BYTES } from './disk.ts';
+import type { SimCopyProcess, SimVolume, SimVolumeNode } from './world.ts';
 
-export const REGIONS = 4;
-export const CELLS = (REGIONS * REGION_BYTES) / CELL_BYTES;
-const CELLS_PER_REGION = CELLS / REGIONS;
+export const SIM_VOLUME_REGIONS = 4;
+export const SIM_VOLUME_CELLS = (SIM_VOLUME_REGIONS * REGION_BYTES) / SIM_VOLUME_CELL_BYTES;
+const CELLS_PER_REGION = SIM_VOLUME_CELLS / SIM_VOLUME_REGIONS;
 const UNDER_WAY_MAX = 24;
 
 interface Load {
@@ -26,25 +26,25 @@ const busy = (prng: Prng): number => prng.below(prng.below(400) === 0 ? 8000 : 3
  * The load patterns. A constant load on all cells hides a lost write by overwriting it, so most patterns leave some
  * cells alone.
  */
-export const LOADS = {
+export const VOLUME_LOAD_PATTERNS = {
   // Some cells are used more than others.
-  mixed: { waitMs: busy, firstCell: (prng, length) => prng.below(prng.chance(0.5) ? 6 : CELLS - length) },
+  mixed: { waitMs: busy, firstCell: (prng, length) => prng.below(prng.chance(0.5) ? 6 : SIM_VOLUME_CELLS - length) },
   idle: {
     waitMs: (prng) => prng.below(prng.chance(0.25) ? 6000 : 20),
-    firstCell: (prng, length) => prng.below(CELLS - length),
+    firstCell: (prng, length) => prng.below(SIM_VOLUME_CELLS - length),
   },
   'hot-spot': {
     waitMs: busy,
     firstCell: (prng, length, nowMs) =>
-      (Math.floor(nowMs / 7000) % REGIONS) * CELLS_PER_REGION + prng.below(8 - length),
+      (Math.floor(nowMs / 7000) % SIM_VOLUME_REGIONS) * CELLS_PER_REGION + prng.below(8 - length),
   },
   borders: {
     waitMs: (prng) => prng.below(prng.chance(0.1) ? 4000 : 30),
-    firstCell: (prng) => (1 + prng.below(REGIONS - 1)) * CELLS_PER_REGION - 1,
+    firstCell: (prng) => (1 + prng.below(SIM_VOLUME_REGIONS - 1)) * CELLS_PER_REGION - 1,
   },
 } satisfies Record<string, Load>;
-export type VolumeLoad = keyof typeof LOADS;
-export const VOLUME_LOADS = Object.keys(LOADS) as readonly VolumeLoad[];
+export type VolumeLoad = keyof typeof VOLUME_LOAD_PATTERNS;
+export const VOLUME_LOADS = Object.keys(VOLUME_LOAD_PATTERNS) as readonly VolumeLoad[];
 
 interface Request {
   type: 'write' | 'read' | 'flush';
@@ -56,7 +56,7 @@ interface Request {
 }
 
 /** The simulated Pods. Each serving writer has its own Pod, including a writer that was replaced without knowing it. */
-export class Pods {
+export class SimVolumePods {
   readonly checker: VolumeChecker;
   answeredCut: (answer: Answer) => void = () => undefined;
   acknowledged = 0;
@@ -69,15 +69,15 @@ export class Pods {
   readonly #generations = new Map<Writer, number>();
   /** The data of writes that copies may still read. */
   readonly #written = new Map<Writer, Map<number, CellData>>();
-  readonly #rounds: Rounds;
+  readonly #rounds: RecurringAction;
   #next = 1;
 
   constructor(sim: SimVolume, prng: Prng, load: VolumeLoad) {
     this.#sim = sim;
-    this.#load = LOADS[load];
+    this.#load = VOLUME_LOAD_PATTERNS[load];
     this.#prng = prng;
     this.checker = new VolumeChecker((violation) => sim.report(violation));
-    this.#rounds = new Rounds(
+    this.#rounds = new RecurringAction(
       sim.world,
       () => this.#load.waitMs(prng),
       () => this.#act(),
@@ -94,7 +94,7 @@ export class Pods {
   }
 
   /** Returns the writer that the record names, if it is serving. */
-  current(): { node: SimNode; process: Process } | undefined {
+  current(): { node: SimVolumeNode; process: SimCopyProcess } | undefined {
     const node = this.#sim.nodes.get(this.#sim.record.writer ?? '');
     const process = node?.process;
     if (process?.writer?.state !== 'serving' || process.writer.generation !== this.#sim.record.generation)
@@ -116,7 +116,7 @@ export class Pods {
     const current = this.current();
     if (current === undefined) return;
     this.#serves(current.process.writer!);
-    for (let cell = 0; cell < CELLS; cell += 16)
+    for (let cell = 0; cell < SIM_VOLUME_CELLS; cell += 16)
       this.#ask(current.node, current.process, { type, cells: Array.from({ length: 16 }, (_, index) => cell + index) });
   }
 
@@ -147,19 +147,20 @@ export class Pods {
       const { process } = node;
       const old = process?.writer;
       if (old?.state !== 'serving' || old.generation >= writer.generation || process!.clock.paused) continue;
-      for (let cell = 7; cell < CELLS; cell += 16) this.#ask(node, process!, { type: 'read', cells: [cell] });
+      for (let cell = 7; cell < SIM_VOLUME_CELLS; cell += 16)
+        this.#ask(node, process!, { type: 'read', cells: [cell] });
     }
   }
 
-  #ask(node: SimNode, process: Process, { type, cells }: Pick<Request, 'type' | 'cells'>): void {
+  #ask(node: SimVolumeNode, process: SimCopyProcess, { type, cells }: Pick<Request, 'type' | 'cells'>): void {
     const writer = process.writer!;
     const startMs = this.#sim.world.nowMs();
     const { generation } = writer;
     const value = this.#next++;
     let requests = this.#requests.get(writer);
     if (requests === undefined) this.#requests.set(writer, (requests = new Map()));
-    const at = cells[0]! * CELL_BYTES;
-    const data = dataOf(cells.map(() => value));
+    const at = cells[0]! * SIM_VOLUME_CELL_BYTES;
+    const data = cellDataOf(cells.map(() => value));
     requests.set(value, { type, value, cells, data, startMs, generation });
     if (type === 'write') {
       this.checker.begin(cells, value, { generation, startMs });

@@ -2,10 +2,10 @@
  * The ways in which old bytes return to a simulated volume. Images of all disks are taken now and then, and a fault puts one back.
  * Copies must end up equal in any case. Acknowledged writes may be lost only if no in-sync copy is left that has them.
  */
-import { Rounds } from '../engine.ts';
+import { RecurringAction } from '../engine.ts';
 import type { Prng } from '../random.ts';
 import type { VolumeChecker } from './checker.ts';
-import type { DiskImage, VolumeDisk } from './disk.ts';
+import type { CopyDiskImage, SimCopyDisk } from './disk.ts';
 import type { SimVolume } from './world.ts';
 
 /**
@@ -13,19 +13,24 @@ import type { SimVolume } from './world.ts';
  * With memory, it also models a clone that replaces the original. Images stay usable, so a disk may also return to an
  * abandoned history.
  */
-export const ROLL_BACKS = ['rolled-back', 'rolled-back-with-memory', 'folder-restored', 'all-rolled-back'] as const;
-type RollBack = (typeof ROLL_BACKS)[number];
+export const VOLUME_ROLLBACK_KINDS = [
+  'rolled-back',
+  'rolled-back-with-memory',
+  'folder-restored',
+  'all-rolled-back',
+] as const;
+type RollBack = (typeof VOLUME_ROLLBACK_KINDS)[number];
 
 const IMAGE_EVERY_MS = 1500;
 const IMAGES_MAX = 24;
 
-export class RollBacks {
+export class VolumeRollbackFaults {
   readonly #sim: SimVolume;
   readonly #prng: Prng;
   readonly #checker: VolumeChecker;
-  readonly #rounds: Rounds;
+  readonly #rounds: RecurringAction;
   /** The disk images of each node, oldest first. */
-  readonly #images = new Map<string, DiskImage[]>();
+  readonly #images = new Map<string, CopyDiskImage[]>();
   #hasLostWrites = false;
 
   constructor(sim: SimVolume, prng: Prng, checker: VolumeChecker) {
@@ -33,7 +38,7 @@ export class RollBacks {
     this.#prng = prng;
     this.#checker = checker;
     sim.writing = (name) => this.#checkOverwrite(name);
-    this.#rounds = new Rounds(
+    this.#rounds = new RecurringAction(
       sim.world,
       () => prng.below(2 * IMAGE_EVERY_MS),
       () => this.#takeImages(),
@@ -65,7 +70,7 @@ export class RollBacks {
     for (const name of names) {
       const images = this.#images.get(name);
       if (images === undefined) continue;
-      const pick = (): DiskImage => images.at(this.#prng.chance(0.4) ? -1 : this.#prng.below(images.length))!;
+      const pick = (): CopyDiskImage => images.at(this.#prng.chance(0.4) ? -1 : this.#prng.below(images.length))!;
       const { disk } = sim.nodes.get(name)!;
       sim.stop(name, 'process');
       if (kind === 'folder-restored') disk.restoreFolder({ data: pick(), metadata: pick() });
@@ -104,11 +109,11 @@ export class RollBacks {
     const { record, nodes } = this.#sim;
     const inSync = record.copies.flatMap(({ node, state }) => (state === 'whole' ? [nodes.get(node)!.disk] : []));
     const rolledBack = inSync.filter(({ isRolledBack }) => isRolledBack);
-    const evenOf = ({ stored }: VolumeDisk): number => stored?.head.even ?? 0;
+    const evenOf = ({ stored }: SimCopyDisk): number => stored?.head.even ?? 0;
     // Between two marks only the file `progress` shows which copy is newer, and a power cut may set that back.
-    const isUndecided = (disk: VolumeDisk): boolean =>
+    const isUndecided = (disk: SimCopyDisk): boolean =>
       disk.progress?.life !== String(disk.life) && rolledBack.some((other) => evenOf(other) >= evenOf(disk));
-    const isNoSource = (disk: VolumeDisk): boolean => disk.isRolledBack || evenOf(disk) === 0 || isUndecided(disk);
+    const isNoSource = (disk: SimCopyDisk): boolean => disk.isRolledBack || evenOf(disk) === 0 || isUndecided(disk);
     if (rolledBack.length === 0 || !inSync.every(isNoSource)) return;
     this.#hasLostWrites = true;
     this.#checker.rolledBack(record.generation);

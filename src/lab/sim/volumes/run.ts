@@ -5,12 +5,12 @@
  */
 import { awaitsVerification } from '#src/volumes/record.ts';
 import { safeguardsWith, type VolumeMutation } from '#src/volumes/replication/safeguards.ts';
-import { Faults, type FaultRecord } from '../engine.ts';
-import type { Violation } from '../history.ts';
+import { FaultScheduler, type FaultRecord } from '../engine.ts';
+import type { SimViolation } from '../history.ts';
 import { createPrng, type Prng } from '../random.ts';
-import { Cuts } from './checker.ts';
-import { Pods, REGIONS, type VolumeLoad } from './pods.ts';
-import { ROLL_BACKS, RollBacks } from './roll-backs.ts';
+import { VolumeCutChecker } from './checker.ts';
+import { SIM_VOLUME_REGIONS, SimVolumePods, type VolumeLoad } from './pods.ts';
+import { VOLUME_ROLLBACK_KINDS, VolumeRollbackFaults } from './roll-backs.ts';
 import { SimVolume } from './world.ts';
 
 const NODES = ['n1', 'n2', 'n3', 'n4'];
@@ -43,12 +43,12 @@ export const VOLUME_FAULTS = [
   'files-gone',
   'failing-sync',
   'verify',
-  ...ROLL_BACKS,
+  ...VOLUME_ROLLBACK_KINDS,
 ] as const;
 export type VolumeFault = (typeof VOLUME_FAULTS)[number];
 
-export interface VolumeResult {
-  violations: Violation[];
+export interface VolumeRunResult {
+  violations: SimViolation[];
   acknowledged: number;
   flushes: number;
   reads: number;
@@ -59,7 +59,7 @@ export interface VolumeResult {
   faults: Partial<Record<VolumeFault, number>>;
 }
 
-export interface VolumeOptions {
+export interface VolumeRunOptions {
   seed: number;
   mutation?: VolumeMutation;
   faults?: readonly VolumeFault[];
@@ -70,19 +70,19 @@ export interface VolumeOptions {
 }
 
 /** A run before its first event. */
-export interface PreparedVolume {
+export interface PreparedVolumeRun {
   sim: SimVolume;
-  faults: Faults<FaultRecord<VolumeFault>>;
+  faults: FaultScheduler<FaultRecord<VolumeFault>>;
   isPossible: (kind: VolumeFault, node: string) => boolean;
   /** Starts the run. With `script`, no faults are drawn and each lasts as long as the script says. */
   start(script?: readonly FaultRecord<VolumeFault>[]): void;
   /** The last phase of the scenario: ends all faults and checks the result. */
   heal: () => Promise<void>;
-  result(): VolumeResult;
+  result(): VolumeRunResult;
 }
 
-export async function runVolume(options: VolumeOptions & { faultsMs: number }): Promise<VolumeResult> {
-  const volume = prepareVolume(options);
+export async function runVolumeSimulation(options: VolumeRunOptions & { faultsMs: number }): Promise<VolumeRunResult> {
+  const volume = prepareVolumeRun(options);
   await volume.sim.play(async () => {
     volume.start();
     await volume.sim.pass(options.faultsMs);
@@ -91,21 +91,21 @@ export async function runVolume(options: VolumeOptions & { faultsMs: number }): 
   return volume.result();
 }
 
-export function prepareVolume(options: VolumeOptions): PreparedVolume {
+export function prepareVolumeRun(options: VolumeRunOptions): PreparedVolumeRun {
   const { seed, mutation, faults: kinds = VOLUME_FAULTS, log } = options;
   const prng = createPrng(seed, 'volume');
   const copies = NODES.slice(0, 2 + prng.below(2)).map((node) => ({ node, state: 'whole' as const }));
   const sim = new SimVolume({
     prng: prng.fork('world'),
-    record: { bytes: REGIONS * 2 ** 20, generation: 0, copies, revision: 1 },
+    record: { bytes: SIM_VOLUME_REGIONS * 2 ** 20, generation: 0, copies, revision: 1 },
     nodes: NODES,
-    regions: REGIONS,
+    regions: SIM_VOLUME_REGIONS,
     safeguards: safeguardsWith(mutation),
   });
   const { world } = sim;
   if (log !== undefined) sim.log = (line) => log(`${world.nowMs().toFixed(1)} ${line}`);
-  const pods = new Pods(sim, prng.fork('pods'), options.load ?? 'mixed');
-  const rollBacks = new RollBacks(sim, prng.fork('roll-backs'), pods.checker);
+  const pods = new SimVolumePods(sim, prng.fork('pods'), options.load ?? 'mixed');
+  const rollBacks = new VolumeRollbackFaults(sim, prng.fork('roll-backs'), pods.checker);
   /** The copies must be equal until the final check plants a difference. */
   let mustBeEqual = true;
   sim.changed = () => {
@@ -118,7 +118,7 @@ export function prepareVolume(options: VolumeOptions): PreparedVolume {
       });
   };
   const cluster = new Cluster(sim, prng.fork('cluster'));
-  const cuts = new Cuts(sim, prng.fork('cuts'), { checker: pods.checker, current: () => pods.current() });
+  const cuts = new VolumeCutChecker(sim, prng.fork('cuts'), { checker: pods.checker, current: () => pods.current() });
   pods.answeredCut = (answer) => cuts.answered(answer);
   const { faults, isPossible } = volumeFaults(sim, prng.fork('faults'), { kinds, pods, rollBacks });
   let healedMs = 0;
@@ -126,11 +126,11 @@ export function prepareVolume(options: VolumeOptions): PreparedVolume {
     sim.record.copies.every(({ state }) => state === 'whole') && pods.current() !== undefined;
   const demand = (what: string, holds: () => boolean): Promise<void> =>
     sim.demand(() => `without faults ${what}: ${JSON.stringify(sim.record)}`, HEAL_MS, holds);
-  const start: PreparedVolume['start'] = (script) => {
+  const start: PreparedVolumeRun['start'] = (script) => {
     cluster.start();
     pods.start();
     faults.start(script);
-    if (ROLL_BACKS.some((kind) => kinds.includes(kind))) rollBacks.start();
+    if (VOLUME_ROLLBACK_KINDS.some((kind) => kinds.includes(kind))) rollBacks.start();
     if (options.cuts !== false) cuts.start();
   };
   const heal = async (): Promise<void> => {
@@ -173,7 +173,7 @@ export function prepareVolume(options: VolumeOptions): PreparedVolume {
     mustBeEqual = false;
     await checkVerification(sim, prng.fork('verification'), demand);
   };
-  const result = (): VolumeResult => ({
+  const result = (): VolumeRunResult => ({
     healedMs,
     violations: sim.violations,
     cuts: cuts.made,
@@ -256,11 +256,11 @@ class Cluster {
 function volumeFaults(
   sim: SimVolume,
   prng: Prng,
-  { kinds, pods, rollBacks }: { kinds: readonly VolumeFault[]; pods: Pods; rollBacks: RollBacks },
-): Pick<PreparedVolume, 'faults' | 'isPossible'> {
+  { kinds, pods, rollBacks }: { kinds: readonly VolumeFault[]; pods: SimVolumePods; rollBacks: VolumeRollbackFaults },
+): Pick<PreparedVolumeRun, 'faults' | 'isPossible'> {
   /** The time until the next fault, if it has already been drawn. */
   let drawnMs: number | undefined;
-  const faults = new Faults<FaultRecord<VolumeFault>>(sim.world, {
+  const faults = new FaultScheduler<FaultRecord<VolumeFault>>(sim.world, {
     waitMs() {
       const waitMs = drawnMs ?? prng.below(2 * FAULT_EVERY_MS);
       drawnMs = undefined;

@@ -4,12 +4,12 @@
  * the kubelet and attacher do.
  */
 import type { Answer, Writer } from '#src/volumes/replication/writer.ts';
-import { Rounds } from '../engine.ts';
+import { RecurringAction } from '../engine.ts';
 import type { Prng } from '../random.ts';
-import { CELL_BYTES, type CellData, dataOf } from './disk.ts';
-import type { Histories } from './histories.ts';
+import { type CellData, cellDataOf, SIM_VOLUME_CELL_BYTES } from './disk.ts';
+import type { VolumeHistoryChecker } from './histories.ts';
 import type { OperatedVolume } from './operated.ts';
-import type { SimNode } from './world.ts';
+import type { SimVolumeNode } from './world.ts';
 
 const STEP_MS = 300;
 /** A writer that does not serve for this long is replaced. */
@@ -25,20 +25,20 @@ interface Pod {
   next?: ((answer: Answer) => void) | undefined;
 }
 
-export class Workload {
+export class OperatedVolumeWorkload {
   flushes = 0;
   /** While this is above 0, no Pod wants the volume. */
   idle = 0;
   readonly #sim: OperatedVolume;
   readonly #prng: Prng;
-  readonly #histories: Histories;
+  readonly #histories: VolumeHistoryChecker;
   readonly #pods = new WeakMap<Writer, Pod>();
   readonly #drained: string[] = [];
   #isSnapshotWanted = false;
   #servedMs = 0;
   #next = 1;
 
-  constructor(sim: OperatedVolume, prng: Prng, histories: Histories) {
+  constructor(sim: OperatedVolume, prng: Prng, histories: VolumeHistoryChecker) {
     this.#sim = sim;
     this.#prng = prng;
     this.#histories = histories;
@@ -48,7 +48,7 @@ export class Workload {
       pod.next = undefined;
       if (answer.error === undefined) next?.(answer);
     };
-    new Rounds(
+    new RecurringAction(
       sim.world,
       () => prng.below(2 * STEP_MS),
       () => this.#step(),
@@ -97,7 +97,7 @@ export class Workload {
     else if (before !== undefined) sim.put(released);
   }
 
-  #use(node: SimNode): void {
+  #use(node: SimVolumeNode): void {
     const sim = this.#sim;
     const writer = node.process!.writer!;
     const isCurrent = writer.generation === sim.record.generation && sim.record.cluster === sim.cluster;
@@ -105,27 +105,29 @@ export class Workload {
     const pod = this.#pods.get(writer);
     if (pod === undefined || pod.next !== undefined) return;
     sim.isUsed = true;
-    if (pod.cells.length * CELL_BYTES < pod.bytes) this.#read(node, pod);
+    if (pod.cells.length * SIM_VOLUME_CELL_BYTES < pod.bytes) this.#read(node, pod);
     else if (this.#isSnapshotWanted) this.#cut(node, pod);
     else if (sim.record.formatted === true) this.#write(node, pod);
   }
 
-  #ask(node: SimNode, pod: Pod, next: Pod['next'], ask: (writer: Writer, nowMs: number) => void): void {
+  #ask(node: SimVolumeNode, pod: Pod, next: Pod['next'], ask: (writer: Writer, nowMs: number) => void): void {
     pod.next = next;
     this.#sim.act(node, node.process!, ask);
   }
 
-  #read(node: SimNode, pod: Pod): void {
+  #read(node: SimVolumeNode, pod: Pod): void {
     const { generation } = node.process!.writer!;
     const next = ({ data }: Answer): void => {
       pod.cells.push(...(data as CellData).cells);
-      if (pod.cells.length * CELL_BYTES === pod.bytes) this.#histories.read(pod.cells, generation);
+      if (pod.cells.length * SIM_VOLUME_CELL_BYTES === pod.bytes) this.#histories.read(pod.cells, generation);
     };
-    const at = pod.cells.length * CELL_BYTES;
-    this.#ask(node, pod, next, (writer, nowMs) => writer.read(this.#next++, at, CELLS_AT_ONCE * CELL_BYTES, nowMs));
+    const at = pod.cells.length * SIM_VOLUME_CELL_BYTES;
+    this.#ask(node, pod, next, (writer, nowMs) =>
+      writer.read(this.#next++, at, CELLS_AT_ONCE * SIM_VOLUME_CELL_BYTES, nowMs),
+    );
   }
 
-  #write(node: SimNode, pod: Pod): void {
+  #write(node: SimVolumeNode, pod: Pod): void {
     const { generation } = node.process!.writer!;
     const cell = this.#prng.below(pod.cells.length);
     const value = this.#next++;
@@ -136,10 +138,12 @@ export class Workload {
       this.#histories.flushed(value, generation);
     };
     const flush = (): void => this.#ask(node, pod, flushed, (writer, nowMs) => writer.flush(this.#next++, nowMs));
-    this.#ask(node, pod, flush, (writer, nowMs) => writer.write(value, cell * CELL_BYTES, dataOf([value]), nowMs));
+    this.#ask(node, pod, flush, (writer, nowMs) =>
+      writer.write(value, cell * SIM_VOLUME_CELL_BYTES, cellDataOf([value]), nowMs),
+    );
   }
 
-  #cut(node: SimNode, pod: Pod): void {
+  #cut(node: SimVolumeNode, pod: Pod): void {
     const sim = this.#sim;
     const id = `snapshot-${this.#next}`;
     const { generation } = node.process!.writer!;

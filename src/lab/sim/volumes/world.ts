@@ -7,10 +7,10 @@ import { Copy } from '#src/volumes/replication/copy.ts';
 import { type FromCopy, REGION_BYTES, SILENT_MS, TICK_MS, type ToCopy } from '#src/volumes/replication/messages.ts';
 import type { Safeguards } from '#src/volumes/replication/safeguards.ts';
 import { type Answer, Writer, type WriterRecord } from '#src/volumes/replication/writer.ts';
-import { createWorld, type NodeClock, type World } from '../clock.ts';
-import { Stage } from '../engine.ts';
+import { createSimWorld, type NodeClock, type SimWorld } from '../clock.ts';
+import { SimRunner } from '../engine.ts';
 import type { Prng } from '../random.ts';
-import { CELL_BYTES, VolumeDisk } from './disk.ts';
+import { SIM_VOLUME_CELL_BYTES, SimCopyDisk } from './disk.ts';
 
 /** How long a link without traffic takes to close. `LINK_OPENS_MS` is how long a node takes to open the next. */
 const LINK_ENDS_MS = 4000;
@@ -18,7 +18,7 @@ const LINK_OPENS_MS = 300;
 /** How long messages that were in flight when a link closed may wait in the receiver's buffers. */
 const LATE_MS = 8000;
 
-export interface Process {
+export interface SimCopyProcess {
   clock: NodeClock;
   copy: Copy;
   writer: Writer | undefined;
@@ -26,10 +26,10 @@ export interface Process {
   hasFailedSync?: boolean;
 }
 
-export interface SimNode {
+export interface SimVolumeNode {
   name: string;
-  disk: VolumeDisk;
-  process: Process | undefined;
+  disk: SimCopyDisk;
+  process: SimCopyProcess | undefined;
   /** False while the node cannot reach the cluster: its requests are delayed and its information is stale. */
   hasCluster: boolean;
   /** The newest record that the node has received. */
@@ -39,17 +39,17 @@ export interface SimNode {
 }
 
 interface Link {
-  from: Process;
-  to: Process;
+  from: SimCopyProcess;
+  to: SimCopyProcess;
   names: [writer: string, copy: string];
   /** The messages in flight: [to the copy, to the writer]. */
   queues: [(() => void)[], (() => void)[]];
   isOpen: boolean;
 }
 
-export class SimVolume extends Stage {
-  readonly world: World = createWorld(0);
-  readonly nodes = new Map<string, SimNode>();
+export class SimVolume extends SimRunner {
+  readonly world: SimWorld = createSimWorld(0);
+  readonly nodes = new Map<string, SimVolumeNode>();
   readonly #links = new Set<Link>();
   /** Directions that are cut, as `from>to`. */
   readonly cuts = new Set<string>();
@@ -59,7 +59,7 @@ export class SimVolume extends Stage {
   /** True once a Pod has used the volume. The next record change stores this. */
   isUsed = false;
   log: (line: string) => void = () => undefined;
-  answered: (node: SimNode, writer: Writer, answer: Answer) => void = () => undefined;
+  answered: (node: SimVolumeNode, writer: Writer, answer: Answer) => void = () => undefined;
   /** Called when the data of a write is no longer needed. */
   freed: (writer: Writer, request: number) => void = () => undefined;
   closed: (writer: Writer) => void = () => undefined;
@@ -95,8 +95,8 @@ export class SimVolume extends Stage {
 
   // ── nodes ───────────────────────────────────────────────────────────────────────────────────
 
-  protected newDisk(name: string): VolumeDisk {
-    return new VolumeDisk(this.#regions, this.#prng.fork(name), this.#safeguards);
+  protected newDisk(name: string): SimCopyDisk {
+    return new SimCopyDisk(this.#regions, this.#prng.fork(name), this.#safeguards);
   }
 
   /** Returns false if the node denies a writer of this generation access to its copy. */
@@ -175,7 +175,7 @@ export class SimVolume extends Stage {
   }
 
   /** Passes an input to this process's writer and carries out the resulting work. */
-  act(node: SimNode, process: Process, input: (writer: Writer, nowMs: number) => void): void {
+  act(node: SimVolumeNode, process: SimCopyProcess, input: (writer: Writer, nowMs: number) => void): void {
     const { writer, clock } = process;
     if (writer === undefined) return;
     input(writer, clock.monotonicMs());
@@ -192,7 +192,7 @@ export class SimVolume extends Stage {
     });
   }
 
-  #tick(node: SimNode, process: Process, writer: Writer): void {
+  #tick(node: SimVolumeNode, process: SimCopyProcess, writer: Writer): void {
     if (process.writer !== writer || writer.state === 'ended') return;
     this.act(node, process, (one, nowMs) => one.tick(nowMs));
     process.clock.after(TICK_MS, () => this.#tick(node, process, writer));
@@ -203,7 +203,7 @@ export class SimVolume extends Stage {
     const { disk, process } = this.nodes.get(name)!;
     const link = [...this.#links].find((one) => one.to === process && one.isOpen);
     if (process === undefined || link === undefined) return;
-    for (const cell of disk.damaged) process.copy.damaged(Math.floor((cell * CELL_BYTES) / REGION_BYTES));
+    for (const cell of disk.damaged) process.copy.damaged(Math.floor((cell * SIM_VOLUME_CELL_BYTES) / REGION_BYTES));
     this.#serve(link);
   }
 
@@ -236,7 +236,7 @@ export class SimVolume extends Stage {
     }
   }
 
-  #withCluster(node: SimNode, fire: () => void): void {
+  #withCluster(node: SimVolumeNode, fire: () => void): void {
     this.world.after(2 + this.#prng.below(30), () => {
       if (!node.hasCluster) this.#withCluster(node, fire);
       else if (node.process === undefined) fire();
@@ -248,7 +248,7 @@ export class SimVolume extends Stage {
 
   #isCut = (from: string, to: string): boolean => from !== to && this.cuts.has(`${from}>${to}`);
 
-  #open(from: Process, writer: string, copy: string): void {
+  #open(from: SimCopyProcess, writer: string, copy: string): void {
     const opened = from.writer;
     const to = this.nodes.get(copy)!.process;
     if (opened === undefined || opened.state === 'ended' || from.clock.revoked) return;
@@ -261,7 +261,7 @@ export class SimVolume extends Stage {
     from.clock.run(() => this.act(this.nodes.get(writer)!, from, (one, nowMs) => one.linked(copy, nowMs)));
   }
 
-  #send(from: Process, copy: string, message: ToCopy): void {
+  #send(from: SimCopyProcess, copy: string, message: ToCopy): void {
     const link = [...this.#links].find((one) => one.from === from && one.names[1] === copy && one.isOpen);
     if (link === undefined) return;
     const { to, names } = link;
@@ -317,7 +317,7 @@ export class SimVolume extends Stage {
       this.report({ kind: 'lost', message: `${names[1]} answers as if its sync had not failed` });
   }
 
-  #reply(copy: Process, writer: string, message: FromCopy): void {
+  #reply(copy: SimCopyProcess, writer: string, message: FromCopy): void {
     const link = [...this.#links].find((one) => one.to === copy && one.names[0] === writer && one.isOpen);
     if (link === undefined) return;
     const { from, names } = link;

@@ -19,10 +19,10 @@ import { join } from 'node:path';
 import test, { type ExecutionContext } from 'ava';
 import type { ErrnoError, SharedVolumeFileSystem } from '#src/base/ports/home-file-system.ts';
 import { loadFfi } from '#src/drivers/system/ffi.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { Ext4Volume } from '#src/lab/sim/volumes/shared/ext4.ts';
-import { ERRNO, SystemCalls } from '#src/lab/sim/volumes/shared/system-calls.ts';
+import { SIM_ERRNO, SimSystemCalls } from '#src/lab/sim/volumes/shared/system-calls.ts';
 import { missingHere } from '#src/volumes/process/device.ts';
 import { openHomeFileSystem } from '#src/volumes/shared/linux/libc.ts';
 import { needs } from '#test/support/needs.ts';
@@ -112,23 +112,23 @@ export function realHomeRig(t: ExecutionContext): HomeRig {
 }
 
 export function simulatedHomeRig(): HomeRig {
-  const world = createWorld();
+  const world = createSimWorld();
   const volume = new Ext4Volume(() => world.nowMs(), createPrng(1));
   const mount = volume.mount();
   return {
-    fs: new SystemCalls(mount, world),
+    fs: new SimSystemCalls(mount, world),
     done: (sync) => settle(world, sync),
     fill: () => (volume.capacityBytes = mount.usedBytes),
     turnReadOnly: () => (mount.hasFailed = true),
     fail: () => (volume.errorChance = 1),
-    crash: () => new SystemCalls(volume.mount(), world),
+    crash: () => new SimSystemCalls(volume.mount(), world),
   };
 }
 
 export const named = (name: string): Buffer => Buffer.from(`${name}\0`);
 export const pathOf = (descriptor: number): Buffer => named(`/proc/self/fd/${descriptor}`);
 export const codeOf = (error: unknown): string | undefined =>
-  Object.entries(ERRNO).find(([, errno]) => errno === (error as ErrnoError).errno)?.[0];
+  Object.entries(SIM_ERRNO).find(([, errno]) => errno === (error as ErrnoError).errno)?.[0];
 export const OPEN = { READ: 0, WRITE: 2, PATH: 0o10000000 } as const;
 export const EMPTY_PATH = 0x1000;
 const NO_FOLLOW = 0x100;

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DISK_FAILURES, type Disk, type DiskFile } from '#src/base/ports/disk.ts';
 import { createDisk, type DataDirectory } from '#src/drivers/disk/disk.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createSimDisk, type DiskFaults, type SimDisk } from '#src/lab/sim/disk.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
 import { settle } from '#test/support/virtual.ts';
@@ -41,7 +41,7 @@ const special = (kind: 'pipe' | 'full', act: (file: DiskFile) => Promise<unknown
 const simulated =
   (act: (disk: SimDisk) => Promise<unknown>, faults: Partial<DiskFaults> = {}): Provoke =>
   () => {
-    const world = createWorld();
+    const world = createSimWorld();
     const disk = createSimDisk({ clock: world.clock(), prng: createPrng(7) });
     const prepare = async (): Promise<void> => {
       await disk.open('a', { create: true });

@@ -12,7 +12,7 @@ import { createCrypto } from '#src/drivers/crypto/crypto.ts';
 import { createSocketDatagrams } from '#src/drivers/datagrams/datagrams.ts';
 import { createHttp } from '#src/drivers/http/http.ts';
 import { createTransport } from '#src/drivers/transport.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import type { BindError } from '#src/lab/sim/connection.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createSimDatagramNet, createSimDatagrams } from '#src/lab/sim/datagrams.ts';
@@ -46,7 +46,7 @@ export const realMachine = (): Machine => ({
 });
 
 export function simulatedMachine(bindError?: BindError): Machine & { network: SimNetwork } {
-  const world = createWorld();
+  const world = createSimWorld();
   const prng = createPrng(7);
   const clock = world.clock();
   const network = createSimNetwork({ world, prng });

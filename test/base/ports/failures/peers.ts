@@ -10,10 +10,10 @@ import { STREAM_WINDOW_BYTES } from '#src/consensus/wire/byte-stream.ts';
 import { PEER_REQUESTS_MAX } from '#src/consensus/wire/peer-link.ts';
 import { createWire, type Wire } from '#src/consensus/wire/wire.ts';
 import { createRandom } from '#src/drivers/random.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
-import { calmQuality, PlainNetwork } from '#src/lab/sim/consensus/network.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
+import { calmPeerNetworkQuality, SimPeerNetwork } from '#src/lab/sim/consensus/network.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
-import { createTrace } from '#src/lab/sim/state-checks.ts';
+import { createEventTraceHash } from '#src/lab/sim/state-checks.ts';
 import { memoryLog } from '#test/support/memory-log.ts';
 import { settle } from '#test/support/virtual.ts';
 import type { PortFailures, Provoke } from '../contracts/failures.ts';
@@ -65,9 +65,9 @@ const real: On = (act) => async (t: ExecutionContext) => {
 };
 
 const simulated: On = (act) => () => {
-  const world = createWorld();
-  const network = new PlainNetwork({ world, prng: createPrng(7), trace: createTrace() });
-  network.quality = { ...calmQuality, breakChance: 0 };
+  const world = createSimWorld();
+  const network = new SimPeerNetwork({ world, prng: createPrng(7), trace: createEventTraceHash() });
+  network.quality = { ...calmPeerNetworkQuality, breakChance: 0 };
   const b = network.enter('b', world.clock());
   const a = network.enter('a', world.clock());
   const flood: Pair['flood'] = (call) => {
@@ -149,9 +149,9 @@ export const peerFailures: PortFailures<(typeof PEER_FAILURES)[number]> = {
   simulated: {
     ...onAny(simulated),
     'openStream WIRE_LOST'() {
-      const world = createWorld();
-      const network = new PlainNetwork({ world, prng: createPrng(7), trace: createTrace() });
-      network.quality = { ...calmQuality, breakChance: 1 };
+      const world = createSimWorld();
+      const network = new SimPeerNetwork({ world, prng: createPrng(7), trace: createEventTraceHash() });
+      network.quality = { ...calmPeerNetworkQuality, breakChance: 1 };
       network.enter('b', world.clock());
       return network.enter('a', world.clock()).openStream('b', 'method', null);
     },

@@ -1,9 +1,9 @@
 /** Provokes the failures of the ports Runtime, Volumes and Prober. */
 import { RUNTIME_FAILURES, type Runtime } from '#src/base/ports/runtime.ts';
 import { createProber } from '#src/drivers/probes/probes.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createSimProber } from '#src/lab/sim/prober.ts';
-import { createSimRuntimeHost, type SimProgram, type SimRuntimeHost } from '#src/lab/sim/runtime-host.ts';
+import { createSimRuntimeHost, type SimContainerProgram, type SimRuntimeHost } from '#src/lab/sim/runtime-host.ts';
 import { createSimRuntime } from '#src/lab/sim/runtime.ts';
 import { createSimVolumes } from '#src/lab/sim/volumes.ts';
 import { settle } from '#test/support/virtual.ts';
@@ -55,11 +55,11 @@ function portsOf(host: SimRuntimeHost) {
 const simulated =
   (act: (ports: ReturnType<typeof portsOf>) => Promise<unknown>, state: Partial<SimRuntimeHost> = {}): Provoke =>
   () => {
-    const host = { ...createSimRuntimeHost(createWorld()), ...state };
+    const host = { ...createSimRuntimeHost(createSimWorld()), ...state };
     return settle(host.world, act(portsOf(host)));
   };
 
-const withImage = (program: SimProgram, act: (runtime: Runtime) => Promise<unknown>): Provoke =>
+const withImage = (program: SimContainerProgram, act: (runtime: Runtime) => Promise<unknown>): Provoke =>
   simulated(({ runtime }) => act(runtime), { programs: new Map([[IMAGE, program]]) });
 
 export const runtimeFailures: PortFailures<(typeof RUNTIME_FAILURES)[number]> = {

@@ -15,7 +15,7 @@ import {
   withMeta,
   type PodFields,
 } from '../make.ts';
-import { imageOf } from '../nodes.ts';
+import { firstContainerImage } from '../nodes.ts';
 import type { Steps, Stories } from '../steps.ts';
 
 const WEB = 'Deployment/web';
@@ -111,7 +111,7 @@ export const deployments: Stories = {
       await s.settle();
       await s.setImage(WEB, 'app:2');
       await s.look('second revision');
-      s.tellNodes({ rule: (one) => (imageOf(one) === 'app:1' ? 'nopull' : undefined) });
+      s.tellNodes({ rule: (one) => (firstContainerImage(one) === 'app:1' ? 'nopull' : undefined) });
       await s.setImage(WEB, 'app:1');
       await stalls(s);
       await s.look('the old image is gone');

@@ -14,7 +14,7 @@ import {
   withMeta,
   type WorkloadFields,
 } from '../make.ts';
-import { isTrue } from '../nodes.ts';
+import { hasTrueCondition } from '../nodes.ts';
 import type { Steps, Stories } from '../steps.ts';
 
 const WORK = 'Job/work';
@@ -22,7 +22,7 @@ const TICK = 'CronJob/tick';
 const indexed = (completions: number, spec?: WorkloadFields) =>
   job('work', { completionMode: 'Indexed', completions, parallelism: completions, ...spec });
 const ends = (s: Steps, seconds?: number) =>
-  s.until(WORK, (one) => isTrue(one, 'Complete') || isTrue(one, 'Failed'), seconds);
+  s.until(WORK, (one) => hasTrueCondition(one, 'Complete') || hasTrueCondition(one, 'Failed'), seconds);
 const onExit = (action: string, ...values: number[]) => ({ action, onExitCodes: { operator: 'In', values } });
 const ON_DISRUPTION = { action: 'Ignore', onPodConditions: [{ type: 'DisruptionTarget' }] };
 const lastRanAgo = (s: Steps, days: number) =>

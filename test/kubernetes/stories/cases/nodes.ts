@@ -1,7 +1,7 @@
 /** Scenarios for node failures and taints. */
 import type { Seen } from '../cluster.ts';
 import { daemonSet, deployment, HOST, job, nodesWith, on, pod, pods, service, statefulSet, taint } from '../make.ts';
-import { isTrue } from '../nodes.ts';
+import { hasTrueCondition } from '../nodes.ts';
 import type { Stories } from '../steps.ts';
 
 const THREE = { a: {}, b: {}, c: {} };
@@ -41,7 +41,7 @@ export const nodes: Stories = {
       await s.patch('Node/~a', {
         spec: { taints: [taint('node.kubernetes.io/out-of-service', 'NoExecute', 'nodeshutdown')] },
       });
-      await s.until(pods(on('b')), (one) => isTrue(one, 'Ready'), 45);
+      await s.until(pods(on('b')), (one) => hasTrueCondition(one, 'Ready'), 45);
       await s.look('moved');
     },
   },

@@ -2,17 +2,17 @@
  * Tests of the search engine on a world that models a combination lock, which only one long sequence of digits opens.
  */
 import test from 'ava';
-import { Coverage } from '#src/lab/sim/search/coverage.ts';
-import { visitAll } from '#src/lab/sim/search/exhaustive.ts';
-import { shrunk, storyOf } from '#src/lab/sim/search/finding.ts';
-import { search } from '#src/lab/sim/search/search.ts';
-import type { Branching, World } from '#src/lab/sim/search/world.ts';
+import { SearchCoverage } from '#src/lab/sim/search/coverage.ts';
+import { searchExhaustively } from '#src/lab/sim/search/exhaustive.ts';
+import { describeSearchCase, shrinkSearchFinding } from '#src/lab/sim/search/finding.ts';
+import { searchWorldsGuided } from '#src/lab/sim/search/search.ts';
+import type { CopyableSearchState, SearchWorld } from '#src/lab/sim/search/world.ts';
 
 const CODE = [3, 1, 4, 1, 5, 9, 2, 6, 5, 3];
 const OPENED = { rule: 'Closed', message: 'the lock is open' };
 const advanced = (right: number, digit: number): number => (digit === CODE[right] ? right + 1 : 0);
 
-function lock({ showsProgress }: { showsProgress: boolean }): World<null, number> {
+function lock({ showsProgress }: { showsProgress: boolean }): SearchWorld<null, number> {
   return {
     name: 'lock',
     marks: ['half open', 'jammed'],
@@ -41,26 +41,26 @@ function lock({ showsProgress }: { showsProgress: boolean }): World<null, number
 const once = { seed: 1, seconds: Infinity, usedSeconds: (): number => 0, setups: 1 };
 
 test('the guided search finds a state that unguided search misses, and the finding is shrunk and printed step by step', async (t) => {
-  t.is((await search([lock({ showsProgress: false })], once)).finding, undefined);
+  t.is((await searchWorldsGuided([lock({ showsProgress: false })], once)).finding, undefined);
   const world = lock({ showsProgress: true });
-  const { finding, searched } = await search([world], once);
+  const { finding, searched } = await searchWorldsGuided([world], once);
   t.deepEqual(searched[0]?.coverage.marksMissed, ['jammed']);
   const padded = { world: 'lock', setup: null, steps: [7, 7, ...(finding!.steps as number[]), 7], broken: OPENED };
-  const smallest = (await shrunk(world, padded, () => false))!;
+  const smallest = (await shrinkSearchFinding(world, padded, () => false))!;
   t.deepEqual(smallest.steps, CODE);
-  const { lines } = await storyOf(world, smallest);
+  const { lines } = await describeSearchCase(world, smallest);
   t.deepEqual([lines[0], lines[1], lines.at(-1)], ['lock: ten digits', '   1. dial 3', '✘ Closed: the lock is open']);
 });
 
 test('the search ends when its processor time is used up', async (t) => {
   let seconds = 0;
   const options = { seed: 1, seconds: 50, usedSeconds: (): number => (seconds += 1) };
-  const { searched } = await search([lock({ showsProgress: false })], options);
+  const { searched } = await searchWorldsGuided([lock({ showsProgress: false })], options);
   t.is(searched[0]?.coverage.setups, 1);
 });
 
 test('the exhaustive search visits each state once, and reports when it has not visited all states', (t) => {
-  const state = (right: number, bound: number): Branching<number> => ({
+  const state = (right: number, bound: number): CopyableSearchState<number> => ({
     broken: right === CODE.length ? OPENED : undefined,
     key: `${right}`,
     options: 0n,
@@ -70,14 +70,14 @@ test('the exhaustive search visits each state once, and reports when it has not 
       return next === right || next > bound ? undefined : state(next, bound);
     },
   });
-  const coverage = new Coverage([]);
-  t.deepEqual(visitAll(state(0, 7), { coverage, isOver: () => false }), { isComplete: true });
+  const coverage = new SearchCoverage([]);
+  t.deepEqual(searchExhaustively(state(0, 7), { coverage, isOver: () => false }), { isComplete: true });
   t.is(coverage.states, 8);
-  t.deepEqual(visitAll(state(0, 10), { coverage, isOver: () => false }).found?.steps, CODE);
-  const endless = (count: number): Branching<number> => ({
+  t.deepEqual(searchExhaustively(state(0, 10), { coverage, isOver: () => false }).found?.steps, CODE);
+  const endless = (count: number): CopyableSearchState<number> => ({
     ...state(0, 0),
     key: `${count}`,
     after: () => endless(count + 1),
   });
-  t.deepEqual(visitAll(endless(0), { coverage, isOver: () => true }), { isComplete: false });
+  t.deepEqual(searchExhaustively(endless(0), { coverage, isOver: () => true }), { isComplete: false });
 });

@@ -6,11 +6,11 @@ import { readFileSync } from 'node:fs';
 import test from 'ava';
 import { usedCpuSeconds } from '#src/cli/sim/search.ts';
 import { loadWorld, SEARCH_WORLDS } from '#src/cli/sim/worlds.ts';
-import { FieldHistory } from '#src/lab/sim/search/federation/field-history.ts';
+import { FederatedFieldHistory } from '#src/lab/sim/search/federation/field-history.ts';
 import { FEDERATION_MUTATIONS } from '#src/lab/sim/search/federation/mistakes.ts';
-import { replay } from '#src/lab/sim/search/finding.ts';
-import { search } from '#src/lab/sim/search/search.ts';
-import type { Case } from '#src/lab/sim/search/world.ts';
+import { replaySearchCase } from '#src/lab/sim/search/finding.ts';
+import { searchWorldsGuided } from '#src/lab/sim/search/search.ts';
+import type { SearchCase } from '#src/lab/sim/search/world.ts';
 
 const options = { seed: 1, seconds: Infinity, usedSeconds: usedCpuSeconds };
 /**
@@ -19,7 +19,7 @@ const options = { seed: 1, seconds: Infinity, usedSeconds: usedCpuSeconds };
  */
 const cases = JSON.parse(readFileSync(new URL('federation-cases.json', import.meta.url), 'utf8')) as Record<
   string,
-  Case
+  SearchCase
 >;
 const plain = await SEARCH_WORLDS['federation']!.load({});
 
@@ -29,7 +29,7 @@ for (const [name, stepsPerSetup] of [
 ] as const) {
   test.serial(`a short search of the world ${name} breaks no guarantee`, async (t) => {
     const world = { ...(name === 'federation' ? plain : await loadWorld(name, {})), stepsPerSetup };
-    const { finding, searched } = await search([world], { ...options, setups: 2 });
+    const { finding, searched } = await searchWorldsGuided([world], { ...options, setups: 2 });
     t.is(finding?.broken, undefined);
     t.true(searched[0]!.coverage.marksReached.length >= 3, 'it gets somewhere');
   });
@@ -37,27 +37,27 @@ for (const [name, stepsPerSetup] of [
 
 test.serial('the search finds a planted bug in the volume protocol, and its steps replay', async (t) => {
   const world = await SEARCH_WORLDS['volume']!.load({ mutation: 'flush-without-sync' });
-  const { finding } = await search([world], { ...options, setups: 5 });
-  t.is((await replay(world, finding!)).broken?.rule, finding!.broken.rule);
-  t.is((await replay(await SEARCH_WORLDS['volume']!.load({}), finding!)).broken, undefined);
+  const { finding } = await searchWorldsGuided([world], { ...options, setups: 5 });
+  t.is((await replaySearchCase(world, finding!)).broken?.rule, finding!.broken.rule);
+  t.is((await replaySearchCase(await SEARCH_WORLDS['volume']!.load({}), finding!)).broken, undefined);
 });
 
 for (const mutation of FEDERATION_MUTATIONS) {
   test.serial(`the saved federation case loses or reverts a change with the planted bug ${mutation}`, async (t) => {
-    const { broken } = await replay(await SEARCH_WORLDS['federation']!.load({ mutation }), cases[mutation]!);
+    const { broken } = await replaySearchCase(await SEARCH_WORLDS['federation']!.load({ mutation }), cases[mutation]!);
     t.regex(broken?.rule ?? '', /^no change is (lost|taken back)$/);
   });
 }
 
 for (const [name, saved] of Object.entries(cases)) {
   test.serial(`the saved federation case ${name} passes without a planted bug`, async (t) => {
-    const { broken, steps } = await replay(plain, saved);
+    const { broken, steps } = await replaySearchCase(plain, saved);
     t.deepEqual([broken, steps.length], [undefined, saved.steps.length]);
   });
 }
 
 test('in FieldHistory, a write supersedes only the values that its cluster has certainly seen', (t) => {
-  const history = new FieldHistory('0');
+  const history = new FederatedFieldHistory('0');
   const winners = (): string[] => history.winners.map(({ value }) => value);
   history.written('a', '1');
   history.written('b', '2');
@@ -73,7 +73,7 @@ test('in FieldHistory, a write supersedes only the values that its cluster has c
 
 test('FieldHistory allows a superseded replica count only as an intermediate step towards a larger count', (t) => {
   const shows = (written: string[], shown: string[]): boolean => {
-    const history = new FieldHistory('2', { isPlaced: true });
+    const history = new FederatedFieldHistory('2', { isPlaced: true });
     for (const value of written) history.written('a', value);
     return shown.every((value) => history.shown('b', value));
   };

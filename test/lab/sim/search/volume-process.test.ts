@@ -4,11 +4,15 @@
 import test from 'ava';
 import { createSimHost } from '#src/cli/sim/event-loop.ts';
 import { createPrng } from '#src/lab/sim/random.ts';
-import { replay } from '#src/lab/sim/search/finding.ts';
-import { processWorld } from '#src/lab/sim/volumes/process/run.ts';
-import { STORIES, type ProcessSetup, type ProcessStep } from '#src/lab/sim/volumes/process/setup.ts';
+import { replaySearchCase } from '#src/lab/sim/search/finding.ts';
+import { createVolumeProcessWorld } from '#src/lab/sim/volumes/process/run.ts';
+import {
+  VOLUME_SCENARIO_NAMES,
+  type VolumeProcessSetup,
+  type VolumeProcessStep,
+} from '#src/lab/sim/volumes/process/setup.ts';
 
-const SETUP: ProcessSetup = {
+const SETUP: VolumeProcessSetup = {
   kind: 'process',
   seed: 1,
   nodes: 3,
@@ -21,9 +25,12 @@ const SETUP: ProcessSetup = {
   actions: [],
 };
 
-for (const story of STORIES)
+for (const story of VOLUME_SCENARIO_NAMES)
   test.serial(`the volume process scenario ${story} breaks no guarantee`, async (t) => {
-    const { broken } = await replay(processWorld(createSimHost), { setup: SETUP, steps: [{ do: 'story', story }] });
+    const { broken } = await replaySearchCase(createVolumeProcessWorld(createSimHost), {
+      setup: SETUP,
+      steps: [{ do: 'story', story }],
+    });
     t.is(broken, undefined);
   });
 
@@ -32,17 +39,17 @@ test.serial(
   async (t) => {
     const found: string[] = [];
     const replayed: string[] = [];
-    const world = processWorld(createSimHost, (line) => found.push(line));
+    const world = createVolumeProcessWorld(createSimHost, (line) => found.push(line));
     const prng = createPrng(3);
     const setup = world.drawSetup(prng);
     const run = await world.begin(setup, () => undefined);
-    const steps: ProcessStep[] = [];
+    const steps: VolumeProcessStep[] = [];
     for (const step of run.walk(prng)) if (await run.take(step)) steps.push(step);
     run.close?.();
     t.is(run.broken, undefined);
     t.true(found.some((line) => line.includes('fault: ')));
-    await replay(
-      processWorld(createSimHost, (line) => replayed.push(line)),
+    await replaySearchCase(
+      createVolumeProcessWorld(createSimHost, (line) => replayed.push(line)),
       { setup, steps },
     );
     const events = (lines: string[]): string[] => lines.filter((line) => !line.includes(' step: '));

@@ -7,7 +7,7 @@ import { decide, parseAuditPolicy, type AuditLevel } from '#src/server/apiserver
 import { requestInfoOf } from '#src/server/apiserver/request-info.ts';
 import { createSimDisk } from '#src/lab/sim/disk.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { parseTarget } from '#src/server/apiserver/request-path.ts';
 import { serverFixture, type ServerFixture } from '#test/support/server-fixture.ts';
 import { runFor, settle } from '#test/support/virtual.ts';
@@ -209,7 +209,7 @@ test('a watch is audited at RequestReceived, ResponseStarted and, when it ends, 
 });
 
 test('the audit log is rotated by size and age, and a full disk drops events instead of failing requests', async (t) => {
-  const world = createWorld();
+  const world = createSimWorld();
   const clock = world.clock();
   const disk = createSimDisk({ clock, prng: createPrng(1) });
   const log = createAuditLog({ disk, clock, log: createSimLog(clock), settings: { maxSizeMb: 1, maxBackups: 2 } });
@@ -234,7 +234,7 @@ test('the audit log is rotated by size and age, and a full disk drops events ins
 });
 
 test('rotated audit logs are not deleted when the clock jumps ahead by more than their maximum age', async (t) => {
-  const world = createWorld();
+  const world = createSimWorld();
   const clock = world.clock();
   const disk = createSimDisk({ clock, prng: createPrng(1) });
   const log = createAuditLog({ disk, clock, log: createSimLog(clock), settings: { maxSizeMb: 1, maxAgeDays: 1 } });

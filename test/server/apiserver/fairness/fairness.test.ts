@@ -21,7 +21,7 @@ import { splitAroundRevision } from '#src/server/registry/bytes.ts';
 import { objectKey } from '#src/server/registry/keys.ts';
 import { serverFixture } from '#test/support/server-fixture.ts';
 import type { Identity } from '#src/client/client.ts';
-import { createWorld, type NodeClock, type World } from '#src/lab/sim/clock.ts';
+import { createSimWorld, type NodeClock, type SimWorld } from '#src/lab/sim/clock.ts';
 import { createMetrics, type Metrics } from '#src/base/metrics.ts';
 import { runFor } from '#test/support/virtual.ts';
 
@@ -35,14 +35,14 @@ function person(user: string, ...groups: string[]): Identity {
 }
 
 interface Lab {
-  world: World;
+  world: SimWorld;
   clock: NodeClock;
   metrics: Metrics;
   fairness: Fairness;
 }
 
 function lab(seats: number): Lab {
-  const world = createWorld();
+  const world = createSimWorld();
   const clock = world.clock();
   const metrics = createMetrics();
   return { world, clock, metrics, fairness: createFairness({ clock, metrics, seats }) };

@@ -3,7 +3,7 @@
  * other requests.
  */
 import test from 'ava';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { QUEUE_WAIT_MS_MAX } from '#src/server/apiserver/fairness/fairness.ts';
 import {
   LargeWrites,
@@ -18,7 +18,7 @@ const MIB = 1024 * 1024;
 const MAPS = '/api/v1/namespaces/default/configmaps';
 
 test('large writes are admitted round-robin between users when the byte budget is exhausted', async (t) => {
-  const world = createWorld();
+  const world = createSimWorld();
   const writes = new LargeWrites(world.clock());
   const holders = Array.from({ length: SERVED_BYTES_MAX / MIB }, (_, at) => writes.admit(`holder-${at}`, MIB));
   const started: string[] = [];
@@ -31,7 +31,7 @@ test('large writes are admitted round-robin between users when the byte budget i
 });
 
 test('a large write that waits too long or finds the queue full is rejected, and holds none of the byte budget', async (t) => {
-  const world = createWorld();
+  const world = createSimWorld();
   const writes = new LargeWrites(world.clock());
   const release = await writes.admit('a', SERVED_BYTES_PER_USER_MAX);
   const waiting = Promise.allSettled(

@@ -8,7 +8,7 @@ import { createSimLog } from '#src/lab/sim/log.ts';
 import { applyFirstObjects, firstNamespaces } from '#src/server/registry/first-objects.ts';
 import { createRegistry } from '#src/server/registry/registry.ts';
 import { createSealing, type Sealing, type SealingOptions } from '#src/server/registry/encryption/encryption.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { createSimCrypto } from '#src/lab/sim/crypto.ts';
 import { createPrng, createSimRandom } from '#src/lab/sim/random.ts';
 import { ADMIN } from '#test/support/api-fixture.ts';
@@ -28,7 +28,7 @@ export const secretOf = (name: string, text = MARKER): KubeObject =>
   }) as KubeObject;
 
 export function sealedFixture(options: Partial<SealingOptions> & { replica?: MemoryReplica } = {}) {
-  const world = createWorld();
+  const world = createSimWorld();
   const clock = world.clock();
   const lines: string[] = [];
   const log = createSimLog(clock, ({ message, fields }) => lines.push(`${message} ${JSON.stringify(fields)}`));

@@ -6,7 +6,7 @@ import { createSimLog } from '#src/lab/sim/log.ts';
 import { createIssuerKeys, FETCH_PAUSE_MS, KEYS_FRESH_MS } from '#src/server/registry/tokens/issuer-keys.ts';
 import { createOidcJudge } from '#src/server/registry/tokens/oidc.ts';
 import type { Judgement } from '#src/server/registry/tokens/tokens.ts';
-import { createWorld } from '#src/lab/sim/clock.ts';
+import { createSimWorld } from '#src/lab/sim/clock.ts';
 import { loopback, type Loopback } from '#test/support/loopback.ts';
 import { runFor } from '#test/support/virtual.ts';
 import type { OidcSettings } from '#src/server/registry/config.ts';
@@ -33,7 +33,7 @@ const ONE = rsaKey('one');
 const TWO = rsaKey('two');
 
 async function bench(t: ExecutionContext, more: Partial<OidcSettings> = {}) {
-  const world = createWorld();
+  const world = createSimWorld();
   const clock = world.clock();
   const published = { keys: [ONE.jwk], fetches: 0 };
   const issuer: Loopback = await loopback(t, ({ url }) => {

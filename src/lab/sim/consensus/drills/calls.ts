@@ -7,8 +7,8 @@ import { RAFT_CHANNEL } from '#src/consensus/replica/consensus/outgoing.ts';
 import * as limits from '#src/consensus/replica/settings.ts';
 import { PROPOSE_METHOD } from '#src/consensus/replica/writes/leader-batch.ts';
 import { encodeTransactions } from '#src/consensus/store/codec.ts';
-import { both, NetworkFaults } from '../network-faults.ts';
-import { deadlineMs, PROMPT_MS, type Operator } from './operator.ts';
+import { GroupNetworkFaults, linksInBothDirections } from '../network-faults.ts';
+import { drillDeadlineMs, DRILL_RESPONSE_MS_MAX, type DrillOperator } from './operator.ts';
 
 const SHORT_DEADLINE_MS = 300;
 /** How long after its deadline a response may still arrive. */
@@ -22,14 +22,14 @@ const LEASE_TTL_MS = 1000;
 const ELECTION_MS_MAX = 7000;
 
 /** Checks that many concurrent calls each get their own result, and that any member can read the writes. */
-export async function serves(operator: Operator): Promise<void> {
+export async function drillConcurrentCalls(operator: DrillOperator): Promise<void> {
   const { group, members } = operator;
   const writer = operator.pick(members);
   const reader = operator.pick(members);
   const revision = Math.max(...members.map((id) => operator.replica(id).store.revision)) + 1;
   const waiting = operator.begin(
     reader,
-    async ({ reads }) => (await reads.confirm({ type: 'atLeast', revision }, { deadlineMs })).revision,
+    async ({ reads }) => (await reads.confirm({ type: 'atLeast', revision }, { deadlineMs: drillDeadlineMs })).revision,
   );
   const calls = Array.from({ length: operator.pick([1, 5, 40]) }, (_, call) =>
     Array.from({ length: 1 + (call % 3) }, (__, at) => `drill/${call}/${at}`),
@@ -39,13 +39,13 @@ export async function serves(operator: Operator): Promise<void> {
       calls.map((keys) =>
         writes.propose(
           keys.map((key) => operator.put(key)),
-          { deadlineMs },
+          { deadlineMs: drillDeadlineMs },
         ),
       ),
     ),
   );
   const view = await operator.call(reader, 'a read', ({ reads }) =>
-    reads.confirm({ type: 'linearizable' }, { deadlineMs }),
+    reads.confirm({ type: 'linearizable' }, { deadlineMs: drillDeadlineMs }),
   );
   const told = answers.flat().map((result) => (result.ok ? result.revisions[0] : 0));
   const stored = calls.flat().map((key) => view.get(key)?.modRevision);
@@ -53,13 +53,13 @@ export async function serves(operator: Operator): Promise<void> {
     told.join() === stored.join(),
     `${writer} answered the revisions ${told.join()}, and ${reader} reads ${stored.join()}`,
   );
-  const reached = await group.settled('a read that waits for a revision', waiting, PROMPT_MS);
+  const reached = await group.settled('a read that waits for a revision', waiting, DRILL_RESPONSE_MS_MAX);
   operator.expect(reached >= revision, `a read that waits for revision ${revision} gets ${reached}`);
   for (const freshness of [{ type: 'any' }, { type: 'atLeast', revision: view.revision }] as const)
     await operator.call(
       reader,
       'a read of the local state',
-      ({ reads }) => reads.confirm(freshness, { deadlineMs }),
+      ({ reads }) => reads.confirm(freshness, { deadlineMs: drillDeadlineMs }),
       1,
     );
   const future = { type: 'atLeast', revision: view.revision + 1000 } as const;
@@ -70,11 +70,14 @@ export async function serves(operator: Operator): Promise<void> {
     SHORT_DEADLINE_MS + LATE_MS,
   );
   const ageMs = operator.replica(reader).reads.ageMs();
-  operator.expect(ageMs !== undefined && ageMs < 2 * PROMPT_MS, `${reader} calls its state ${ageMs} ms old`);
+  operator.expect(
+    ageMs !== undefined && ageMs < 2 * DRILL_RESPONSE_MS_MAX,
+    `${reader} calls its state ${ageMs} ms old`,
+  );
 }
 
 /** Checks that a lease that is not renewed expires soon after its TTL, and not before. */
-export async function expiresLease(operator: Operator): Promise<void> {
+export async function drillLeaseExpiry(operator: DrillOperator): Promise<void> {
   const { group } = operator;
   const { store } = operator.replica(operator.leader);
   if (store.commandVersion < 2) return;
@@ -84,22 +87,28 @@ export async function expiresLease(operator: Operator): Promise<void> {
   };
   const beganMs = group.world.nowMs();
   await operator.write(operator.pick(operator.members), grant);
-  await group.demand('a lease has not run out', LEASE_TTL_MS + 2 * PROMPT_MS, () => store.leases.size === 0);
+  await group.demand(
+    'a lease has not run out',
+    LEASE_TTL_MS + 2 * DRILL_RESPONSE_MS_MAX,
+    () => store.leases.size === 0,
+  );
   const lastedMs = group.world.nowMs() - beganMs;
   operator.expect(lastedMs >= 0.99 * LEASE_TTL_MS, `a lease of ${LEASE_TTL_MS} ms ends after ${lastedMs} ms`);
 }
 
 /** Checks that oversized or malformed input is rejected and that the member keeps working. */
-export async function refusesBadInput(operator: Operator): Promise<void> {
+export async function drillBadInput(operator: DrillOperator): Promise<void> {
   const { group, leader } = operator;
   const id = operator.pick(operator.members);
   const empty = Array.from({ length: limits.ITEM_TRANSACTIONS_MAX + 1 }, () => ({ conditions: [], operations: [] }));
   for (const transactions of [empty, [operator.put('drill/large', limits.PROPOSAL_BYTES_MAX)]])
-    await operator.refused(id, 'REPLICA_TOO_LARGE', ({ writes }) => writes.propose(transactions, { deadlineMs }));
+    await operator.refused(id, 'REPLICA_TOO_LARGE', ({ writes }) =>
+      writes.propose(transactions, { deadlineMs: drillDeadlineMs }),
+    );
   const peersOf = (node: string) => group.network.place(node).peers!;
   const proposal = operator.pick([null, { items: [1] }, { items: [new Uint8Array()] }, { items: [Uint8Array.of(9)] }]);
   await operator.refused(id, 'REPLICA_MESSAGE', () =>
-    peersOf(id).request(leader, PROPOSE_METHOD, proposal, { timeoutMs: deadlineMs }),
+    peersOf(id).request(leader, PROPOSE_METHOD, proposal, { timeoutMs: drillDeadlineMs }),
   );
   const message = operator.pick([null, 'vote', { type: 'toString' }, { type: 'timeoutNow', term: -1 }]);
   await operator.refused(id, 'REPLICA_MESSAGE', async () =>
@@ -109,11 +118,11 @@ export async function refusesBadInput(operator: Operator): Promise<void> {
 }
 
 /** Isolates a voter until it has no leader. Returns its id and a function that heals the cut. */
-async function cutOff(operator: Operator): Promise<{ id: string; heal: () => void }> {
+async function cutOff(operator: DrillOperator): Promise<{ id: string; heal: () => void }> {
   const { group } = operator;
   const id = operator.pick(operator.voters);
-  const heal = new NetworkFaults(group).cut(
-    both(
+  const heal = new GroupNetworkFaults(group).cut(
+    linksInBothDirections(
       [id],
       operator.members.filter((other) => other !== id),
     ),
@@ -127,32 +136,32 @@ async function cutOff(operator: Operator): Promise<{ id: string; heal: () => voi
  * Checks that a member without a quorum fails calls long before their deadline, serves stale reads, and does not
  * disrupt the group when it returns.
  */
-export async function isCutOff(operator: Operator): Promise<void> {
+export async function drillIsolatedMember(operator: DrillOperator): Promise<void> {
   if (operator.voters.length < 3) return;
   const { group } = operator;
   const { id, heal } = await cutOff(operator);
   const beganMs = group.world.nowMs();
   const lost = operator.put('drill/lost');
-  const revision = await operator.write(operator.leader, undefined, 2 * PROMPT_MS);
+  const revision = await operator.write(operator.leader, undefined, 2 * DRILL_RESPONSE_MS_MAX);
   const waiting = operator.begin(id, ({ reads }) =>
-    reads.confirm({ type: 'atLeast', revision }, { deadlineMs: 3 * deadlineMs }),
+    reads.confirm({ type: 'atLeast', revision }, { deadlineMs: 3 * drillDeadlineMs }),
   );
   await operator.refused(
     id,
     'REPLICA_NO_LEADER',
-    ({ writes }) => writes.propose([lost], { deadlineMs }),
+    ({ writes }) => writes.propose([lost], { deadlineMs: drillDeadlineMs }),
     ELECTION_MS_MAX,
   );
   await operator.refused(
     id,
     'REPLICA_NO_LEADER',
-    ({ reads }) => reads.confirm({ type: 'linearizable' }, { deadlineMs }),
-    2 * PROMPT_MS,
+    ({ reads }) => reads.confirm({ type: 'linearizable' }, { deadlineMs: drillDeadlineMs }),
+    2 * DRILL_RESPONSE_MS_MAX,
   );
   await operator.call(
     id,
     'a read of the local state',
-    ({ reads }) => reads.confirm({ type: 'any' }, { deadlineMs }),
+    ({ reads }) => reads.confirm({ type: 'any' }, { deadlineMs: drillDeadlineMs }),
     1,
   );
   const ageMs = operator.replica(id).reads.ageMs() ?? 0;
@@ -171,7 +180,7 @@ export async function isCutOff(operator: Operator): Promise<void> {
  * Checks that the calls queued at a member are bounded, and that small writes are accepted while large ones fill the
  * queue.
  */
-export async function isOverloaded(operator: Operator): Promise<void> {
+export async function drillOverload(operator: DrillOperator): Promise<void> {
   if (operator.voters.length < 3) return;
   const { id, heal } = await cutOff(operator);
   const kind = operator.pick(['bytes', 'bytes', 'writes', 'reads']);

@@ -5,40 +5,45 @@
  * Read next: operator.ts; calls.ts, members.ts and upkeep.ts (the drills).
  */
 import type { SimGroup } from '../group.ts';
-import { expiresLease, isCutOff, isOverloaded, refusesBadInput, serves } from './calls.ts';
-import { changesMembers, changesVersion, stops, transfers } from './members.ts';
-import { Operator } from './operator.ts';
+import { drillBadInput, drillConcurrentCalls, drillIsolatedMember, drillLeaseExpiry, drillOverload } from './calls.ts';
 import {
-  compacts,
-  endsWithItsDisk,
-  fillsDisk,
-  purges,
-  repeatsLostEntries,
-  replacesRottenState,
-  rests,
+  drillCommandVersionChange,
+  drillGracefulStop,
+  drillLeadershipTransfer,
+  drillMembershipChange,
+} from './members.ts';
+import { DrillOperator } from './operator.ts';
+import {
+  drillCompaction,
+  drillDiskFailure,
+  drillFullDisk,
+  drillIdleGroup,
+  drillLostEntries,
+  drillMemoryCorruption,
+  drillPurge,
 } from './upkeep.ts';
 
 const DRILLS = {
-  serve: serves,
-  'expire-lease': expiresLease,
-  'bad-input': refusesBadInput,
-  'cut-off': isCutOff,
-  overload: isOverloaded,
-  transfer: transfers,
-  stop: stops,
-  'change-members': changesMembers,
-  'change-version': changesVersion,
-  rest: rests,
-  compact: compacts,
-  purge: purges,
-  'full-disk': fillsDisk,
-  'failing-disk': endsWithItsDisk,
-  'lost-entries': repeatsLostEntries,
-  rot: replacesRottenState,
+  serve: drillConcurrentCalls,
+  'expire-lease': drillLeaseExpiry,
+  'bad-input': drillBadInput,
+  'cut-off': drillIsolatedMember,
+  overload: drillOverload,
+  transfer: drillLeadershipTransfer,
+  stop: drillGracefulStop,
+  'change-members': drillMembershipChange,
+  'change-version': drillCommandVersionChange,
+  rest: drillIdleGroup,
+  compact: drillCompaction,
+  purge: drillPurge,
+  'full-disk': drillFullDisk,
+  'failing-disk': drillDiskFailure,
+  'lost-entries': drillLostEntries,
+  rot: drillMemoryCorruption,
 };
 
-export type Drill = keyof typeof DRILLS;
-export const DRILL_NAMES = Object.keys(DRILLS) as readonly Drill[];
+export type DrillName = keyof typeof DRILLS;
+export const DRILL_NAMES = Object.keys(DRILLS) as readonly DrillName[];
 
 /**
  * The wait for the group to converge. It is long enough for timeouts that faults have increased to have no more effect.
@@ -47,8 +52,8 @@ const LEVEL_MS = 30_000;
 const SETTLE_MS = 300;
 
 /** Runs one drill as part of a scenario. Members and sizes are drawn from `seed`. */
-export async function drill(group: SimGroup, name: Drill, seed: number): Promise<void> {
-  const operator = new Operator(group, seed);
+export async function runDrill(group: SimGroup, name: DrillName, seed: number): Promise<void> {
+  const operator = new DrillOperator(group, seed);
   group.boundEvents(false);
   await operator.level(LEVEL_MS);
   await group.pass(SETTLE_MS);

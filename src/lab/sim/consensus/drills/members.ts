@@ -1,8 +1,8 @@
 /**
  * Drills for operator actions: leadership transfers, graceful stops, membership changes and command version changes.
  */
-import { addressOf } from '../group.ts';
-import { deadlineMs, PROMPT_MS, type Operator } from './operator.ts';
+import { groupNodeAddress } from '../group.ts';
+import { drillDeadlineMs, DRILL_RESPONSE_MS_MAX, type DrillOperator } from './operator.ts';
 
 /** Long enough for a new member to start, and to get a snapshot. */
 const CATCH_UP_MS = 8000;
@@ -11,7 +11,7 @@ const CATCH_UP_MS = 8000;
  * Checks that the chosen voter becomes leader immediately, that no write fails meanwhile, and that both members notify
  * their controllers.
  */
-export async function transfers(operator: Operator): Promise<void> {
+export async function drillLeadershipTransfer(operator: DrillOperator): Promise<void> {
   const { group, leader, followers } = operator;
   if (followers.length === 0) {
     await operator.refused(leader, 'REPLICA_NO_SUCCESSOR', ({ members }) => members.transferLeadership());
@@ -27,10 +27,10 @@ export async function transfers(operator: Operator): Promise<void> {
   const term = operator.replica(leader).raft.currentTerm;
   const to = operator.prng.chance(0.5) ? heir : undefined;
   const writing = operator.begin(operator.pick(operator.members), ({ writes }) =>
-    writes.propose([operator.put('drill/any')], { deadlineMs }),
+    writes.propose([operator.put('drill/any')], { deadlineMs: drillDeadlineMs }),
   );
   const next = await operator.call(leader, 'a transfer', ({ members }) => members.transferLeadership(to));
-  await group.settled('a write during a transfer', writing, PROMPT_MS);
+  await group.settled('a write during a transfer', writing, DRILL_RESPONSE_MS_MAX);
   await operator.write(next);
   for (const end of ends) end();
   operator.expect(
@@ -45,12 +45,12 @@ export async function transfers(operator: Operator): Promise<void> {
  * Checks that after a graceful stop another member leads, and that the stopped member rejects every call and leaves
  * none pending.
  */
-export async function stops(operator: Operator): Promise<void> {
+export async function drillGracefulStop(operator: DrillOperator): Promise<void> {
   const { group, voters } = operator;
   const id = operator.prng.chance(0.7) ? operator.leader : operator.pick(operator.members);
   const { revision } = operator.replica(id).store;
   const future = { type: 'atLeast', revision: revision + 1000 } as const;
-  const waiting = operator.begin(id, ({ reads }) => reads.confirm(future, { deadlineMs }));
+  const waiting = operator.begin(id, ({ reads }) => reads.confirm(future, { deadlineMs: drillDeadlineMs }));
   await operator.call(id, 'a clean stop', (replica) => replica.stop({ transfer: true }));
   const { role } = operator.replica(id).members.status();
   operator.expect(
@@ -59,9 +59,11 @@ export async function stops(operator: Operator): Promise<void> {
   );
   await operator.refused(id, 'REPLICA_STOPPED', () => waiting);
   await operator.refused(id, 'REPLICA_STOPPED', ({ writes }) =>
-    writes.propose([operator.put('drill/lost')], { deadlineMs }),
+    writes.propose([operator.put('drill/lost')], { deadlineMs: drillDeadlineMs }),
   );
-  await operator.refused(id, 'REPLICA_STOPPED', ({ reads }) => reads.confirm({ type: 'any' }, { deadlineMs }));
+  await operator.refused(id, 'REPLICA_STOPPED', ({ reads }) =>
+    reads.confirm({ type: 'any' }, { deadlineMs: drillDeadlineMs }),
+  );
   group.crash(id, 'process');
   if (voters.length > 2) await operator.write(operator.leader);
   group.start(id);
@@ -72,7 +74,7 @@ export async function stops(operator: Operator): Promise<void> {
  * Checks that a node can join, become a voter and leave. Each change must be in effect when it is reported as done, and
  * invalid changes must be rejected.
  */
-export async function changesMembers(operator: Operator): Promise<void> {
+export async function drillMembershipChange(operator: DrillOperator): Promise<void> {
   const { group, leader } = operator;
   const id = `n${group.nodes.size + 1}`;
   const { members } = operator.replica(leader);
@@ -84,13 +86,15 @@ export async function changesMembers(operator: Operator): Promise<void> {
     operator.expect(found === wanted, `after ${what} ${id} is among the ${found}, not the ${wanted}`);
   };
   const node = group.add(id, false);
-  await operator.refused(leader, 'REPLICA_NOT_A_LEARNER', () => members.promote(id, { deadlineMs }));
-  await change('its addition', () => members.addLearner(id, addressOf(id), 'a drill'), 'learners');
+  await operator.refused(leader, 'REPLICA_NOT_A_LEARNER', () => members.promote(id, { deadlineMs: drillDeadlineMs }));
+  await change('its addition', () => members.addLearner(id, groupNodeAddress(id), 'a drill'), 'learners');
   operator.expect(members.status().reason === 'a drill', 'the reason of a change is not kept');
-  await operator.refused(leader, 'REPLICA_LEARNER_BEHIND', () => members.promote(id, { deadlineMs: PROMPT_MS / 2 }));
+  await operator.refused(leader, 'REPLICA_LEARNER_BEHIND', () =>
+    members.promote(id, { deadlineMs: DRILL_RESPONSE_MS_MAX / 2 }),
+  );
   group.start(id);
-  await change('its promotion', () => members.promote(id, { deadlineMs }), 'voters');
-  await change('a second promotion', () => members.promote(id, { deadlineMs }), 'voters');
+  await change('its promotion', () => members.promote(id, { deadlineMs: drillDeadlineMs }), 'voters');
+  await change('a second promotion', () => members.promote(id, { deadlineMs: drillDeadlineMs }), 'voters');
   await operator.level(CATCH_UP_MS);
   await operator.refused(id, 'REPLICA_NOT_LEADER', (replica) => replica.members.demote(id));
   await change('a new address', () => members.setAddress(id, `${id}:2`), 'voters');
@@ -105,7 +109,11 @@ export async function changesMembers(operator: Operator): Promise<void> {
   await demoting;
   await operator.refused(leader, 'REPLICA_CHANGE_IN_FLIGHT', () => second);
   await change('its removal', () => members.remove(id), 'removed');
-  await group.demand(`the wire still has the address of ${id}`, PROMPT_MS, () => addressAtLeader() === undefined);
+  await group.demand(
+    `the wire still has the address of ${id}`,
+    DRILL_RESPONSE_MS_MAX,
+    () => addressAtLeader() === undefined,
+  );
   group.crash(id, 'process');
   Object.assign(node, { retired: true, raft: undefined });
 }
@@ -114,18 +122,18 @@ export async function changesMembers(operator: Operator): Promise<void> {
  * Checks that a lowered command version stays lowered and rejects commands that need a higher one, until it is raised
  * again.
  */
-export async function changesVersion(operator: Operator): Promise<void> {
+export async function drillCommandVersionChange(operator: DrillOperator): Promise<void> {
   const { group, leader } = operator;
   const { store, members } = operator.replica(leader);
   const { max } = store.commands;
   await operator.call(leader, 'a raise of the command version', () => members.changeCommandVersion(max));
   await operator.refused(leader, 'REPLICA_VERSION', () => members.changeCommandVersion(max + 1));
   await operator.call(leader, 'a return to the first command version', () => members.changeCommandVersion(1));
-  await group.pass(3 * PROMPT_MS);
+  await group.pass(3 * DRILL_RESPONSE_MS_MAX);
   const id = operator.pick(operator.members);
   const operations = [{ type: 'keepAlive', lease: 'drill' } as const];
   await operator.refused(id, 'REPLICA_VERSION', ({ writes }) =>
-    writes.propose([{ conditions: [], operations }], { deadlineMs }),
+    writes.propose([{ conditions: [], operations }], { deadlineMs: drillDeadlineMs }),
   );
   await operator.write(id);
   await operator.call(leader, 'a raise of the command version', () => members.changeCommandVersion(max));

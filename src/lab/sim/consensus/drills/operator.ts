@@ -4,14 +4,14 @@ import type { Transaction } from '#src/base/store/command.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
 import type { Replica } from '#src/consensus/replica/replica.ts';
 import type { Prng } from '../../random.ts';
-import { textOf } from '../clients.ts';
+import { encodeTextValue } from '../clients.ts';
 import type { SimGroup } from '../group.ts';
 
 /** The time within which a fault-free group must respond, even with the slowest disks that a seed can draw. */
-export const PROMPT_MS = 600;
-export const deadlineMs = 20_000;
+export const DRILL_RESPONSE_MS_MAX = 600;
+export const drillDeadlineMs = 20_000;
 
-export class Operator {
+export class DrillOperator {
   readonly group: SimGroup;
   readonly prng: Prng;
   readonly #name: string;
@@ -58,7 +58,10 @@ export class Operator {
   /** Builds a put of a text that no other transaction writes. */
   put(key: string, padBytes = 0): Transaction {
     this.#writes += 1;
-    return { conditions: [], operations: [{ type: 'put', key, ...textOf(`${this.#name}-${this.#writes}`, padBytes) }] };
+    return {
+      conditions: [],
+      operations: [{ type: 'put', key, ...encodeTextValue(`${this.#name}-${this.#writes}`, padBytes) }],
+    };
   }
 
   /** Starts the call in an event-loop turn of the given member. */
@@ -71,7 +74,12 @@ export class Operator {
   }
 
   /** Makes a call that must succeed within `withinMs`. */
-  call<T>(id: NodeId, what: string, call: (replica: Replica) => Promise<T>, withinMs = PROMPT_MS): Promise<T> {
+  call<T>(
+    id: NodeId,
+    what: string,
+    call: (replica: Replica) => Promise<T>,
+    withinMs = DRILL_RESPONSE_MS_MAX,
+  ): Promise<T> {
     return this.group.settled(`${what} at ${id}`, this.begin(id, call), withinMs);
   }
 
@@ -80,7 +88,7 @@ export class Operator {
     id: NodeId,
     code: string,
     call: (replica: Replica) => Promise<unknown>,
-    withinMs = PROMPT_MS,
+    withinMs = DRILL_RESPONSE_MS_MAX,
   ): Promise<void> {
     const codeOf = (replica: Replica): Promise<string> =>
       call(replica).then(
@@ -92,11 +100,11 @@ export class Operator {
   }
 
   /** Writes a transaction and returns its revision. */
-  async write(id: NodeId, transaction = this.put('drill/any'), withinMs = PROMPT_MS): Promise<number> {
+  async write(id: NodeId, transaction = this.put('drill/any'), withinMs = DRILL_RESPONSE_MS_MAX): Promise<number> {
     const [result] = await this.call(
       id,
       'a write',
-      ({ writes }) => writes.propose([transaction], { deadlineMs }),
+      ({ writes }) => writes.propose([transaction], { deadlineMs: drillDeadlineMs }),
       withinMs,
     );
     this.expect(result?.ok === true, `a write at ${id} fails: ${JSON.stringify(result)}`);

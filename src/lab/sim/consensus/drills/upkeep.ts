@@ -3,16 +3,16 @@
  * corrupted state.
  */
 import { DEFAULT_REPLICA_SETTINGS, RETENTION_SAMPLE_INTERVAL_MS } from '#src/consensus/replica/settings.ts';
-import { readText } from '../clients.ts';
-import { NetworkFaults } from '../network-faults.ts';
-import { deadlineMs, PROMPT_MS, type Operator } from './operator.ts';
+import { decodeTextValue } from '../clients.ts';
+import { GroupNetworkFaults } from '../network-faults.ts';
+import { drillDeadlineMs, DRILL_RESPONSE_MS_MAX, type DrillOperator } from './operator.ts';
 
 const IDLE_MS = 3000;
 /** The message budget per heartbeat: the heartbeat and its reply, and as many again for checkpoints and compactions. */
 const MESSAGES_PER_HEARTBEAT = 4;
 const RECOVERY_MS = 10_000;
 
-const settingsOf = ({ group }: Operator): typeof DEFAULT_REPLICA_SETTINGS => ({
+const settingsOf = ({ group }: DrillOperator): typeof DEFAULT_REPLICA_SETTINGS => ({
   ...DEFAULT_REPLICA_SETTINGS,
   ...group.knobs.replica,
 });
@@ -21,14 +21,14 @@ const settingsOf = ({ group }: Operator): typeof DEFAULT_REPLICA_SETTINGS => ({
  * Checks that an idle group keeps its leader, sends few messages and logs no warnings, and that all members report the
  * same status.
  */
-export async function rests(operator: Operator): Promise<void> {
+export async function drillIdleGroup(operator: DrillOperator): Promise<void> {
   const { group, members, leader } = operator;
   const before = { status: operator.replica(leader).members.status(), sent: group.network.delivered };
   await group.pass(IDLE_MS);
   const sent = group.network.delivered - before.sent;
   const sentMax = (MESSAGES_PER_HEARTBEAT * (members.length - 1) * IDLE_MS) / settingsOf(operator).heartbeatMs;
   operator.expect(sent <= sentMax, `an idle group sends ${sent} messages in ${IDLE_MS} ms`);
-  await operator.level(PROMPT_MS);
+  await operator.level(DRILL_RESPONSE_MS_MAX);
   const { learners, voters, term } = before.status;
   for (const id of members) {
     const status = operator.replica(id).members.status();
@@ -44,7 +44,7 @@ export async function rests(operator: Operator): Promise<void> {
     ];
     const isRight = found.join() === [role, term, leader, voters, [], undefined, false].join();
     operator.expect(
-      isRight && (status.confirmedAgoMs ?? Infinity) < 2 * PROMPT_MS,
+      isRight && (status.confirmedAgoMs ?? Infinity) < 2 * DRILL_RESPONSE_MS_MAX,
       `in an idle group ${id} reports ${JSON.stringify(status)}`,
     );
     const { log, clock } = group.nodes.get(id)!.process!;
@@ -63,7 +63,7 @@ export async function rests(operator: Operator): Promise<void> {
  * Checks that history is retained for the configured time and then compacted, and that a watch of a kind without writes
  * is unaffected.
  */
-export async function compacts(operator: Operator): Promise<void> {
+export async function drillCompaction(operator: DrillOperator): Promise<void> {
   const { group, leader } = operator;
   const { retainMs, compactionIntervalMs } = settingsOf(operator);
   const { store, state } = operator.replica(leader);
@@ -73,7 +73,11 @@ export async function compacts(operator: Operator): Promise<void> {
   const isForced = retainMs > RECOVERY_MS;
   const dueMs = isForced ? 0 : retainMs + 2 * compactionIntervalMs + RETENTION_SAMPLE_INTERVAL_MS;
   if (isForced) await operator.call(leader, 'a forced compaction', async () => state.forgetHistory(revision));
-  await group.demand('history is not given up', dueMs + 2 * PROMPT_MS, () => store.compactedRevision >= revision);
+  await group.demand(
+    'history is not given up',
+    dueMs + 2 * DRILL_RESPONSE_MS_MAX,
+    () => store.compactedRevision >= revision,
+  );
   const keptMs = group.world.nowMs() - beganMs;
   operator.expect(isForced || keptMs >= 0.99 * retainMs, `history is given up after ${keptMs} ms, not ${retainMs}`);
   store
@@ -82,21 +86,22 @@ export async function compacts(operator: Operator): Promise<void> {
 }
 
 /** Checks that after a purge, no file of the member contains a value that was previously replaced and compacted. */
-export async function purges(operator: Operator): Promise<void> {
+export async function drillPurge(operator: DrillOperator): Promise<void> {
   const { group, leader } = operator;
   const id = operator.pick(operator.members);
   const { store, state } = operator.replica(leader);
   await operator.write(leader, operator.put('drill/secret'));
-  const secret = `${readText(store.get('drill/secret'))}|`;
+  const secret = `${decodeTextValue(store.get('drill/secret'))}|`;
   await operator.write(leader, operator.put('drill/secret'));
   const revision = await operator.write(leader);
   const isForgotten = (): boolean => {
     state.forgetHistory(revision);
     return operator.replica(id).store.compactedRevision >= revision;
   };
-  for (let waitedMs = 0; !isForgotten() && waitedMs < RECOVERY_MS; waitedMs += PROMPT_MS) await group.pass(PROMPT_MS);
+  for (let waitedMs = 0; !isForgotten() && waitedMs < RECOVERY_MS; waitedMs += DRILL_RESPONSE_MS_MAX)
+    await group.pass(DRILL_RESPONSE_MS_MAX);
   const purging = operator.begin(id, (replica) => replica.state.purge());
-  await group.pass(PROMPT_MS);
+  await group.pass(DRILL_RESPONSE_MS_MAX);
   await operator.write(leader);
   operator.expect(await group.settled('a purge', purging, RECOVERY_MS), `${id} does not purge`);
   const { names } = group.nodes.get(id)!.process!.disk.afterPowerCut(operator.prng);
@@ -112,7 +117,7 @@ export async function purges(operator: Operator): Promise<void> {
  * Checks that the group continues without a member whose disk is full, and that the member reports why it stalls and
  * resumes when there is space.
  */
-export async function fillsDisk(operator: Operator): Promise<void> {
+export async function drillFullDisk(operator: DrillOperator): Promise<void> {
   if (operator.voters.length < 3) return;
   const { group } = operator;
   const id = operator.pick(operator.voters);
@@ -126,10 +131,10 @@ export async function fillsDisk(operator: Operator): Promise<void> {
   const isStalled = (): boolean => replica.members.status().stalled?.startsWith('DISK_FULL') === true;
   await group.demand(`${id} does not say that its disk is full`, RECOVERY_MS, isStalled);
   await operator.refused(id, 'REPLICA_NOT_READY', ({ writes }) =>
-    writes.propose([operator.put('drill/lost')], { deadlineMs }),
+    writes.propose([operator.put('drill/lost')], { deadlineMs: drillDeadlineMs }),
   );
   await operator.refused(id, 'REPLICA_NOT_READY', ({ reads }) =>
-    reads.confirm({ type: 'linearizable' }, { deadlineMs }),
+    reads.confirm({ type: 'linearizable' }, { deadlineMs: drillDeadlineMs }),
   );
   faults.full = false;
   await operator.level(RECOVERY_MS);
@@ -141,13 +146,14 @@ export async function fillsDisk(operator: Operator): Promise<void> {
  * Checks that a value corrupted in memory is detected by a state comparison or by the next snapshot, and is replaced
  * from another voter.
  */
-export async function replacesRottenState(operator: Operator): Promise<void> {
+export async function drillMemoryCorruption(operator: DrillOperator): Promise<void> {
   const { group } = operator;
   const id = operator.pick(operator.members);
   const { deepCheckMs } = settingsOf(operator);
   if (operator.voters.length < 3 || operator.replica(id).store.commandVersion < 2) return;
   await operator.write(id, operator.put('drill/rot'));
-  const valueAt = (): string | undefined => readText(group.nodes.get(id)?.process?.replica?.store.get('drill/rot'));
+  const valueAt = (): string | undefined =>
+    decodeTextValue(group.nodes.get(id)?.process?.replica?.store.get('drill/rot'));
   const value = valueAt();
   const isCompared = deepCheckMs < RECOVERY_MS;
   operator.replica(id).store.corrupt('drill/rot', { sealed: isCompared && operator.prng.chance(0.5) });
@@ -155,11 +161,11 @@ export async function replacesRottenState(operator: Operator): Promise<void> {
   const writer = operator.pick(operator.voters.filter((other) => other !== id));
   for (
     let waitedMs = 0;
-    waitedMs < RECOVERY_MS && (valueAt() !== value || waitedMs < 4 * PROMPT_MS);
-    waitedMs += PROMPT_MS
+    waitedMs < RECOVERY_MS && (valueAt() !== value || waitedMs < 4 * DRILL_RESPONSE_MS_MAX);
+    waitedMs += DRILL_RESPONSE_MS_MAX
   ) {
     await operator.write(writer, undefined, RECOVERY_MS);
-    await group.pass(PROMPT_MS);
+    await group.pass(DRILL_RESPONSE_MS_MAX);
   }
   operator.expect(valueAt() === value, `${id} keeps a value that its memory has changed`);
   await operator.level(RECOVERY_MS);
@@ -170,20 +176,20 @@ export async function replacesRottenState(operator: Operator): Promise<void> {
 }
 
 /** Checks that a follower that missed the last entries receives them without a further write. */
-export async function repeatsLostEntries(operator: Operator): Promise<void> {
+export async function drillLostEntries(operator: DrillOperator): Promise<void> {
   const { group, leader, followers } = operator;
   if (followers.length < 2) return;
-  const end = new NetworkFaults(group).filter(operator.pick(followers), 'append');
+  const end = new GroupNetworkFaults(group).filter(operator.pick(followers), 'append');
   await operator.write(leader);
   end();
-  await operator.level(PROMPT_MS);
+  await operator.level(DRILL_RESPONSE_MS_MAX);
 }
 
 /**
  * Checks that a member whose disk fails exits, so that its supervisor restarts it, and that it does not treat its state
  * as corrupted.
  */
-export async function endsWithItsDisk(operator: Operator): Promise<void> {
+export async function drillDiskFailure(operator: DrillOperator): Promise<void> {
   if (operator.voters.length < 3) return;
   const { group } = operator;
   const id = operator.pick(operator.voters);
@@ -196,9 +202,9 @@ export async function endsWithItsDisk(operator: Operator): Promise<void> {
   const faults = [{ failOpens: Infinity }, { failWrites: Infinity }, { failSyncs: Infinity }, { readOnly: true }];
   Object.assign(process.disk.faults, operator.pick(faults));
   void purging.then(() => state.purge()).catch(() => undefined); // The purge is expected to fail along with the disk.
-  for (let waitedMs = 0; waitedMs < RECOVERY_MS && !process.dead; waitedMs += PROMPT_MS) {
+  for (let waitedMs = 0; waitedMs < RECOVERY_MS && !process.dead; waitedMs += DRILL_RESPONSE_MS_MAX) {
     await operator.write(writer, undefined, RECOVERY_MS);
-    await group.pass(PROMPT_MS, () => process.dead);
+    await group.pass(DRILL_RESPONSE_MS_MAX, () => process.dead);
   }
   operator.expect(process.dead, `${id} goes on although its disk fails`);
   operator.expect(!members.status().diverged, `${id} takes a failure of its disk for a damaged state`);

@@ -1,15 +1,15 @@
 /** Determines which actions a setup allows for a member in its current state. */
-import type { History } from './history.ts';
-import type { View } from './member.ts';
-import type { Action, CoreSetup, Feature } from './setup.ts';
+import type { CoreRunHistory } from './history.ts';
+import type { CoreMemberView } from './member.ts';
+import type { CoreMemberAction, CoreSearchFeature, CoreSetup } from './setup.ts';
 
-export type Kind = Action['do'];
+export type CoreActionKind = CoreMemberAction['do'];
 
 /**
  * For each kind of action: the feature that it needs, and its weight in a random walk. Disk and snapshot steps advance
  * like messages, so they have no weight.
  */
-export const KINDS: Readonly<Record<Kind, { needs?: Feature; weight: number }>> = {
+export const CORE_ACTION_KINDS: Readonly<Record<CoreActionKind, { needs?: CoreSearchFeature; weight: number }>> = {
   'time-out': { weight: 1 },
   tick: { needs: 'heartbeats', weight: 2 },
   'lose-leader': { weight: 0.3 },
@@ -29,13 +29,18 @@ export const KINDS: Readonly<Record<Kind, { needs?: Feature; weight: number }>> 
   install: { weight: 0 },
 };
 
-export function kindsOf({ features }: CoreSetup): Kind[] {
-  const has = ({ needs }: { needs?: Feature }): boolean =>
+export function enabledActionKinds({ features }: CoreSetup): CoreActionKind[] {
+  const has = ({ needs }: { needs?: CoreSearchFeature }): boolean =>
     needs === undefined || features.includes(needs) || (needs === 'heartbeats' && features.includes('one clock'));
-  return (Object.keys(KINDS) as Kind[]).filter((kind) => has(KINDS[kind]));
+  return (Object.keys(CORE_ACTION_KINDS) as CoreActionKind[]).filter((kind) => has(CORE_ACTION_KINDS[kind]));
 }
 
-export function isPossible(kind: Kind, view: View, setup: CoreSetup, history: History): boolean {
+export function isCoreActionPossible(
+  kind: CoreActionKind,
+  view: CoreMemberView,
+  setup: CoreSetup,
+  history: CoreRunHistory,
+): boolean {
   const leads = view.role === 'leader';
   const mayCrash = history.crashes < setup.crashesMax;
   switch (kind) {
@@ -77,7 +82,7 @@ const READS_MAX = 2;
  * Returns true if the member may lose its last write. The losses that the manual documents as unprotected are excluded
  * (docs/repair.md): a second loss, a loss by the only voter, and a loss on the older release.
  */
-function mayLoseWrite({ id, log }: View, { older }: CoreSetup, history: History): boolean {
+function mayLoseWrite({ id, log }: CoreMemberView, { older }: CoreSetup, history: CoreRunHistory): boolean {
   return !history.hasLostWrite && !older.includes(id) && !log.some((name) => ONE_VOTER.test(name));
 }
 

@@ -3,11 +3,11 @@ import { bootstrapState, Raft, RAFT_DEFAULTS } from '#src/consensus/raft/raft.ts
 import type { RaftConfig, RaftMutation, RaftOptions, RaftRules } from '#src/consensus/raft/raft.ts';
 import type { RaftMessage } from '#src/consensus/raft/types.ts';
 import { createPrng } from '../../random.ts';
-import type { Blueprint } from './member.ts';
-import { idsOf, type CoreSetup } from './setup.ts';
+import type { CoreMemberBlueprint } from './member.ts';
+import { coreSetupMemberIds, type CoreSetup } from './setup.ts';
 
 /** The code under test. */
-export interface CoreCode {
+export interface RaftCodeUnderTest {
   mutations?: readonly RaftMutation[];
   rules?: Partial<RaftRules> | undefined;
   /** The core of an older release. Default: this core, with the behaviour of the last release. */
@@ -41,8 +41,12 @@ const NEVER_TICKS = 1_000_000;
  */
 const WAIT_TICKS_MAX = 100_000;
 
-export function blueprintsOf(setup: CoreSetup, code: CoreCode, mark: (name: string) => void): Blueprint[] {
-  const ids = idsOf(setup);
+export function buildMemberBlueprints(
+  setup: CoreSetup,
+  code: RaftCodeUnderTest,
+  mark: (name: string) => void,
+): CoreMemberBlueprint[] {
+  const ids = coreSetupMemberIds(setup);
   const founders = setup.voters + setup.learners;
   const voters = ids.slice(0, setup.voters);
   const learners = ids.slice(setup.voters, founders);
@@ -67,7 +71,7 @@ export function blueprintsOf(setup: CoreSetup, code: CoreCode, mark: (name: stri
   });
 }
 
-function configOf({ features }: CoreSetup, code: CoreCode, isOlder: boolean): RaftConfig {
+function configOf({ features }: CoreSetup, code: RaftCodeUnderTest, isOlder: boolean): RaftConfig {
   const hasClock = features.includes('one clock');
   const rules: Partial<RaftRules> = {
     ...(features.includes('no pre-vote') ? { asksFirst: () => false } : {}),

@@ -6,14 +6,20 @@
  */
 import type { RaftCoreState } from '#src/consensus/raft/core.ts';
 import type { RaftEntry } from '#src/consensus/raft/types.ts';
-import { deliveryOf } from '../mail.ts';
-import type { Branching, Broken } from '../world.ts';
-import { isPossible, kindsOf, type Kind } from './actions.ts';
-import { nameOf } from './disk.ts';
-import { History } from './history.ts';
-import type { CoreLetter } from './letters.ts';
-import { Member, type Blueprint, type Effect, type Input, type View } from './member.ts';
-import { idsOf, type Action, type CoreSetup, type CoreStep } from './setup.ts';
+import { deliveryStepFor } from '../mail.ts';
+import type { CopyableSearchState, GuaranteeViolation } from '../world.ts';
+import { isCoreActionPossible, enabledActionKinds, type CoreActionKind } from './actions.ts';
+import { entryShortName } from './disk.ts';
+import { CoreRunHistory } from './history.ts';
+import type { CoreMessageEnvelope } from './letters.ts';
+import {
+  CoreSearchMember,
+  type CoreMemberBlueprint,
+  type CoreStepEffect,
+  type CoreMemberInput,
+  type CoreMemberView,
+} from './member.ts';
+import { coreSetupMemberIds, type CoreMemberAction, type CoreSetup, type CoreStep } from './setup.ts';
 
 /**
  * Per-member bounds in addition to those of the setup: pending writes, times that a leader restarts replication to a
@@ -26,7 +32,7 @@ const INQUIRIES_MAX = 2;
 /** An action, or the arrival of a message. */
 interface Event {
   readonly step: CoreStep;
-  readonly input: Input;
+  readonly input: CoreMemberInput;
   /** The index of the member. */
   readonly at: number;
   /** For a message, its bit in `options`. */
@@ -36,15 +42,15 @@ interface Event {
 /** A state of one member. */
 interface Local {
   readonly number: number;
-  readonly view: View;
-  readonly inputs: readonly Input[];
+  readonly view: CoreMemberView;
+  readonly inputs: readonly CoreMemberInput[];
   readonly isOutside: boolean;
-  readonly moves: Map<Event, { to: Local; effect: Effect; sent: Event[] }>;
+  readonly moves: Map<Event, { to: Local; effect: CoreStepEffect; sent: Event[] }>;
 }
 
 const shown = (value: unknown): string =>
   JSON.stringify(value, (key, one: unknown) => {
-    if (key === 'entries') return (one as RaftEntry[]).map((entry) => `${entry.index} ${nameOf(entry)}`);
+    if (key === 'entries') return (one as RaftEntry[]).map((entry) => `${entry.index} ${entryShortName(entry)}`);
     return one instanceof Map || one instanceof Set ? [...one].map(shown).sort() : one;
   });
 
@@ -53,16 +59,16 @@ class Tables {
   readonly setup: CoreSetup;
   readonly actions: Event[];
   readonly events = new Map<CoreStep, Event>();
-  readonly #blueprints: readonly Blueprint[];
+  readonly #blueprints: readonly CoreMemberBlueprint[];
   readonly #locals = new Map<string, Local>();
   readonly #letters = new Map<string, Event>();
 
-  constructor(setup: CoreSetup, blueprints: readonly Blueprint[]) {
+  constructor(setup: CoreSetup, blueprints: readonly CoreMemberBlueprint[]) {
     this.setup = setup;
     this.#blueprints = blueprints;
-    const ids = idsOf(setup);
+    const ids = coreSetupMemberIds(setup);
     this.actions = ids.flatMap((id, at) =>
-      kindsOf(setup)
+      enabledActionKinds(setup)
         .flatMap((kind) => actionsOf(kind, id, ids))
         .map((step) => ({ step, input: step, at, bit: 0n })),
     );
@@ -70,13 +76,13 @@ class Tables {
   }
 
   first(): Local[] {
-    return this.#blueprints.map((blueprint) => this.#localOf(new Member(blueprint), []));
+    return this.#blueprints.map((blueprint) => this.#localOf(new CoreSearchMember(blueprint), []));
   }
 
-  move(from: Local, event: Event): { to: Local; effect: Effect; sent: Event[] } {
+  move(from: Local, event: Event): { to: Local; effect: CoreStepEffect; sent: Event[] } {
     let move = from.moves.get(event);
     if (move !== undefined) return move;
-    const member = new Member(this.#blueprints[event.at]!);
+    const member = new CoreSearchMember(this.#blueprints[event.at]!);
     for (const input of from.inputs) member.take(input);
     const effect = member.take(event.input);
     const to = this.#localOf(member, [...from.inputs, event.input]);
@@ -85,18 +91,23 @@ class Tables {
     return move;
   }
 
-  #eventOf(letter: CoreLetter): Event {
+  #eventOf(letter: CoreMessageEnvelope): Event {
     const key = shown(letter);
     let event = this.#letters.get(key);
     if (event !== undefined) return event;
     const at = this.#blueprints.findIndex(({ id }) => id === letter.to);
-    event = { step: deliveryOf(letter), input: { do: 'receive', letter }, at, bit: 1n << BigInt(this.#letters.size) };
+    event = {
+      step: deliveryStepFor(letter),
+      input: { do: 'receive', letter },
+      at,
+      bit: 1n << BigInt(this.#letters.size),
+    };
     this.#letters.set(key, event);
     this.events.set(event.step, event);
     return event;
   }
 
-  #localOf(member: Member, inputs: readonly Input[]): Local {
+  #localOf(member: CoreSearchMember, inputs: readonly CoreMemberInput[]): Local {
     const { view } = member;
     const { raft, rest } = member.innards;
     const { core } = raft as unknown as { core: RaftCoreState };
@@ -133,7 +144,7 @@ function fingerprintOf(core: RaftCoreState): unknown[] {
   ];
 }
 
-function actionsOf(kind: Kind, on: string, ids: readonly string[]): Action[] {
+function actionsOf(kind: CoreActionKind, on: string, ids: readonly string[]): CoreMemberAction[] {
   const others = ids.filter((id) => id !== on);
   if (kind === 'transfer' || kind === 'lose-link') return others.map((to) => ({ do: kind, on, to }));
   if (kind === 'damage') return [{ do: kind, on, entries: 1 }];
@@ -148,24 +159,24 @@ function actionsOf(kind: Kind, on: string, ids: readonly string[]): Action[] {
  * Returns true for a reply from an older term, which can no longer have any effect: even after a crash, a member has at
  * least the term on its disk.
  */
-function isIgnored({ input, at }: Event, views: readonly View[]): boolean {
+function isIgnored({ input, at }: Event, views: readonly CoreMemberView[]): boolean {
   if (input.do !== 'receive' || !input.letter.type.endsWith('Reply')) return false;
   return input.letter.message.term < (views[at]!.disk.hardState?.currentTerm ?? 0);
 }
 
-class GroupState implements Branching<CoreStep> {
-  broken: Broken | undefined;
+class GroupState implements CopyableSearchState<CoreStep> {
+  broken: GuaranteeViolation | undefined;
   readonly options: bigint;
   readonly #tables: Tables;
   readonly #locals: readonly Local[];
   readonly #letters: readonly Event[];
-  readonly #history: History;
+  readonly #history: CoreRunHistory;
   #key: string | undefined;
 
   constructor(
     tables: Tables,
     locals: readonly Local[],
-    history: History,
+    history: CoreRunHistory,
     mail: { letters: readonly Event[]; bits: bigint },
   ) {
     this.#tables = tables;
@@ -184,7 +195,7 @@ class GroupState implements Branching<CoreStep> {
   steps(): CoreStep[] {
     const { actions, setup } = this.#tables;
     const possible = actions.filter(({ input, at }) =>
-      isPossible(input.do as Kind, this.#locals[at]!.view, setup, this.#history),
+      isCoreActionPossible(input.do as CoreActionKind, this.#locals[at]!.view, setup, this.#history),
     );
     return [...possible, ...this.#letters].map(({ step }) => step);
   }
@@ -208,7 +219,10 @@ class GroupState implements Branching<CoreStep> {
   }
 }
 
-export function firstState(setup: CoreSetup, blueprints: readonly Blueprint[]): Branching<CoreStep> {
+export function initialCoreSearchState(
+  setup: CoreSetup,
+  blueprints: readonly CoreMemberBlueprint[],
+): CopyableSearchState<CoreStep> {
   const tables = new Tables(setup, blueprints);
-  return new GroupState(tables, tables.first(), new History(setup), { letters: [], bits: 0n });
+  return new GroupState(tables, tables.first(), new CoreRunHistory(setup), { letters: [], bits: 0n });
 }

@@ -7,9 +7,9 @@ import { logEndsBefore } from '#src/consensus/raft/doubt.ts';
 import type { HardState, NodeId, RaftEntry, RaftReady, SnapshotMeta } from '#src/consensus/raft/types.ts';
 
 type EntryId = { index: number; term: number };
-export type Write = Pick<RaftReady, 'hardState' | 'entries'>;
+export type CoreDiskWrite = Pick<RaftReady, 'hardState' | 'entries'>;
 
-export interface Disk {
+export interface CoreMemberDisk {
   readonly hardState: HardState | undefined;
   readonly snapshot: SnapshotMeta | undefined;
   /** The names of the entries that the snapshot replaces. */
@@ -27,7 +27,7 @@ const decoder = new TextDecoder();
  * Returns a short name made of an entry's term and content: `2` is a no-op, `2a` a command, `2{123&124}` a joint
  * configuration, and `2{12+3}` a configuration with a learner.
  */
-export function nameOf(entry: RaftEntry): string {
+export function entryShortName(entry: RaftEntry): string {
   let name = names.get(entry);
   if (name === undefined) names.set(entry, (name = `${entry.term}${contentOf(entry)}`));
   return name;
@@ -43,24 +43,31 @@ function contentOf({ type, data }: RaftEntry): string {
 }
 
 /** The voters that the name of an entry encodes: two sets for a joint configuration, none for a command. */
-export function voterSetsOf(name: string): NodeId[][] {
+export function voterSetsOfEntryName(name: string): NodeId[][] {
   const sets = /\{([\d&]+)/.exec(name)?.[1]!.split('&') ?? [];
   return sets.map((digits) => Array.from(digits, (digit) => `n${digit}`));
 }
 
-export function nameAt({ prefix, entries }: Disk, index: number): string | undefined {
+export function entryNameOnDisk({ prefix, entries }: CoreMemberDisk, index: number): string | undefined {
   const entry = entries[index - prefix.length - 1];
-  return entry === undefined ? prefix[index - 1] : nameOf(entry);
+  return entry === undefined ? prefix[index - 1] : entryShortName(entry);
 }
 
-export function written(disk: Disk, { hardState = disk.hardState, entries }: Write): Disk {
+export function diskAfterWrite(
+  disk: CoreMemberDisk,
+  { hardState = disk.hardState, entries }: CoreDiskWrite,
+): CoreMemberDisk {
   const fresh = entries.filter(({ index }) => index > disk.prefix.length);
   if (fresh[0] === undefined) return { ...disk, hardState };
   const kept = disk.entries.slice(0, fresh[0].index - disk.prefix.length - 1);
   return { ...disk, hardState, entries: [...kept, ...fresh] };
 }
 
-export function withSnapshot(disk: Disk, snapshot: SnapshotMeta, prefix: readonly string[]): Disk {
+export function diskAfterSnapshot(
+  disk: CoreMemberDisk,
+  snapshot: SnapshotMeta,
+  prefix: readonly string[],
+): CoreMemberDisk {
   if (snapshot.index <= disk.prefix.length) return disk;
   const fits = disk.entries.some(({ index, term }) => index === snapshot.index && term === snapshot.term);
   return { ...disk, snapshot, prefix, entries: fits ? disk.entries.filter(({ index }) => index > snapshot.index) : [] };
@@ -70,7 +77,7 @@ export function withSnapshot(disk: Disk, snapshot: SnapshotMeta, prefix: readonl
  * Returns the disk after a batch that ends at this entry was torn. The start of the batch still shows how far it
  * reached.
  */
-export function cutOff(disk: Disk, { index, term }: EntryId): Disk {
+export function diskAfterTornBatch(disk: CoreMemberDisk, { index, term }: EntryId): CoreMemberDisk {
   const isNews = (than: EntryId | undefined): boolean =>
     than === undefined || logEndsBefore({ index, term }, { lastLogIndex: than.index, lastLogTerm: than.term });
   return isNews(disk.entries.at(-1) ?? disk.snapshot) && isNews(disk.doubt)
@@ -82,14 +89,14 @@ export function cutOff(disk: Disk, { index, term }: EntryId): Disk {
  * Returns true if the start of a batch reveals everything that was promised with it. It does not if the batch holds a
  * term or vote that is newer than its last entry; the loss of such a batch can go unnoticed (docs/repair.md).
  */
-export function showsItsLoss(before: Disk, after: Disk, last: EntryId): boolean {
+export function isBatchLossDetectable(before: CoreMemberDisk, after: CoreMemberDisk, last: EntryId): boolean {
   const old = before.hardState;
   const now = after.hardState;
   return now?.currentTerm === last.term || (old?.currentTerm === now?.currentTerm && old?.votedFor === now?.votedFor);
 }
 
 /** Returns the disk with its last `count` entries damaged. The term and vote survive, because they are stored twice. */
-export function damaged(disk: Disk, count: number): Disk {
+export function diskAfterDamage(disk: CoreMemberDisk, count: number): CoreMemberDisk {
   return {
     ...disk,
     entries: disk.entries.slice(0, -count),

@@ -5,12 +5,12 @@
 import { configurationMembers } from '#src/consensus/raft/configuration.ts';
 import { logEndsBefore } from '#src/consensus/raft/doubt.ts';
 import type { NodeId } from '#src/consensus/raft/types.ts';
-import { deliveryOf, type Letter } from '../mail.ts';
-import type { Broken } from '../world.ts';
-import type { Group } from './group.ts';
-import type { View } from './member.ts';
-import type { CoreSetup, Healing } from './setup.ts';
-import { voterSetsOf } from './disk.ts';
+import { deliveryStepFor, type SearchEnvelope } from '../mail.ts';
+import type { GuaranteeViolation } from '../world.ts';
+import type { CoreSearchGroup } from './group.ts';
+import type { CoreMemberView } from './member.ts';
+import type { CoreHealStep, CoreSetup } from './setup.ts';
+import { voterSetsOfEntryName } from './disk.ts';
 
 /**
  * The maximum number of rounds. In each round one timer fires, or one tick of the common clock passes, and then all
@@ -20,27 +20,27 @@ const ROUNDS_MAX = 400;
 const DELIVERIES_MAX = 2000;
 
 /** The conditions that held at the end of a liveness check, and the violation that it found, if any. */
-export interface Healed {
+export interface CoreLivenessResult {
   hub: NodeId | undefined;
   down: readonly NodeId[];
-  broken: Broken | undefined;
+  broken: GuaranteeViolation | undefined;
 }
 
 /**
  * Ends all faults and checks that the group recovers. With a `hub`, only the links to that member work, which the rule
  * `completes` must tolerate.
  */
-export function heal(group: Group, wanted: Healing): Healed {
+export function healAndCheckCoreLiveness(group: CoreSearchGroup, wanted: CoreHealStep): CoreLivenessResult {
   const hub = wanted.hub !== undefined && mayBeHub(group, wanted.hub) ? wanted.hub : undefined;
   let down = wanted.down !== undefined && mayStayDown(group, wanted.down) ? wanted.down : [];
-  const ended = (message?: string): Healed => ({
+  const ended = (message?: string): CoreLivenessResult => ({
     hub,
     down,
     broken: message === undefined ? undefined : { rule: 'Liveness', message },
   });
   if (wanted.dropsMail === true) group.mail.pending.length = 0;
-  const running = (): View[] => group.views.filter(({ id }) => !down.includes(id));
-  const passes = ({ from, to }: Letter): boolean =>
+  const running = (): CoreMemberView[] => group.views.filter(({ id }) => !down.includes(id));
+  const passes = ({ from, to }: SearchEnvelope): boolean =>
     hub === undefined ? !down.includes(from) && !down.includes(to) : from === hub || to === hub;
   for (let round = 0; round < ROUNDS_MAX && group.broken === undefined; round += 1) {
     // A message in flight may have brought a configuration that has no majority without these members.
@@ -75,14 +75,14 @@ export function heal(group: Group, wanted: Healing): Healed {
  * Returns true if only former voters have the end of a write that is in doubt. They never campaign and never report a
  * shorter log, so the doubt lasts until it times out (docs/repair.md), which never happens in this world.
  */
-function waitsOutDoubt(views: readonly View[]): boolean {
+function waitsOutDoubt(views: readonly CoreMemberView[]): boolean {
   return views.some(({ doubt }) => {
     if (doubt === undefined) return false;
     const holders = views.filter(
       ({ log }) =>
         !logEndsBefore(doubt, { lastLogIndex: log.length, lastLogTerm: Number.parseInt(log.at(-1) ?? '0', 10) }),
     );
-    const votes = ({ id, configuration }: View): boolean =>
+    const votes = ({ id, configuration }: CoreMemberView): boolean =>
       [...configuration.voters, ...configuration.votersOutgoing].includes(id);
     return holders.length > 0 && !holders.some(votes);
   });
@@ -92,7 +92,7 @@ function waitsOutDoubt(views: readonly View[]): boolean {
  * Detects a known loop: a leader of the previous release keeps probing a member that has lost entries, without a pause,
  * until its next heartbeat.
  */
-function repeatsProbes({ views, setup }: Group): boolean {
+function repeatsProbes({ views, setup }: CoreSearchGroup): boolean {
   const isLedByOlder = views.some(({ id, role }) => role === 'leader' && setup.older.includes(id));
   return isLedByOlder && views.some(({ lost }) => lost.length > 0);
 }
@@ -101,7 +101,7 @@ function repeatsProbes({ views, setup }: Group): boolean {
  * Detects a known loop: one member of the previous release keeps sending another the same missing entries until a
  * leader is elected.
  */
-function repeatsBatches({ mail: { pending }, setup: { older } }: Group): boolean {
+function repeatsBatches({ mail: { pending }, setup: { older } }: CoreSearchGroup): boolean {
   return pending.some(
     ({ from, to, type }) => (type === 'missing' || type === 'vote') && older.includes(from) && older.includes(to),
   );
@@ -111,20 +111,21 @@ function repeatsBatches({ mail: { pending }, setup: { older } }: Group): boolean
  * Returns true if the hub guarantee applies: the hub is a voter in a fixed group whose members are undamaged and still
  * have all entries in their logs.
  */
-function mayBeHub({ views, setup }: Group, hub: NodeId): boolean {
-  const isPlain = ({ impaired, doubt, disk }: View): boolean => !impaired && doubt === undefined && !disk.snapshot;
-  return allowsHub(setup) && views.every(isPlain) && views.some(({ id }) => id === hub);
+function mayBeHub({ views, setup }: CoreSearchGroup, hub: NodeId): boolean {
+  const isPlain = ({ impaired, doubt, disk }: CoreMemberView): boolean =>
+    !impaired && doubt === undefined && !disk.snapshot;
+  return setupAllowsHub(setup) && views.every(isPlain) && views.some(({ id }) => id === hub);
 }
 
-export function allowsHub({ features }: CoreSetup): boolean {
+export function setupAllowsHub({ features }: CoreSetup): boolean {
   return features.includes('missing') && !features.includes('changes') && !features.includes('one clock');
 }
 
 /** Members may stay down if no disk has lost anything, and the others are a majority of every set of voters that any log names. */
-function mayStayDown({ views, setup, history }: Group, down: readonly NodeId[]): boolean {
+function mayStayDown({ views, setup, history }: CoreSearchGroup, down: readonly NodeId[]): boolean {
   // A leader of the previous release may leave a learner with an entry of a term in which nothing was committed
   // (docs/repair.md).
-  const isAhead = ({ id, log, configuration }: View): boolean => {
+  const isAhead = ({ id, log, configuration }: CoreMemberView): boolean => {
     const term = Number.parseInt(log.at(-1) ?? '0', 10);
     return (
       configuration.learners.includes(id) &&
@@ -134,17 +135,17 @@ function mayStayDown({ views, setup, history }: Group, down: readonly NodeId[]):
   };
   if (views.some(isAhead)) return false;
   if (views.some(({ lost, doubt }) => lost.length > 0 || doubt !== undefined)) return false;
-  const sets = views.flatMap(({ log }) => log.flatMap(voterSetsOf));
+  const sets = views.flatMap(({ log }) => log.flatMap(voterSetsOfEntryName));
   return sets.every((voters) => 2 * voters.filter((id) => !down.includes(id)).length > voters.length);
 }
 
-function elect(group: Group, candidate: NodeId): void {
+function elect(group: CoreSearchGroup, candidate: NodeId): void {
   for (const { id, hearsLeader } of group.views) if (hearsLeader) group.give(id, { do: 'lose-leader', on: id });
   group.give(candidate, { do: 'time-out', on: candidate });
 }
 
 /** Completes all writes and delivers all messages, in order. Returns false if they never end. */
-function settle(group: Group, passes: (letter: Letter) => boolean): boolean {
+function settle(group: CoreSearchGroup, passes: (letter: SearchEnvelope) => boolean): boolean {
   const { views, mail } = group;
   for (let count = 0; count < DELIVERIES_MAX; count += 1) {
     const busy = views.find(({ writes, isInstalling }) => writes > 0 || isInstalling);
@@ -153,14 +154,14 @@ function settle(group: Group, passes: (letter: Letter) => boolean): boolean {
     if (busy !== undefined) group.give(busy.id, { do: busy.writes > 0 ? 'sync-all' : 'install', on: busy.id });
     else if (letter === undefined) return true;
     else {
-      mail.take(deliveryOf(letter));
+      mail.take(deliveryStepFor(letter));
       if (passes(letter)) group.give(letter.to, { do: 'receive', letter });
     }
   }
   return false;
 }
 
-function isLevel({ log, configuration }: View, views: readonly View[]): boolean {
+function isLevel({ log, configuration }: CoreMemberView, views: readonly CoreMemberView[]): boolean {
   const members = configurationMembers(configuration);
   return views.every(({ id, commit }) => !members.includes(id) || commit === log.length);
 }

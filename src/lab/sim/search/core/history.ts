@@ -5,16 +5,16 @@
 import { hasQuorum, isJoint } from '#src/consensus/raft/configuration.ts';
 import { logEndsBefore } from '#src/consensus/raft/doubt.ts';
 import type { NodeId, RaftConfiguration } from '#src/consensus/raft/types.ts';
-import type { Broken } from '../world.ts';
-import { nameAt } from './disk.ts';
-import { brokenMemberRule } from './member-rules.ts';
-import { isRestart, type Effect, type Input, type View } from './member.ts';
+import type { GuaranteeViolation } from '../world.ts';
+import { entryNameOnDisk } from './disk.ts';
+import { findMemberRuleViolation } from './member-rules.ts';
+import { isRestartInput, type CoreStepEffect, type CoreMemberInput, type CoreMemberView } from './member.ts';
 import type { CoreSetup } from './setup.ts';
 
-const broken = (rule: string, message: string): Broken => ({ rule, message });
+const broken = (rule: string, message: string): GuaranteeViolation => ({ rule, message });
 
 /** The history of a run. Its lists are replaced rather than mutated, so copying it is cheap. */
-export class History {
+export class CoreRunHistory {
   /** The leader of each term. */
   leaders: readonly (NodeId | undefined)[] = [];
   /** The names of the committed entries, and the terms in which they were committed. */
@@ -35,12 +35,17 @@ export class History {
     this.#setup = setup;
   }
 
-  copy(): History {
-    return Object.assign(new History(this.#setup), this);
+  copy(): CoreRunHistory {
+    return Object.assign(new CoreRunHistory(this.#setup), this);
   }
 
   /** Checks the invariants after one step. `views` already contains the member's new view. */
-  judge(input: Input, before: View, effect: Effect, views: readonly View[]): Broken | undefined {
+  judge(
+    input: CoreMemberInput,
+    before: CoreMemberView,
+    effect: CoreStepEffect,
+    views: readonly CoreMemberView[],
+  ): GuaranteeViolation | undefined {
     const { view } = effect;
     const { committed } = this;
     this.#note(input, view);
@@ -55,20 +60,20 @@ export class History {
       bothMajorities(before, view, views) ??
       removedStayOut(before, view) ??
       this.#freshReads(effect) ??
-      brokenMemberRule(input, before, effect, this.#setup.older.includes(view.id)) ??
+      findMemberRuleViolation(input, before, effect, this.#setup.older.includes(view.id)) ??
       effect.broken
     );
   }
 
-  #note(input: Input, { id: on, reads }: View): void {
+  #note(input: CoreMemberInput, { id: on, reads }: CoreMemberView): void {
     if (input.do === 'read') this.reads = [...this.reads, { on, id: reads, least: this.committed.length }];
-    if (!isRestart(input)) return;
+    if (!isRestartInput(input)) return;
     this.crashes += 1;
     this.hasLostWrite ||= input.do === 'lose-write';
     this.reads = this.reads.filter((read) => read.on !== on);
   }
 
-  #oneLeader({ id, role, term }: View): Broken | undefined {
+  #oneLeader({ id, role, term }: CoreMemberView): GuaranteeViolation | undefined {
     const known = this.leaders[term];
     if (role !== 'leader' || known === id) return undefined;
     if (known !== undefined) return broken('Election Safety', `${known} and ${id} both lead term ${term}`);
@@ -80,7 +85,7 @@ export class History {
    * Checks that only an election begins a new term, because a new term deposes the leader. Between two members of the
    * previous release, a `missing` message may do so too.
    */
-  #newTerm({ id, term, votedFor }: View): Broken | undefined {
+  #newTerm({ id, term, votedFor }: CoreMemberView): GuaranteeViolation | undefined {
     if (term <= this.termMax) return undefined;
     this.termMax = term;
     const { older } = this.#setup;
@@ -88,7 +93,7 @@ export class History {
     return broken('No disruption', `${id} begins term ${term} without standing in it, which deposes any leader`);
   }
 
-  #oneVote({ sent }: Effect): Broken | undefined {
+  #oneVote({ sent }: CoreStepEffect): GuaranteeViolation | undefined {
     for (const { from: voter, to: candidate, message } of sent) {
       if (message.type !== 'voteReply' || message.preVote || !message.granted) continue;
       const { term } = message;
@@ -100,7 +105,7 @@ export class History {
     return undefined;
   }
 
-  #sameCommits(before: View, view: View): Broken | undefined {
+  #sameCommits(before: CoreMemberView, view: CoreMemberView): GuaranteeViolation | undefined {
     const { id, log, commit, term } = view;
     if (commit === before.commit && log === before.log && this.committed.length > 0) return undefined;
     const known = Math.min(commit, this.committed.length);
@@ -119,7 +124,7 @@ export class History {
   }
 
   /** Checks that a quorum still holds the newest committed entry, and therefore every committed entry. */
-  #durable(views: readonly View[]): Broken | undefined {
+  #durable(views: readonly CoreMemberView[]): GuaranteeViolation | undefined {
     const { committed } = this;
     const index = committed.length;
     const name = committed.at(-1);
@@ -133,7 +138,7 @@ export class History {
     );
   }
 
-  #completeLeaders(views: readonly View[]): Broken | undefined {
+  #completeLeaders(views: readonly CoreMemberView[]): GuaranteeViolation | undefined {
     for (const { id, role, term, log } of views) {
       if (role !== 'leader') continue;
       const at = this.committed.findIndex((name, i) => this.committedIn[i]! < term && log[i] !== name);
@@ -146,7 +151,7 @@ export class History {
     return undefined;
   }
 
-  #freshReads({ view: { id: on }, confirmed }: Effect): Broken | undefined {
+  #freshReads({ view: { id: on }, confirmed }: CoreStepEffect): GuaranteeViolation | undefined {
     for (const { id, index } of confirmed) {
       const read = this.reads.find((one) => one.on === on && one.id === id);
       if (read === undefined) continue;
@@ -166,8 +171,8 @@ export class History {
  * that the disk has lost exactly this entry, and either the member's record of damage or doubt covers it or the entry
  * is in memory again.
  */
-function keepsEntry({ disk, lost, log, impaired, doubt }: View, index: number, name: string): boolean {
-  if (nameAt(disk, index) === name) return true;
+function keepsEntry({ disk, lost, log, impaired, doubt }: CoreMemberView, index: number, name: string): boolean {
+  if (entryNameOnDisk(disk, index) === name) return true;
   if (!lost.includes(`${index} ${name}`)) return false;
   if (log[index - 1] === name || (impaired && index <= (disk.repairTo ?? 0))) return true;
   const entry = { index, term: Number.parseInt(name, 10) };
@@ -177,7 +182,11 @@ function keepsEntry({ disk, lost, log, impaired, doubt }: View, index: number, n
 /**
  * Checks that a leader commits a joint configuration only with majorities of both the old and the new voters (Raft §6).
  */
-function bothMajorities(before: View, { id, commit }: View, views: readonly View[]): Broken | undefined {
+function bothMajorities(
+  before: CoreMemberView,
+  { id, commit }: CoreMemberView,
+  views: readonly CoreMemberView[],
+): GuaranteeViolation | undefined {
   if (before.role !== 'leader' || commit === before.commit || !isJoint(before.configuration)) return undefined;
   const index = before.log.findLastIndex((name) => name.includes('&')) + 1;
   const name = before.log[index - 1]!;
@@ -189,13 +198,16 @@ function bothMajorities(before: View, { id, commit }: View, views: readonly View
 }
 
 /** Checks that a removed member is never added again, because a copy of its disk could vote a second time. */
-function removedStayOut(before: View, { id, role, configuration }: View): Broken | undefined {
+function removedStayOut(
+  before: CoreMemberView,
+  { id, role, configuration }: CoreMemberView,
+): GuaranteeViolation | undefined {
   if (role !== 'leader' || configuration === before.configuration) return undefined;
   const back = configuration.learners.find((one) => before.configuration.removed?.includes(one));
   return back === undefined ? undefined : broken('Removed members', `${id} adds ${back} again, which was removed`);
 }
 
-function matchingLogs(view: View, views: readonly View[]): Broken | undefined {
+function matchingLogs(view: CoreMemberView, views: readonly CoreMemberView[]): GuaranteeViolation | undefined {
   for (const other of views) {
     const differsAt = view.log.findIndex((name, at) => name !== other.log[at]);
     for (let at = differsAt; at >= 0 && at < Math.min(view.log.length, other.log.length); at += 1)

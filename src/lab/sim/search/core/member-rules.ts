@@ -2,15 +2,20 @@
  * The rules that one member of the `core` world can break in one step. They are the lemmas of the safety argument, so a
  * bug shows up here many steps before it loses an entry.
  */
-import type { Broken } from '../world.ts';
-import { nameAt } from './disk.ts';
-import { isRestart, type Effect, type Input, type View } from './member.ts';
+import type { GuaranteeViolation } from '../world.ts';
+import { entryNameOnDisk } from './disk.ts';
+import { isRestartInput, type CoreStepEffect, type CoreMemberInput, type CoreMemberView } from './member.ts';
 
 /**
  * Returns the first rule that the step broke, if any. `isOlder` is true if the member runs the previous release, whose
  * lost writes are a documented limit (docs/repair.md).
  */
-export function brokenMemberRule(input: Input, before: View, effect: Effect, isOlder: boolean): Broken | undefined {
+export function findMemberRuleViolation(
+  input: CoreMemberInput,
+  before: CoreMemberView,
+  effect: CoreStepEffect,
+  isOlder: boolean,
+): GuaranteeViolation | undefined {
   const { view } = effect;
   return (
     soundDisk(view) ??
@@ -23,20 +28,20 @@ export function brokenMemberRule(input: Input, before: View, effect: Effect, isO
   );
 }
 
-function soundDisk({ id, impaired, lost }: View): Broken | undefined {
+function soundDisk({ id, impaired, lost }: CoreMemberView): GuaranteeViolation | undefined {
   if (!impaired || lost.length > 0) return undefined;
   const message = `${id} lacks an entry that it had acknowledged, although its disk has lost nothing`;
   return { rule: 'Kept promises', message };
 }
 
 /** Checks that a leader's own vote is on disk. Otherwise it could vote again in its term after a power cut. */
-function durableVote({ id, role, term, disk: { hardState } }: View): Broken | undefined {
+function durableVote({ id, role, term, disk: { hardState } }: CoreMemberView): GuaranteeViolation | undefined {
   if (role !== 'leader' || (hardState?.currentTerm === term && hardState.votedFor === id)) return undefined;
   return { rule: 'One vote', message: `${id} leads term ${term}, and its own vote is not on its disk` };
 }
 
 /** Checks that a vote is sent only after that vote, or a newer term, is on disk. */
-function durableAnswers({ view: { id, disk }, sent }: Effect): Broken | undefined {
+function durableAnswers({ view: { id, disk }, sent }: CoreStepEffect): GuaranteeViolation | undefined {
   const { currentTerm = 0, votedFor } = disk.hardState ?? {};
   for (const { to, message } of sent) {
     if (message.type !== 'voteReply' || message.preVote || !message.granted) continue;
@@ -53,11 +58,14 @@ function durableAnswers({ view: { id, disk }, sent }: Effect): Broken | undefine
  * Checks that the entries up to `persisted` really are on disk, because a leader counts itself towards their quorum and
  * any member applies them.
  */
-function truePersistedIndex(before: View, { id, log, disk, persisted }: View): Broken | undefined {
+function truePersistedIndex(
+  before: CoreMemberView,
+  { id, log, disk, persisted }: CoreMemberView,
+): GuaranteeViolation | undefined {
   if (persisted === before.persisted && log === before.log && disk === before.disk) return undefined;
   // By Log Matching the entries before it are the same, too.
   const name = log[persisted - 1];
-  const stored = nameAt(disk, persisted);
+  const stored = entryNameOnDisk(disk, persisted);
   if (name === stored) return undefined;
   const message = `${id} takes entry ${persisted} (${name}) for durable, and its disk has ${stored ?? 'nothing'} there`;
   return { rule: 'Durability', message };
@@ -67,15 +75,23 @@ function truePersistedIndex(before: View, { id, log, disk, persisted }: View): B
  * Checks that only a restart lowers the commit index. Otherwise a process would serve an older state than it has
  * already served.
  */
-function risingCommit(input: Input, before: View, { id, commit }: View): Broken | undefined {
-  if (commit >= before.commit || isRestart(input)) return undefined;
+function risingCommit(
+  input: CoreMemberInput,
+  before: CoreMemberView,
+  { id, commit }: CoreMemberView,
+): GuaranteeViolation | undefined {
+  if (commit >= before.commit || isRestartInput(input)) return undefined;
   return { rule: 'State Machine Safety', message: `${id} lowers its commit index from ${before.commit} to ${commit}` };
 }
 
 /**
  * Checks the two conditions under which a voter's entries may replace a candidate's (docs/developers/raft-traps.md).
  */
-function justifiedCut(input: Input, before: View, { id, log, term, votedFor }: View): Broken | undefined {
+function justifiedCut(
+  input: CoreMemberInput,
+  before: CoreMemberView,
+  { id, log, term, votedFor }: CoreMemberView,
+): GuaranteeViolation | undefined {
   if (input.do !== 'receive' || input.letter.message.type !== 'missing') return undefined;
   if (before.log.every((name, at) => name === log[at])) return undefined;
   const { from, message } = input.letter;
@@ -94,7 +110,11 @@ function justifiedCut(input: Input, before: View, { id, log, term, votedFor }: V
  * Checks that a member in doubt about a lost write has heard from all voters. A committed entry of that write is intact
  * on one other voter, which may be a voter that only the others know of.
  */
-function allVotersHeard(input: Input, { doubt: was, log }: View, { id, doubt }: View): Broken | undefined {
+function allVotersHeard(
+  input: CoreMemberInput,
+  { doubt: was, log }: CoreMemberView,
+  { id, doubt }: CoreMemberView,
+): GuaranteeViolation | undefined {
   if (was === undefined || input.do !== 'receive' || log.length >= was.index) return undefined;
   const { from, message } = input.letter;
   if (message.type !== 'voteReply' || (doubt?.index === was.index && doubt.term === was.term)) return undefined;

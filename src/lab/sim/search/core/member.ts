@@ -11,16 +11,24 @@ import type {
   RaftRole,
   SnapshotMeta,
 } from '#src/consensus/raft/types.ts';
-import { brokenRules } from '../../consensus/rules.ts';
-import type { Broken } from '../world.ts';
-import { cutOff, damaged, nameOf, showsItsLoss, withSnapshot, written, type Disk } from './disk.ts';
-import { letterOf, type CoreLetter, type Offer } from './letters.ts';
-import type { Action } from './setup.ts';
+import { findRaftRuleViolations } from '../../consensus/rules.ts';
+import type { GuaranteeViolation } from '../world.ts';
+import {
+  diskAfterTornBatch,
+  diskAfterDamage,
+  entryShortName,
+  isBatchLossDetectable,
+  diskAfterSnapshot,
+  diskAfterWrite,
+  type CoreMemberDisk,
+} from './disk.ts';
+import { createCoreEnvelope, type CoreMessageEnvelope, type CoreSnapshotMessage } from './letters.ts';
+import type { CoreMemberAction } from './setup.ts';
 
-export type Input = Action | { do: 'receive'; letter: CoreLetter };
+export type CoreMemberInput = CoreMemberAction | { do: 'receive'; letter: CoreMessageEnvelope };
 
 /** An immutable view of a member, for the checks and the search. */
-export interface View {
+export interface CoreMemberView {
   readonly id: NodeId;
   readonly role: RaftRole;
   readonly term: number;
@@ -32,7 +40,7 @@ export interface View {
   /** The last entry that the core believes to be on its disk. */
   readonly persisted: number;
   readonly configuration: RaftConfiguration;
-  readonly disk: Disk;
+  readonly disk: CoreMemberDisk;
   /** The entries that the disk reported as durable and then lost, each as `index name`. */
   readonly lost: readonly string[];
   readonly writes: number;
@@ -50,16 +58,16 @@ export interface View {
   readonly reads: number;
 }
 
-export interface Effect {
-  readonly view: View;
-  readonly sent: readonly CoreLetter[];
+export interface CoreStepEffect {
+  readonly view: CoreMemberView;
+  readonly sent: readonly CoreMessageEnvelope[];
   readonly confirmed: RaftReady['reads'];
-  readonly broken: Broken | undefined;
+  readonly broken: GuaranteeViolation | undefined;
 }
 
-export interface Blueprint {
+export interface CoreMemberBlueprint {
   id: NodeId;
-  disk: Disk;
+  disk: CoreMemberDisk;
   /** Starts a Raft core. `life` is the number of earlier starts. */
   start(recovered: RaftOptions['recovered'], life: number): Raft;
   hasSlowDisk: boolean;
@@ -76,30 +84,30 @@ function answersOf({ answeredRounds = 0, lacking }: Partial<TornWriteDoubt>): nu
 const answeredOf = ({ lacking }: Partial<TornWriteDoubt>): NodeId[] => [...(lacking?.keys() ?? [])];
 
 /** Returns true if this input ends the member's process and starts a new one. */
-export const isRestart = (input: Input): boolean =>
+export const isRestartInput = (input: CoreMemberInput): boolean =>
   input.do === 'crash' || input.do === 'tear-write' || input.do === 'lose-write' || input.do === 'damage';
 
-export class Member {
-  view: View;
-  readonly #blueprint: Blueprint;
+export class CoreSearchMember {
+  view: CoreMemberView;
+  readonly #blueprint: CoreMemberBlueprint;
   #raft: Raft;
-  #disk: Disk;
+  #disk: CoreMemberDisk;
   #life = 0;
   /** The Ready batches that wait for the disk, in order. */
   #writes: RaftReady[] = [];
   /** The disk before its last batch, and the entries of that batch. */
-  #lastBatch: { before: Disk; entries: RaftEntry[] } | undefined;
-  #installing: { from: NodeId; offer: Offer } | undefined;
+  #lastBatch: { before: CoreMemberDisk; entries: RaftEntry[] } | undefined;
+  #installing: { from: NodeId; offer: CoreSnapshotMessage } | undefined;
   #lost: readonly string[] = [];
   #reads = 0;
   /** The ids under which this process has asked the leader for reads. */
   #asked: number[] = [];
   /** The tick of the common clock up to which the core's time was advanced. */
   #tick = 0;
-  #sent: CoreLetter[] = [];
+  #sent: CoreMessageEnvelope[] = [];
   #confirmed: RaftReady['reads'] = [];
 
-  constructor(blueprint: Blueprint) {
+  constructor(blueprint: CoreMemberBlueprint) {
     this.#blueprint = blueprint;
     this.#disk = blueprint.disk;
     this.#raft = this.#started();
@@ -134,19 +142,19 @@ export class Member {
   }
 
   /** Applies an input and returns its effect. `now` is the tick of the common clock, if there is one. */
-  take(input: Input, now?: number): Effect {
+  take(input: CoreMemberInput, now?: number): CoreStepEffect {
     const before = this.view;
     const raft = this.#raft;
     const { configurationIndex: configuration, lastTerm } = raft.log;
     [this.#sent, this.#confirmed] = [[], []];
-    let broken: Broken | undefined;
+    let broken: GuaranteeViolation | undefined;
     try {
       if (now !== undefined) this.#catchUp(now);
       this.#act(input, now);
       this.#pump();
       this.view = this.#viewNow(raft === this.#raft ? before : undefined);
       const seen = { role: before.role, term: before.term, commit: before.commit, configuration, lastTerm };
-      const [message] = brokenRules(this.#raft, raft === this.#raft ? seen : undefined, Infinity);
+      const [message] = findRaftRuleViolations(this.#raft, raft === this.#raft ? seen : undefined, Infinity);
       if (message !== undefined) broken = { rule: 'Rules of Raft', message };
       broken ??= this.#strangeAnswer(input);
     } catch (error) {
@@ -160,7 +168,7 @@ export class Member {
    * Detects a confirmed read that this process never requested. That is a risk because read ids restart with each
    * process.
    */
-  #strangeAnswer(input: Input): Broken | undefined {
+  #strangeAnswer(input: CoreMemberInput): GuaranteeViolation | undefined {
     if (this.#confirmed.length === 0 || input.do !== 'receive') return undefined;
     const { message, to } = input.letter;
     if (message.type !== 'readIndexReply' || this.#asked.includes(message.id) || this.view.role === 'leader')
@@ -177,7 +185,7 @@ export class Member {
     this.#tick = now;
   }
 
-  #act(input: Input, now: number | undefined): void {
+  #act(input: CoreMemberInput, now: number | undefined): void {
     const raft = this.#raft;
     switch (input.do) {
       case 'receive':
@@ -215,7 +223,7 @@ export class Member {
     }
   }
 
-  #change({ change }: Action & { do: 'change' }): void {
+  #change({ change }: CoreMemberAction & { do: 'change' }): void {
     try {
       this.#raft.proposeConfiguration(change);
     } catch (error) {
@@ -224,23 +232,23 @@ export class Member {
     }
   }
 
-  #diskAfter(crash: Action): Disk {
+  #diskAfter(crash: CoreMemberAction): CoreMemberDisk {
     const disk = this.#disk;
     const lose = (entries: readonly RaftEntry[]): void => {
-      this.#lost = [...this.#lost, ...entries.map((entry) => `${entry.index} ${nameOf(entry)}`)];
+      this.#lost = [...this.#lost, ...entries.map((entry) => `${entry.index} ${entryShortName(entry)}`)];
     };
     if (crash.do === 'damage') {
       lose(disk.entries.slice(-crash.entries));
-      return damaged(disk, crash.entries);
+      return diskAfterDamage(disk, crash.entries);
     }
     if (crash.do === 'lose-write' && this.#lastBatch !== undefined) {
       const { before, entries } = this.#lastBatch;
       lose(entries);
       // The records of damage and doubt survive, because they are separate files.
-      return cutOff({ ...disk, hardState: before.hardState, entries: before.entries }, entries.at(-1)!);
+      return diskAfterTornBatch({ ...disk, hardState: before.hardState, entries: before.entries }, entries.at(-1)!);
     }
     const last = crash.do === 'tear-write' ? this.#writes.flatMap(({ entries }) => entries).at(-1) : undefined;
-    return last === undefined ? disk : cutOff(disk, last);
+    return last === undefined ? disk : diskAfterTornBatch(disk, last);
   }
 
   #started(): Raft {
@@ -251,7 +259,7 @@ export class Member {
     return this.#blueprint.start({ ...this.#disk, entries: [...this.#disk.entries] }, this.#life);
   }
 
-  #receive({ from, message }: CoreLetter): void {
+  #receive({ from, message }: CoreMessageEnvelope): void {
     if (message.type !== 'snapshot') {
       if (this.#installing === undefined || !('entries' in message)) this.#raft.receive(from, message);
     } else if (this.#installing === undefined && this.#raft.offersSnapshot(from, message.term, message.meta))
@@ -278,7 +286,7 @@ export class Member {
   /** A snapshot's record is written to the log after the pending writes. */
   #keepSnapshot(meta: SnapshotMeta, prefix: readonly string[]): void {
     this.#sync(Infinity);
-    this.#disk = withSnapshot(this.#disk, meta, prefix);
+    this.#disk = diskAfterSnapshot(this.#disk, meta, prefix);
     this.#lastBatch = undefined;
   }
 
@@ -295,7 +303,7 @@ export class Member {
       const { snapshot: meta, prefix } = this.#disk;
       for (const to of ready.snapshotsFor)
         if (meta !== undefined)
-          this.#sent.push(letterOf(raft.id, to, { type: 'snapshot', term: raft.currentTerm, meta, prefix }));
+          this.#sent.push(createCoreEnvelope(raft.id, to, { type: 'snapshot', term: raft.currentTerm, meta, prefix }));
       if (!this.#blueprint.hasSlowDisk) this.#sync(Infinity);
     }
     this.#keepNotes();
@@ -309,7 +317,7 @@ export class Member {
       const ready = this.#writes.shift()!;
       if (ready.hardState !== undefined) {
         left -= 1;
-        this.#disk = written(this.#disk, ready);
+        this.#disk = diskAfterWrite(this.#disk, ready);
         entries.push(...ready.entries);
         this.#raft.persisted(ready.id);
       }
@@ -317,7 +325,8 @@ export class Member {
     }
     if (this.#disk === before) return;
     const last = entries.at(-1);
-    this.#lastBatch = last !== undefined && showsItsLoss(before, this.#disk, last) ? { before, entries } : undefined;
+    this.#lastBatch =
+      last !== undefined && isBatchLossDetectable(before, this.#disk, last) ? { before, entries } : undefined;
   }
 
   /** Writes and removes the records of damage and doubt at the same moments as a replica does. */
@@ -335,10 +344,10 @@ export class Member {
   #send(messages: RaftReady['messages']): void {
     const { id, sends } = this.#blueprint;
     for (const { message } of messages) if (message.type === 'readIndex') this.#asked.push(message.id);
-    for (const { to, message } of messages) this.#sent.push(letterOf(id, to, sends?.(message) ?? message));
+    for (const { to, message } of messages) this.#sent.push(createCoreEnvelope(id, to, sends?.(message) ?? message));
   }
 
-  #viewNow(before: View | undefined): View {
+  #viewNow(before: CoreMemberView | undefined): CoreMemberView {
     const raft = this.#raft;
     const { doubt } = raft;
     return {
@@ -375,9 +384,10 @@ export class Member {
   #namesOfLog(before: readonly string[] | undefined): readonly string[] {
     const { log } = this.#raft;
     const last = log.entryAt(log.lastIndex);
-    if (before?.length === log.lastIndex && last !== undefined && before.at(-1) === nameOf(last)) return before;
+    if (before?.length === log.lastIndex && last !== undefined && before.at(-1) === entryShortName(last)) return before;
     const names = this.#disk.prefix.slice(0, log.firstIndex - 1);
-    for (let index = log.firstIndex; index <= log.lastIndex; index += 1) names.push(nameOf(log.entryAt(index)!));
+    for (let index = log.firstIndex; index <= log.lastIndex; index += 1)
+      names.push(entryShortName(log.entryAt(index)!));
     return names;
   }
 }

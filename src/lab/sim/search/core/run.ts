@@ -1,64 +1,70 @@
 /** One run of the world `core`: members, the messages between them, and the checks after each step. */
 import type { ConfigurationChange, NodeId, RaftMessage } from '#src/consensus/raft/types.ts';
 import type { Prng } from '../../random.ts';
-import { Mail } from '../mail.ts';
-import type { Broken, Run, Situation } from '../world.ts';
-import { isPossible, kindsOf, type Kind } from './actions.ts';
-import { heal, type Healed } from './healing.ts';
-import { History } from './history.ts';
-import { isReplaced, readLate } from './late-reads.ts';
-import type { Offer } from './letters.ts';
-import { Member, type Blueprint, type Effect, type Input, type View } from './member.ts';
+import { InFlightMessages } from '../mail.ts';
+import type { GuaranteeViolation, SearchRun, SearchSituation } from '../world.ts';
+import { isCoreActionPossible, enabledActionKinds, type CoreActionKind } from './actions.ts';
+import { type CoreLivenessResult, healAndCheckCoreLiveness } from './healing.ts';
+import { CoreRunHistory } from './history.ts';
+import { isReplacedLeader, readFromReplacedLeader } from './late-reads.ts';
+import type { CoreSnapshotMessage } from './letters.ts';
+import {
+  CoreSearchMember,
+  type CoreMemberBlueprint,
+  type CoreStepEffect,
+  type CoreMemberInput,
+  type CoreMemberView,
+} from './member.ts';
 import type { CoreSetup, CoreStep } from './setup.ts';
-import { situationOf } from './sketch.ts';
-import { walk } from './walk.ts';
-import { healingInWords, inWords } from './words.ts';
+import { sketchCoreSituation } from './sketch.ts';
+import { walkCoreWorld } from './walk.ts';
+import { describeCoreStep, describeHealStep } from './words.ts';
 
 const namedBy = (change: ConfigurationChange): readonly NodeId[] => ('voters' in change ? change.voters : [change.id]);
 
-export class CoreRun implements Run<CoreStep> {
-  broken: Broken | undefined;
+export class CoreSearchRun implements SearchRun<CoreStep> {
+  broken: GuaranteeViolation | undefined;
   readonly setup: CoreSetup;
-  readonly kinds: readonly Kind[];
-  readonly views: View[];
-  readonly history: History;
-  readonly mail = new Mail<RaftMessage | Offer>();
-  readonly #members: Member[];
+  readonly kinds: readonly CoreActionKind[];
+  readonly views: CoreMemberView[];
+  readonly history: CoreRunHistory;
+  readonly mail = new InFlightMessages<RaftMessage | CoreSnapshotMessage>();
+  readonly #members: CoreSearchMember[];
   /** The tick of the common clock; undefined if there is none. */
   #now: number | undefined;
   /** True once a final check has run. */
   #isOver = false;
-  #last: { input: Input; before: View; effect: Effect } | undefined;
-  #healed: Healed | undefined;
-  #situation: Situation | undefined;
+  #last: { input: CoreMemberInput; before: CoreMemberView; effect: CoreStepEffect } | undefined;
+  #healed: CoreLivenessResult | undefined;
+  #situation: SearchSituation | undefined;
 
-  constructor(setup: CoreSetup, blueprints: readonly Blueprint[]) {
+  constructor(setup: CoreSetup, blueprints: readonly CoreMemberBlueprint[]) {
     this.setup = setup;
-    this.kinds = kindsOf(setup);
-    this.history = new History(setup);
-    this.#members = blueprints.map((blueprint) => new Member(blueprint));
+    this.kinds = enabledActionKinds(setup);
+    this.history = new CoreRunHistory(setup);
+    this.#members = blueprints.map((blueprint) => new CoreSearchMember(blueprint));
     this.views = this.#members.map(({ view }) => view);
     this.#now = setup.features.includes('one clock') ? 0 : undefined;
   }
 
   walk(prng: Prng): Iterable<CoreStep> {
-    return walk(this, prng);
+    return walkCoreWorld(this, prng);
   }
 
   take(step: CoreStep): boolean {
     if (this.#isOver && step.do !== 'read-late') return false;
     if (step.do === 'heal') {
       this.#isOver = true;
-      this.#healed = heal(this, step);
+      this.#healed = healAndCheckCoreLiveness(this, step);
       this.broken ??= this.#healed.broken;
       return true;
     }
     const view = this.views.find(({ id }) => id === step.on);
     if (view === undefined) return false;
     if (step.do === 'read-late') {
-      if (!isReplaced(view, this.history)) return false;
+      if (!isReplacedLeader(view, this.history)) return false;
       this.#isOver = true;
-      readLate(this, step.on);
+      readFromReplacedLeader(this, step.on);
       return true;
     }
     if (step.do === 'deliver') {
@@ -66,7 +72,7 @@ export class CoreRun implements Run<CoreStep> {
       if (letter !== undefined) this.give(step.on, { do: 'receive', letter });
       return letter !== undefined;
     }
-    if (!this.kinds.includes(step.do) || !isPossible(step.do, view, this.setup, this.history)) return false;
+    if (!this.kinds.includes(step.do) || !isCoreActionPossible(step.do, view, this.setup, this.history)) return false;
     // Shrinking removes members, so skip changes that name a nonexistent one. It would become a voter that never
     // responds.
     if (step.do === 'change' && !namedBy(step.change).every((one) => this.views.some(({ id }) => id === one)))
@@ -84,7 +90,7 @@ export class CoreRun implements Run<CoreStep> {
   }
 
   /** Applies an input to a member, ignoring the bounds of the setup. */
-  give(on: NodeId, input: Input): void {
+  give(on: NodeId, input: CoreMemberInput): void {
     const at = this.views.findIndex(({ id }) => id === on);
     const before = this.views[at];
     if (before === undefined || this.broken !== undefined) return;
@@ -97,7 +103,7 @@ export class CoreRun implements Run<CoreStep> {
   }
 
   /** Checks that no member becomes leader while a leader of an older term still holds a lease. */
-  #leaseOfAnother(before: View, { id, role, term }: View): Broken | undefined {
+  #leaseOfAnother(before: CoreMemberView, { id, role, term }: CoreMemberView): GuaranteeViolation | undefined {
     const now = this.#now;
     if (now === undefined || role !== 'leader' || before.role === 'leader') return undefined;
     const holder = this.views.find((view, at) => view.term < term && this.#members[at]!.holdsLease(now));
@@ -108,13 +114,13 @@ export class CoreRun implements Run<CoreStep> {
     };
   }
 
-  situation(): Situation | undefined {
-    return this.#isOver ? undefined : (this.#situation ??= situationOf(this));
+  situation(): SearchSituation | undefined {
+    return this.#isOver ? undefined : (this.#situation ??= sketchCoreSituation(this));
   }
 
   tell(step: CoreStep): string {
-    if (step.do === 'heal') return healingInWords(step, this.#healed!, this.views);
+    if (step.do === 'heal') return describeHealStep(step, this.#healed!, this.views);
     const { input, before, effect } = this.#last!;
-    return inWords(step.do === 'read-late' ? step : input, before, effect);
+    return describeCoreStep(step.do === 'read-late' ? step : input, before, effect);
   }
 }

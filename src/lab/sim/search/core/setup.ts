@@ -1,10 +1,10 @@
 /** The conditions and steps of the world `core`, as plain data, and how the conditions are drawn. */
 import type { ConfigurationChange, NodeId } from '#src/consensus/raft/types.ts';
 import type { Prng } from '../../random.ts';
-import type { Delivery } from '../mail.ts';
+import type { DeliverMessageStep } from '../mail.ts';
 
 /** The optional features of a setup, beyond elections and messages. */
-export const FEATURES = [
+export const CORE_SEARCH_FEATURES = [
   'proposals',
   'heartbeats',
   'changes',
@@ -29,7 +29,7 @@ export const FEATURES = [
   'one clock',
   'leases',
 ] as const;
-export type Feature = (typeof FEATURES)[number];
+export type CoreSearchFeature = (typeof CORE_SEARCH_FEATURES)[number];
 
 export interface CoreSetup {
   voters: number;
@@ -38,7 +38,7 @@ export interface CoreSetup {
   joiners: number;
   /** The members that run the previous release. */
   older: NodeId[];
-  features: Feature[];
+  features: CoreSearchFeature[];
   termMax: number;
   entriesMax: number;
   /** The maximum total number of crashes. */
@@ -48,7 +48,7 @@ export interface CoreSetup {
 }
 
 /** An action on one member. */
-export type Action = { on: NodeId } & (
+export type CoreMemberAction = { on: NodeId } & (
   | { do: 'time-out' | 'tick' | 'lose-leader' | 'step-down' | 'propose' | 'snapshot' }
   | { do: 'read'; count?: number }
   | { do: 'sync' | 'sync-all' | 'install' | 'crash' | 'tear-write' | 'lose-write' }
@@ -58,7 +58,7 @@ export type Action = { on: NodeId } & (
 );
 
 /** A step that ends all faults, after which the group must commit. */
-export interface Healing {
+export interface CoreHealStep {
   do: 'heal';
   /** If set, only the links to this member work. */
   hub?: NodeId;
@@ -72,21 +72,21 @@ export interface Healing {
  * A step in which a replaced leader receives reads but no messages. It may follow a healing step; no other kind of step
  * follows it.
  */
-export interface LateReads {
+export interface StaleLeaderReadStep {
   do: 'read-late';
   on: NodeId;
 }
 
-export type CoreStep = Action | Delivery | Healing | LateReads;
+export type CoreStep = CoreMemberAction | DeliverMessageStep | CoreHealStep | StaleLeaderReadStep;
 
-export const idsOf = ({ voters, learners, joiners }: CoreSetup): NodeId[] =>
+export const coreSetupMemberIds = ({ voters, learners, joiners }: CoreSetup): NodeId[] =>
   Array.from({ length: voters + learners + joiners }, (_, i) => `n${i + 1}`);
 
 /**
  * A focus area of the protocol, with the probabilities of its features and the group sizes at which it is interesting.
  */
 interface Theme {
-  chances: Partial<Record<Feature, number>>;
+  chances: Partial<Record<CoreSearchFeature, number>>;
   voters: readonly number[];
   terms: readonly number[];
   learners?: readonly number[];
@@ -190,7 +190,7 @@ const THEMES: readonly Theme[] = [
   { chances: { 'slow disks': 1, proposals: 0.7, 'no pre-vote': 0.8 }, ...SHALLOW },
   { chances: { changes: 1, 'no pre-vote': 0.7 }, ...SHALLOW },
   {
-    chances: Object.fromEntries(FEATURES.map((name) => [name, 0.5])),
+    chances: Object.fromEntries(CORE_SEARCH_FEATURES.map((name) => [name, 0.5])),
     voters: [3, 4, 5, 6, 7],
     terms: [3, 4, 5, 6],
     effort: 0.5,
@@ -201,11 +201,13 @@ const THEMES: readonly Theme[] = [
  * Draws a setup with only some features, because a bug that needs three of them is rarely hit when all are enabled
  * (Groce et al., "Swarm testing", 2012).
  */
-export function drawSetup(prng: Prng): CoreSetup {
+export function drawCoreSetup(prng: Prng): CoreSetup {
   const pick = <T>(values: readonly T[]): T => values[prng.below(values.length)]!;
   const theme = pick(THEMES);
   const features = new Set(
-    FEATURES.filter((feature) => prng.chance(theme.chances[feature] ?? (theme.isPure === true ? 0 : OTHER_CHANCE))),
+    CORE_SEARCH_FEATURES.filter((feature) =>
+      prng.chance(theme.chances[feature] ?? (theme.isPure === true ? 0 : OTHER_CHANCE)),
+    ),
   );
   features.delete(features.has('one clock') ? 'no pre-vote' : 'leases');
   if (features.has('leases')) features.add('reads');
@@ -226,7 +228,7 @@ export function drawSetup(prng: Prng): CoreSetup {
     learners,
     joiners,
     older: Array.from({ length: olderCount }, (_, i) => `n${i + 1}`),
-    features: FEATURES.filter((feature) => features.has(feature)),
+    features: CORE_SEARCH_FEATURES.filter((feature) => features.has(feature)),
     termMax: pick(theme.terms),
     entriesMax: pick(theme.entries ?? (hasChanges ? [5, 5, 6, 8] : [4, 4, 5])),
     crashesMax: pick([2, 4, 8]),
@@ -234,7 +236,15 @@ export function drawSetup(prng: Prng): CoreSetup {
   };
 }
 
-export function describe({ voters, learners, joiners, older, features, termMax, entriesMax }: CoreSetup): string {
+export function describeCoreSetup({
+  voters,
+  learners,
+  joiners,
+  older,
+  features,
+  termMax,
+  entriesMax,
+}: CoreSetup): string {
   return [
     `${voters} voters`,
     ...(learners > 0 ? [`${learners} learners`] : []),
@@ -245,7 +255,7 @@ export function describe({ voters, learners, joiners, older, features, termMax, 
   ].join(', ');
 }
 
-export function simpler(setup: CoreSetup): CoreSetup[] {
+export function simplerCoreSetups(setup: CoreSetup): CoreSetup[] {
   const { voters, learners, joiners, older, features } = setup;
   return [
     ...features.map((feature) => ({ ...setup, features: features.filter((other) => other !== feature) })),

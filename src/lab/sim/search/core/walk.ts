@@ -5,13 +5,13 @@
 import { configurationMembers } from '#src/consensus/raft/configuration.ts';
 import type { ConfigurationChange, NodeId } from '#src/consensus/raft/types.ts';
 import type { Prng } from '../../random.ts';
-import { Weather } from '../mail.ts';
-import { isPossible, KINDS, type Kind } from './actions.ts';
-import type { Group } from './group.ts';
-import { allowsHub } from './healing.ts';
-import { isReplaced } from './late-reads.ts';
-import type { View } from './member.ts';
-import type { Action, CoreStep, Healing } from './setup.ts';
+import { WalkNetworkConditions } from '../mail.ts';
+import { isCoreActionPossible, CORE_ACTION_KINDS, type CoreActionKind } from './actions.ts';
+import type { CoreSearchGroup } from './group.ts';
+import { setupAllowsHub } from './healing.ts';
+import { isReplacedLeader } from './late-reads.ts';
+import type { CoreMemberView } from './member.ts';
+import type { CoreHealStep, CoreMemberAction, CoreStep } from './setup.ts';
 import { hasContestedConfiguration } from './sketch.ts';
 
 const HEAL_CHANCE = 0.08;
@@ -31,16 +31,16 @@ const HOLDABLE = [
 
 const pick = <T>(values: readonly T[], prng: Prng): T => values[prng.below(values.length)]!;
 
-export function* walk(group: Group, prng: Prng): Generator<CoreStep, void, void> {
+export function* walkCoreWorld(group: CoreSearchGroup, prng: Prng): Generator<CoreStep, void, void> {
   const ids = group.views.map(({ id }) => id);
   const actChance = pick([0.03, 0.1, 0.25], prng);
   // Most walks leave out some kinds of actions, so that the others have time to take effect.
-  const kinds = group.kinds.filter((kind) => KINDS[kind].weight > 0 && prng.chance(0.65));
+  const kinds = group.kinds.filter((kind) => CORE_ACTION_KINDS[kind].weight > 0 && prng.chance(0.65));
   // Liveness is checked at the end of a walk. A contested configuration lasts only a few messages, so some walks end
   // immediately.
   const isBrief = hasContestedConfiguration(group.views) && prng.chance(0.3);
   for (let spells = isBrief ? 0 : 1 + prng.below(4); spells > 0; spells -= 1) {
-    const weather = new Weather(ids, prng, HOLDABLE);
+    const weather = new WalkNetworkConditions(ids, prng, HOLDABLE);
     // A leader may commit before its own disk has the entry.
     const busyDisks = group.views
       .filter(({ id, role }) => weather.awake.includes(id) && prng.chance(role === 'leader' ? 0.5 : 0.85))
@@ -56,14 +56,14 @@ export function* walk(group: Group, prng: Prng): Generator<CoreStep, void, void>
     }
   }
   yield* healing(group, isBrief ? 1 : HEAL_CHANCE, prng);
-  for (const view of group.views) if (isReplaced(view, group.history)) yield { do: 'read-late', on: view.id };
+  for (const view of group.views) if (isReplacedLeader(view, group.history)) yield { do: 'read-late', on: view.id };
 }
 
-function healing({ setup, views }: Group, chance: number, prng: Prng): Healing[] {
+function healing({ setup, views }: CoreSearchGroup, chance: number, prng: Prng): CoreHealStep[] {
   const ids = views.map(({ id }) => id);
-  if (allowsHub(setup) && prng.chance(HUB_CHANCE)) return [{ do: 'heal', hub: pick(ids, prng) }];
+  if (setupAllowsHub(setup) && prng.chance(HUB_CHANCE)) return [{ do: 'heal', hub: pick(ids, prng) }];
   if (!prng.chance(chance)) return [];
-  const step: Healing = { do: 'heal', ...(prng.chance(0.3) && { dropsMail: true }) };
+  const step: CoreHealStep = { do: 'heal', ...(prng.chance(0.3) && { dropsMail: true }) };
   if (prng.chance(0.35)) return [step];
   // A leader that stays down is replaced without knowing it. A leader that stays up has to commit with fewer followers.
   const leaders = views.filter(({ role }) => role === 'leader').map(({ id }) => id);
@@ -71,7 +71,7 @@ function healing({ setup, views }: Group, chance: number, prng: Prng): Healing[]
   return [{ ...step, down: [...new Set(prng.chance(0.5) ? [first] : [first, pick(ids, prng)])] }];
 }
 
-function diskStep({ views }: Group, working: readonly NodeId[], prng: Prng): Action | undefined {
+function diskStep({ views }: CoreSearchGroup, working: readonly NodeId[], prng: Prng): CoreMemberAction | undefined {
   const waiting = views.filter(({ id, writes, isInstalling }) => (writes > 0 || isInstalling) && working.includes(id));
   if (waiting.length === 0) return undefined;
   const { id: on, writes } = pick(waiting, prng);
@@ -79,21 +79,22 @@ function diskStep({ views }: Group, working: readonly NodeId[], prng: Prng): Act
 }
 
 function* act(
-  { views, setup, history }: Group,
-  kinds: readonly Kind[],
+  { views, setup, history }: CoreSearchGroup,
+  kinds: readonly CoreActionKind[],
   awake: readonly NodeId[],
   prng: Prng,
-): Generator<Action, void, void> {
+): Generator<CoreMemberAction, void, void> {
   const present = views.filter(({ id }) => awake.includes(id));
   const isLed = present.some(({ role }) => role === 'leader');
-  let chosen: { kind: Kind; view: View } | undefined;
+  let chosen: { kind: CoreActionKind; view: CoreMemberView } | undefined;
   let sum = 0;
   for (const view of present)
     for (const kind of kinds) {
-      if (!isPossible(kind, view, setup, history)) continue;
+      if (!isCoreActionPossible(kind, view, setup, history)) continue;
       // Timeouts are rarer while there is a leader, so that it can make progress, and more frequent for a member in
       // doubt, so that it starts its inquiry soon.
-      const weight = KINDS[kind].weight * (kind !== 'time-out' ? 1 : view.doubt?.answers === 0 ? 8 : isLed ? 0.3 : 1);
+      const weight =
+        CORE_ACTION_KINDS[kind].weight * (kind !== 'time-out' ? 1 : view.doubt?.answers === 0 ? 8 : isLed ? 0.3 : 1);
       if (prng.chance(weight / (sum += weight))) chosen = { kind, view };
     }
   if (chosen === undefined) return;
@@ -105,7 +106,12 @@ function* act(
     if (hearsLeader && role !== 'leader' && id !== view.id) yield { do: 'lose-leader', on: id };
 }
 
-function actionOf(kind: Kind, view: View, views: readonly View[], prng: Prng): Action {
+function actionOf(
+  kind: CoreActionKind,
+  view: CoreMemberView,
+  views: readonly CoreMemberView[],
+  prng: Prng,
+): CoreMemberAction {
   const { id: on } = view;
   const others = views.map(({ id }) => id).filter((id) => id !== on);
   if (kind === 'transfer' || kind === 'lose-link') return { do: kind, on, to: pick(others, prng) };
@@ -114,7 +120,7 @@ function actionOf(kind: Kind, view: View, views: readonly View[], prng: Prng): A
   return { do: kind, on };
 }
 
-function changeOf({ configuration }: View, others: readonly NodeId[], prng: Prng): ConfigurationChange {
+function changeOf({ configuration }: CoreMemberView, others: readonly NodeId[], prng: Prng): ConfigurationChange {
   const members = configurationMembers(configuration);
   const joiner = others.find((id) => !members.includes(id));
   if (joiner !== undefined && prng.chance(0.5)) return { type: 'addLearner', id: joiner, address: joiner };

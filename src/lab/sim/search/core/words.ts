@@ -1,19 +1,19 @@
 /** Formats the steps of the `core` world as text. Entries appear under their short names (disk.ts). */
 import type { ConfigurationChange, RaftEntry, RaftMessage } from '#src/consensus/raft/types.ts';
-import { nameOf } from './disk.ts';
-import type { Healed } from './healing.ts';
-import type { Offer } from './letters.ts';
-import type { Effect, Input, View } from './member.ts';
-import type { Action, Healing, LateReads } from './setup.ts';
+import { entryShortName } from './disk.ts';
+import type { CoreLivenessResult } from './healing.ts';
+import type { CoreSnapshotMessage } from './letters.ts';
+import type { CoreMemberInput, CoreMemberView, CoreStepEffect } from './member.ts';
+import type { CoreHealStep, CoreMemberAction, StaleLeaderReadStep } from './setup.ts';
 
-export const LEGEND = [
+export const CORE_TRACE_LEGEND = [
   '  An entry is shown by its term: 2 is empty, 2a has a command, 2{123+4} makes n1, n2, n3 voters and n4 a learner,',
   '  and 2{124&123} changes the voters from n1, n2, n3 to n1, n2, n4. 5/2 is the entry at index 5, of term 2.',
 ].join('\n');
 
 const ROLES = { follower: 'follows', preCandidate: 'asks for pre-votes', candidate: 'stands', leader: 'leads' };
 
-const ACTIONS: Readonly<Record<Action['do'], string>> = {
+const ACTIONS: Readonly<Record<CoreMemberAction['do'], string>> = {
   'time-out': 'times out',
   tick: 'sends heartbeats',
   'lose-leader': 'loses its link to the leader',
@@ -33,7 +33,11 @@ const ACTIONS: Readonly<Record<Action['do'], string>> = {
   damage: 'starts with damage at the end of its log',
 };
 
-export function inWords(input: Input | LateReads, before: View, { view: after, confirmed }: Effect): string {
+export function describeCoreStep(
+  input: CoreMemberInput | StaleLeaderReadStep,
+  before: CoreMemberView,
+  { view: after, confirmed }: CoreStepEffect,
+): string {
   const changes = factsOf(after).filter((fact, at) => fact !== factsOf(before)[at]);
   for (const index of new Set(confirmed.map((read) => read.index))) changes.push(`answers a read at entry ${index}`);
   return `${after.id} ${eventOf(input)}${changes.length === 0 ? '' : ` → ${changes.join(', ')}`}`;
@@ -45,7 +49,11 @@ const NO_LOSS = 'no longer misses entries';
  * Describes the state of each member after a liveness check, and the conditions that applied, which may be milder than
  * the step requested.
  */
-export function healingInWords({ dropsMail }: Healing, { hub, down }: Healed, views: readonly View[]): string {
+export function describeHealStep(
+  { dropsMail }: CoreHealStep,
+  { hub, down }: CoreLivenessResult,
+  views: readonly CoreMemberView[],
+): string {
   const conditions = [
     ...(dropsMail === true ? ['the messages in flight are lost'] : []),
     `nothing fails any more, and ${hub === undefined ? 'all links work' : `only the links to ${hub} work`}`,
@@ -55,12 +63,12 @@ export function healingInWords({ dropsMail }: Healing, { hub, down }: Healed, vi
   return [conditions.join('; '), ...states].join('\n');
 }
 
-const stateOf = (view: View): string =>
+const stateOf = (view: CoreMemberView): string =>
   `${view.id} ${factsOf(view)
     .filter((fact) => fact !== NO_LOSS)
     .join(', ')}`;
 
-function factsOf({ role, term, log, commit, doubt, impaired }: View): string[] {
+function factsOf({ role, term, log, commit, doubt, impaired }: CoreMemberView): string[] {
   const loss = impaired
     ? 'knows that it lost entries'
     : doubt
@@ -69,7 +77,7 @@ function factsOf({ role, term, log, commit, doubt, impaired }: View): string[] {
   return [`${ROLES[role]} in term ${term}`, `log ${log.join(' ')}`, `commit ${commit}`, loss];
 }
 
-function eventOf(input: Input | LateReads): string {
+function eventOf(input: CoreMemberInput | StaleLeaderReadStep): string {
   if (input.do === 'read-late') return 'is cut off, still takes itself for the leader, and gets reads';
   if (input.do === 'receive') return `gets from ${input.letter.from} ${messageOf(input.letter.message)}`;
   const object = 'to' in input ? ` ${input.to}` : 'change' in input ? ` ${changeOf(input.change)}` : '';
@@ -80,9 +88,9 @@ const changeOf = (change: ConfigurationChange): string =>
   change.type === 'setVoters' ? `the voters ${change.voters.join(', ')}` : `${change.type} ${change.id}`;
 
 const entriesOf = ({ prevIndex, entries }: { prevIndex: number; entries: RaftEntry[] }): string =>
-  `[${entries.map(nameOf).join(' ')}] after entry ${prevIndex}`;
+  `[${entries.map(entryShortName).join(' ')}] after entry ${prevIndex}`;
 
-function messageOf(message: RaftMessage | Offer): string {
+function messageOf(message: RaftMessage | CoreSnapshotMessage): string {
   const { term } = message;
   switch (message.type) {
     case 'vote':

@@ -5,15 +5,22 @@
  * (the checks), walk.ts and sketch.ts (search guidance), branching.ts (exhaustive search).
  */
 import { COMPLETES_MARKS, RAFT_MARKS } from '#src/consensus/raft/marks.ts';
-import type { World } from '../world.ts';
-import { blueprintsOf, type CoreCode } from './blueprints.ts';
-import { firstState } from './branching.ts';
-import type { Blueprint } from './member.ts';
-import { CoreRun } from './run.ts';
-import { describe, drawSetup, simpler, type CoreSetup, type CoreStep, type Feature } from './setup.ts';
-import { LEGEND } from './words.ts';
+import type { SearchWorld } from '../world.ts';
+import { buildMemberBlueprints, type RaftCodeUnderTest } from './blueprints.ts';
+import { initialCoreSearchState } from './branching.ts';
+import type { CoreMemberBlueprint } from './member.ts';
+import { CoreSearchRun } from './run.ts';
+import {
+  describeCoreSetup,
+  drawCoreSetup,
+  simplerCoreSetups,
+  type CoreSetup,
+  type CoreStep,
+  type CoreSearchFeature,
+} from './setup.ts';
+import { CORE_TRACE_LEGEND } from './words.ts';
 
-const small = (voters: number, termMax: number, entriesMax: number, ...features: Feature[]): CoreSetup => ({
+const small = (voters: number, termMax: number, entriesMax: number, ...features: CoreSearchFeature[]): CoreSetup => ({
   voters,
   learners: 0,
   joiners: 0,
@@ -37,22 +44,25 @@ const SMALL: readonly CoreSetup[] = [
   small(3, 3, 2, 'no pre-vote'),
 ];
 
-export function coreWorld(code: CoreCode = {}): World<CoreSetup, CoreStep> {
-  let built: { setup: CoreSetup; mark: unknown; blueprints: Blueprint[] } | undefined;
+export function createCoreSearchWorld(code: RaftCodeUnderTest = {}): SearchWorld<CoreSetup, CoreStep> {
+  let built: { setup: CoreSetup; mark: unknown; blueprints: CoreMemberBlueprint[] } | undefined;
   return {
     name: 'core',
     marks: [...RAFT_MARKS, ...COMPLETES_MARKS],
     stepsPerSetup: 100_000,
     effortFor: ({ effort = 1 }) => effort,
-    drawSetup,
-    describe,
-    legend: LEGEND,
-    simpler,
+    drawSetup: drawCoreSetup,
+    describe: describeCoreSetup,
+    legend: CORE_TRACE_LEGEND,
+    simpler: simplerCoreSetups,
     begin(setup, mark) {
       if (built?.setup !== setup || built.mark !== mark)
-        built = { setup, mark, blueprints: blueprintsOf(setup, code, mark) };
-      return new CoreRun(setup, built.blueprints);
+        built = { setup, mark, blueprints: buildMemberBlueprints(setup, code, mark) };
+      return new CoreSearchRun(setup, built.blueprints);
     },
-    small: { setups: SMALL, begin: (setup, mark) => firstState(setup, blueprintsOf(setup, code, mark)) },
+    small: {
+      setups: SMALL,
+      begin: (setup, mark) => initialCoreSearchState(setup, buildMemberBlueprints(setup, code, mark)),
+    },
   };
 }

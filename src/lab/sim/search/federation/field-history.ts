@@ -11,7 +11,7 @@ interface Write {
   past: ReadonlySet<Write>;
 }
 
-export class FieldHistory {
+export class FederatedFieldHistory {
   readonly #writes: Write[];
   /** For each cluster the writes that it has certainly seen. */
   readonly #seen = new Map<string, Set<Write>>();

@@ -7,15 +7,15 @@ import type { StoreCommand, Transaction, TransactionResult } from '#src/base/sto
 import { encodeCommand } from '#src/consensus/store/codec.ts';
 import { createStore, type KeyValueStore } from '#src/consensus/store/store.ts';
 
-export type Entry = Parameters<KeyValueStore['apply']>[0];
+export type CommittedLogEntry = Parameters<KeyValueStore['apply']>[0];
 const SESSION = 'search';
 
-export class Follower {
+export class LaggingStore {
   readonly store = createStore();
   #applied = 0;
-  readonly #entries: readonly Entry[];
+  readonly #entries: readonly CommittedLogEntry[];
 
-  constructor(entries: readonly Entry[]) {
+  constructor(entries: readonly CommittedLogEntry[]) {
     this.#entries = entries;
   }
 
@@ -33,16 +33,16 @@ export class Follower {
 }
 
 export class CommittedLog {
-  readonly entries: Entry[];
+  readonly entries: CommittedLogEntry[];
   /** The term of new entries. Writes that are fenced with an older term fail. */
   term: number;
-  readonly #newest: Follower;
+  readonly #newest: LaggingStore;
 
   /** `entries` are the entries of an earlier log that this log continues. */
-  constructor(entries: readonly Entry[] = []) {
+  constructor(entries: readonly CommittedLogEntry[] = []) {
     this.entries = [...entries];
     this.term = entries.at(-1)?.term ?? 1;
-    this.#newest = new Follower(this.entries);
+    this.#newest = new LaggingStore(this.entries);
     this.#newest.follow();
     if (entries.length === 0) this.#append({ version: 1, type: 'openSession', session: SESSION });
   }

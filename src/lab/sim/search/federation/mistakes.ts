@@ -11,9 +11,9 @@ import type { Transaction } from '#src/base/store/command.ts';
 import { SHARED_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
 import { withoutEditStamp } from '#src/federation/workloads/edit-log.ts';
 import type { StoredRecord } from '#src/federation/workloads/records.ts';
-import { writeOf } from '../../sites/shared-records.ts';
+import { sharedRecordOperation } from '../../sites/shared-records.ts';
 
-export interface Mistake {
+export interface PlantedFederationBug {
   /** Rewrites a write to the shared state. */
   proposed?(transaction: Transaction): Transaction;
   /** Rewrites the body of a patch to the object or to a copy. */
@@ -52,11 +52,12 @@ const MISTAKES = {
         ? body
         : withMetadata(body, { resourceVersion: null, annotations: { [COPY_EDITS_ANNOTATION]: '[]' } }),
   },
-} satisfies Record<string, Mistake>;
+} satisfies Record<string, PlantedFederationBug>;
 
 export type FederationMutation = keyof typeof MISTAKES;
 export const FEDERATION_MUTATIONS = Object.keys(MISTAKES) as readonly FederationMutation[];
-export const mistakeOf = (mutation: FederationMutation | undefined): Mistake => (mutation && MISTAKES[mutation]) ?? {};
+export const plantedBugForMutation = (mutation: FederationMutation | undefined): PlantedFederationBug =>
+  (mutation && MISTAKES[mutation]) ?? {};
 
 const withMetadata = (body: KubeObject, metadata: object): KubeObject =>
   applyMergePatch(body, { metadata }) as KubeObject;
@@ -74,7 +75,7 @@ function withRecord(transaction: Transaction, change: (record: StoredRecord) => 
     const { revision: _own, ...record } = JSON.parse(`${new TextDecoder().decode(one.head)}0}`) as StoredRecord & {
       revision: number;
     };
-    return writeOf(one.key, change(record));
+    return sharedRecordOperation(one.key, change(record));
   });
   return { ...transaction, operations };
 }

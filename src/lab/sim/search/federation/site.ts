@@ -16,13 +16,13 @@ import type { FederatedClusterView } from '#src/federation/own-records.ts';
 import { SHARED_OBJECTS_PREFIX } from '#src/federation/shared-records.ts';
 import { propagateWorkloads } from '#src/federation/workloads/workloads.ts';
 import { createBareApi } from '#src/node/bare-api.ts';
-import { createWorld, type NodeClock } from '../../clock.ts';
+import { createSimWorld, type NodeClock } from '../../clock.ts';
 import { createSimCrypto } from '../../crypto.ts';
 import type { SimHost } from '../../engine.ts';
 import { createSimLog } from '../../log.ts';
 import { createPrng, createSimRandom } from '../../random.ts';
-import { CommittedLog, Follower, type Entry } from './log.ts';
-import type { Mistake } from './mistakes.ts';
+import { CommittedLog, LaggingStore, type CommittedLogEntry } from './log.ts';
+import type { PlantedFederationBug } from './mistakes.ts';
 
 /** The maximum number of events without time advancing. Exceeding it indicates an endless loop. */
 const EVENTS_MAX = 100_000;
@@ -36,14 +36,14 @@ const NOTHING = { cpuMillis: 0, memoryBytes: 0, pods: 0 };
 const isShown = ({ group }: ResourceRef): boolean => /^(cluster\.karmada|work\.karmada|about\.k8s)\.io$/u.test(group);
 
 /** The context that all clusters of a run share. The first cluster leads the federation. */
-export interface Ground {
+export interface FederationSearchContext {
   host: SimHost;
   shared: CommittedLog;
-  sites: Map<string, Site>;
+  sites: Map<string, FederationSearchSite>;
   authorities: ReadonlyMap<string, CertificateAuthority>;
   /** The resource of the propagated object. */
   resource: string;
-  mistake: Mistake;
+  mistake: PlantedFederationBug;
   mark: (name: string) => void;
 }
 
@@ -55,29 +55,29 @@ interface Held {
   fail(fault: Fault): void;
 }
 
-export class Site {
+export class FederationSearchSite {
   readonly name: string;
   readonly own: CommittedLog;
   /** An administrator's client. */
   readonly client: Client;
-  view: Follower;
+  view: LaggingStore;
   held: Held | undefined;
   /** Writes of the shared state whose outcome the sender does not know. They may still arrive. */
   readonly strays: Transaction[][] = [];
   /** True while the cluster can reach neither the other clusters nor a majority of the federation. */
   isCut = false;
-  readonly #ground: Ground;
-  readonly #world = createWorld();
+  readonly #ground: FederationSearchContext;
+  readonly #world = createSimWorld();
   readonly #answers = new Map<string, Parameters<Federation['onAsk']>[1]>();
   #leader: { clock: NodeClock; stop: () => void } | undefined;
   /** The number of writes that may pass before the next one is held. */
   #writesLeft = Infinity;
 
-  constructor(name: string, ground: Ground, entries?: readonly Entry[]) {
+  constructor(name: string, ground: FederationSearchContext, entries?: readonly CommittedLogEntry[]) {
     this.name = name;
     this.#ground = ground;
     this.own = new CommittedLog(entries);
-    this.view = new Follower(ground.shared.entries);
+    this.view = new LaggingStore(ground.shared.entries);
     this.view.follow();
     const clock = this.#world.clock();
     const { store } = this.own;
@@ -145,7 +145,7 @@ export class Site {
     this.own.term += 1;
     const { entries } = this.#ground.shared;
     const applied = entries.length - this.view.lag;
-    this.view = new Follower(entries);
+    this.view = new LaggingStore(entries);
     this.view.follow(Math.max(0, applied - rewound));
   }
 

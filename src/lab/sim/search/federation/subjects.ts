@@ -5,10 +5,10 @@
 import type { KubeObject } from '#src/api/object.ts';
 import { CONFIG_MAPS, DEPLOYMENTS, SECRETS, type ResourceRef } from '#src/api/resources.ts';
 
-export interface Field {
+export interface EditableField {
   /** The possible values. The object starts with the first. */
   values: readonly string[];
-  read(object: Shown): string;
+  read(object: PropagatedTestObject): string;
   /** Returns a strategic merge patch that sets the value. */
   patch(value: string): object;
   subresource?: 'scale';
@@ -16,7 +16,7 @@ export interface Field {
   isPlaced?: boolean;
 }
 
-export interface Shown extends KubeObject {
+export interface PropagatedTestObject extends KubeObject {
   data?: Record<string, string>;
   spec?: { replicas: number; template: { spec: { containers: { name: string; image: string; env?: Variable[] }[] } } };
 }
@@ -26,30 +26,30 @@ interface Variable {
   value: string;
 }
 
-export interface Subject {
+export interface PropagationSubject {
   resource: ResourceRef;
   object: KubeObject;
-  fields: Record<string, Field>;
+  fields: Record<string, EditableField>;
 }
 
-export const OBJECT_NAME = 'web';
-const metadata = { name: OBJECT_NAME, namespace: 'default' };
+export const PROPAGATED_OBJECT_NAME = 'web';
+const metadata = { name: PROPAGATED_OBJECT_NAME, namespace: 'default' };
 const ABSENT = 'absent';
 const orNull = (value: string): string | null => (value === ABSENT ? null : value);
 
-const label: Field = {
+const label: EditableField = {
   values: [ABSENT, 'red', 'blue'],
   read: (object) => object.metadata?.labels?.['colour'] ?? ABSENT,
   patch: (value) => ({ metadata: { labels: { colour: orNull(value) } } }),
 };
 
-const imageOf = (name: string): Field => ({
+const imageOf = (name: string): EditableField => ({
   values: ['one', 'two', 'three'],
   read: ({ spec }) => spec!.template.spec.containers.find((one) => one.name === name)!.image,
   patch: (image) => ({ spec: { template: { spec: { containers: [{ name, image }] } } } }),
 });
 
-const variable = (name: string): Field => ({
+const variable = (name: string): EditableField => ({
   values: [ABSENT, 'on', 'off'],
   read: ({ spec }) =>
     spec!.template.spec.containers.flatMap(({ env = [] }) => env).find((one) => one.name === name)?.value ?? ABSENT,
@@ -60,17 +60,17 @@ const variable = (name: string): Field => ({
 });
 
 /** A data entry of a ConfigMap or Secret. Its values are also valid base64. */
-const entry = (key: string): Field => ({
+const entry = (key: string): EditableField => ({
   values: [ABSENT, 'left', 'east'],
   read: ({ data }) => data?.[key] ?? ABSENT,
   patch: (value) => ({ data: { [key]: orNull(value) } }),
 });
 
-const labels = { app: OBJECT_NAME };
+const labels = { app: PROPAGATED_OBJECT_NAME };
 const containers = ['main', 'side'].map((name) => ({ name, image: 'one' }));
 const template = { metadata: { labels }, spec: { containers } };
 
-export const SUBJECTS = {
+export const PROPAGATION_SUBJECTS = {
   Deployment: {
     resource: DEPLOYMENTS,
     object: {
@@ -104,9 +104,9 @@ export const SUBJECTS = {
     object: { apiVersion: 'v1', kind: 'Secret', metadata },
     fields: { entry: entry('first'), 'second entry': entry('second'), label },
   },
-} satisfies Record<string, Subject>;
+} satisfies Record<string, PropagationSubject>;
 
-export const POLICIES: ResourceRef = {
+export const SEARCH_POLICY_RESOURCE: ResourceRef = {
   group: 'policy.karmada.io',
   version: 'v1alpha1',
   resource: 'propagationpolicies',
@@ -118,11 +118,11 @@ const schema = { openAPIV3Schema: { type: 'object', 'x-kubernetes-preserve-unkno
 export const POLICY_DEFINITION = {
   apiVersion: 'apiextensions.k8s.io/v1',
   kind: 'CustomResourceDefinition',
-  metadata: { name: `${POLICIES.resource}.${POLICIES.group}` },
+  metadata: { name: `${SEARCH_POLICY_RESOURCE.resource}.${SEARCH_POLICY_RESOURCE.group}` },
   spec: {
-    group: POLICIES.group,
+    group: SEARCH_POLICY_RESOURCE.group,
     scope: 'Namespaced',
-    names: { kind: 'PropagationPolicy', plural: POLICIES.resource },
-    versions: [{ name: POLICIES.version, served: true, storage: true, schema }],
+    names: { kind: 'PropagationPolicy', plural: SEARCH_POLICY_RESOURCE.resource },
+    versions: [{ name: SEARCH_POLICY_RESOURCE.version, served: true, storage: true, schema }],
   },
 } as KubeObject;

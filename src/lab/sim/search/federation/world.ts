@@ -16,23 +16,23 @@ import { keyOfObject, type StoredRecord } from '#src/federation/workloads/record
 import { createSimCrypto } from '../../crypto.ts';
 import type { SimHost } from '../../engine.ts';
 import { createPrng, type Prng } from '../../random.ts';
-import { sharedRecord } from '../../sites/shared-records.ts';
-import type { Broken, Run, Situation, World } from '../world.ts';
-import { FieldHistory } from './field-history.ts';
-import { CommittedLog, type Entry } from './log.ts';
-import { mistakeOf, type FederationMutation } from './mistakes.ts';
-import { Site, type Ground } from './site.ts';
+import { readSharedSimRecord } from '../../sites/shared-records.ts';
+import type { GuaranteeViolation, SearchRun, SearchSituation, SearchWorld } from '../world.ts';
+import { FederatedFieldHistory } from './field-history.ts';
+import { CommittedLog, type CommittedLogEntry } from './log.ts';
+import { plantedBugForMutation, type FederationMutation } from './mistakes.ts';
+import { FederationSearchSite, type FederationSearchContext } from './site.ts';
 import {
-  OBJECT_NAME,
-  POLICIES,
+  PROPAGATED_OBJECT_NAME,
+  SEARCH_POLICY_RESOURCE,
   POLICY_DEFINITION,
-  SUBJECTS,
-  type Field,
-  type Shown,
-  type Subject,
+  PROPAGATION_SUBJECTS,
+  type EditableField,
+  type PropagatedTestObject,
+  type PropagationSubject,
 } from './subjects.ts';
 
-export const NAMES = ['amsterdam', 'berlin', 'cairo'];
+export const FEDERATION_SITE_NAMES = ['amsterdam', 'berlin', 'cairo'];
 const namespace = 'default';
 /** Long enough for one reconcile round, including a round that follows a failure. */
 const WORK_MS = 1_300;
@@ -51,8 +51,8 @@ const MARKS = {
   leaving: 'federation: the policy left a copy with unreported changes',
 } as const;
 
-export interface FederationSetup {
-  kind: keyof typeof SUBJECTS;
+export interface FederationSearchSetup {
+  kind: keyof typeof PROPAGATION_SUBJECTS;
   home: string;
   /** The fields that users change. */
   fields: string[];
@@ -70,19 +70,21 @@ export type FederationStep =
   /** All faults end, and the result is checked. */
   | { do: 'heal' };
 
-export interface FederationCode {
+export interface FederationCodeUnderTest {
   createHost: () => SimHost & { close(): void };
   mutation?: FederationMutation | undefined;
 }
 
 /** The logs of the clusters just after the object has been propagated. */
 interface Formed {
-  shared: Entry[];
-  own: Map<string, Entry[]>;
+  shared: CommittedLogEntry[];
+  own: Map<string, CommittedLogEntry[]>;
   authorities: Map<string, CertificateAuthority>;
 }
 
-export function federationWorld(code: FederationCode): World<FederationSetup, FederationStep> {
+export function createFederationSearchWorld(
+  code: FederationCodeUnderTest,
+): SearchWorld<FederationSearchSetup, FederationStep> {
   const formed = new Map<string, Promise<Formed>>();
   return {
     name: 'federation',
@@ -90,13 +92,14 @@ export function federationWorld(code: FederationCode): World<FederationSetup, Fe
     stepsPerSetup: 800,
     drawSetup(prng) {
       const kind = pick(prng, ['Deployment', 'Deployment', 'Deployment', 'ConfigMap', 'Secret'] as const);
-      const all = Object.keys(SUBJECTS[kind].fields);
+      const all = Object.keys(PROPAGATION_SUBJECTS[kind].fields);
       const first = pick(prng, all);
       // Fields that share a list or a map are the hardest to merge.
       const second = all.includes(`second ${first}`) ? `second ${first}` : pick(prng, all);
-      return { kind, home: pick(prng, NAMES.slice(0, 2)), fields: [...new Set([first, second])] };
+      return { kind, home: pick(prng, FEDERATION_SITE_NAMES.slice(0, 2)), fields: [...new Set([first, second])] };
     },
-    describe: ({ kind, home }) => `a ${kind} of ${home} runs in ${NAMES.join(', ')}; ${NAMES[0]} leads`,
+    describe: ({ kind, home }) =>
+      `a ${kind} of ${home} runs in ${FEDERATION_SITE_NAMES.join(', ')}; ${FEDERATION_SITE_NAMES[0]} leads`,
     async begin(setup, mark) {
       const key = `${setup.kind} ${setup.home}`;
       if (!formed.has(key)) formed.set(key, form(setup, code));
@@ -114,13 +117,14 @@ const once = (host: SimHost, act: () => void): Promise<void> =>
     return false;
   });
 
-async function form({ kind, home }: FederationSetup, { createHost }: FederationCode): Promise<Formed> {
+async function form({ kind, home }: FederationSearchSetup, { createHost }: FederationCodeUnderTest): Promise<Formed> {
   const crypto = createSimCrypto({ clock: { wallMs: () => 0 }, prng: createPrng(1, 'authorities') });
   const authorities = new Map<string, CertificateAuthority>();
-  for (const name of NAMES) authorities.set(name, await crypto.createAuthority({ commonName: name, validityDays: 1 }));
-  const { resource, object } = SUBJECTS[kind];
+  for (const name of FEDERATION_SITE_NAMES)
+    authorities.set(name, await crypto.createAuthority({ commonName: name, validityDays: 1 }));
+  const { resource, object } = PROPAGATION_SUBJECTS[kind];
   const host = createHost();
-  const ground: Ground = {
+  const ground: FederationSearchContext = {
     host,
     authorities,
     shared: new CommittedLog(),
@@ -129,7 +133,7 @@ async function form({ kind, home }: FederationSetup, { createHost }: FederationC
     mistake: {},
     mark: () => undefined,
   };
-  const sites = NAMES.map((name) => new Site(name, ground));
+  const sites = FEDERATION_SITE_NAMES.map((name) => new FederationSearchSite(name, ground));
   const everybody = (): void => {
     for (const site of [...sites, ...sites, ...sites, ...sites]) {
       site.view.follow();
@@ -145,9 +149,9 @@ async function form({ kind, home }: FederationSetup, { createHost }: FederationC
     }
     everybody();
     const site = ground.sites.get(home)!;
-    const resourceSelectors = [{ apiVersion: object.apiVersion, kind, name: OBJECT_NAME }];
-    const policy = { metadata: { name: OBJECT_NAME, namespace }, spec: { resourceSelectors } };
-    site.answerOf(site.client.create(POLICIES, policy as KubeObject));
+    const resourceSelectors = [{ apiVersion: object.apiVersion, kind, name: PROPAGATED_OBJECT_NAME }];
+    const policy = { metadata: { name: PROPAGATED_OBJECT_NAME, namespace }, spec: { resourceSelectors } };
+    site.answerOf(site.client.create(SEARCH_POLICY_RESOURCE, policy as KubeObject));
     site.answerOf(site.client.create(resource, object));
     everybody();
     for (const one of sites) one.stop();
@@ -159,22 +163,26 @@ async function form({ kind, home }: FederationSetup, { createHost }: FederationC
   };
 }
 
-class FederationRun implements Run<FederationStep> {
-  broken: Broken | undefined;
-  readonly #setup: FederationSetup;
-  readonly #subject: Subject;
+class FederationRun implements SearchRun<FederationStep> {
+  broken: GuaranteeViolation | undefined;
+  readonly #setup: FederationSearchSetup;
+  readonly #subject: PropagationSubject;
   readonly #host: SimHost & { close(): void };
-  readonly #ground: Ground;
-  readonly #sites: Site[];
-  readonly #histories: Map<string, FieldHistory>;
+  readonly #ground: FederationSearchContext;
+  readonly #sites: FederationSearchSite[];
+  readonly #histories: Map<string, FederatedFieldHistory>;
   /** The cluster that the policy leaves out. */
   #excluded: string | undefined;
   #steps = 0;
   #isHealed = false;
 
-  constructor(setup: FederationSetup, formed: Formed, code: FederationCode & Pick<Ground, 'mark'>) {
+  constructor(
+    setup: FederationSearchSetup,
+    formed: Formed,
+    code: FederationCodeUnderTest & Pick<FederationSearchContext, 'mark'>,
+  ) {
     this.#setup = setup;
-    this.#subject = SUBJECTS[setup.kind];
+    this.#subject = PROPAGATION_SUBJECTS[setup.kind];
     this.#host = code.createHost();
     this.#ground = {
       host: this.#host,
@@ -182,13 +190,15 @@ class FederationRun implements Run<FederationStep> {
       shared: new CommittedLog(formed.shared),
       sites: new Map(),
       resource: this.#subject.resource.resource,
-      mistake: mistakeOf(code.mutation),
+      mistake: plantedBugForMutation(code.mutation),
       mark: code.mark,
     };
-    this.#sites = NAMES.map((name) => new Site(name, this.#ground, formed.own.get(name)));
+    this.#sites = FEDERATION_SITE_NAMES.map(
+      (name) => new FederationSearchSite(name, this.#ground, formed.own.get(name)),
+    );
     for (const site of this.#sites) this.#ground.sites.set(site.name, site);
     this.#histories = new Map(
-      setup.fields.map((name) => [name, new FieldHistory(this.#field(name).values[0]!, this.#field(name))]),
+      setup.fields.map((name) => [name, new FederatedFieldHistory(this.#field(name).values[0]!, this.#field(name))]),
     );
   }
 
@@ -270,7 +280,7 @@ class FederationRun implements Run<FederationStep> {
     }
   }
 
-  #change(site: Site, { field: name, value }: { field: string; value: string }): boolean {
+  #change(site: FederationSearchSite, { field: name, value }: { field: string; value: string }): boolean {
     const { mark } = this.#ground;
     const field = this.#field(name);
     const history = this.#histories.get(name);
@@ -279,7 +289,10 @@ class FederationRun implements Run<FederationStep> {
     const { subresource } = field;
     const patch = { type: subresource === undefined ? 'strategic' : 'merge', body: field.patch(value) } as const;
     site.answerOf(
-      site.client.patch(this.#subject.resource, OBJECT_NAME, patch, { namespace, ...(subresource && { subresource }) }),
+      site.client.patch(this.#subject.resource, PROPAGATED_OBJECT_NAME, patch, {
+        namespace,
+        ...(subresource && { subresource }),
+      }),
     );
     history.written(site.name, value);
     if (history.hadBefore(value)) mark(MARKS.back);
@@ -291,7 +304,9 @@ class FederationRun implements Run<FederationStep> {
   #exclude(name: string | undefined): void {
     const home = this.#ground.sites.get(this.#setup.home)!;
     const body = { spec: { placement: name === undefined ? null : { clusterAffinity: { exclude: [name] } } } };
-    home.answerOf(home.client.patch(POLICIES, OBJECT_NAME, { type: 'merge', body }, { namespace }));
+    home.answerOf(
+      home.client.patch(SEARCH_POLICY_RESOURCE, PROPAGATED_OBJECT_NAME, { type: 'merge', body }, { namespace }),
+    );
     this.#excluded = name;
   }
 
@@ -347,7 +362,7 @@ class FederationRun implements Run<FederationStep> {
     }
   }
 
-  situation(): Situation | undefined {
+  situation(): SearchSituation | undefined {
     if (this.#isHealed || this.#steps > STEPS_MAX) return undefined;
     const record = this.#record();
     const edits = Math.min(record?.edits?.length ?? 0, 3);
@@ -392,22 +407,25 @@ class FederationRun implements Run<FederationStep> {
     return this.#setup.fields.map((name) => `${name}: ${valuesOf(name)}`).join('; ');
   }
 
-  #field(name: string): Field {
+  #field(name: string): EditableField {
     return this.#subject.fields[name]!;
   }
 
-  #valueIn(site: Site, field: string): string {
+  #valueIn(site: FederationSearchSite, field: string): string {
     const shown = this.#shown(site);
     return shown === undefined ? '-' : this.#field(field).read(shown);
   }
 
-  #shown({ own }: Site): Shown | undefined {
+  #shown({ own }: FederationSearchSite): PropagatedTestObject | undefined {
     const { group, resource } = this.#subject.resource;
-    return sharedRecord<Shown>(own.store, `/registry/${group || 'core'}/${resource}/${namespace}/${OBJECT_NAME}`);
+    return readSharedSimRecord<PropagatedTestObject>(
+      own.store,
+      `/registry/${group || 'core'}/${resource}/${namespace}/${PROPAGATED_OBJECT_NAME}`,
+    );
   }
 
   #record(): StoredRecord | undefined {
-    return sharedRecord<StoredRecord>(
+    return readSharedSimRecord<StoredRecord>(
       this.#ground.shared.store,
       SHARED_OBJECTS_PREFIX + keyOfObject(this.#subject.object),
     );

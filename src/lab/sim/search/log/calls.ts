@@ -4,8 +4,8 @@
  */
 import type { RaftEntry, SnapshotMeta } from '#src/consensus/raft/types.ts';
 import { createPrng, type Prng } from '../../random.ts';
-import { pick } from '../modelled.ts';
-import { lastIndexOf, type Append, type LogState } from './model.ts';
+import { pickWithPrng } from '../modelled.ts';
+import { modelLogLastIndex, type ModelLogAppend, type ModelLogState } from './model.ts';
 
 const CONFIGURATION = { voters: ['n1', 'n2', 'n3'], votersOutgoing: [], learners: [], addresses: {} };
 const CONFIGURATION_BYTES = new TextEncoder().encode(JSON.stringify(CONFIGURATION));
@@ -14,16 +14,16 @@ export const isSameBytes = (a: Uint8Array, b: Uint8Array): boolean =>
   a.length === b.length && a.every((byte, at) => byte === b[at]);
 
 /** Returns the data of an entry. Some entries are all zeros, like the unwritten end of a segment. */
-export function dataOf({ index, term, type }: Omit<RaftEntry, 'data'>, length: number): Uint8Array {
+export function generateEntryData({ index, term, type }: Omit<RaftEntry, 'data'>, length: number): Uint8Array {
   return type === 'configuration' ? CONFIGURATION_BYTES : new Uint8Array(length).fill((index * term) % 16);
 }
 
-export function snapshotChunks({ index, term }: SnapshotMeta): Uint8Array[] {
+export function generateSnapshotChunks({ index, term }: SnapshotMeta): Uint8Array[] {
   const prng = createPrng(index, `snapshot/${term}`);
   return Array.from({ length: 1 + prng.below(4) }, () => prng.bytes(1 + prng.below(600)));
 }
 
-export const metaAt = ({ index, term }: { index: number; term: number }): SnapshotMeta => ({
+export const snapshotMetaAt = ({ index, term }: { index: number; term: number }): SnapshotMeta => ({
   index,
   term,
   configuration: CONFIGURATION,
@@ -31,9 +31,9 @@ export const metaAt = ({ index, term }: { index: number; term: number }): Snapsh
 });
 
 /** Draws an append: a vote, new entries, or entries of a new term that replace uncommitted ones. */
-export function drawAppend(state: LogState, entryBytesMax: number, prng: Prng): Append {
+export function drawLogAppend(state: ModelLogState, entryBytesMax: number, prng: Prng): ModelLogAppend {
   const { hardState } = state;
-  const last = lastIndexOf(state);
+  const last = modelLogLastIndex(state);
   const open = last - Math.max(hardState.commitIndex, state.snapshot?.index ?? 0);
   const replaces = open > 0 && prng.chance(0.15);
   const isNewTerm = replaces || hardState.currentTerm === 0 || prng.chance(0.15);
@@ -41,10 +41,10 @@ export function drawAppend(state: LogState, entryBytesMax: number, prng: Prng): 
   const from = replaces ? last - prng.below(open) : last + 1;
   const entries = Array.from({ length: replaces ? 1 + prng.below(3) : prng.below(5) }, (_, at): RaftEntry => {
     const place = { index: from + at, term, type: prng.chance(0.05) ? 'configuration' : 'command' } as const;
-    return { ...place, data: dataOf(place, prng.below(entryBytesMax + 1)) };
+    return { ...place, data: generateEntryData(place, prng.below(entryBytesMax + 1)) };
   });
   if (!isNewTerm && entries.length > 0 && prng.chance(0.4)) return { entries };
   const commitIndex = Math.max(hardState.commitIndex, from + entries.length - 1 - prng.below(6));
-  const votedFor = (isNewTerm ? undefined : hardState.votedFor) ?? pick([undefined, 'n1', 'n2'], prng);
+  const votedFor = (isNewTerm ? undefined : hardState.votedFor) ?? pickWithPrng([undefined, 'n1', 'n2'], prng);
   return { hardState: { currentTerm: term, votedFor, commitIndex }, entries };
 }

@@ -3,17 +3,17 @@ import { isSnapshotFileName, segmentIdOf } from '#src/consensus/wal/names.ts';
 import { salvageLog } from '#src/consensus/wal/salvage.ts';
 import { measureSnapshotFile, salvageSnapshotFile } from '#src/consensus/wal/snapshot-file.ts';
 import type { DiskMedium } from '../../disk.ts';
-import { sectorBytes } from '../../inode.ts';
+import { simSectorBytes } from '../../inode.ts';
 import type { Prng } from '../../random.ts';
-import { demand, demandEqual, pick } from '../modelled.ts';
-import { isSameBytes, snapshotChunks } from './calls.ts';
-import { DIRECTORY, type LogMachine } from './machine.ts';
-import { describeLog, type LogState } from './model.ts';
+import { assertEqualToModel, assertGuarantee, pickWithPrng } from '../modelled.ts';
+import { generateSnapshotChunks, isSameBytes } from './calls.ts';
+import { type LogMachine, SIM_LOG_DIRECTORY } from './machine.ts';
+import { describeModelLog, type ModelLogState } from './model.ts';
 
 const RULE = 'Salvage';
 const BLOCK_HEADER_BYTES = 8;
 
-export interface Damage {
+export interface LogFileDamage {
   name: string;
   kind: 'a flipped bit' | 'an unreadable sector' | 'a zeroed sector';
   offset: number;
@@ -23,24 +23,32 @@ export interface Damage {
   isMendable: boolean;
 }
 
-export function damage({ names }: DiskMedium, { snapshot }: LogState, prng: Prng): Damage {
-  const all = names.list(DIRECTORY).filter((name) => (names.file(`${DIRECTORY}/${name}`)?.size ?? 0) > 0);
+export function damageLogFile({ names }: DiskMedium, { snapshot }: ModelLogState, prng: Prng): LogFileDamage {
+  const all = names
+    .list(SIM_LOG_DIRECTORY)
+    .filter((name) => (names.file(`${SIM_LOG_DIRECTORY}/${name}`)?.size ?? 0) > 0);
   const segments = all.filter((name) => segmentIdOf(name) !== undefined);
   const name =
-    pick([segments.at(-1), pick(segments, prng), all.find(isSnapshotFileName), pick(all, prng)], prng) ?? segments[0]!;
-  const file = names.file(`${DIRECTORY}/${name}`)!;
+    pickWithPrng(
+      [segments.at(-1), pickWithPrng(segments, prng), all.find(isSnapshotFileName), pickWithPrng(all, prng)],
+      prng,
+    ) ?? segments[0]!;
+  const file = names.file(`${SIM_LOG_DIRECTORY}/${name}`)!;
   const written = file.read(0, file.size).findLastIndex((byte) => byte !== 0) + 1;
   const offset = Math.min(
     file.size - 1,
-    prng.below(pick([16, sectorBytes, written + 1, written + 1, written + 1], prng)),
+    prng.below(pickWithPrng([16, simSectorBytes, written + 1, written + 1, written + 1], prng)),
   );
-  const kind = pick(['a flipped bit', 'a flipped bit', 'an unreadable sector', 'a zeroed sector'] as const, prng);
-  const sector = offset - (offset % sectorBytes);
+  const kind = pickWithPrng(
+    ['a flipped bit', 'a flipped bit', 'an unreadable sector', 'a zeroed sector'] as const,
+    prng,
+  );
+  const sector = offset - (offset % simSectorBytes);
   if (kind === 'a flipped bit') file.flipBit(offset, prng.below(8));
   else if (kind === 'an unreadable sector') file.lose(offset);
-  else file.overwrite(sector, new Uint8Array(Math.min(sectorBytes, file.size - sector)));
+  else file.overwrite(sector, new Uint8Array(Math.min(simSectorBytes, file.size - sector)));
   const isMendable =
-    kind === 'a flipped bit' && isSnapshotFileName(name) && !isInLength(snapshotChunks(snapshot!), offset);
+    kind === 'a flipped bit' && isSnapshotFileName(name) && !isInLength(generateSnapshotChunks(snapshot!), offset);
   return { name, kind, offset, isMendable };
 }
 
@@ -61,33 +69,45 @@ function isInLength(chunks: readonly Uint8Array[], offset: number): boolean {
  * Checks that the last surviving copy of a log is salvaged completely if it is undamaged, and that one flipped bit
  * costs no byte of its snapshot.
  */
-export async function checkSalvage(machine: LogMachine, state: LogState, done: Damage | undefined): Promise<void> {
+export async function checkLogSalvage(
+  machine: LogMachine,
+  state: ModelLogState,
+  done: LogFileDamage | undefined,
+): Promise<void> {
   const { place, disk } = machine;
-  const names = await disk.list(DIRECTORY);
+  const names = await disk.list(SIM_LOG_DIRECTORY);
   const found = await salvageLog(place, names, { distrustSnapshots: false, lastCopy: true });
   if (done === undefined || isSnapshotFileName(done.name))
-    demandEqual(RULE, 'the salvaged log', {
+    assertEqualToModel(RULE, 'the salvaged log', {
       found: [
-        describeLog({ ...found, snapshot: found.snapshot?.meta }),
+        describeModelLog({ ...found, snapshot: found.snapshot?.meta }),
         found.isVoteUncertain,
         found.isSnapshotDamaged,
       ],
-      wanted: [describeLog(state), false, done !== undefined && found.isSnapshotDamaged],
+      wanted: [describeModelLog(state), false, done !== undefined && found.isSnapshotDamaged],
     });
   if (state.snapshot === undefined) return;
-  demand(found.snapshot?.meta.index === state.snapshot.index, RULE, 'the snapshot is not salvaged');
-  const path = `${DIRECTORY}/${found.snapshot.file}`;
-  const wanted = snapshotChunks(state.snapshot);
+  assertGuarantee(found.snapshot?.meta.index === state.snapshot.index, RULE, 'the snapshot is not salvaged');
+  const path = `${SIM_LOG_DIRECTORY}/${found.snapshot.file}`;
+  const wanted = generateSnapshotChunks(state.snapshot);
   const isHit = done?.name === found.snapshot.file;
   if (!isHit) {
     const { bytes, sha256 } = await measureSnapshotFile(disk, path);
-    demand(bytes === found.snapshot.bytes && sha256 === found.snapshot.sha256, RULE, 'a sound snapshot is mismeasured');
+    assertGuarantee(
+      bytes === found.snapshot.bytes && sha256 === found.snapshot.sha256,
+      RULE,
+      'a sound snapshot is mismeasured',
+    );
   }
   if (isHit && !done.isMendable) return;
-  demand(found.isSnapshotDamaged === isHit, RULE, `the snapshot is called ${isHit ? 'sound' : 'damaged'}`);
+  assertGuarantee(found.isSnapshotDamaged === isHit, RULE, `the snapshot is called ${isHit ? 'sound' : 'damaged'}`);
   const blocks = await Array.fromAsync(salvageSnapshotFile(disk, path, found.snapshot));
   const isRight = blocks.every(({ bytes, isSound }, at) => !isSound || isSameBytes(bytes, wanted[at]!));
-  demand(isRight, RULE, 'a block with wrong bytes is called sound');
+  assertGuarantee(isRight, RULE, 'a block with wrong bytes is called sound');
   const soundCount = blocks.filter(({ isSound }) => isSound).length;
-  demand(soundCount >= wanted.length - (isHit ? 1 : 0), RULE, `${soundCount} of ${wanted.length} blocks are salvaged`);
+  assertGuarantee(
+    soundCount >= wanted.length - (isHit ? 1 : 0),
+    RULE,
+    `${soundCount} of ${wanted.length} blocks are salvaged`,
+  );
 }

@@ -1,22 +1,22 @@
 /** The machine of the `log` world: a disk that outlives the processes that open the log on it. */
 import { openWal, type WalOptions } from '#src/consensus/wal/wal.ts';
-import { createWorld, type NodeClock } from '../../clock.ts';
+import { createSimWorld, type NodeClock } from '../../clock.ts';
 import { createSimDisk, type DiskMedium, type SimDisk } from '../../disk.ts';
-import { HostedStage, type SimHost } from '../../engine.ts';
+import { type SimHost, SynchronousSimRunner } from '../../engine.ts';
 import { createSimLog } from '../../log.ts';
 import { createPrng } from '../../random.ts';
-import { demand } from '../modelled.ts';
+import { assertGuarantee } from '../modelled.ts';
 
-export const DIRECTORY = 'raft';
-export const CAPACITY_BYTES = 8 * 2 ** 20;
+export const SIM_LOG_DIRECTORY = 'raft';
+export const SIM_LOG_DISK_BYTES = 8 * 2 ** 20;
 /** The time limit for a call to the log. No call takes this long on a working disk. */
 const CALL_MS_MAX = 60_000;
 
 /** The result of a call; undefined if the process died first. */
-export type Ending<T> = { value: T } | { error: unknown } | undefined;
+export type LogCallResult<T> = { value: T } | { error: unknown } | undefined;
 
-export class LogMachine extends HostedStage {
-  readonly world = createWorld();
+export class LogMachine extends SynchronousSimRunner {
+  readonly world = createSimWorld();
   disk!: SimDisk;
   /** The disk content that the last process left; undefined while a process is running. */
   medium: DiskMedium | undefined;
@@ -45,7 +45,7 @@ export class LogMachine extends HostedStage {
       clock: this.#clock,
       prng,
       sha256: this.host.sha256,
-      capacityBytes: CAPACITY_BYTES,
+      capacityBytes: SIM_LOG_DISK_BYTES,
       onCrash: () => this.crash(prng.chance(0.7) ? 'power' : 'process'),
       ...(medium && { medium }),
     });
@@ -59,23 +59,29 @@ export class LogMachine extends HostedStage {
 
   /** The options that locate the log, for the tools that only read it. */
   get place(): Pick<WalOptions, 'disk' | 'log' | 'directory' | 'clusterId' | 'nodeId'> {
-    return { disk: this.disk, log: createSimLog(this.#clock), directory: DIRECTORY, clusterId: 'sim', nodeId: 'n1' };
+    return {
+      disk: this.disk,
+      log: createSimLog(this.#clock),
+      directory: SIM_LOG_DIRECTORY,
+      clusterId: 'sim',
+      nodeId: 'n1',
+    };
   }
 
-  open(options: Partial<WalOptions> = {}): Promise<Ending<Awaited<ReturnType<typeof openWal>>>> {
+  open(options: Partial<WalOptions> = {}): Promise<LogCallResult<Awaited<ReturnType<typeof openWal>>>> {
     return this.finish(openWal({ ...this.place, ...this.#options, clock: this.#clock, ...options }));
   }
 
   /** Lets time pass until the call or the process has ended. */
-  async finish<T>(call: Promise<T>): Promise<Ending<T>> {
-    let ending: Ending<T>;
+  async finish<T>(call: Promise<T>): Promise<LogCallResult<T>> {
+    let ending: LogCallResult<T>;
     call.then(
       (value) => (ending = { value }),
       (error: unknown) => (ending = { error }),
     );
     const hasEnded = await this.until(() => ending !== undefined || this.medium !== undefined, CALL_MS_MAX);
     this.#checkCrashes();
-    demand(hasEnded, 'Liveness', `a call of the log has not ended after ${CALL_MS_MAX} ms`);
+    assertGuarantee(hasEnded, 'Liveness', `a call of the log has not ended after ${CALL_MS_MAX} ms`);
     return ending;
   }
 
@@ -92,6 +98,6 @@ export class LogMachine extends HostedStage {
   }
 
   #checkCrashes(): void {
-    demand(this.violations.length === 0, 'No crash', () => this.violations[0]!.message);
+    assertGuarantee(this.violations.length === 0, 'No crash', () => this.violations[0]!.message);
   }
 }

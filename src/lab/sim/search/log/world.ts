@@ -20,14 +20,27 @@ import type { RecoveredRaftState, Wal, WalOptions } from '#src/consensus/wal/wal
 import type { DiskFaults } from '../../disk.ts';
 import type { SimHost } from '../../engine.ts';
 import type { Prng } from '../../random.ts';
-import { between } from '../case-fields.ts';
-import { demand, demandEqual, modelledCases, modelledWorld, pick } from '../modelled.ts';
-import type { ModelledSetup, ModelledStep, Subject } from '../modelled.ts';
-import type { World } from '../world.ts';
-import { dataOf, drawAppend, isSameBytes, metaAt, snapshotChunks } from './calls.ts';
-import { checkSalvage, damage } from './damage.ts';
-import { DIRECTORY, LogMachine, type Ending } from './machine.ts';
-import { afterAppend, afterSnapshot, describeLog, EMPTY_LOG, lastIndexOf, type LogState } from './model.ts';
+import { integerRangeRule } from '../case-fields.ts';
+import {
+  assertEqualToModel,
+  assertGuarantee,
+  createModelledWorld,
+  modelledCaseSchema,
+  pickWithPrng,
+} from '../modelled.ts';
+import type { ModelledComponent, ModelledSetup, ModelledStep } from '../modelled.ts';
+import type { SearchWorld } from '../world.ts';
+import { drawLogAppend, generateEntryData, generateSnapshotChunks, isSameBytes, snapshotMetaAt } from './calls.ts';
+import { checkLogSalvage, damageLogFile } from './damage.ts';
+import { SIM_LOG_DIRECTORY, LogMachine, type LogCallResult } from './machine.ts';
+import {
+  describeModelLog,
+  EMPTY_MODEL_LOG,
+  modelLogAfterAppend,
+  modelLogAfterSnapshot,
+  modelLogLastIndex,
+  type ModelLogState,
+} from './model.ts';
 
 const WEIGHTS = {
   append: 40,
@@ -59,22 +72,22 @@ const REST_MS = 200;
 const SPARES_MAX = 11;
 const FILLER = 'filler';
 
-export const LOG_CASES = modelledCases(WEIGHTS, {
-  segmentBytes: between(4096, 2 ** 18),
-  entryBytesMax: between(0, 2 ** 14),
+export const LOG_CASE_SCHEMA = modelledCaseSchema(WEIGHTS, {
+  segmentBytes: integerRangeRule(4096, 2 ** 18),
+  entryBytesMax: integerRangeRule(0, 2 ** 14),
 });
 
-export const logWorld = (
+export const createLogSearchWorld = (
   createHost: () => SimHost & { close(): void },
-): World<ModelledSetup<LogSizes>, ModelledStep<Kind>> =>
-  modelledWorld<Kind, LogSizes>({
+): SearchWorld<ModelledSetup<LogSizes>, ModelledStep<Kind>> =>
+  createModelledWorld<Kind, LogSizes>({
     name: 'log',
     marks: WAL_MARKS,
     weights: WEIGHTS,
     stepsPerWalk: 60,
     drawSizes: (prng) => ({
-      segmentBytes: pick([4096, 8192, 8192, 32_768], prng),
-      entryBytesMax: pick([0, 40, 700, 700, 5000], prng),
+      segmentBytes: pickWithPrng([4096, 8192, 8192, 32_768], prng),
+      entryBytesMax: pickWithPrng([0, 40, 700, 700, 5000], prng),
     }),
     describe: ({ segmentBytes, entryBytesMax }) =>
       `segments of ${segmentBytes}, entries of up to ${entryBytesMax} bytes`,
@@ -82,7 +95,7 @@ export const logWorld = (
   });
 
 const drawFault = (prng: Prng): Partial<DiskFaults> =>
-  pick(
+  pickWithPrng(
     [
       { failSyncs: 1 },
       { failWrites: 1 },
@@ -94,19 +107,19 @@ const drawFault = (prng: Prng): Partial<DiskFaults> =>
     prng,
   );
 
-const errorOf = (ending: Ending<unknown>): unknown =>
+const errorOf = (ending: LogCallResult<unknown>): unknown =>
   ending !== undefined && 'error' in ending ? ending.error : undefined;
 
 const joined = (chunks: readonly Uint8Array[]): Uint8Array => Uint8Array.from(chunks.flatMap((chunk) => [...chunk]));
 
-class LogUser implements Subject<Kind> {
+class LogUser implements ModelledComponent<Kind> {
   readonly #host: SimHost & { close(): void };
   readonly #machine: LogMachine;
   readonly #sizes: LogSizes;
   /** The open log; undefined while no process is running. */
   #wal: Wal | undefined;
   /** The states that recovery may validly find. While the log is open there is only one, the acknowledged state. */
-  #possible: LogState[] = [EMPTY_LOG];
+  #possible: ModelLogState[] = [EMPTY_MODEL_LOG];
   /** The index up to which recovery must report a repair; 0 for no repair, or undefined if either is valid. */
   #repairTo: number | undefined = 0;
   /** The doubt about a torn write that recovery must report. */
@@ -126,7 +139,7 @@ class LogUser implements Subject<Kind> {
     this.#host.close();
   }
 
-  get #state(): LogState {
+  get #state(): ModelLogState {
     return this.#possible[0]!;
   }
 
@@ -138,13 +151,13 @@ class LogUser implements Subject<Kind> {
       append: () => this.#write(wal, prng),
       snapshot: () => this.#write(wal, prng, this.#ownSnapshot(prng)),
       'receive-snapshot': () => this.#receiveSnapshot(wal, prng),
-      compact: () => this.#maintain(wal, wal.compact(prng.below(lastIndexOf(this.#state) + 2)), prng),
+      compact: () => this.#maintain(wal, wal.compact(prng.below(modelLogLastIndex(this.#state) + 2)), prng),
       'renew-files': () => this.#maintain(wal, wal.renewFiles(), prng),
       'note-loss': () => this.#noteLoss(wal, prng),
       'end-repair': () => this.#endRepair(wal, prng),
       rest: () => machine.rest(REST_MS),
       'disk-fault': async () => this.#inject(drawFault(prng)),
-      'crash-soon': async () => this.#inject({ crashInCalls: 1 + prng.below(pick([8, 60], prng)) }),
+      'crash-soon': async () => this.#inject({ crashInCalls: 1 + prng.below(pickWithPrng([8, 60], prng)) }),
       crash: async () => machine.crash(prng.chance(0.6) ? 'power' : 'process'),
       close: () => this.#close(wal, prng),
       damage: () => this.#damage(prng),
@@ -154,7 +167,7 @@ class LogUser implements Subject<Kind> {
       heal: () => this.#checkAtRest(prng),
     };
     await steps[kind]();
-    return `${describeLog(this.#state)}${machine.medium === undefined ? '' : '; the process has ended'}`;
+    return `${describeModelLog(this.#state)}${machine.medium === undefined ? '' : '; the process has ended'}`;
   }
 
   #inject(faults: Partial<DiskFaults>): void {
@@ -169,10 +182,14 @@ class LogUser implements Subject<Kind> {
     if ('value' in ending) return true;
     const { error } = ending;
     if (!isFault(error)) throw error;
-    demand(this.#isFaulty, 'Liveness', `a call fails on a sound disk: ${error.message}`);
+    assertGuarantee(this.#isFaulty, 'Liveness', `a call fails on a sound disk: ${error.message}`);
     if (error.code === 'WAL_FAILED') {
       const again = await this.#machine.finish(this.#wal!.append({ hardState: this.#state.hardState }));
-      demand(again === undefined || 'error' in again, 'Durability', 'a log that has failed takes another write');
+      assertGuarantee(
+        again === undefined || 'error' in again,
+        'Durability',
+        'a log that has failed takes another write',
+      );
     }
     if (error.code !== 'DISK_FULL') this.#machine.crash(prng.chance(0.5) ? 'power' : 'process');
     return false;
@@ -186,13 +203,13 @@ class LogUser implements Subject<Kind> {
     let hasFailed = false;
     call.catch(() => (hasFailed = true));
     await this.#call(call, prng);
-    demand(!hasFailed || wal.stats().failed, 'Durability', 'the log goes on after its upkeep has failed');
+    assertGuarantee(!hasFailed || wal.stats().failed, 'Durability', 'the log goes on after its upkeep has failed');
   }
 
   #ownSnapshot(prng: Prng): SnapshotMeta | undefined {
     const { entries, hardState } = this.#state;
     const committed = entries.filter(({ index }) => index <= hardState.commitIndex);
-    return committed.length === 0 ? undefined : metaAt(pick(committed.slice(-3), prng));
+    return committed.length === 0 ? undefined : snapshotMetaAt(pickWithPrng(committed.slice(-3), prng));
   }
 
   /**
@@ -203,12 +220,12 @@ class LogUser implements Subject<Kind> {
     const states = [this.#state];
     let acknowledged = 0;
     const calls = Array.from({ length: prng.below(3) + (meta === undefined ? 1 : 0) }, (_, at) => {
-      const append = drawAppend(states.at(-1)!, this.#sizes.entryBytesMax, prng);
-      states.push(afterAppend(states.at(-1)!, append));
+      const append = drawLogAppend(states.at(-1)!, this.#sizes.entryBytesMax, prng);
+      states.push(modelLogAfterAppend(states.at(-1)!, append));
       return wal.append(append).then(() => (acknowledged = at + 1));
     });
-    this.#highestIndex = Math.max(this.#highestIndex, ...states.map(lastIndexOf));
-    const saving = meta && wal.saveSnapshot(meta, snapshotChunks(meta));
+    this.#highestIndex = Math.max(this.#highestIndex, ...states.map(modelLogLastIndex));
+    const saving = meta && wal.saveSnapshot(meta, generateSnapshotChunks(meta));
     const all = Promise.allSettled([...calls, saving]).then(() => Promise.all([...calls, saving]));
     const isDone = await this.#call(all, prng);
     const isRunning = this.#machine.medium === undefined;
@@ -217,16 +234,16 @@ class LogUser implements Subject<Kind> {
     if (isRunning) this.#checkEnd(wal);
   }
 
-  #withSnapshot(states: LogState[], meta: SnapshotMeta, isSaved: boolean): LogState[] {
-    const saved = states.map((state) => afterSnapshot(state, meta));
+  #withSnapshot(states: ModelLogState[], meta: SnapshotMeta, isSaved: boolean): ModelLogState[] {
+    const saved = states.map((state) => modelLogAfterSnapshot(state, meta));
     if (this.#machine.medium !== undefined && !isSaved) return [...states, ...saved];
     return isSaved || this.#wal!.snapshotIndex === meta.index ? saved : states;
   }
 
   #checkEnd({ lastIndex, snapshotIndex }: Wal): void {
-    demandEqual('Durability', 'the last index and that of the snapshot', {
+    assertEqualToModel('Durability', 'the last index and that of the snapshot', {
       found: [lastIndex, snapshotIndex],
-      wanted: [lastIndexOf(this.#state), this.#state.snapshot?.index ?? 0],
+      wanted: [modelLogLastIndex(this.#state), this.#state.snapshot?.index ?? 0],
     });
   }
 
@@ -237,8 +254,8 @@ class LogUser implements Subject<Kind> {
   async #receiveSnapshot(wal: Wal, prng: Prng): Promise<void> {
     const machine = this.#machine;
     const before = this.#state;
-    const meta = metaAt({ index: this.#highestIndex + 1 + prng.below(3), term: before.hardState.currentTerm });
-    const chunks = snapshotChunks(meta);
+    const meta = snapshotMetaAt({ index: this.#highestIndex + 1 + prng.below(3), term: before.hardState.currentTerm });
+    const chunks = generateSnapshotChunks(meta);
     const whole = joined(chunks);
     const hash = this.#host.sha256?.() ?? createSha256();
     hash.update(whole);
@@ -254,7 +271,7 @@ class LogUser implements Subject<Kind> {
       };
       const error = errorOf(await machine.finish(wal.saveSnapshot(meta, first(), offer)));
       const wanted = isWrong ? 'WAL_SNAPSHOT_MISMATCH' : 'WIRE_LOST';
-      demand(
+      assertGuarantee(
         isFault(error, wanted),
         'Snapshots',
         `a failed transfer ends with ${errorMessageOf(error)}, not ${wanted}`,
@@ -262,18 +279,26 @@ class LogUser implements Subject<Kind> {
       const partial = await machine.value(wal.partialSnapshot(offer));
       const kept = joined(await machine.value(Array.fromAsync(partial.read())));
       const isRight = partial.bytes === kept.length && isSameBytes(kept, joined(isWrong ? [] : sent));
-      demand(isRight, 'Snapshots', `the ${kept.length} bytes that are kept of a failed transfer are not those sent`);
+      assertGuarantee(
+        isRight,
+        'Snapshots',
+        `the ${kept.length} bytes that are kept of a failed transfer are not those sent`,
+      );
     }
     const isSaved = await this.#call(wal.saveSnapshot(meta, chunks, offer), prng);
     this.#possible = this.#withSnapshot([before], meta, isSaved);
     if (!isSaved) return;
     this.#checkEnd(wal);
-    demand(wal.stats().segments === 1, 'Space', `${wal.stats().segments} segments stay behind a snapshot of them all`);
+    assertGuarantee(
+      wal.stats().segments === 1,
+      'Space',
+      `${wal.stats().segments} segments stay behind a snapshot of them all`,
+    );
     await this.#call(wal.saveSnapshot({ ...meta, index: meta.index - prng.below(2) }, []), prng);
   }
 
   async #noteLoss(wal: Wal, prng: Prng): Promise<void> {
-    const index = lastIndexOf(this.#state) + 1 + prng.below(5);
+    const index = modelLogLastIndex(this.#state) + 1 + prng.below(5);
     const isNoted = await this.#call(wal.beginRepair({ index, term: this.#state.hardState.currentTerm }), prng);
     const { full, spaceBytes } = this.#machine.disk.faults;
     if (isNoted && !full && spaceBytes === Infinity) this.#repairTo = Math.max(index, this.#repairTo ?? 0);
@@ -289,13 +314,13 @@ class LogUser implements Subject<Kind> {
     if (!isEnded || !(await this.#call(wal.append({ hardState: this.#state.hardState }), prng))) return;
     this.#machine.crash('power');
     const { doubt } = await this.#start(prng);
-    demand(doubt === undefined, 'Repair', 'a doubt that has ended comes back');
+    assertGuarantee(doubt === undefined, 'Repair', 'a doubt that has ended comes back');
   }
 
   async #close(wal: Wal, prng: Prng): Promise<void> {
     if (await this.#call(wal.close(), prng)) {
       const error = errorOf(await this.#machine.finish(wal.append({ hardState: this.#state.hardState })));
-      demand(isFault(error), 'Durability', 'a closed log takes a write');
+      assertGuarantee(isFault(error), 'Durability', 'a closed log takes a write');
     }
     this.#machine.crash(prng.chance(0.5) ? 'power' : 'process');
   }
@@ -324,22 +349,26 @@ class LogUser implements Subject<Kind> {
 
   async #start(prng: Prng): Promise<RecoveredRaftState> {
     const opened = await this.#open(prng);
-    if (isFault(opened)) demand(false, 'Recovery', `a log without damage does not open: ${opened.message}`);
+    if (isFault(opened)) assertGuarantee(false, 'Recovery', `a log without damage does not open: ${opened.message}`);
     const { recovered } = opened;
     this.#checkFound(recovered);
     const { repairTo = 0, doubt } = recovered;
     const isRight = this.#repairTo === 0 ? repairTo === 0 : repairTo >= (this.#repairTo ?? 0);
-    demand(isRight, 'Repair', `a start reports a repair up to ${repairTo}, and ${this.#repairTo} was noted`);
-    demand(this.#doubt === undefined || doubt !== undefined, 'Repair', 'a start has forgotten a torn write');
+    assertGuarantee(isRight, 'Repair', `a start reports a repair up to ${repairTo}, and ${this.#repairTo} was noted`);
+    assertGuarantee(this.#doubt === undefined || doubt !== undefined, 'Repair', 'a start has forgotten a torn write');
     this.#doubt = doubt;
-    demand(await this.#adopt(opened), 'Snapshots', 'a snapshot without damage cannot be read');
+    assertGuarantee(await this.#adopt(opened), 'Snapshots', 'a snapshot without damage cannot be read');
     return recovered;
   }
 
   #checkFound(recovered: RecoveredRaftState): void {
-    const found = describeLog(recovered);
-    const possible = this.#possible.map(describeLog);
-    demand(possible.includes(found), 'Durability', `a start finds ${found}\nand not ${possible.join('\nor ')}`);
+    const found = describeModelLog(recovered);
+    const possible = this.#possible.map(describeModelLog);
+    assertGuarantee(
+      possible.includes(found),
+      'Durability',
+      `a start finds ${found}\nand not ${possible.join('\nor ')}`,
+    );
   }
 
   /** Adopts the recovered state and verifies its bytes. Returns false if the snapshot is reported as damaged. */
@@ -349,8 +378,8 @@ class LogUser implements Subject<Kind> {
     this.#repairTo = recovered.repairTo ?? 0;
     this.#checkEnd(wal);
     for (const entry of recovered.entries)
-      demand(
-        isSameBytes(entry.data, dataOf(entry, entry.data.length)),
+      assertGuarantee(
+        isSameBytes(entry.data, generateEntryData(entry, entry.data.length)),
         'Durability',
         `entry ${entry.index} has changed`,
       );
@@ -361,8 +390,8 @@ class LogUser implements Subject<Kind> {
     const isRight =
       ending !== undefined &&
       'value' in ending &&
-      isSameBytes(joined(ending.value), joined(snapshotChunks(reader.meta)));
-    demand(isRight, 'Snapshots', `the snapshot at ${reader.meta.index} has changed`);
+      isSameBytes(joined(ending.value), joined(generateSnapshotChunks(reader.meta)));
+    assertGuarantee(isRight, 'Snapshots', `the snapshot at ${reader.meta.index} has changed`);
     return true;
   }
 
@@ -388,44 +417,48 @@ class LogUser implements Subject<Kind> {
     const repairTo = this.#repairTo;
     const sound = machine.disk.afterPowerCut(prng);
     machine.crash('power');
-    const done = prng.chance(0.9) ? damage(machine.medium!, state, prng) : undefined;
+    const done = prng.chance(0.9) ? damageLogFile(machine.medium!, state, prng) : undefined;
     const what = done === undefined ? 'no damage' : `${done.kind} at ${done.offset} of ${done.name}`;
     machine.boot();
-    await machine.value(checkSalvage(machine, state, done));
+    await machine.value(checkLogSalvage(machine, state, done));
     machine.crash('process');
     let opened = await this.#open(prng);
     if (!isFault(opened)) this.#checkFound(opened.recovered);
     if (isFault(opened) || !(await this.#adopt(opened))) {
-      demand(!isFault(opened) || opened.code === 'WAL_CORRUPT', 'Repair', `${what}: ${errorMessageOf(opened)}`);
+      assertGuarantee(
+        !isFault(opened) || opened.code === 'WAL_CORRUPT',
+        'Repair',
+        `${what}: ${errorMessageOf(opened)}`,
+      );
       machine.crash('process');
       opened = await this.#open(prng, { repair: { distrustSnapshots: !isFault(opened) } });
     }
     if (isFault(opened)) {
       const isJustified =
         /cannot know how it voted|repair\.json is damaged/.test(opened.message) && !isSnapshotFileName(done!.name);
-      demand(isJustified, 'Repair', `${what} is not repaired: ${opened.message}`);
+      assertGuarantee(isJustified, 'Repair', `${what} is not repaired: ${opened.message}`);
       machine.medium = sound;
       return;
     }
     const { recovered } = opened;
-    const voteOf = ({ hardState }: LogState): unknown[] => [hardState.currentTerm, hardState.votedFor];
-    demandEqual('Repair', `after ${what} the vote`, { found: voteOf(recovered), wanted: voteOf(state) });
-    const isWhole = describeLog(recovered) === describeLog(state);
-    demand(isWhole || done?.isMendable !== true, 'Repair', `${what} is not put right`);
-    const owed = Math.max(repairTo ?? 0, isWhole ? 0 : lastIndexOf(state));
-    demand(
+    const voteOf = ({ hardState }: ModelLogState): unknown[] => [hardState.currentTerm, hardState.votedFor];
+    assertEqualToModel('Repair', `after ${what} the vote`, { found: voteOf(recovered), wanted: voteOf(state) });
+    const isWhole = describeModelLog(recovered) === describeModelLog(state);
+    assertGuarantee(isWhole || done?.isMendable !== true, 'Repair', `${what} is not put right`);
+    const owed = Math.max(repairTo ?? 0, isWhole ? 0 : modelLogLastIndex(state));
+    assertGuarantee(
       (recovered.repairTo ?? 0) >= owed,
       'Repair',
       `after ${what} the repair ends at ${recovered.repairTo}, before ${owed}`,
     );
-    demand(await this.#adopt(opened), 'Repair', `after ${what} and its repair the snapshot cannot be read`);
+    assertGuarantee(await this.#adopt(opened), 'Repair', `after ${what} and its repair the snapshot cannot be read`);
     // Restore the undamaged disk, because harmless damage would fail a later write or add to the next damage.
     if (done?.kind === 'an unreadable sector' || isWhole) this.#returnTo(sound, { state, repairTo });
   }
 
   #returnTo(
     medium: LogMachine['medium'],
-    { state, repairTo }: { state: LogState; repairTo: number | undefined },
+    { state, repairTo }: { state: ModelLogState; repairTo: number | undefined },
   ): void {
     this.#machine.crash('process');
     this.#machine.medium = medium;
@@ -443,11 +476,11 @@ class LogUser implements Subject<Kind> {
     const { snapshot } = this.#state;
     if (snapshot === undefined) return;
     const sound = machine.disk.afterPowerCut(prng);
-    const others = snapshotChunks(snapshot).map((chunk) => chunk.map((byte) => ~byte));
-    await machine.value(writeSnapshotFile(machine.disk, `${DIRECTORY}/${snapshotName(snapshot)}`, others));
+    const others = generateSnapshotChunks(snapshot).map((chunk) => chunk.map((byte) => ~byte));
+    await machine.value(writeSnapshotFile(machine.disk, `${SIM_LOG_DIRECTORY}/${snapshotName(snapshot)}`, others));
     const reader = await machine.value(wal.openSnapshot());
     const error = errorOf(await machine.finish(Array.fromAsync(reader!.read())));
-    demand(isFault(error, 'WAL_CORRUPT'), 'Snapshots', 'the file of another snapshot is read without a fault');
+    assertGuarantee(isFault(error, 'WAL_CORRUPT'), 'Snapshots', 'the file of another snapshot is read without a fault');
     this.#returnTo(sound, { state: this.#state, repairTo: this.#repairTo });
   }
 
@@ -457,23 +490,23 @@ class LogUser implements Subject<Kind> {
     const wal = await this.#restartAndRest(prng);
     const { disk } = machine;
     const meta = this.#ownSnapshot(prng);
-    if (meta === undefined || !(await machine.value(disk.exists(`${DIRECTORY}/${reserveFile}`)))) return;
+    if (meta === undefined || !(await machine.value(disk.exists(`${SIM_LOG_DIRECTORY}/${reserveFile}`)))) return;
     const filler = await machine.value(disk.open(FILLER, { create: true }));
     await machine.value(disk.freeBytes().then((bytes) => filler.truncate(bytes)));
-    const error = errorOf(await machine.finish(wal.saveSnapshot(meta, snapshotChunks(meta))));
-    demand(
+    const error = errorOf(await machine.finish(wal.saveSnapshot(meta, generateSnapshotChunks(meta))));
+    assertGuarantee(
       error === undefined,
       'Space',
       `a full disk takes no snapshot, although there is a reserve: ${errorMessageOf(error)}`,
     );
-    this.#possible = [afterSnapshot(this.#state, meta)];
+    this.#possible = [modelLogAfterSnapshot(this.#state, meta)];
     await machine.value(disk.remove(FILLER).then(() => disk.syncDirectory('')));
   }
 
   async #openForeign(prng: Prng): Promise<void> {
     this.#machine.crash('process');
     const opened = await this.#open(prng, prng.chance(0.5) ? { nodeId: 'n2' } : { clusterId: 'other' });
-    demand(isFault(opened, 'WAL_FOREIGN'), 'Recovery', "another node's log is not refused");
+    assertGuarantee(isFault(opened, 'WAL_FOREIGN'), 'Recovery', "another node's log is not refused");
   }
 
   /** Checks that everything acknowledged survives a power cut, and that recovery leaves no temporary files. */
@@ -482,7 +515,7 @@ class LogUser implements Subject<Kind> {
     machine.crash('power');
     await this.#start(prng);
     await machine.rest(REST_MS);
-    const names = await machine.value(machine.disk.list(DIRECTORY));
+    const names = await machine.value(machine.disk.list(SIM_LOG_DIRECTORY));
     const count = (isOfKind: (name: string) => boolean): number => names.filter(isOfKind).length;
     const isTidy =
       count((name) => name.endsWith(temporarySuffix)) === 0 &&
@@ -490,8 +523,8 @@ class LogUser implements Subject<Kind> {
       count(isPartialSnapshotName) <= 1 &&
       count(isSpareFileName) <= SPARES_MAX &&
       count((name) => name.startsWith('segment-')) === this.#wal!.stats().segments;
-    demand(isTidy, 'Space', `a start leaves ${names.join(', ')}`);
-    demand(
+    assertGuarantee(isTidy, 'Space', `a start leaves ${names.join(', ')}`);
+    assertGuarantee(
       names.includes(reserveFile) && count(isSpareFileName) > 0,
       'Space',
       'a start prepares no reserve or no spare',

@@ -9,7 +9,7 @@ import {
   encodeTransactions,
   joinBatchItems,
 } from '#src/consensus/store/codec.ts';
-import { demand, demandEqual } from '../modelled.ts';
+import { assertEqualToModel, assertGuarantee } from '../modelled.ts';
 
 const RULE = 'Encoding';
 
@@ -26,25 +26,28 @@ function throws(act: () => void): boolean {
   }
 }
 
-export function encodeBatch(items: readonly BatchItem[], arena: ByteArena): Uint8Array {
+export function encodeAndCheckBatch(items: readonly BatchItem[], arena: ByteArena): Uint8Array {
   const versionOf = (transactions: Transaction[]): CommandVersion => (transactions.some(usesLeases) ? 2 : 1);
   const encoded = items.map(({ session, sequence, transactions }) => {
     const version = versionOf(transactions);
-    demandEqual(RULE, 'the version of a proposal', { found: commandVersionNeeded(transactions), wanted: version });
+    assertEqualToModel(RULE, 'the version of a proposal', {
+      found: commandVersionNeeded(transactions),
+      wanted: version,
+    });
     const bodies = transactions.map((one) => encodeTransactions([one], arena));
     if (version === 1)
-      demandEqual(RULE, 'the number of operations', {
+      assertEqualToModel(RULE, 'the number of operations', {
         found: bodies.map((body) => checkTransactions(body, 1)),
         wanted: transactions.map(({ operations }) => operations.length),
       });
     const item = assembleBatchItem({ session, sequence, count: transactions.length, bodies });
     checkEncodedBatchItem(item, version);
-    demand(
+    assertGuarantee(
       version === 1 || throws(() => checkEncodedBatchItem(item, 1)),
       RULE,
       'a proposal with leases passes as version 1',
     );
-    demand(
+    assertGuarantee(
       sequence % 8 > 0 || throws(() => checkEncodedBatchItem(item.subarray(0, -1), version)),
       RULE,
       'a cut proposal passes',

@@ -7,8 +7,8 @@ import { SESSION_RESULTS_MAX } from '#src/consensus/store/sessions.ts';
 import { createStore } from '#src/consensus/store/store.ts';
 import { DELETE_RANGE_KEYS_MAX } from '#src/consensus/store/transaction.ts';
 import type { Prng } from '../../random.ts';
-import { demandEqual, pick } from '../modelled.ts';
-import { ALL_KEYS } from './transactions.ts';
+import { assertEqualToModel, pickWithPrng } from '../modelled.ts';
+import { ALL_KEYS_RANGE } from './transactions.ts';
 
 const RULE = 'Limits';
 const NOTHING = new Uint8Array();
@@ -18,7 +18,7 @@ const put = (key: string): StoreOperation & { type: 'put' } => ({ type: 'put', k
 const times = <T>(count: number, make: (name: string) => T): T[] =>
   Array.from({ length: count }, (_, at) => make(`${at}`));
 
-export function checkLimit(prng: Prng): void {
+export function checkStoreLimit(prng: Prng): void {
   const store = createStore();
   const apply = (command: Parameters<typeof encodeCommand>[0]) =>
     store.apply({ index: store.appliedIndex + 1, term: 1, data: encodeCommand(command) });
@@ -45,8 +45,8 @@ export function checkLimit(prng: Prng): void {
         [leased('0')],
         [put('more')],
       );
-      const [deletion] = execute([{ type: 'deleteRange', ...ALL_KEYS, limit: 2 * DELETE_RANGE_KEYS_MAX }]);
-      const left = store.range({ ...ALL_KEYS, ...FIRST_KEY }).count;
+      const [deletion] = execute([{ type: 'deleteRange', ...ALL_KEYS_RANGE, limit: 2 * DELETE_RANGE_KEYS_MAX }]);
+      const left = store.range({ ...ALL_KEYS_RANGE, ...FIRST_KEY }).count;
       apply({ version: 1, type: 'compact', revision: store.revision });
       for (let entries = 0; entries < 20; entries += 1) execute();
       return {
@@ -69,6 +69,6 @@ export function checkLimit(prng: Prng): void {
       };
     },
   };
-  const [what, check] = pick(Object.entries<() => { found: unknown; wanted: unknown }>(checks), prng);
-  demandEqual(RULE, `the outcome at the limit of ${what}`, check());
+  const [what, check] = pickWithPrng(Object.entries<() => { found: unknown; wanted: unknown }>(checks), prng);
+  assertEqualToModel(RULE, `the outcome at the limit of ${what}`, check());
 }

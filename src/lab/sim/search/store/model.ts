@@ -8,23 +8,23 @@ import type {
 } from '#src/base/store/command.ts';
 import { LEASE_ID_LENGTH_MAX, LEASE_TTL_MS_MAX, LEASE_TTL_MS_MIN } from '#src/consensus/store/leases.ts';
 
-export type ModelValue = { text: string; modRevision: number; createRevision: number };
-export type ModelEvent = {
+export type StoreModelValue = { text: string; modRevision: number; createRevision: number };
+export type StoreModelEvent = {
   type: StoreEvent['type'];
   key: string;
   revision: number;
   text: string;
   previous: string | undefined;
 };
-type Version = { revision: number; value: (ModelValue & { head: string; tail: string }) | undefined };
+type Version = { revision: number; value: (StoreModelValue & { head: string; tail: string }) | undefined };
 type Effects = { revisions: number[]; deleted: number[]; index: number };
 
 const decoder = new TextDecoder();
 
-export class Model {
+export class StoreModel {
   floor = 0;
   /** All events. The event of revision r is at index r - 1. */
-  readonly events: ModelEvent[] = [];
+  readonly events: StoreModelEvent[] = [];
   counters = new Map<string, number>();
   leases = new Map<string, { ttlMs: number; renewedAt: number; keys: Set<string> }>();
   /** Revisions that end a transaction. */

@@ -7,27 +7,31 @@ import type { StoreEvent } from '#src/base/store/command.ts';
 import type { StoreWatch } from '#src/base/store/view.ts';
 import type { KeyValueStore } from '#src/consensus/store/store.ts';
 import { eventBytes } from '#src/consensus/store/version.ts';
-import { demand } from '../modelled.ts';
-import type { Model, ModelEvent } from './model.ts';
-import { textOf } from './reads.ts';
-import type { KeyRange } from './transactions.ts';
+import { assertGuarantee } from '../modelled.ts';
+import type { StoreModel, StoreModelEvent } from './model.ts';
+import { storeValueText } from './reads.ts';
+import type { DrawnKeyRange } from './transactions.ts';
 
 const RULE = 'Watches';
 const EVENT_OVERHEAD_BYTES = eventBytes({ key: '', value: { bytes: [] } } as unknown as StoreEvent);
 
-export const bytesOf = (events: readonly ModelEvent[]): number =>
+export const modelEventBytes = (events: readonly StoreModelEvent[]): number =>
   events.reduce((sum, { key, text }) => sum + key.length + text.length + EVENT_OVERHEAD_BYTES, 0);
 
 /** Returns the events of a key range with revisions after `after`, up to and including `through`. */
-export const eventsIn = (model: Model, { from, to }: KeyRange, after: number, through = model.revision): ModelEvent[] =>
-  model.events.slice(after, through).filter(({ key }) => key >= from && key < to);
+export const modelEventsInRange = (
+  model: StoreModel,
+  { from, to }: DrawnKeyRange,
+  after: number,
+  through = model.revision,
+): StoreModelEvent[] => model.events.slice(after, through).filter(({ key }) => key >= from && key < to);
 
 type Answer = { events: StoreEvent[] | undefined } | { error: unknown };
 
-export class Watcher {
+export class CheckedStoreWatcher {
   isEnded = false;
   readonly store: KeyValueStore;
-  readonly #model: Model;
+  readonly #model: StoreModel;
   readonly #options: Parameters<KeyValueStore['watch']>[0];
   readonly #watch: StoreWatch;
   /** Every event up to this revision has been read. */
@@ -38,7 +42,7 @@ export class Watcher {
   /** True if the store's state was replaced by one that does not continue its history. */
   #isDoubted = false;
 
-  constructor(store: KeyValueStore, model: Model, options: Parameters<KeyValueStore['watch']>[0]) {
+  constructor(store: KeyValueStore, model: StoreModel, options: Parameters<KeyValueStore['watch']>[0]) {
     this.store = store;
     this.#model = model;
     this.#options = options;
@@ -74,31 +78,36 @@ export class Watcher {
       this.#isWaiting = false;
       if ('error' in answer) this.#failed(answer.error);
       else if (answer.events !== undefined) this.#take(answer.events);
-      else demand(this.#isCancelled, RULE, 'a watch ends without a reason');
+      else assertGuarantee(this.#isCancelled, RULE, 'a watch ends without a reason');
     }
     if (this.#isCancelled || this.#isDoubted) {
-      demand(!this.#isWaiting, RULE, 'the reader of a watch that has ended still waits');
+      assertGuarantee(!this.#isWaiting, RULE, 'the reader of a watch that has ended still waits');
       this.isEnded = true;
     }
     const claimed = this.#isWaiting ? this.store.revision : this.#watch.progress();
-    const [missed] = eventsIn(this.#model, this.#options, this.#through, claimed);
-    demand(missed === undefined, RULE, `a watch has come to revision ${claimed} without that of ${missed?.revision}`);
-    if (this.#isWaiting) demand(this.#watch.progress() === claimed, RULE, `a waiting watch is behind ${claimed}`);
+    const [missed] = modelEventsInRange(this.#model, this.#options, this.#through, claimed);
+    assertGuarantee(
+      missed === undefined,
+      RULE,
+      `a watch has come to revision ${claimed} without that of ${missed?.revision}`,
+    );
+    if (this.#isWaiting)
+      assertGuarantee(this.#watch.progress() === claimed, RULE, `a waiting watch is behind ${claimed}`);
   }
 
   #take(events: readonly StoreEvent[]): void {
-    demand(events.length > 0, RULE, 'a watch delivers no event');
+    assertGuarantee(events.length > 0, RULE, 'a watch delivers no event');
     const last = events.at(-1)!.revision;
     let end = last;
     while (end < this.#model.revision && !this.#model.ends.has(end)) end += 1;
-    const wanted = eventsIn(this.#model, this.#options, this.#through, end);
-    const isSame = ({ type, key, revision, text, previous }: ModelEvent, event: StoreEvent): boolean =>
+    const wanted = modelEventsInRange(this.#model, this.#options, this.#through, end);
+    const isSame = ({ type, key, revision, text, previous }: StoreModelEvent, event: StoreEvent): boolean =>
       event.type === type &&
       event.key === key &&
       event.revision === revision &&
-      textOf(event.value) === text &&
-      (event.previous && textOf(event.previous)) === previous;
-    demand(
+      storeValueText(event.value) === text &&
+      (event.previous && storeValueText(event.previous)) === previous;
+    assertGuarantee(
       wanted.length === events.length && wanted.every((one, at) => isSame(one, events[at]!)),
       RULE,
       () =>
@@ -110,11 +119,11 @@ export class Watcher {
   #failed(error: unknown): void {
     this.isEnded = true;
     const { revision, compactedRevision } = this.store;
-    const unread = eventsIn(this.#model, this.#options, this.#through, revision);
+    const unread = modelEventsInRange(this.#model, this.#options, this.#through, revision);
     const isJustified = isFault(error, 'STORE_COMPACTED')
       ? this.#isDoubted || this.#watch.progress() < compactedRevision
-      : isFault(error, 'STORE_WATCH_OVERFLOW') && bytesOf(unread) > this.#options.queueBytesMax;
-    demand(isJustified, RULE, `a watch fails without need: ${errorMessageOf(error)}`);
+      : isFault(error, 'STORE_WATCH_OVERFLOW') && modelEventBytes(unread) > this.#options.queueBytesMax;
+    assertGuarantee(isJustified, RULE, `a watch fails without need: ${errorMessageOf(error)}`);
   }
 }
 

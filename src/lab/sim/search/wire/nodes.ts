@@ -2,18 +2,18 @@
 import type { CertificateAuthority, Crypto } from '#src/base/ports/crypto.ts';
 import type { LinkIdentity, Transport } from '#src/base/ports/transport.ts';
 import { createWire, type Wire, type WireOptions } from '#src/consensus/wire/wire.ts';
-import { createWorld, type NodeClock } from '../../clock.ts';
+import { createSimWorld, type NodeClock } from '../../clock.ts';
 import { createSimCrypto } from '../../crypto.ts';
-import { HostedStage, type SimHost } from '../../engine.ts';
+import { type SimHost, SynchronousSimRunner } from '../../engine.ts';
 import { createSimLog } from '../../log.ts';
 import { createPrng, createSimRandom, type Prng } from '../../random.ts';
 import { createSimNetwork, type SimNetwork } from '../../transport.ts';
 
-export const CLUSTER_ID = 'sim';
-export const PORT = 7000;
+export const WIRE_WORLD_CLUSTER_ID = 'sim';
+export const WIRE_WORLD_PORT = 7000;
 const WALL_OFFSET_MS_MAX = 5000;
 
-export const addressOf = (machine: string): string => `${machine}:${PORT}`;
+export const wireMachineAddress = (machine: string): string => `${machine}:${WIRE_WORLD_PORT}`;
 
 export interface WireProcess {
   readonly machine: string;
@@ -21,8 +21,8 @@ export interface WireProcess {
   readonly clock: NodeClock;
 }
 
-export class WireNodes extends HostedStage {
-  readonly world = createWorld();
+export class SimWireNodes extends SynchronousSimRunner {
+  readonly world = createSimWorld();
   readonly network: SimNetwork;
   readonly #prng: Prng;
   readonly #crypto: Crypto;
@@ -65,12 +65,12 @@ export class WireNodes extends HostedStage {
       ...ports,
       random: createSimRandom(this.#prng.fork(ports.incarnation)),
       self,
-      clusterId: CLUSTER_ID,
+      clusterId: WIRE_WORLD_CLUSTER_ID,
       version: 'sim',
       boots: this.#starts,
       runs: [ports.incarnation],
       identity: await this.identityOf(self),
-      listen: { host: machine, port: PORT },
+      listen: { host: machine, port: WIRE_WORLD_PORT },
       ...options,
     });
     return { machine, wire, clock: ports.clock };

@@ -7,13 +7,13 @@ import { AGENT_ORGANIZATION } from '#src/consensus/wire/agent-links.ts';
 import { CLIENT_ORGANIZATION, connectClient } from '#src/consensus/wire/client-links.ts';
 import type { WireOptions } from '#src/consensus/wire/wire.ts';
 import type { Prng } from '../../random.ts';
-import { demand, demandEqual, pick } from '../modelled.ts';
-import { addressOf, CLUSTER_ID, type WireNodes, type WireProcess } from './nodes.ts';
-import { STREAM_METHOD } from './streams.ts';
-import { CHANNEL, METHOD, ROUND_TRIP_MS_MAX } from './traffic.ts';
+import { assertEqualToModel, assertGuarantee, pickWithPrng } from '../modelled.ts';
+import { type SimWireNodes, WIRE_WORLD_CLUSTER_ID, wireMachineAddress, type WireProcess } from './nodes.ts';
+import { WIRE_WORLD_STREAM_METHOD } from './streams.ts';
+import { ROUND_TRIP_MS_MAX, WIRE_WORLD_CHANNEL, WIRE_WORLD_METHOD } from './traffic.ts';
 
 const RULE = 'Admission';
-export const REMOVED = 'removed';
+export const REMOVED_NODE_NAME = 'removed';
 const AGENT_METHOD = 'agent.report';
 const AGENT_STREAM = 'kubelet.dial';
 const CLIENT_METHOD = 'client.ask';
@@ -26,7 +26,7 @@ export function serveOutsiders({ wire }: WireProcess): void {
 }
 
 /** Returns the result of each call: a text, `opened` for a stream, or a fault code. */
-async function answersTo(nodes: WireNodes, calls: Promise<unknown>[]): Promise<string[]> {
+async function answersTo(nodes: SimWireNodes, calls: Promise<unknown>[]): Promise<string[]> {
   const answers: string[] = [];
   for (const [at, call] of calls.entries())
     call.then(
@@ -41,23 +41,27 @@ async function answersTo(nodes: WireNodes, calls: Promise<unknown>[]): Promise<s
  * Starts an outside node on its own machine, which dials the server and sends a message that the server must not
  * receive.
  */
-async function visit(nodes: WireNodes, server: string, options: Partial<WireOptions>): Promise<WireProcess> {
+async function visit(nodes: SimWireNodes, server: string, options: Partial<WireOptions>): Promise<WireProcess> {
   const visitor = await nodes.start('outside', options);
-  visitor.wire.setAddress(server, addressOf(server));
+  visitor.wire.setAddress(server, wireMachineAddress(server));
   visitor.wire.reachOut(true);
   await nodes.rest(timeoutMs);
-  visitor.wire.send(server, CHANNEL, { number: 0, from: 'an outsider', bytes: new Uint8Array() });
+  visitor.wire.send(server, WIRE_WORLD_CHANNEL, { number: 0, from: 'an outsider', bytes: new Uint8Array() });
   return visitor;
 }
 
-export async function checkStranger(nodes: WireNodes, [server, other]: readonly string[], prng: Prng): Promise<string> {
+export async function checkForeignNodeRejected(
+  nodes: SimWireNodes,
+  [server, other]: readonly string[],
+  prng: Prng,
+): Promise<string> {
   const strangers: Record<string, Partial<WireOptions>> = {
     'a node of another cluster': { self: 'stranger', clusterId: 'other' },
     'a node with the certificate of another': { self: 'stranger', identity: await nodes.identityOf('somebody') },
-    'a removed member': { self: REMOVED },
+    'a removed member': { self: REMOVED_NODE_NAME },
     'a second process of a member': { self: other! },
   };
-  const who = pick(Object.keys(strangers), prng);
+  const who = pickWithPrng(Object.keys(strangers), prng);
   const visitor = await visit(nodes, server!, strangers[who]!);
   const { wire } = visitor;
   const calls = [
@@ -67,11 +71,14 @@ export async function checkStranger(nodes: WireNodes, [server, other]: readonly 
   const answers = await answersTo(nodes, calls);
   nodes.crash(visitor, 'process');
   const isRefused = answers.filter((answer) => answer === 'WIRE_UNREACHABLE' || answer === 'WIRE_LOST').length === 2;
-  demand(isRefused, RULE, `${who} gets ${answers.join(' and ')}`);
+  assertGuarantee(isRefused, RULE, `${who} gets ${answers.join(' and ')}`);
   return `${who} is refused`;
 }
 
-export async function checkAgent(nodes: WireNodes, { wire: { self: server }, wire: own }: WireProcess): Promise<void> {
+export async function checkAgentAdmission(
+  nodes: SimWireNodes,
+  { wire: { self: server }, wire: own }: WireProcess,
+): Promise<void> {
   const visitor = await visit(nodes, server, {
     self: 'agent',
     identity: await nodes.identityOf('agent', [AGENT_ORGANIZATION]),
@@ -79,13 +86,16 @@ export async function checkAgent(nodes: WireNodes, { wire: { self: server }, wir
   const { wire } = visitor;
   const found = await answersTo(nodes, [
     wire.request(server, AGENT_METHOD, 0, { timeoutMs }),
-    wire.request(server, METHOD, 0, { timeoutMs }),
+    wire.request(server, WIRE_WORLD_METHOD, 0, { timeoutMs }),
     wire.openStream(server, AGENT_STREAM, 0),
-    wire.openStream(server, STREAM_METHOD, 0),
+    wire.openStream(server, WIRE_WORLD_STREAM_METHOD, 0),
   ]);
-  demandEqual(RULE, 'what an agent gets', { found, wanted: ['hello agent', 'WIRE_REFUSED', 'opened', 'WIRE_REFUSED'] });
+  assertEqualToModel(RULE, 'what an agent gets', {
+    found,
+    wanted: ['hello agent', 'WIRE_REFUSED', 'opened', 'WIRE_REFUSED'],
+  });
   const stateOf = (): unknown => own.states().find(({ name }) => name === 'agent')?.isAgent;
-  demand(stateOf() === true, RULE, 'an agent is taken for a server');
+  assertGuarantee(stateOf() === true, RULE, 'an agent is taken for a server');
   nodes.crash(visitor, 'process');
   await nodes.rest(timeoutMs);
 }
@@ -93,27 +103,27 @@ export async function checkAgent(nodes: WireNodes, { wire: { self: server }, wir
 /**
  * Checks the admission of a client. `withdraw` makes the server reject all client certificates, or accept them again.
  */
-export async function checkClient(
-  nodes: WireNodes,
+export async function checkClientAdmission(
+  nodes: SimWireNodes,
   server: string,
   { prng, withdraw }: { prng: Prng; withdraw: (isWithdrawn: boolean) => void },
 ): Promise<void> {
-  const flaw = pick(['none', 'none', 'cluster', 'name', 'withdrawn'], prng);
+  const flaw = pickWithPrng(['none', 'none', 'cluster', 'name', 'withdrawn'], prng);
   withdraw(flaw === 'withdrawn');
   const connecting = connectClient({
     ...nodes.boot('outside'),
     identity: await nodes.identityOf('client', [CLIENT_ORGANIZATION]),
-    clusterId: flaw === 'cluster' ? 'other' : CLUSTER_ID,
+    clusterId: flaw === 'cluster' ? 'other' : WIRE_WORLD_CLUSTER_ID,
     name: flaw === 'name' ? 'somebody' : 'client',
-    address: addressOf(server),
+    address: wireMachineAddress(server),
     node: server,
   });
   const client = await nodes.settled('the connection of a client', connecting, timeoutMs);
   const found = await answersTo(
     nodes,
-    [CLIENT_METHOD, METHOD].map((method) => client.request(method, 0, timeoutMs)),
+    [CLIENT_METHOD, WIRE_WORLD_METHOD].map((method) => client.request(method, 0, timeoutMs)),
   );
   const wanted = flaw === 'none' ? ['hello client', 'WIRE_NO_METHOD'] : ['WIRE_LOST', 'WIRE_LOST'];
-  demandEqual(RULE, `what a client gets whose flaw is ${flaw}`, { found, wanted });
+  assertEqualToModel(RULE, `what a client gets whose flaw is ${flaw}`, { found, wanted });
   client.close();
 }

@@ -4,11 +4,11 @@ import { pause } from '#src/base/loop.ts';
 import type { ByteStream } from '#src/base/ports/peers.ts';
 import { STREAM_WINDOW_BYTES } from '#src/consensus/wire/byte-stream.ts';
 import type { Prng } from '../../random.ts';
-import { pick } from '../modelled.ts';
-import type { WireNodes, WireProcess } from './nodes.ts';
-import type { Exchanges } from './traffic.ts';
+import { pickWithPrng } from '../modelled.ts';
+import type { SimWireNodes, WireProcess } from './nodes.ts';
+import type { PendingWireExchanges } from './traffic.ts';
 
-export const STREAM_METHOD = 'snapshot';
+export const WIRE_WORLD_STREAM_METHOD = 'snapshot';
 /**
  * The expected ending of each side, keyed by the handler's behaviour. A handler that rejects the stream has no side of
  * its own.
@@ -44,18 +44,18 @@ interface Plan {
   readonly isDisturbed: () => boolean;
 }
 
-export class Streams {
-  readonly #nodes: WireNodes;
-  readonly #exchanges: Exchanges;
+export class WireStreamWorkload {
+  readonly #nodes: SimWireNodes;
+  readonly #exchanges: PendingWireExchanges;
   readonly #plans: Plan[] = [];
 
-  constructor(nodes: WireNodes, exchanges: Exchanges) {
+  constructor(nodes: SimWireNodes, exchanges: PendingWireExchanges) {
     this.#nodes = nodes;
     this.#exchanges = exchanges;
   }
 
   serve(process: WireProcess): void {
-    process.wire.onStream(STREAM_METHOD, async (_from, header, stream) => {
+    process.wire.onStream(WIRE_WORLD_STREAM_METHOD, async (_from, header, stream) => {
       const plan = this.#plans[header as number]!;
       const { behaviour, up, down } = plan;
       if (behaviour === 'refuses') throw new Fault('SIM_REFUSED', 'refused', 'later');
@@ -70,22 +70,26 @@ export class Streams {
   }
 
   open(caller: WireProcess, to: string, prng: Prng): void {
-    const behaviour = prng.chance(0.5) ? 'completes' : pick(Object.keys(ENDINGS) as Plan['behaviour'][], prng);
+    const behaviour = prng.chance(0.5) ? 'completes' : pickWithPrng(Object.keys(ENDINGS) as Plan['behaviour'][], prng);
     const flowOf = (length: number): Flow => {
-      const chunkBytes = pick([3000, 100_000, length + 1], prng);
-      return { length, chunkBytes, pauseMs: pick([0, 0, 5], prng), written: 0, read: 0 };
+      const chunkBytes = pickWithPrng([3000, 100_000, length + 1], prng);
+      return { length, chunkBytes, pauseMs: pickWithPrng([0, 0, 5], prng), written: 0, read: 0 };
     };
     const exchange = this.#exchanges.begin(`the opening of a stream to ${to}`, caller);
     const plan: Plan = {
       behaviour,
-      up: flowOf(pick(LENGTHS, prng)),
-      down: flowOf(pick(LENGTHS, prng)),
+      up: flowOf(pickWithPrng(LENGTHS, prng)),
+      down: flowOf(pickWithPrng(LENGTHS, prng)),
       isDisturbed: () => exchange.isDisturbed,
     };
     const header = this.#plans.push(plan) - 1;
     void this.#judge(caller, plan, async () => {
       try {
-        const stream = await caller.wire.openStream(to, behaviour === 'is unknown' ? 'unknown' : STREAM_METHOD, header);
+        const stream = await caller.wire.openStream(
+          to,
+          behaviour === 'is unknown' ? 'unknown' : WIRE_WORLD_STREAM_METHOD,
+          header,
+        );
         if (behaviour === 'is cancelled by the caller') stream.cancel('enough');
         await this.#talk(caller, stream, { out: plan.up, into: plan.down });
       } finally {

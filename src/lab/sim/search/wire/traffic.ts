@@ -3,27 +3,27 @@ import { errorMessageOf, Fault, isFault } from '#src/base/fault.ts';
 import { pause } from '#src/base/loop.ts';
 import { FRAME_MESSAGES_MAX } from '#src/consensus/wire/frames.ts';
 import type { Prng } from '../../random.ts';
-import { pick } from '../modelled.ts';
-import type { WireNodes, WireProcess } from './nodes.ts';
+import { pickWithPrng } from '../modelled.ts';
+import type { SimWireNodes, WireProcess } from './nodes.ts';
 
-export const CHANNEL = 'raft';
-export const METHOD = 'ask';
+export const WIRE_WORLD_CHANNEL = 'raft';
+export const WIRE_WORLD_METHOD = 'ask';
 /** Longer than any exchange takes on a network without faults. */
 export const ROUND_TRIP_MS_MAX = 1500;
 
 /** A message, request or stream that a process has started and that must complete. */
-export interface Exchange {
+export interface PendingWireExchange {
   readonly what: string;
   readonly caller: WireProcess;
   /** True if a fault has occurred since shortly before the exchange began, so that it may fail. */
   isDisturbed: boolean;
 }
 
-export class Exchanges extends Set<Exchange> {
+export class PendingWireExchanges extends Set<PendingWireExchange> {
   /** True if no fault has occurred since all links were last seen working. */
   isCalm = false;
 
-  begin(what: string, caller: WireProcess): Exchange {
+  begin(what: string, caller: WireProcess): PendingWireExchange {
     const exchange = { what, caller, isDisturbed: !this.isCalm };
     this.add(exchange);
     return exchange;
@@ -44,17 +44,17 @@ type Question = { number: number; behaviour: (typeof BEHAVIOURS)[number]; retry:
 const bytesOf = (number: number, length: number): Uint8Array => new Uint8Array(length).fill(number);
 const isIntact = ({ number, bytes }: Letter | Question): boolean => bytes.length === 0 || bytes.at(-1) === number % 256;
 
-export class Traffic {
-  readonly #nodes: WireNodes;
-  readonly #exchanges: Exchanges;
+export class WireTrafficWorkload {
+  readonly #nodes: SimWireNodes;
+  readonly #exchanges: PendingWireExchanges;
   /** Messages that were sent without a fault, by number. */
-  readonly #owed = new Map<number, Exchange>();
+  readonly #owed = new Map<number, PendingWireExchange>();
   readonly #executed = new Set<number>();
   /** The requests whose error said that they were never sent. */
   readonly #unsent = new Set<number>();
   #count = 0;
 
-  constructor(nodes: WireNodes, exchanges: Exchanges) {
+  constructor(nodes: SimWireNodes, exchanges: PendingWireExchanges) {
     this.#nodes = nodes;
     this.#exchanges = exchanges;
   }
@@ -62,7 +62,7 @@ export class Traffic {
   serve({ wire, clock }: WireProcess): void {
     const nodes = this.#nodes;
     const newest = new Map<string, number>();
-    wire.onMessage(CHANNEL, (from, message) => {
+    wire.onMessage(WIRE_WORLD_CHANNEL, (from, message) => {
       const letter = message as Letter;
       nodes.expect(letter.from === from && isIntact(letter), `a message from ${from} has changed`);
       nodes.expect(letter.number > (newest.get(from) ?? 0), `a message from ${from} comes twice or out of order`);
@@ -70,7 +70,7 @@ export class Traffic {
       this.#exchanges.delete(this.#owed.get(letter.number)!);
       this.#owed.delete(letter.number);
     });
-    wire.onRequest(METHOD, (from, payload) => {
+    wire.onRequest(WIRE_WORLD_METHOD, (from, payload) => {
       const question = payload as Question;
       const { number, behaviour, retry } = question;
       nodes.expect(isIntact(question), `request ${number} has changed`);
@@ -90,9 +90,9 @@ export class Traffic {
     const count = prng.chance(0.01) ? FRAME_MESSAGES_MAX + 10 : 1 + prng.below(5);
     for (let left = count; left > 0; left -= 1) {
       const number = (this.#count += 1);
-      const bytes = bytesOf(number, count > 5 ? 0 : pick([0, 10, 10, 2000, 150_000], prng));
+      const bytes = bytesOf(number, count > 5 ? 0 : pickWithPrng([0, 10, 10, 2000, 150_000], prng));
       if (this.#exchanges.isCalm) this.#owed.set(number, this.#exchanges.begin(`message ${number} to ${to}`, caller));
-      caller.wire.send(to, CHANNEL, { number, from: caller.wire.self, bytes } satisfies Letter);
+      caller.wire.send(to, WIRE_WORLD_CHANNEL, { number, from: caller.wire.self, bytes } satisfies Letter);
     }
   }
 
@@ -107,14 +107,14 @@ export class Traffic {
     const { wire, clock } = caller;
     const number = (this.#count += 1);
     // A request to oneself is a plain call, without a timeout or a translation of errors.
-    const behaviour = pick(to === wire.self ? BEHAVIOURS.slice(0, 4) : BEHAVIOURS, prng);
+    const behaviour = pickWithPrng(to === wire.self ? BEHAVIOURS.slice(0, 4) : BEHAVIOURS, prng);
     const question: Question = {
       number,
       behaviour,
-      retry: pick(RETRIES, prng),
-      bytes: bytesOf(number, pick([0, 3000], prng)),
+      retry: pickWithPrng(RETRIES, prng),
+      bytes: bytesOf(number, pickWithPrng([0, 3000], prng)),
     };
-    const method = prng.chance(0.05) ? 'unknown' : METHOD;
+    const method = prng.chance(0.05) ? 'unknown' : WIRE_WORLD_METHOD;
     const timeoutMs = ROUND_TRIP_MS_MAX + prng.below(6000);
     const answer = `${number} of ${wire.self}`;
     const wanted = {
@@ -132,7 +132,7 @@ export class Traffic {
       late.cancel();
       this.#exchanges.delete(exchange);
       const isExcused = exchange.isDisturbed && ['WIRE_UNREACHABLE', 'WIRE_LOST', 'WIRE_TIMEOUT'].includes(String(got));
-      const isRight = got === (method === METHOD ? wanted : 'WIRE_NO_METHOD');
+      const isRight = got === (method === WIRE_WORLD_METHOD ? wanted : 'WIRE_NO_METHOD');
       nodes.expect(isRight || isExcused, `${exchange.what} ends with ${String(got)}`);
       nodes.expect(got !== 'WIRE_TIMEOUT' || clock.monotonicMs() > dueMs - 1, `${exchange.what} times out early`);
       const isConnected = wire.states().some(({ name, connected }) => name === to && connected);

@@ -6,17 +6,23 @@
 import type { PeerState } from '#src/base/ports/peers.ts';
 import { encodeWireFrame } from '#src/consensus/wire/frames.ts';
 import { LINK_SILENCE_MAX_MS, PING_INTERVAL_MS } from '#src/consensus/wire/heartbeat.ts';
-import type { End } from '../../connection.ts';
+import type { FabricSocket } from '../../connection.ts';
 import type { SimHost } from '../../engine.ts';
 import { createPrng, type Prng } from '../../random.ts';
-import { between } from '../case-fields.ts';
-import { demand, modelledCases, modelledWorld, pick } from '../modelled.ts';
-import type { ModelledSetup, ModelledStep, Subject } from '../modelled.ts';
-import type { World } from '../world.ts';
-import { addressOf, WireNodes, type WireProcess } from './nodes.ts';
-import { checkAgent, checkClient, checkStranger, REMOVED, serveOutsiders } from './outsiders.ts';
-import { Streams } from './streams.ts';
-import { Exchanges, ROUND_TRIP_MS_MAX, Traffic } from './traffic.ts';
+import { integerRangeRule } from '../case-fields.ts';
+import { assertGuarantee, createModelledWorld, modelledCaseSchema, pickWithPrng } from '../modelled.ts';
+import type { ModelledComponent, ModelledSetup, ModelledStep } from '../modelled.ts';
+import type { SearchWorld } from '../world.ts';
+import { SimWireNodes, wireMachineAddress, type WireProcess } from './nodes.ts';
+import {
+  checkAgentAdmission,
+  checkClientAdmission,
+  checkForeignNodeRejected,
+  REMOVED_NODE_NAME,
+  serveOutsiders,
+} from './outsiders.ts';
+import { WireStreamWorkload } from './streams.ts';
+import { PendingWireExchanges, ROUND_TRIP_MS_MAX, WireTrafficWorkload } from './traffic.ts';
 
 const WEIGHTS = {
   send: 20,
@@ -47,27 +53,27 @@ const NO_FRAMES = [[['m']], [['q', -1, 'ask', 0]], [['h', {}]], ['d', 1, 'text']
   Uint8Array.from(encodeWireFrame(value as never)),
 );
 
-export const WIRE_CASES = modelledCases(WEIGHTS, { latencyMs: between(1, 100) });
+export const WIRE_CASE_SCHEMA = modelledCaseSchema(WEIGHTS, { latencyMs: integerRangeRule(1, 100) });
 
-export const wireWorld = (
+export const createWireSearchWorld = (
   createHost: () => SimHost & { close(): void },
-): World<ModelledSetup<WireSizes>, ModelledStep<Kind>> =>
-  modelledWorld<Kind, WireSizes>({
+): SearchWorld<ModelledSetup<WireSizes>, ModelledStep<Kind>> =>
+  createModelledWorld<Kind, WireSizes>({
     name: 'wire',
     marks: [],
     weights: WEIGHTS,
     stepsPerWalk: 80,
-    drawSizes: (prng) => ({ latencyMs: pick([1, 1, 5, 40], prng) }),
+    drawSizes: (prng) => ({ latencyMs: pickWithPrng([1, 1, 5, 40], prng) }),
     describe: ({ latencyMs }) => `3 servers, ${latencyMs} ms apart`,
     open: (setup) => new Servers(setup, createHost()),
   });
 
-class Servers implements Subject<Kind> {
+class Servers implements ModelledComponent<Kind> {
   readonly #host: SimHost & { close(): void };
-  readonly #nodes: WireNodes;
-  readonly #exchanges = new Exchanges();
-  readonly #traffic: Traffic;
-  readonly #streams: Streams;
+  readonly #nodes: SimWireNodes;
+  readonly #exchanges = new PendingWireExchanges();
+  readonly #traffic: WireTrafficWorkload;
+  readonly #streams: WireStreamWorkload;
   readonly #latencyMs: number;
   readonly #processes = new Map<string, WireProcess>();
   /** For each process, the links that it was last seen to have and whose closing has not been reported to it. */
@@ -80,10 +86,10 @@ class Servers implements Subject<Kind> {
   constructor({ seed, latencyMs }: ModelledSetup<WireSizes>, host: SimHost & { close(): void }) {
     this.#host = host;
     this.#latencyMs = latencyMs;
-    this.#nodes = new WireNodes(host, seed);
+    this.#nodes = new SimWireNodes(host, seed);
     this.#nodes.network.setQuality({ minMs: latencyMs, jitterMs: 0.5, slowChance: 0, slowMs: 0 });
-    this.#traffic = new Traffic(this.#nodes, this.#exchanges);
-    this.#streams = new Streams(this.#nodes, this.#exchanges);
+    this.#traffic = new WireTrafficWorkload(this.#nodes, this.#exchanges);
+    this.#streams = new WireStreamWorkload(this.#nodes, this.#exchanges);
   }
 
   close(): void {
@@ -106,7 +112,7 @@ class Servers implements Subject<Kind> {
     } finally {
       // A failed check in a callback stops the clock, so report it in preference to any error that this caused in the
       // step.
-      demand(nodes.violations.length === 0, 'Delivery', () => nodes.violations[0]!.message);
+      assertGuarantee(nodes.violations.length === 0, 'Delivery', () => nodes.violations[0]!.message);
     }
     return `at ${name}, with ${other}; ${nodes.world.nowMs().toFixed(0)} ms, ${this.#exchanges.size} exchanges under way`;
   }
@@ -129,17 +135,19 @@ class Servers implements Subject<Kind> {
       send: () => this.#traffic.send(process, to, prng),
       request: () => this.#traffic.request(process, to, prng),
       stream: () => this.#streams.open(process, to, prng),
-      rest: () => nodes.rest(prng.below(pick([3, 100, 1000, 9000], prng))),
+      rest: () => nodes.rest(prng.below(pickWithPrng([3, 100, 1000, 9000], prng))),
       cut: fault(() => network.partition(name, other, { oneWay: prng.chance(0.3) })),
       break: fault(() => ends.forEach((end) => end.spoil())),
       'half-open': fault(() => this.#loseOneSide(ends)),
-      garble: fault(() => network.garble(name, Uint8Array.from(pick([...NO_FRAMES, [0xc1], [0x90, 0x90]], prng)))),
+      garble: fault(() =>
+        network.garble(name, Uint8Array.from(pickWithPrng([...NO_FRAMES, [0xc1], [0x90, 0x90]], prng))),
+      ),
       restart: fault(() => this.#restart(process, prng)),
       forget: fault(() => this.#forget(process, other)),
       mend: () => this.#mend(RECOVERY_MS),
-      stranger: calm(() => checkStranger(nodes, [name, other], prng)),
-      agent: calm(() => checkAgent(nodes, process)),
-      client: calm(() => checkClient(nodes, name, { prng, withdraw })),
+      stranger: calm(() => checkForeignNodeRejected(nodes, [name, other], prng)),
+      agent: calm(() => checkAgentAdmission(nodes, process)),
+      client: calm(() => checkClientAdmission(nodes, name, { prng, withdraw })),
       heal: () => this.#checkEnd(),
     };
     return await steps[kind]();
@@ -147,7 +155,7 @@ class Servers implements Subject<Kind> {
 
   async #start(name: string): Promise<void> {
     const process = await this.#nodes.start(name, {
-      refusal: (caller) => (caller === REMOVED ? 'it was removed' : undefined),
+      refusal: (caller) => (caller === REMOVED_NODE_NAME ? 'it was removed' : undefined),
       isWithdrawn: () => this.#isWithdrawn,
     });
     this.#processes.set(name, process);
@@ -160,7 +168,7 @@ class Servers implements Subject<Kind> {
       const isWrong = this.#exchanges.isCalm && SERVERS.includes(peer);
       this.#nodes.expect(!isWrong, `without a fault ${name} loses its link to ${peer}: ${reason}`);
     });
-    for (const peer of SERVERS) process.wire.setAddress(peer, addressOf(peer));
+    for (const peer of SERVERS) process.wire.setAddress(peer, wireMachineAddress(peer));
   }
 
   async #restart(process: WireProcess, prng: Prng): Promise<void> {
@@ -168,20 +176,24 @@ class Servers implements Subject<Kind> {
     if (prng.chance(0.3)) await nodes.settled('the close of a wire', process.wire.close(), ROUND_TRIP_MS_MAX);
     nodes.crash(process, prng.chance(0.5) ? 'power' : 'process');
     for (const exchange of this.#exchanges) if (exchange.caller === process) this.#exchanges.delete(exchange);
-    await nodes.rest(prng.below(pick([10, 8000], prng)));
+    await nodes.rest(prng.below(pickWithPrng([10, 8000], prng)));
     await this.#start(process.machine);
   }
 
-  #loseOneSide(ends: readonly End[]): void {
+  #loseOneSide(ends: readonly FabricSocket[]): void {
     for (const end of ends) end.forget();
     this.#mayHaveDeadLinks = true;
   }
 
   async #forget({ wire }: WireProcess, other: string): Promise<void> {
     wire.setAddress(other, undefined);
-    demand(!wire.states().some(({ name }) => name === other), 'Links', `${other} was forgotten, and is still listed`);
+    assertGuarantee(
+      !wire.states().some(({ name }) => name === other),
+      'Links',
+      `${other} was forgotten, and is still listed`,
+    );
     await this.#nodes.rest(0);
-    wire.setAddress(other, addressOf(other));
+    wire.setAddress(other, wireMachineAddress(other));
   }
 
   /** Checks that an unresponsive link is closed in time, and that every closed link is reported. */
@@ -190,9 +202,9 @@ class Servers implements Subject<Kind> {
       const seen = this.#seen.get(process)!;
       for (const { name, connected, heardAgoMs = 0 } of process.wire.states()) {
         const what = `the link from ${process.machine} to ${name}`;
-        demand(connected || !seen.has(name), 'Links', `${what} has ended unannounced`);
+        assertGuarantee(connected || !seen.has(name), 'Links', `${what} has ended unannounced`);
         const isInTime = heardAgoMs <= LINK_SILENCE_MAX_MS + PING_INTERVAL_MS + 1;
-        demand(!connected || isInTime, 'Links', `${what} is kept after ${heardAgoMs} ms of silence`);
+        assertGuarantee(!connected || isInTime, 'Links', `${what} is kept after ${heardAgoMs} ms of silence`);
         if (connected) seen.add(name);
       }
     }
@@ -211,10 +223,10 @@ class Servers implements Subject<Kind> {
     await nodes.rest(ms);
     if (nodes.violations.length > 0) return;
     const [open] = [...this.#exchanges].filter(({ caller }) => !caller.clock.revoked);
-    demand(open === undefined, 'Liveness', `${open?.what} has not ended ${ms} ms after the last fault`);
+    assertGuarantee(open === undefined, 'Liveness', `${open?.what} has not ended ${ms} ms after the last fault`);
     for (const process of this.#processes.values()) {
       const states = process.wire.states();
-      demand(!states.some(({ name }) => name === process.machine), 'Links', `${process.machine} lists itself`);
+      assertGuarantee(!states.some(({ name }) => name === process.machine), 'Links', `${process.machine} lists itself`);
       for (const peer of this.#processes.values())
         if (peer !== process)
           this.#checkState(
@@ -238,7 +250,7 @@ class Servers implements Subject<Kind> {
       rttMs < ROUND_TRIP_MS_MAX &&
       Math.abs(clockAheadMs - aheadMs) < 2 * this.#latencyMs + 20 &&
       heardAgoMs < 3 * PING_INTERVAL_MS;
-    demand(isRight, 'Links', `without a fault ${process.machine} reports ${JSON.stringify(state)}`);
+    assertGuarantee(isRight, 'Links', `without a fault ${process.machine} reports ${JSON.stringify(state)}`);
   }
 
   /** Checks that a closed wire leaves no connection that its peers still use. */
@@ -251,10 +263,10 @@ class Servers implements Subject<Kind> {
     await nodes.rest(RECOVERY_MS / 5);
     const left = nodes.network.fabric.endsOf(machine).length;
     // A connection whose handshake was cut off never reached the wire.
-    demand(left === 0 || this.#hasHadFault, 'Links', `a closed wire keeps ${left} connections`);
+    assertGuarantee(left === 0 || this.#hasHadFault, 'Links', `a closed wire keeps ${left} connections`);
     const isUsed = ({ wire: peer }: WireProcess): boolean =>
       peer.states().some(({ name, connected }) => name === machine && connected);
-    demand(![...this.#processes.values()].some(isUsed), 'Links', 'a closed wire still has a link');
+    assertGuarantee(![...this.#processes.values()].some(isUsed), 'Links', 'a closed wire still has a link');
     this.#seen.get(this.#processes.get(machine)!)!.clear();
   }
 }

@@ -7,12 +7,12 @@ import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
 import { isForBackup } from '#src/volumes/record.ts';
 import { TOPOLOGY_KEY, type CsiRequest } from '#src/volumes/process/csi-calls.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
-import { Claim, type Sim } from './claim.ts';
-import { PAGE_BYTES } from './files.ts';
-import { pagesOf, type Contents } from './ledger.ts';
-import { REGION_PAGES } from './pod.ts';
-import type { Action } from './setup.ts';
-import { isLost, readSnapshot } from './snapshots.ts';
+import { SimVolumeClaim, type VolumeProcessSim } from './claim.ts';
+import { SIM_DISK_PAGE_BYTES } from './files.ts';
+import { buildNumberedPages, type PossiblePageValues } from './ledger.ts';
+import { PAGES_PER_REGION } from './pod.ts';
+import type { VolumeUserAction } from './setup.ts';
+import { isSimSnapshotLost, readAndCheckSnapshot } from './snapshots.ts';
 
 const CLAIMS_MAX = 3;
 const SNAPSHOTS_MAX = 4;
@@ -25,9 +25,9 @@ const CSI_BYTES_MIN = 16 * REGION_BYTES;
 const rangeOf = (requiredBytes: number): CsiRequest['capacityRange'] => ({ requiredBytes, limitBytes: 0 });
 
 /** Creates a volume, and starts its Pod. */
-export async function create(sim: Sim): Promise<Claim> {
+export async function createSimClaim(sim: VolumeProcessSim): Promise<SimVolumeClaim> {
   const bytes = sim.setup.regions * REGION_BYTES;
-  const claim = new Claim(sim, { id: `pvc-${sim.next()}`, isBlock: sim.prng.chance(0.3), bytes });
+  const claim = new SimVolumeClaim(sim, { id: `pvc-${sim.next()}`, isBlock: sim.prng.chance(0.3), bytes });
   const { name: node } = sim.pick(sim.nodes);
   const { copies } = sim.setup;
   // A volume that is created before all processes run gets its other copies later.
@@ -49,7 +49,7 @@ export async function create(sim: Sim): Promise<Claim> {
   return claim;
 }
 
-async function createByCsi(sim: Sim, claim: Claim, more: Partial<CsiRequest>): Promise<void> {
+async function createByCsi(sim: VolumeProcessSim, claim: SimVolumeClaim, more: Partial<CsiRequest>): Promise<void> {
   const { volume } = await sim.server().call<{ volume: object }>('Controller/CreateVolume', {
     name: claim.id,
     capacityRange: rangeOf(claim.bytes),
@@ -61,7 +61,11 @@ async function createByCsi(sim: Sim, claim: Claim, more: Partial<CsiRequest>): P
   sim.expectEqual('the new volume', volume, { volumeId: claim.id, capacityBytes: claim.bytes, contentSource });
 }
 
-export async function takeSnapshot(sim: Sim, claim: Claim, isBackup = sim.prng.chance(0.2)): Promise<void> {
+export async function takeSimClaimSnapshot(
+  sim: VolumeProcessSim,
+  claim: SimVolumeClaim,
+  isBackup = sim.prng.chance(0.2),
+): Promise<void> {
   const order = sim.next();
   const name = isBackup ? `backup-${order}` : `snapshot-${order}`;
   const close = claim.ledger.openWindow();
@@ -83,7 +87,11 @@ export async function takeSnapshot(sim: Sim, claim: Claim, isBackup = sim.prng.c
   if (sim.prng.chance(0.2)) await take().catch((error: unknown) => sim.failed(error));
 }
 
-export async function dropSnapshot(sim: Sim, claim: Claim, name: string): Promise<void> {
+export async function deleteSimClaimSnapshot(
+  sim: VolumeProcessSim,
+  claim: SimVolumeClaim,
+  name: string,
+): Promise<void> {
   claim.snapshots.delete(name);
   await sim.retry<unknown>(() =>
     isForBackup(name)
@@ -92,7 +100,7 @@ export async function dropSnapshot(sim: Sim, claim: Claim, name: string): Promis
   );
 }
 
-export async function deleteClaim(sim: Sim, claim: Claim): Promise<void> {
+export async function deleteSimClaim(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void> {
   claim.isDeleting = true;
   claim.wantedOn = undefined;
   while (!claim.isSettled) await sim.sleep(500);
@@ -100,27 +108,27 @@ export async function deleteClaim(sim: Sim, claim: Claim): Promise<void> {
   await sim.retry(() => sim.server().call('Controller/DeleteVolume', { volumeId: claim.id }));
   // The snapshots of users outlive their volume.
   for (const name of [...claim.snapshots.keys()].filter((one) => !isForBackup(one))) {
-    const read = (): Promise<void> => readSnapshot(sim, { claim, name, node: sim.server() });
-    await sim.retry(read, () => !isLost(sim, claim, name));
-    await dropSnapshot(sim, claim, name);
+    const read = (): Promise<void> => readAndCheckSnapshot(sim, { claim, name, node: sim.server() });
+    await sim.retry(read, () => !isSimSnapshotLost(sim, claim, name));
+    await deleteSimClaimSnapshot(sim, claim, name);
   }
   sim.expectEqual(`the record of the deleted volume ${claim.id}`, sim.record(claim.id), undefined);
   claim.end();
 }
 
 /** Creates a new volume from a snapshot of this volume or from its current content. */
-async function clone(sim: Sim, from: Claim): Promise<void> {
+async function clone(sim: VolumeProcessSim, from: SimVolumeClaim): Promise<void> {
   const names = [...from.snapshots.keys()].filter((name) => !isForBackup(name));
   const name = names.length > 0 && sim.prng.chance(0.6) ? sim.pick(names) : undefined;
   const bytes = Math.max(CSI_BYTES_MIN, from.bytes);
-  const claim = new Claim(sim, { id: `pvc-${sim.next()}`, isBlock: from.isBlock, bytes });
+  const claim = new SimVolumeClaim(sim, { id: `pvc-${sim.next()}`, isBlock: from.isBlock, bytes });
   const close = from.ledger.openWindow();
   const volumeContentSource = {
     snapshot: name === undefined ? null : { snapshotId: `${from.id}@${name}` },
     volume: name === undefined ? { volumeId: from.id } : null,
   };
   const isWanted = (): boolean => {
-    if (name !== undefined) return !isLost(sim, from, name);
+    if (name !== undefined) return !isSimSnapshotLost(sim, from, name);
     return sim.record(from.id)!.snapshots.every(({ id, nodes }) => !id.endsWith(claim.id) || nodes?.length !== 0);
   };
   const isMade = await sim.retry(
@@ -128,27 +136,30 @@ async function clone(sim: Sim, from: Claim): Promise<void> {
     isWanted,
   );
   const window = close();
-  if (isMade === undefined) return await deleteClaim(sim, claim);
+  if (isMade === undefined) return await deleteSimClaim(sim, claim);
   claim.ledger.contents = name === undefined ? window : from.snapshots.get(name)!.contents;
   claim.isReady = true;
   claim.wantedOn = sim.pick(sim.nodes).name;
 }
 
 /** Fills a new volume from a backup. An attempt may be interrupted, and the next attempt has different content. */
-async function fill(sim: Sim): Promise<void> {
+async function fill(sim: VolumeProcessSim): Promise<void> {
   const regions = Math.min(sim.setup.regions, 4);
-  const claim = new Claim(sim, { id: `pvc-${sim.next()}`, isBlock: true, bytes: regions * REGION_BYTES });
+  const claim = new SimVolumeClaim(sim, { id: `pvc-${sim.next()}`, isBlock: true, bytes: regions * REGION_BYTES });
   let breaks = sim.prng.chance(0.5);
   await sim.retry(async () => {
-    const contents: Contents = new Map();
+    const contents: PossiblePageValues = new Map();
     const isBroken = breaks;
     breaks = false;
     async function* pieces(): AsyncGenerator<VolumeExtent> {
-      for (let page = 1 + sim.prng.below(100); page < regions * REGION_PAGES; page += 1 + sim.prng.below(150)) {
+      for (let page = 1 + sim.prng.below(100); page < regions * PAGES_PER_REGION; page += 1 + sim.prng.below(150)) {
         contents.set(page, [sim.next()]);
-        yield await Promise.resolve({ offset: page * PAGE_BYTES, bytes: pagesOf(page, 1, contents.get(page)![0]!) });
+        yield await Promise.resolve({
+          offset: page * SIM_DISK_PAGE_BYTES,
+          bytes: buildNumberedPages(page, 1, contents.get(page)![0]!),
+        });
       }
-      if (isBroken) yield { offset: 1, bytes: Buffer.alloc(PAGE_BYTES, 1) };
+      if (isBroken) yield { offset: 1, bytes: Buffer.alloc(SIM_DISK_PAGE_BYTES, 1) };
     }
     const volume = { id: claim.id, bytes: claim.bytes, copies: sim.setup.copies };
     // An attempt whose response was lost may have succeeded.
@@ -165,7 +176,7 @@ async function fill(sim: Sim): Promise<void> {
   if (sim.prng.chance(0.7)) claim.wantedOn = sim.pick(sim.nodes).name;
 }
 
-export async function grow(sim: Sim, claim: Claim): Promise<void> {
+export async function growSimClaim(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void> {
   const { id } = claim;
   const bytes = claim.bytes + REGION_BYTES;
   await sim.retry(async () => {
@@ -182,13 +193,17 @@ export async function grow(sim: Sim, claim: Claim): Promise<void> {
 }
 
 /** Orders a copy to be added or removed. If the cluster rejects the order as unsafe, the administrator gives up. */
-export async function order(sim: Sim, { id }: Claim, what: { add: string } | { remove: string }): Promise<void> {
+export async function orderSimCopyChange(
+  sim: VolumeProcessSim,
+  { id }: SimVolumeClaim,
+  what: { add: string } | { remove: string },
+): Promise<void> {
   await sim.controller.order(id, what).catch((error: unknown) => {
     if (!isFault(error, 'VOLUME_COPIES')) sim.failed(error);
   });
 }
 
-export function upgrade(sim: Sim): void {
+export function upgradeRandomSimNode(sim: VolumeProcessSim): void {
   const node = sim.pick(sim.nodes);
   if (node.running === undefined) return;
   node.stop();
@@ -196,13 +211,22 @@ export function upgrade(sim: Sim): void {
   node.start();
 }
 
-const snapshotOf = (sim: Sim, { snapshots }: Claim): string | undefined =>
+const snapshotOf = (sim: VolumeProcessSim, { snapshots }: SimVolumeClaim): string | undefined =>
   snapshots.size === 0 ? undefined : sim.pick([...snapshots.keys()]);
 
 /** The actions that change a claim, which must not overlap with each other. */
-export const EXCLUSIVE: readonly Action[] = ['snapshot', 'drop-snapshot', 'clone', 'grow', 'delete'];
+export const EXCLUSIVE_VOLUME_ACTIONS: readonly VolumeUserAction[] = [
+  'snapshot',
+  'drop-snapshot',
+  'clone',
+  'grow',
+  'delete',
+];
 
-export const ACT: Record<Action, (sim: Sim, claim: Claim) => Promise<void> | void> = {
+export const VOLUME_ACTION_HANDLERS: Record<
+  VolumeUserAction,
+  (sim: VolumeProcessSim, claim: SimVolumeClaim) => Promise<void> | void
+> = {
   'move-pod': (sim, claim) => void (claim.wantedOn = sim.pick(sim.nodes).name),
   'stop-pod': (_sim, claim) => (claim.wantedOn = undefined),
   'fence-pod'(sim, claim) {
@@ -212,25 +236,27 @@ export const ACT: Record<Action, (sim: Sim, claim: Claim) => Promise<void> | voi
   },
   burst: (_sim, { pod }) => pod?.burst(),
   async discard(sim, { pod }) {
-    const pages = (pod?.device.bytes ?? 0) / PAGE_BYTES;
-    const first = sim.pick([1, REGION_PAGES]);
-    await pod?.write(first, Math.min(pages - first, sim.pick([1, 2]) * REGION_PAGES), 0);
+    const pages = (pod?.device.bytes ?? 0) / SIM_DISK_PAGE_BYTES;
+    const first = sim.pick([1, PAGES_PER_REGION]);
+    await pod?.write(first, Math.min(pages - first, sim.pick([1, 2]) * PAGES_PER_REGION), 0);
   },
-  snapshot: (sim, claim) => (claim.snapshots.size < SNAPSHOTS_MAX ? takeSnapshot(sim, claim) : undefined),
+  snapshot: (sim, claim) => (claim.snapshots.size < SNAPSHOTS_MAX ? takeSimClaimSnapshot(sim, claim) : undefined),
   async 'drop-snapshot'(sim, claim) {
     const name = snapshotOf(sim, claim);
-    if (name !== undefined) await dropSnapshot(sim, claim, name);
+    if (name !== undefined) await deleteSimClaimSnapshot(sim, claim, name);
   },
   async 'read-snapshot'(sim, claim) {
     const name = snapshotOf(sim, claim);
     if (name !== undefined)
-      await readSnapshot(sim, { claim, name, node: sim.server() }).catch((error: unknown) => sim.failed(error));
+      await readAndCheckSnapshot(sim, { claim, name, node: sim.server() }).catch((error: unknown) => sim.failed(error));
   },
   clone: (sim, claim) => (sim.claims.size < CLAIMS_MAX ? clone(sim, claim) : undefined),
   fill: (sim) => (sim.claims.size < CLAIMS_MAX ? fill(sim) : undefined),
-  grow,
-  'add-copy': (sim, claim) => order(sim, claim, { add: sim.prng.chance(0.5) ? '' : sim.pick(sim.nodes).name }),
-  'remove-copy': (sim, claim) => order(sim, claim, { remove: sim.pick(sim.record(claim.id)!.copies).node }),
-  delete: (sim, claim) => (sim.claims.size > 1 ? deleteClaim(sim, claim) : undefined),
-  upgrade,
+  grow: growSimClaim,
+  'add-copy': (sim, claim) =>
+    orderSimCopyChange(sim, claim, { add: sim.prng.chance(0.5) ? '' : sim.pick(sim.nodes).name }),
+  'remove-copy': (sim, claim) =>
+    orderSimCopyChange(sim, claim, { remove: sim.pick(sim.record(claim.id)!.copies).node }),
+  delete: (sim, claim) => (sim.claims.size > 1 ? deleteSimClaim(sim, claim) : undefined),
+  upgrade: upgradeRandomSimNode,
 };

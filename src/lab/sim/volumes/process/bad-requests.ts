@@ -8,11 +8,16 @@ import { Links } from '#src/volumes/process/links.ts';
 import type { VolumeRecord } from '#src/volumes/record.ts';
 import type { Question } from '#src/volumes/records/messages.ts';
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
-import { order, takeSnapshot } from './actions.ts';
-import type { Claim, Sim } from './claim.ts';
-import { Life } from './network.ts';
+import { orderSimCopyChange, takeSimClaimSnapshot } from './actions.ts';
+import type { SimVolumeClaim, VolumeProcessSim } from './claim.ts';
+import { SimProcessIncarnation } from './network.ts';
 
-export async function refused(sim: Sim, what: string, code: string, work: Promise<unknown>): Promise<void> {
+export async function expectRejection(
+  sim: VolumeProcessSim,
+  what: string,
+  code: string,
+  work: Promise<unknown>,
+): Promise<void> {
   const outcome = await work.then(
     () => 'success',
     (error: unknown) => (isFault(error) ? error.code : errorMessageOf(error)),
@@ -21,13 +26,13 @@ export async function refused(sim: Sim, what: string, code: string, work: Promis
 }
 
 /** Sends all the invalid requests. The claim's Pod must be running on n1. */
-export async function badRequests(sim: Sim, claim: Claim): Promise<void> {
+export async function checkBadVolumeRequests(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void> {
   await badCalls(sim, claim);
   await badChanges(sim, claim);
   if (sim.setup.agents > 0) await exceedRights(sim, claim, sim.nodes.at(-1)!.name);
 }
 
-async function badCalls(sim: Sim, { id: volumeId, capability }: Claim): Promise<void> {
+async function badCalls(sim: VolumeProcessSim, { id: volumeId, capability }: SimVolumeClaim): Promise<void> {
   const mount = (fsType: string, mode = 1, mountFlags: string[] = []): Partial<CsiRequest> => ({
     volumeCapabilities: [{ block: null, mount: { fsType, mountFlags }, accessMode: { mode } }],
   });
@@ -59,7 +64,7 @@ async function badCalls(sim: Sim, { id: volumeId, capability }: Claim): Promise<
   ];
   for (const [code, request] of creations) {
     const call = sim.server().call('Controller/CreateVolume', { name: 'bad', ...size(REGION_BYTES), ...request });
-    await refused(sim, `CreateVolume ${JSON.stringify(request)}`, code, call);
+    await expectRejection(sim, `CreateVolume ${JSON.stringify(request)}`, code, call);
   }
   const paths = { stagingTargetPath: '/staging/bad', targetPath: '/pods/bad', volumeCapability: capability };
   const calls: [string, string, Partial<CsiRequest>][] = [
@@ -76,25 +81,25 @@ async function badCalls(sim: Sim, { id: volumeId, capability }: Claim): Promise<
     ['success', 'Controller/DeleteSnapshot', { snapshotId: 'missing@missing' }],
     ['success', 'Controller/DeleteSnapshot', { snapshotId: `${volumeId}@missing` }],
   ];
-  for (const [code, name, request] of calls) await refused(sim, name, code, sim.node('n2').call(name, request));
+  for (const [code, name, request] of calls) await expectRejection(sim, name, code, sim.node('n2').call(name, request));
   async function* nothing(): AsyncGenerator<never> {}
   const unknown = sim.server().inNode(({ port }) => port.exchange({ unknown: true }).next());
-  await refused(sim, 'a request of a later release', 'VOLUME_QUESTION', unknown);
+  await expectRejection(sim, 'a request of a later release', 'VOLUME_QUESTION', unknown);
   const { bytes } = sim.record(volumeId)!;
   const fill = sim.server().inNode(({ content }) => content.fill({ id: volumeId, bytes, copies: 1 }, nothing()));
-  await refused(sim, 'filling a volume that is in use', 'VOLUME_FILLED', fill);
+  await expectRejection(sim, 'filling a volume that is in use', 'VOLUME_FILLED', fill);
   const read = sim.server().inNode(({ content }) => Array.fromAsync(content.read({ volume: volumeId, name: 'none' })));
-  await refused(sim, 'reading a snapshot that does not exist', 'VOLUME_CUT', read);
+  await expectRejection(sim, 'reading a snapshot that does not exist', 'VOLUME_CUT', read);
 }
 
 type Change = (record: VolumeRecord) => Partial<VolumeRecord>;
 
-function changeOf(sim: Sim, id: string, change: Change): Question {
+function changeOf(sim: VolumeProcessSim, id: string, change: Change): Question {
   const record = sim.record(id)!;
   return { change: { id, revision: record.revision!, to: { ...record, ...change(record) } } };
 }
 
-async function badChanges(sim: Sim, { id }: Claim): Promise<void> {
+async function badChanges(sim: VolumeProcessSim, { id }: SimVolumeClaim): Promise<void> {
   const changes: Change[] = [
     () => ({ id: 'other' }),
     ({ wanted }) => ({ wanted: wanted + 1 }),
@@ -112,18 +117,23 @@ async function badChanges(sim: Sim, { id }: Claim): Promise<void> {
   ];
   for (const change of changes) {
     const what = `the change ${JSON.stringify(change(sim.record(id)!))}`;
-    await refused(sim, what, 'VOLUME_CHANGE', sim.controller.answer('n1', changeOf(sim, id, change)));
+    await expectRejection(sim, what, 'VOLUME_CHANGE', sim.controller.answer('n1', changeOf(sim, id, change)));
   }
   const to = sim.record(id)!;
   const stale = sim.controller.answer('n1', { change: { id, revision: to.revision! - 1, to } });
-  await refused(sim, 'a change of an older record', 'VOLUME_CHANGED', stale);
+  await expectRejection(sim, 'a change of an older record', 'VOLUME_CHANGED', stale);
   for (const wrong of [{ bytes: 0 }, { bytes: 0.5 }, { copies: 0 }, { copies: 4 }, { copies: 1.5 }]) {
     const create = { id: 'bad', bytes: REGION_BYTES, copies: 1, ...wrong };
-    await refused(sim, `creating ${JSON.stringify(create)}`, 'VOLUME_CHANGE', sim.controller.answer('n1', { create }));
+    await expectRejection(
+      sim,
+      `creating ${JSON.stringify(create)}`,
+      'VOLUME_CHANGE',
+      sim.controller.answer('n1', { create }),
+    );
   }
 }
 
-async function exceedRights(sim: Sim, claim: Claim, agent: string): Promise<void> {
+async function exceedRights(sim: VolumeProcessSim, claim: SimVolumeClaim, agent: string): Promise<void> {
   const { id } = claim;
   const questions: (() => Question)[] = [
     () => ({ create: { id: 'bad', bytes: REGION_BYTES, copies: 1 } }),
@@ -134,14 +144,14 @@ async function exceedRights(sim: Sim, claim: Claim, agent: string): Promise<void
     () => changeOf(sim, id, ({ generation }) => ({ generation: generation + 1, writer: agent })),
   ];
   for (const question of questions)
-    await refused(sim, `an agent's request`, 'VOLUME_RIGHTS', sim.controller.answer(agent, question()));
-  await order(sim, claim, { remove: agent });
+    await expectRejection(sim, `an agent's request`, 'VOLUME_RIGHTS', sim.controller.answer(agent, question()));
+  await orderSimCopyChange(sim, claim, { remove: agent });
   await sim.sleep(1500);
   const { copies, generation } = sim.record(id)!;
   if (copies.some(({ node }) => node === agent)) return;
-  await takeSnapshot(sim, claim, false);
+  await takeSimClaimSnapshot(sim, claim, false);
   const { node } = copies[0]!;
-  const life = new Life(agent, sim.world.clock());
+  const life = new SimProcessIncarnation(agent, sim.world.clock());
   const answers: string[] = [];
   const ignore = (): void => undefined;
   const links = new Links(
@@ -165,6 +175,11 @@ async function exceedRights(sim: Sim, claim: Claim, agent: string): Promise<void
   sim.expectEqual('the answers to an agent that opens the volume of another node', answers, ['refused']);
   const of = { volume: id, name: [...claim.snapshots.keys()].at(-1) };
   for (const asked of [{ read: of }, { make: of }, { look: of }, { fill: of }, { read: of, into: id }])
-    await refused(sim, `an agent's ${JSON.stringify(asked)}`, 'VOLUME_RIGHTS', links.askContent(node, asked).next());
+    await expectRejection(
+      sim,
+      `an agent's ${JSON.stringify(asked)}`,
+      'VOLUME_RIGHTS',
+      links.askContent(node, asked).next(),
+    );
   life.end();
 }

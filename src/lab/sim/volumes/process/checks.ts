@@ -2,11 +2,11 @@
 import { Backoff } from '#src/base/backoff.ts';
 import { awaitsVerification, isForBackup, snapshotsToKeep } from '#src/volumes/record.ts';
 import { lostWith } from '#src/volumes/records/reports.ts';
-import { dropSnapshot } from './actions.ts';
-import type { Claim, Sim } from './claim.ts';
-import { valueIn } from './ledger.ts';
-import { VOLUMES, type SimNode } from './node.ts';
-import { isLost, readSnapshot } from './snapshots.ts';
+import { deleteSimClaimSnapshot } from './actions.ts';
+import type { SimVolumeClaim, VolumeProcessSim } from './claim.ts';
+import { writeNumberInPage } from './ledger.ts';
+import { SIM_VOLUMES_DIRECTORY, type SimVolumeMachine } from './node.ts';
+import { isSimSnapshotLost, readAndCheckSnapshot } from './snapshots.ts';
 
 /**
  * The time allowed for recovery. It covers a writer's timeout, a kubelet's timeout, and the pause between two repairs
@@ -16,10 +16,14 @@ const HEAL_MS = 720_000;
 const CALM_MS = 90_000;
 const LOSSES = ['', 'the loss of', 'any node may be lost', 'any 2 nodes may be lost'];
 
-export const copyFolder = (id: string): string => `${VOLUMES}/copies/${id}`;
+export const simCopyFolderPath = (id: string): string => `${SIM_VOLUMES_DIRECTORY}/copies/${id}`;
 
 /** Waits until `lacking` returns undefined. */
-export async function until(sim: Sim, lacking: () => string | undefined, withinMs = CALM_MS): Promise<void> {
+export async function waitUntilNothingLacks(
+  sim: VolumeProcessSim,
+  lacking: () => string | undefined,
+  withinMs = CALM_MS,
+): Promise<void> {
   const backoff = new Backoff({ firstMs: 100, maxMs: 3000 });
   for (let waitedMs = 0; ;) {
     const what = lacking();
@@ -32,8 +36,8 @@ export async function until(sim: Sim, lacking: () => string | undefined, withinM
 }
 
 /** Waits until all volumes have converged, and checks them. No fault may be active. */
-export async function settle(sim: Sim, isBusy = (): boolean => false): Promise<void> {
-  const claims = (): Claim[] => [...sim.claims.values()];
+export async function settleAndCheckVolumes(sim: VolumeProcessSim, isBusy = (): boolean => false): Promise<void> {
+  const claims = (): SimVolumeClaim[] => [...sim.claims.values()];
   const lacking = (): string | undefined =>
     claims()
       .map((claim) => claim.isReady && lackingOf(sim, claim))
@@ -41,11 +45,13 @@ export async function settle(sim: Sim, isBusy = (): boolean => false): Promise<v
     (isBusy() ? 'an action has not ended' : undefined) ??
     sim.nodes.map((node) => lackingOn(sim, node)).find((what) => what !== undefined);
   for (let isProven = false; !isProven;) {
-    await until(sim, lacking, sim.isCalm ? CALM_MS : HEAL_MS);
+    await waitUntilNothingLacks(sim, lacking, sim.isCalm ? CALM_MS : HEAL_MS);
     // A Pod may not have noticed yet that its writer has ended.
     const pods = claims().map((claim) => claim.pod);
     for (const claim of claims()) claim.isPaused = true;
-    await until(sim, () => (pods.some((pod) => pod?.isIdle === false) ? 'a Pod waits for a request' : undefined));
+    await waitUntilNothingLacks(sim, () =>
+      pods.some((pod) => pod?.isIdle === false) ? 'a Pod waits for a request' : undefined,
+    );
     for (const pod of pods) await pod?.readAll();
     for (const pod of pods) await pod?.device.writeBack?.();
     isProven = claims().every(({ pod }, at) => pod === pods[at]) && lacking() === undefined;
@@ -58,7 +64,7 @@ export async function settle(sim: Sim, isBusy = (): boolean => false): Promise<v
   sim.mayLoseSnapshots = false;
 }
 
-function lackingOf(sim: Sim, claim: Claim): string | undefined {
+function lackingOf(sim: VolumeProcessSim, claim: SimVolumeClaim): string | undefined {
   const { id, wantedOn } = claim;
   const record = sim.record(id);
   const view = sim.view(id);
@@ -86,14 +92,17 @@ function lackingOf(sim: Sim, claim: Claim): string | undefined {
     if (held.toSorted().join() !== wanted.toSorted().join())
       return shown(`has the snapshots ${held.join()} on ${node}`);
     // One extra folder is allowed, because the newest snapshot's files remain while older snapshots need them.
-    const folders = ['cuts', 'snapshots'].flatMap((name) => disk.namesIn(`${copyFolder(id)}/${name}`));
+    const folders = ['cuts', 'snapshots'].flatMap((name) => disk.namesIn(`${simCopyFolderPath(id)}/${name}`));
     const isLeak = folders.length > wanted.length + Math.min(1, wanted.length);
     if (isLeak && !sim.hasHadDiskFault) return `${node} keeps the files of deleted snapshots of ${id}`;
   }
   return undefined;
 }
 
-function lackingOn(sim: Sim, { name, running, process, release, kernel }: SimNode): string | undefined {
+function lackingOn(
+  sim: VolumeProcessSim,
+  { name, running, process, release, kernel }: SimVolumeMachine,
+): string | undefined {
   if (sim.claims.size === 0) return undefined;
   if (running === undefined || process?.csi === undefined) return `${name} has no volume process`;
   if (running.client.room().reportsCopies !== true) return `the process of ${name} is not of release ${release}`;
@@ -109,15 +118,18 @@ function lackingOn(sim: Sim, { name, running, process, release, kernel }: SimNod
 }
 
 /** Checks that the in-sync copies are equal and hold everything that was flushed. */
-function checkCopies(sim: Sim, claim: Claim): void {
+function checkCopies(sim: VolumeProcessSim, claim: SimVolumeClaim): void {
   const { id, ledger, pod } = claim;
   const record = sim.record(id)!;
-  const files = record.copies.map(({ node }) => ({ node, file: sim.node(node).disk.fileAt(`${copyFolder(id)}/data`) }));
+  const files = record.copies.map(({ node }) => ({
+    node,
+    file: sim.node(node).disk.fileAt(`${simCopyFolderPath(id)}/data`),
+  }));
   const pages = new Set([...ledger.pages, ...files.flatMap(({ file }) => [...(file?.pages.keys() ?? [])])]);
   pages.delete(0);
   for (const page of pages) {
     const possible = ledger.possible(page);
-    const values = files.map(({ file }) => valueIn(page, file?.pages.get(page)));
+    const values = files.map(({ file }) => writeNumberInPage(page, file?.pages.get(page)));
     const text = (): string => files.map(({ node }, at) => `${values[at]} on ${node}`).join(', ');
     if (!values.every((value) => possible.includes(value)))
       sim.fail('lost', `page ${page} of ${id} is ${text()}, and not ${possible.join(' or ')}`);
@@ -142,18 +154,18 @@ function checkCopies(sim: Sim, claim: Claim): void {
 }
 
 /** Reads each snapshot completely on one node, and as a diff on another. */
-async function checkSnapshots(sim: Sim, claim: Claim): Promise<void> {
-  const lost = [...claim.snapshots.keys()].filter((name) => isLost(sim, claim, name));
+async function checkSnapshots(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void> {
+  const lost = [...claim.snapshots.keys()].filter((name) => isSimSnapshotLost(sim, claim, name));
   const shown = lost.filter((name) => !isForBackup(name));
   sim.expectEqual('the lost snapshots', (sim.view(claim.id)!.lostSnapshots ?? []).toSorted(), shown.toSorted());
-  for (const name of lost) await dropSnapshot(sim, claim, name);
+  for (const name of lost) await deleteSimClaimSnapshot(sim, claim, name);
   const names = [...claim.snapshots].toSorted(([, a], [, b]) => a.order - b.order).map(([name]) => name);
   const holders = sim.record(claim.id)!.copies.map(({ node }) => sim.node(node));
   for (const [at, name] of names.entries()) {
     for (const node of new Set([...holders, sim.server()])) {
       if (sim.isAgent(node.name) && !holders.includes(node)) continue;
       const isFirst = node === holders[0] || at === 0;
-      await readSnapshot(sim, { claim, name, node, since: isFirst ? undefined : sim.pick(names.slice(0, at)) });
+      await readAndCheckSnapshot(sim, { claim, name, node, since: isFirst ? undefined : sim.pick(names.slice(0, at)) });
     }
   }
   const { entries } = await sim

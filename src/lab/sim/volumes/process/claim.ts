@@ -4,19 +4,19 @@
  */
 import { createLoop } from '#src/base/loop.ts';
 import type { CsiRequest } from '#src/volumes/process/csi-calls.ts';
-import type { SimCluster } from './cluster.ts';
-import type { SimKernel } from './kernel.ts';
-import { Ledger, type Contents } from './ledger.ts';
-import type { SimNode } from './node.ts';
-import { Pod } from './pod.ts';
+import type { VolumeProcessCluster } from './cluster.ts';
+import type { SimVolumeKernel } from './kernel.ts';
+import { PageLedger, type PossiblePageValues } from './ledger.ts';
+import type { SimVolumeMachine } from './node.ts';
+import { SimVolumePod } from './pod.ts';
 
-const LOOK_MS = 400;
+const POLL_MS = 400;
 /** The time after which the attacher force-detaches a volume from an unresponsive node. */
 const FORCE_MS = 4000;
 
-export interface TakenSnapshot {
+export interface SimVolumeSnapshot {
   /** The contents that the snapshot may hold. After its first read, this is exactly what it holds. */
-  contents: Contents;
+  contents: PossiblePageValues;
   /** The position of the snapshot in the order in which its volume's snapshots were taken. */
   order: number;
 }
@@ -28,16 +28,16 @@ interface Kubelet {
   /** True if NodeStageVolume was called, whatever its outcome, and no NodeUnstageVolume has succeeded since. */
   mayBeStaged: boolean;
   isBusy: boolean;
-  pod?: Pod | undefined;
+  pod?: SimVolumePod | undefined;
 }
 
-export type Sim = SimCluster<Claim>;
+export type VolumeProcessSim = VolumeProcessCluster<SimVolumeClaim>;
 
-export class Claim {
+export class SimVolumeClaim {
   readonly id: string;
   readonly isBlock: boolean;
-  readonly ledger = new Ledger();
-  readonly snapshots = new Map<string, TakenSnapshot>();
+  readonly ledger = new PageLedger();
+  readonly snapshots = new Map<string, SimVolumeSnapshot>();
   /** True once the volume exists and has its initial content. */
   isReady = false;
   /** The requested size. */
@@ -51,21 +51,21 @@ export class Claim {
   /** True while an exclusive action is in progress (actions.ts). */
   isChanging = false;
   isDeleting = false;
-  readonly #sim: Sim;
-  readonly #kubelets = new Map<SimNode, Kubelet>();
+  readonly #sim: VolumeProcessSim;
+  readonly #kubelets = new Map<SimVolumeMachine, Kubelet>();
   readonly #loop;
-  #newest: Pod | undefined;
+  #newest: SimVolumePod | undefined;
   #isPublished = false;
   #isAttaching = false;
   #unansweredMs = 0;
 
-  constructor(sim: Sim, { id, isBlock, bytes }: { id: string; isBlock: boolean; bytes: number }) {
+  constructor(sim: VolumeProcessSim, { id, isBlock, bytes }: { id: string; isBlock: boolean; bytes: number }) {
     this.#sim = sim;
     this.id = id;
     this.isBlock = isBlock;
     this.bytes = bytes;
     for (const node of sim.nodes) this.#kubelets.set(node, { wants: false, mayBeStaged: false, isBusy: false });
-    this.#loop = createLoop({ clock: sim.outside.clock, pauseMs: LOOK_MS, look: () => this.#look() });
+    this.#loop = createLoop({ clock: sim.outside.clock, pauseMs: POLL_MS, look: () => this.#look() });
     this.#loop.start();
     sim.claims.set(id, this);
   }
@@ -76,19 +76,19 @@ export class Claim {
   }
 
   /** Rolls a kubelet's state back with its machine, to a time when it may have had the volume staged. */
-  rollBack(node: SimNode): void {
+  rollBack(node: SimVolumeMachine): void {
     this.#kubelets.get(node)!.mayBeStaged = true;
   }
 
   /** The Pod that is running on the desired node, if any. */
-  get pod(): Pod | undefined {
+  get pod(): SimVolumePod | undefined {
     const pod = this.wantedOn === undefined ? undefined : this.#kubelets.get(this.#sim.node(this.wantedOn))!.pod;
     return pod?.hasCrashed === false && !pod.isReplaced && !pod.isUnstoppable ? pod : undefined;
   }
 
   /** True if nothing is left to attach, mount or unmount. */
   get isSettled(): boolean {
-    const isDone = ([{ name }, { mayBeStaged, isBusy }]: [SimNode, Kubelet]): boolean =>
+    const isDone = ([{ name }, { mayBeStaged, isBusy }]: [SimVolumeMachine, Kubelet]): boolean =>
       !isBusy && (name === this.wantedOn ? this.pod?.device.bytes === this.bytes : !mayBeStaged);
     return this.attachedTo === this.wantedOn && !this.#isAttaching && [...this.#kubelets].every(isDone);
   }
@@ -127,7 +127,7 @@ export class Claim {
     let work: Promise<unknown>;
     if (attachedTo !== undefined && attachedTo !== wantedOn) {
       this.#isPublished = false;
-      this.#unansweredMs = sim.reaches(attachedTo) ? 0 : this.#unansweredMs + LOOK_MS;
+      this.#unansweredMs = sim.reaches(attachedTo) ? 0 : this.#unansweredMs + POLL_MS;
       const { mayBeStaged, wants } = this.#kubelets.get(sim.node(attachedTo))!;
       if ((mayBeStaged || wants) && this.#unansweredMs < FORCE_MS) return;
       const call = sim.server().call('Controller/ControllerUnpublishVolume', { volumeId, nodeId: attachedTo });
@@ -142,7 +142,7 @@ export class Claim {
   }
 
   /** Starts the kubelet's next piece of work, if it has one. */
-  #next(node: SimNode, kubelet: Kubelet): Promise<unknown> | undefined {
+  #next(node: SimVolumeMachine, kubelet: Kubelet): Promise<unknown> | undefined {
     const { pod, wants, mayBeStaged } = kubelet;
     if (!wants) return mayBeStaged ? this.#unmount(node, kubelet) : undefined;
     if (pod === undefined) return this.#mount(node, kubelet);
@@ -162,7 +162,7 @@ export class Claim {
     return { volumeId: this.id, stagingTargetPath: `/staging/${this.id}`, targetPath: `/pods/${this.id}` };
   }
 
-  async #mount(node: SimNode, kubelet: Kubelet): Promise<void> {
+  async #mount(node: SimVolumeMachine, kubelet: Kubelet): Promise<void> {
     const request = { ...this.#paths, volumeCapability: this.capability };
     const { kernel } = node;
     kubelet.pod?.stop();
@@ -176,12 +176,12 @@ export class Claim {
     // The attacher may have given the volume to another node during these calls.
     if (this.attachedTo !== node.name) return;
     if (this.#newest !== undefined) this.#newest.isReplaced = true;
-    kubelet.pod = this.#newest = new Pod(this.#sim, this, { node: node.name, device: mount.device });
+    kubelet.pod = this.#newest = new SimVolumePod(this.#sim, this, { node: node.name, device: mount.device });
     // A kubelet repeats these calls after its own restart. They must change nothing.
     if (this.#sim.prng.chance(0.3)) await node.call('Node/NodeStageVolume', request);
   }
 
-  async #unmount(node: SimNode, kubelet: Kubelet): Promise<void> {
+  async #unmount(node: SimVolumeMachine, kubelet: Kubelet): Promise<void> {
     const { pod } = kubelet;
     const { kernel } = node;
     if (pod?.isUnstoppable === false) {
@@ -201,7 +201,7 @@ export class Claim {
       this.#sim.expect(pod.writeBacks !== writeBacks, `${this.id} was unmounted without a sync`);
   }
 
-  #checkUnmounted({ mounts }: SimKernel): void {
+  #checkUnmounted({ mounts }: SimVolumeKernel): void {
     const { stagingTargetPath, targetPath } = this.#paths;
     this.#sim.expect(!mounts.has(stagingTargetPath) && !mounts.has(targetPath), `${this.id} is unstaged, and mounted`);
   }

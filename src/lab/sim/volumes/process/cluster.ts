@@ -13,17 +13,17 @@ import { UNUSED, type Room, type VolumesCluster } from '#src/volumes/records/mes
 import { REPLACE_MS } from '#src/volumes/records/placement.ts';
 import { createVolumeRecords, type VolumeRecords } from '#src/volumes/records/records.ts';
 import { viewOf } from '#src/volumes/records/reports.ts';
-import { createWorld } from '../../clock.ts';
-import { HostedStage, type SimHost } from '../../engine.ts';
-import type { Violation } from '../../history.ts';
+import { createSimWorld } from '../../clock.ts';
+import { type SimHost, SynchronousSimRunner } from '../../engine.ts';
+import type { SimViolation } from '../../history.ts';
 import { createSimLog } from '../../log.ts';
 import { createPrng, type Prng } from '../../random.ts';
-import { CommittedLog, type Entry } from '../../search/federation/log.ts';
-import type { KernelEvents } from './kernel.ts';
-import type { Ledger } from './ledger.ts';
-import { Life, SimVolumeNetwork, viaJson } from './network.ts';
-import { SimNode } from './node.ts';
-import type { ProcessSetup } from './setup.ts';
+import { CommittedLog, type CommittedLogEntry } from '../../search/federation/log.ts';
+import type { SimVolumeKernelEvents } from './kernel.ts';
+import type { PageLedger } from './ledger.ts';
+import { cloneViaJson, SimProcessIncarnation, SimVolumeNetwork } from './network.ts';
+import { SimVolumeMachine } from './node.ts';
+import type { VolumeProcessSetup } from './setup.ts';
 
 const MEND_MS = 10_000;
 /** A request to a cluster that cannot be reached fails after this time. */
@@ -32,22 +32,22 @@ const UNREACHABLE_MS = 2000;
 const MISTAKE = /invariant:|Cannot (read|set|destructure)|is not (a function|iterable)|out of (range|bounds)/;
 
 /** The parts of a claim that the cluster and a Pod use (claim.ts). */
-export interface ClaimState {
+export interface SimClaimState {
   readonly id: string;
-  readonly ledger: Ledger;
+  readonly ledger: PageLedger;
   readonly attachedTo: string | undefined;
   readonly isPaused: boolean;
 }
 
-export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedStage {
-  readonly world = createWorld();
-  readonly setup: ProcessSetup;
+export class VolumeProcessCluster<Claim extends SimClaimState = SimClaimState> extends SynchronousSimRunner {
+  readonly world = createSimWorld();
+  readonly setup: VolumeProcessSetup;
   readonly prng: Prng;
   readonly network: SimVolumeNetwork;
-  readonly nodes: SimNode[];
+  readonly nodes: SimVolumeMachine[];
   readonly claims = new Map<string, Claim>();
   /** The process in which users and Kubernetes' own components run. It is never cut off. */
-  readonly outside = new Life('', this.world.clock());
+  readonly outside = new SimProcessIncarnation('', this.world.clock());
   /**
    * The nodes that are cut off: from everything (`all`), from other nodes (`links`), or from the cluster (`cluster`).
    */
@@ -70,7 +70,7 @@ export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedSta
   records!: VolumeRecords;
   controller!: VolumesController;
   trace: ((line: string) => void) | undefined;
-  readonly kernelEvents: KernelEvents = {
+  readonly kernelEvents: SimVolumeKernelEvents = {
     formats: (id) => {
       if (this.claims.get(id)?.ledger.hasFlushed === true) this.fail('lost', `${id} has data, and is formatted again`);
     },
@@ -79,11 +79,11 @@ export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedSta
     },
   };
   #log!: CommittedLog;
-  #leader: Life | undefined;
+  #leader: SimProcessIncarnation | undefined;
   #mark: { revision: number; text: string | undefined } | undefined;
   #counter = 0;
 
-  constructor(host: SimHost, setup: ProcessSetup) {
+  constructor(host: SimHost, setup: VolumeProcessSetup) {
     super(host);
     this.setup = setup;
     this.prng = createPrng(setup.seed, 'volume process');
@@ -91,7 +91,7 @@ export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedSta
     const isCut = (node: string): boolean => this.cutOff.all.has(node) || this.cutOff.links.has(node);
     this.network.isCut = (from, to) => from !== to && from !== '' && to !== '' && (isCut(from) || isCut(to));
     this.nodes = Array.from({ length: setup.nodes }, (_, at) => {
-      const node = new SimNode(this, `n${at + 1}`, this.prng.fork(`n${at + 1}`));
+      const node = new SimVolumeMachine(this, `n${at + 1}`, this.prng.fork(`n${at + 1}`));
       node.disk.isQuick = this.prng.chance(0.6);
       node.disk.canPunch = this.prng.chance(0.85);
       return node;
@@ -102,7 +102,7 @@ export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedSta
 
   protected check(): void {}
 
-  fail(kind: Violation['kind'], message: string): void {
+  fail(kind: SimViolation['kind'], message: string): void {
     this.report({ kind, message });
   }
 
@@ -131,7 +131,7 @@ export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedSta
     return values[this.prng.below(values.length)]!;
   }
 
-  node(name: string): SimNode {
+  node(name: string): SimVolumeMachine {
     return this.nodes.find((node) => node.name === name)!;
   }
 
@@ -141,7 +141,7 @@ export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedSta
   }
 
   /** Picks a server node, on which the cluster's own volume work runs. A node that is up is preferred. */
-  server(): SimNode {
+  server(): SimVolumeMachine {
     const servers = this.nodes.filter(({ name }) => !this.isAgent(name));
     const up = servers.filter((node) => node.process?.csi !== undefined && this.reaches(node.name));
     return this.pick(up.length > 0 ? up : servers);
@@ -196,7 +196,7 @@ export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedSta
   }
 
   /** The log of the store so far, for `restore`. */
-  backup(): Entry[] {
+  backup(): CommittedLogEntry[] {
     return [...this.#log.entries];
   }
 
@@ -204,7 +204,7 @@ export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedSta
    * Restores the cluster to an older state, under a new id. Running nodes restart, but their volume processes keep
    * running.
    */
-  restore(entries: readonly Entry[]): void {
+  restore(entries: readonly CommittedLogEntry[]): void {
     const running = this.nodes.filter((node) => node.running !== undefined);
     for (const node of running) node.stop();
     this.clusterId = `cluster-${this.next() + 1}`;
@@ -213,7 +213,7 @@ export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedSta
   }
 
   /** Returns the cluster interface used by the node with this process. */
-  clusterFor(life: Life): VolumesCluster {
+  clusterFor(life: SimProcessIncarnation): VolumesCluster {
     const { node, clock } = life;
     let mark: string | undefined;
     const mustReach = async (): Promise<void> => {
@@ -227,7 +227,7 @@ export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedSta
         await mustReach();
         const answer = await this.network.call(life, this.#leader, () => this.controller.answer(node, question));
         await mustReach();
-        return viaJson(answer);
+        return cloneViaJson(answer);
       },
     };
   }
@@ -244,13 +244,13 @@ export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedSta
     return this.#mark.text;
   }
 
-  #room({ running }: SimNode): Room {
-    return viaJson(running!.client.room());
+  #room({ running }: SimVolumeMachine): Room {
+    return cloneViaJson(running!.client.room());
   }
 
-  #lead(entries: readonly Entry[]): void {
+  #lead(entries: readonly CommittedLogEntry[]): void {
     this.#leader?.end();
-    this.#leader = new Life('', this.world.clock());
+    this.#leader = new SimProcessIncarnation('', this.world.clock());
     const { clock } = this.#leader;
     const committed = (this.#log = new CommittedLog(entries));
     const { store } = committed;
@@ -289,13 +289,13 @@ export class SimCluster<Claim extends ClaimState = ClaimState> extends HostedSta
       isClaimed: (id) => this.claims.has(id),
     }));
     const awayMs = (node: string): number => (this.reaches(node) ? 0 : this.longAway.has(node) ? REPLACE_MS : 1);
-    const look = async (): Promise<void> => {
+    const auditAndRepair = async (): Promise<void> => {
       if (this.#markNow() === undefined) return;
       await controller.audit(awayMs);
       await controller.mend(awayMs);
     };
     const problem = { part: 'volume-repair', effect: 'Replicated volumes do not get lost copies back.' } as const;
-    createLoop({ clock, look, pauseMs: MEND_MS, log, problem }).start();
+    createLoop({ clock, look: auditAndRepair, pauseMs: MEND_MS, log, problem }).start();
   }
 
   /** The first two nodes share a zone. */

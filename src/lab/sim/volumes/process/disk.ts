@@ -8,14 +8,23 @@ import type {
 } from '#src/base/ports/volume-disk.ts';
 import type { NodeClock } from '../../clock.ts';
 import type { Prng } from '../../random.ts';
-import { cloneTree, File, Folder, inodesIn, Journal, PAGE_BYTES, type ImageKind, type Inode } from './files.ts';
+import {
+  cloneSimFsTree,
+  SimFsFile,
+  SimFsFolder,
+  collectSimFsNodes,
+  SimFsJournal,
+  SIM_DISK_PAGE_BYTES,
+  type DiskImageKind,
+  type SimFsNode,
+} from './files.ts';
 
 const TOTAL_BYTES = 1024 ** 3;
 /** How long a blocking call takes on a disk that is not quick. */
 const BLOCKED_MS = 1.5;
 
 /** The kinds of disk call. `names` covers all calls that take a path. */
-export type DiskCall = 'read' | 'write' | 'sync' | 'names';
+export type VolumeDiskCallKind = 'read' | 'write' | 'sync' | 'names';
 
 const errorOf = (code: string, what: string): SystemError => Object.assign(new Error(`${code}: ${what}`), { code });
 
@@ -24,7 +33,7 @@ export class SimVolumeDisk {
   /** The bytes of the disk that other programs use. */
   takenBytes = 0;
   /** If set, this kind of call fails with EIO with this probability. */
-  failing: { call: DiskCall; chance: number } | undefined;
+  failing: { call: VolumeDiskCallKind; chance: number } | undefined;
   /** An extra delay for each non-blocking call. */
   slowMs = 0;
   /** If false, blocking calls take virtual time. */
@@ -34,8 +43,8 @@ export class SimVolumeDisk {
   beforeChange: (() => void) | undefined;
   readonly #name: string;
   readonly #prng: Prng;
-  readonly #root = new Folder();
-  readonly #journal = new Journal();
+  readonly #root = new SimFsFolder();
+  readonly #journal = new SimFsJournal();
   #identities = 0;
   #boots = 0;
 
@@ -44,26 +53,27 @@ export class SimVolumeDisk {
     this.#prng = prng;
   }
 
-  find(path: string): Inode | undefined {
-    let inode: Inode | undefined = this.#root;
+  find(path: string): SimFsNode | undefined {
+    let inode: SimFsNode | undefined = this.#root;
     for (const name of path.split('/'))
-      if (name !== '') inode = inode instanceof Folder ? inode.entries.get(name) : undefined;
+      if (name !== '') inode = inode instanceof SimFsFolder ? inode.entries.get(name) : undefined;
     return inode;
   }
 
-  fileAt(path: string): File | undefined {
+  fileAt(path: string): SimFsFile | undefined {
     const inode = this.find(path);
-    return inode instanceof File ? inode : undefined;
+    return inode instanceof SimFsFile ? inode : undefined;
   }
 
   namesIn(path: string): string[] {
     const inode = this.find(path);
-    return inode instanceof Folder ? [...inode.entries.keys()].sort() : [];
+    return inode instanceof SimFsFolder ? [...inode.entries.keys()].sort() : [];
   }
 
   get freeBytes(): number {
     let used = this.takenBytes;
-    for (const inode of inodesIn(this.#root)) if (inode instanceof File) used += inode.pages.size * PAGE_BYTES;
+    for (const inode of collectSimFsNodes(this.#root))
+      if (inode instanceof SimFsFile) used += inode.pages.size * SIM_DISK_PAGE_BYTES;
     return this.isFull ? 0 : Math.max(0, TOTAL_BYTES - used);
   }
 
@@ -73,8 +83,8 @@ export class SimVolumeDisk {
   losePower(chance: number): void {
     this.#boots += 1;
     this.#journal.losePower(this.#prng, chance);
-    const reset = (inode: Inode): void => {
-      if (inode instanceof File) return inode.losePower(this.#prng, chance);
+    const reset = (inode: SimFsNode): void => {
+      if (inode instanceof SimFsFile) return inode.losePower(this.#prng, chance);
       inode.entries = new Map(inode.durable);
       for (const child of inode.entries.values()) reset(child);
     };
@@ -82,15 +92,15 @@ export class SimVolumeDisk {
   }
 
   /** A copy of a file or folder, for `putBack`. */
-  image(path: string, kind: ImageKind): Inode | undefined {
+  image(path: string, kind: DiskImageKind): SimFsNode | undefined {
     const inode = this.find(path);
-    return inode && cloneTree(inode, kind);
+    return inode && cloneSimFsTree(inode, kind);
   }
 
   /** Replaces a file or folder with an image, or deletes it. Open files keep their content. */
-  putBack(path: string, image: Inode | undefined): void {
+  putBack(path: string, image: SimFsNode | undefined): void {
     const [folder, name] = this.#parentOf(path);
-    this.#journal.change([folder, name, image && cloneTree(image, 'snapshot')]);
+    this.#journal.change([folder, name, image && cloneSimFsTree(image, 'snapshot')]);
     this.#journal.sync(folder);
   }
 
@@ -184,7 +194,7 @@ export class SimVolumeDisk {
   }
 
   #openFile(
-    file: File,
+    file: SimFsFile,
     of: {
       clock: NodeClock;
       isDurable: boolean;
@@ -253,57 +263,57 @@ export class SimVolumeDisk {
     return port;
   }
 
-  #fails(call: DiskCall): boolean {
+  #fails(call: VolumeDiskCallKind): boolean {
     return this.failing?.call === call && this.#prng.chance(this.failing.chance);
   }
 
-  #mayFail(call: DiskCall, what: string): void {
+  #mayFail(call: VolumeDiskCallKind, what: string): void {
     if (this.#fails(call)) throw errorOf('EIO', what);
   }
 
-  #write(file: File, data: Uint8Array, at: number, isDurable: boolean): number {
+  #write(file: SimFsFile, data: Uint8Array, at: number, isDurable: boolean): number {
     const isFailing = this.#fails('write');
     // A write that fails in the middle is first reported as a short one.
-    const pages = Math.floor(data.length / PAGE_BYTES);
-    const part = isFailing ? data.subarray(0, PAGE_BYTES * this.#prng.below(Math.max(1, pages))) : data;
+    const pages = Math.floor(data.length / SIM_DISK_PAGE_BYTES);
+    const part = isFailing ? data.subarray(0, SIM_DISK_PAGE_BYTES * this.#prng.below(Math.max(1, pages))) : data;
     const count = file.write(part, at, { isFull: this.isFull, isDurable });
     if (count === 0 && data.length > 0) throw errorOf(isFailing ? 'EIO' : 'ENOSPC', 'write');
     return count;
   }
 
-  #sync(file: File, finish: () => void): void {
+  #sync(file: SimFsFile, finish: () => void): void {
     if (!this.#fails('sync')) return finish();
     file.failSync(this.#prng);
     throw errorOf('EIO', 'sync');
   }
 
-  #get(path: string): Inode {
+  #get(path: string): SimFsNode {
     const [folder, name] = this.#parentOf(path);
     const inode = name === '' ? folder : folder.entries.get(name);
     if (inode === undefined) throw errorOf('ENOENT', path);
     return inode;
   }
 
-  #folder(path: string): Folder {
+  #folder(path: string): SimFsFolder {
     const inode = this.find(path) ?? this.#get(path);
-    if (inode instanceof File) throw errorOf('ENOTDIR', path);
+    if (inode instanceof SimFsFile) throw errorOf('ENOTDIR', path);
     return inode;
   }
 
-  #parentOf(path: string): [Folder, string] {
+  #parentOf(path: string): [SimFsFolder, string] {
     const at = path.lastIndexOf('/');
     return [this.#folder(path.slice(0, at)), path.slice(at + 1)];
   }
 
-  #open(path: string, mode: OpenMode): File {
-    if (this.find(path) === undefined && (mode === 'new' || mode === 'any')) return this.#create(path, new File());
+  #open(path: string, mode: OpenMode): SimFsFile {
+    if (this.find(path) === undefined && (mode === 'new' || mode === 'any')) return this.#create(path, new SimFsFile());
     const inode = this.#get(path);
     if (mode === 'new') throw errorOf('EEXIST', path);
-    if (inode instanceof Folder) throw errorOf('EISDIR', path);
+    if (inode instanceof SimFsFolder) throw errorOf('EISDIR', path);
     return inode;
   }
 
-  #create<T extends Inode>(path: string, inode: T): T {
+  #create<T extends SimFsNode>(path: string, inode: T): T {
     const parent = this.#parentOf(path);
     if (this.isFull) throw errorOf('ENOSPC', path);
     this.#journal.change([...parent, inode]);
@@ -312,26 +322,27 @@ export class SimVolumeDisk {
 
   #makeFolder(path: string, nowMs: number): void {
     const known = this.find(path);
-    if (known instanceof File) throw errorOf('EEXIST', path);
+    if (known instanceof SimFsFile) throw errorOf('EEXIST', path);
     if (known !== undefined) return;
     this.#makeFolder(path.slice(0, path.lastIndexOf('/')), nowMs);
-    this.#create(path, new Folder()).modifiedMs = nowMs;
+    this.#create(path, new SimFsFolder()).modifiedMs = nowMs;
   }
 
   #rename(from: string, to: string): void {
     const inode = this.#get(from);
     const replaced = this.find(to);
-    if (replaced instanceof Folder && replaced.entries.size > 0) throw errorOf('ENOTEMPTY', to);
+    if (replaced instanceof SimFsFolder && replaced.entries.size > 0) throw errorOf('ENOTEMPTY', to);
     this.#journal.change([...this.#parentOf(from), undefined], [...this.#parentOf(to), inode]);
   }
 
-  #factsOf(inode: Inode): VolumeFileStat {
+  #factsOf(inode: SimFsNode): VolumeFileStat {
     const { modifiedMs } = inode;
     const identity = (inode.identity ??= `${this.#name}/${(this.#identities += 1)}`);
-    if (inode instanceof Folder) return { bytes: 0, usedBytes: 0, modifiedMs, identity, lastingIdentity: identity };
+    if (inode instanceof SimFsFolder)
+      return { bytes: 0, usedBytes: 0, modifiedMs, identity, lastingIdentity: identity };
     return {
       bytes: inode.bytes,
-      usedBytes: inode.pages.size * PAGE_BYTES,
+      usedBytes: inode.pages.size * SIM_DISK_PAGE_BYTES,
       modifiedMs,
       identity,
       lastingIdentity: identity,

@@ -1,15 +1,15 @@
 /** The files and folders of a simulated disk (disk.ts): what programs see of them, and what a power cut leaves. */
 import type { Prng } from '../../random.ts';
 
-export const PAGE_BYTES = 4096;
+export const SIM_DISK_PAGE_BYTES = 4096;
 /** A page that takes space and holds zeros. Pages never change, so files and images share them. */
-const ZERO_PAGE = Buffer.alloc(PAGE_BYTES);
+const ZERO_PAGE = Buffer.alloc(SIM_DISK_PAGE_BYTES);
 
 /** The content of a page; undefined is a hole. */
 type Page = Buffer | undefined;
-export type Inode = File | Folder;
+export type SimFsNode = SimFsFile | SimFsFolder;
 
-export class File {
+export class SimFsFile {
   readonly pages = new Map<number, Buffer>();
   bytes = 0;
   modifiedMs = 0;
@@ -32,11 +32,11 @@ export class File {
   read(into: Uint8Array, at: number): number {
     const count = Math.max(0, Math.min(into.length, this.bytes - at));
     into.fill(0, 0, count);
-    for (let index = Math.floor(at / PAGE_BYTES); index * PAGE_BYTES < at + count; index += 1) {
+    for (let index = Math.floor(at / SIM_DISK_PAGE_BYTES); index * SIM_DISK_PAGE_BYTES < at + count; index += 1) {
       const page = this.pages.get(index);
       if (page === undefined || page === ZERO_PAGE) continue;
-      const start = index * PAGE_BYTES - at;
-      page.copy(into, Math.max(0, start), Math.max(0, -start), Math.min(PAGE_BYTES, count - start));
+      const start = index * SIM_DISK_PAGE_BYTES - at;
+      page.copy(into, Math.max(0, start), Math.max(0, -start), Math.min(SIM_DISK_PAGE_BYTES, count - start));
     }
     return count;
   }
@@ -45,16 +45,16 @@ export class File {
   write(data: Uint8Array, at: number, { isFull = false, isDurable = false } = {}): number {
     let count = 0;
     while (count < data.length) {
-      const index = Math.floor((at + count) / PAGE_BYTES);
+      const index = Math.floor((at + count) / SIM_DISK_PAGE_BYTES);
       const before = this.pages.get(index);
       if (isFull && before === undefined) break;
-      const start = (at + count) % PAGE_BYTES;
-      const length = Math.min(PAGE_BYTES - start, data.length - count);
+      const start = (at + count) % SIM_DISK_PAGE_BYTES;
+      const length = Math.min(SIM_DISK_PAGE_BYTES - start, data.length - count);
       const part = data.subarray(count, count + length);
       let page: Buffer = ZERO_PAGE;
-      if (length < PAGE_BYTES || part[0] !== 0 || !ZERO_PAGE.equals(part)) {
-        page = Buffer.from(length < PAGE_BYTES ? (before ?? ZERO_PAGE) : part);
-        if (length < PAGE_BYTES) page.set(part, start);
+      if (length < SIM_DISK_PAGE_BYTES || part[0] !== 0 || !ZERO_PAGE.equals(part)) {
+        page = Buffer.from(length < SIM_DISK_PAGE_BYTES ? (before ?? ZERO_PAGE) : part);
+        if (length < SIM_DISK_PAGE_BYTES) page.set(part, start);
       }
       this.#change(index, page);
       if (isDurable) this.#unsynced.delete(index);
@@ -67,9 +67,9 @@ export class File {
   /** Punches a hole. Only whole pages become holes. */
   punch(at: number, length: number): void {
     for (let from = at; from < Math.min(at + length, this.bytes);) {
-      const index = Math.floor(from / PAGE_BYTES);
-      const to = Math.min((index + 1) * PAGE_BYTES, at + length, this.bytes);
-      if (to - from === PAGE_BYTES) this.#change(index, undefined);
+      const index = Math.floor(from / SIM_DISK_PAGE_BYTES);
+      const to = Math.min((index + 1) * SIM_DISK_PAGE_BYTES, at + length, this.bytes);
+      if (to - from === SIM_DISK_PAGE_BYTES) this.#change(index, undefined);
       else if (this.pages.has(index)) this.write(ZERO_PAGE.subarray(0, to - from), from);
       from = to;
     }
@@ -77,7 +77,7 @@ export class File {
 
   truncate(bytes: number): void {
     if (bytes < this.bytes) this.punch(bytes, this.bytes - bytes);
-    for (const index of this.pages.keys()) if (index * PAGE_BYTES >= bytes) this.#change(index, undefined);
+    for (const index of this.pages.keys()) if (index * SIM_DISK_PAGE_BYTES >= bytes) this.#change(index, undefined);
     this.bytes = bytes;
   }
 
@@ -120,15 +120,15 @@ export class File {
 
   /** Inverts a byte on the disk. */
   rot(at: number): void {
-    const index = Math.floor(at / PAGE_BYTES);
+    const index = Math.floor(at / SIM_DISK_PAGE_BYTES);
     const page = Buffer.from(this.pages.get(index) ?? ZERO_PAGE);
-    page[at % PAGE_BYTES]! ^= 0xff;
+    page[at % SIM_DISK_PAGE_BYTES]! ^= 0xff;
     this.pages.set(index, page);
   }
 
   /** Copies the file. With `isDurable`, unsynced changes are left out. */
-  clone(isDurable: boolean): File {
-    const file = new File();
+  clone(isDurable: boolean): SimFsFile {
+    const file = new SimFsFile();
     for (const [index, page] of this.pages) file.pages.set(index, page);
     if (isDurable) for (const [index, page] of [...this.#unsynced, ...this.#dropped]) file.#put(index, page);
     file.bytes = file.#durableBytes = isDurable ? this.#durableBytes : this.bytes;
@@ -149,29 +149,29 @@ export class File {
   }
 }
 
-export class Folder {
-  entries = new Map<string, Inode>();
-  readonly durable = new Map<string, Inode>();
+export class SimFsFolder {
+  entries = new Map<string, SimFsNode>();
+  readonly durable = new Map<string, SimFsNode>();
   identity: string | undefined;
   modifiedMs = 0;
 }
 
 /** A directory change: binds a name to an inode, or removes the name if the inode is undefined. */
-export type NameChange = readonly [folder: Folder, name: string, inode: Inode | undefined];
+export type SimFsNameChange = readonly [folder: SimFsFolder, name: string, inode: SimFsNode | undefined];
 
 /**
  * The journal of name changes. They reach the disk in order within each folder, and in any order across folders. The
  * two halves of a rename stay together.
  */
-export class Journal {
-  #pending: (readonly NameChange[])[] = [];
+export class SimFsJournal {
+  #pending: (readonly SimFsNameChange[])[] = [];
 
-  change(...changes: NameChange[]): void {
+  change(...changes: SimFsNameChange[]): void {
     for (const [folder, name, inode] of changes) put(folder.entries, name, inode);
     this.#pending.push(changes);
   }
 
-  sync(folder: Folder): void {
+  sync(folder: SimFsFolder): void {
     this.#commit(new Set([folder]), () => false);
   }
 
@@ -184,8 +184,8 @@ export class Journal {
     this.#pending = [];
   }
 
-  #commit(needed: Set<Folder>, isKept: () => boolean): void {
-    const kept = new Set<readonly NameChange[]>();
+  #commit(needed: Set<SimFsFolder>, isKept: () => boolean): void {
+    const kept = new Set<readonly SimFsNameChange[]>();
     for (const changes of this.#pending.toReversed()) {
       if (!changes.some(([folder]) => needed.has(folder)) && !isKept()) continue;
       kept.add(changes);
@@ -197,32 +197,36 @@ export class Journal {
   }
 }
 
-function put(entries: Map<string, Inode>, name: string, inode: Inode | undefined): void {
+function put(entries: Map<string, SimFsNode>, name: string, inode: SimFsNode | undefined): void {
   if (inode === undefined) entries.delete(name);
   else entries.set(name, inode);
 }
 
 /** Returns the inode and everything below it. A file with several names appears once. */
-export function inodesIn(inode: Inode, found = new Set<Inode>()): Set<Inode> {
+export function collectSimFsNodes(inode: SimFsNode, found = new Set<SimFsNode>()): Set<SimFsNode> {
   found.add(inode);
-  if (inode instanceof Folder) for (const child of inode.entries.values()) inodesIn(child, found);
+  if (inode instanceof SimFsFolder) for (const child of inode.entries.values()) collectSimFsNodes(child, found);
   return found;
 }
 
 /** The kinds of disk image. A `snapshot` lacks unsynced data. A `backup` holds what programs see, in new files. */
-export type ImageKind = 'snapshot' | 'backup';
+export type DiskImageKind = 'snapshot' | 'backup';
 
-export function cloneTree(inode: Inode, kind: ImageKind, clones = new Map<Inode, Inode>()): Inode {
+export function cloneSimFsTree(
+  inode: SimFsNode,
+  kind: DiskImageKind,
+  clones = new Map<SimFsNode, SimFsNode>(),
+): SimFsNode {
   const isDurable = kind === 'snapshot';
   const known = clones.get(inode);
   if (known !== undefined) return known;
-  const clone = inode instanceof File ? inode.clone(isDurable) : new Folder();
+  const clone = inode instanceof SimFsFile ? inode.clone(isDurable) : new SimFsFolder();
   clones.set(inode, clone);
   clone.modifiedMs = inode.modifiedMs;
   if (isDurable) clone.identity = inode.identity;
-  if (inode instanceof Folder && clone instanceof Folder) {
+  if (inode instanceof SimFsFolder && clone instanceof SimFsFolder) {
     for (const [name, child] of isDurable ? inode.durable : inode.entries)
-      clone.durable.set(name, cloneTree(child, kind, clones));
+      clone.durable.set(name, cloneSimFsTree(child, kind, clones));
     clone.entries = new Map(clone.durable);
   }
   return clone;

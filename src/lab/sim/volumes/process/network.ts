@@ -8,7 +8,7 @@ import {
   type VolumeNetwork,
 } from '#src/base/ports/volume-network.ts';
 import type { VolumeExtent } from '#src/base/ports/volume-process.ts';
-import type { NodeClock, World } from '../../clock.ts';
+import type { NodeClock, SimWorld } from '../../clock.ts';
 import type { Prng } from '../../random.ts';
 
 /** The same timeouts as in the real driver. */
@@ -18,7 +18,7 @@ const RETRANSMIT_MS = 400;
 const FIRST_PORT = 7000;
 
 /** One incarnation of a process, from its start to its exit. */
-export class Life {
+export class SimProcessIncarnation {
   readonly node: string;
   readonly clock: NodeClock;
   /** Callbacks for the exit. `isSilent` is true if the machine lost power, so that it closes no connection. */
@@ -41,7 +41,7 @@ export class Life {
 }
 
 interface Server {
-  life: Life;
+  life: SimProcessIncarnation;
   listener: VolumePeerHandler;
   accepted: Set<End>;
 }
@@ -49,7 +49,7 @@ interface Server {
 export class SimVolumeNetwork {
   /** Returns true if packets between these two nodes are lost. */
   isCut: (from: string, to: string) => boolean = () => false;
-  readonly world: World;
+  readonly world: SimWorld;
   readonly prng: Prng;
   readonly #isAgent: (node: string) => boolean;
   /** The listening servers, keyed by address. */
@@ -57,12 +57,12 @@ export class SimVolumeNetwork {
   /** The local sockets, keyed by node and path. */
   readonly #local = new Map<
     string,
-    { life: Life; accept?: (end: End) => void; answerer?: () => ContentRequestHandler }
+    { life: SimProcessIncarnation; accept?: (end: End) => void; answerer?: () => ContentRequestHandler }
   >();
   readonly #links = new Set<End>();
   #nextPort = FIRST_PORT;
 
-  constructor(world: World, prng: Prng, isAgent: (node: string) => boolean) {
+  constructor(world: SimWorld, prng: Prng, isAgent: (node: string) => boolean) {
     this.world = world;
     this.prng = prng;
     this.#isAgent = isAgent;
@@ -78,7 +78,7 @@ export class SimVolumeNetwork {
     return [...this.#links].filter(({ life }) => life.node === node);
   }
 
-  portFor(life: Life): VolumeNetwork {
+  portFor(life: SimProcessIncarnation): VolumeNetwork {
     const caller = { node: life.node, isAgent: this.#isAgent(life.node) };
     // The real driver refuses a server whose certificate names another node.
     const serverAt = (address: string, node: string): Server | undefined => {
@@ -136,7 +136,7 @@ export class SimVolumeNetwork {
   }
 
   /** Connects to a local socket. Returns undefined if nothing listens at this path on the caller's machine. */
-  dial(life: Life, path: string): VolumeConnection | undefined {
+  dial(life: SimProcessIncarnation, path: string): VolumeConnection | undefined {
     const entry = this.#local.get(life.node + path);
     if (entry?.accept === undefined || entry.life.isOver) return undefined;
     const end = new End(this, life);
@@ -145,7 +145,7 @@ export class SimVolumeNetwork {
   }
 
   askLocally(
-    life: Life,
+    life: SimProcessIncarnation,
     path: string,
     asked: object,
     given?: AsyncIterable<VolumeExtent>,
@@ -155,7 +155,7 @@ export class SimVolumeNetwork {
   }
 
   /** Runs work in another process. Faults: VOLUME_LINK if that process ends or cannot be reached, and those of the work. */
-  call<T>(from: Life, to: Life | undefined, work: () => Promise<T>): Promise<T> {
+  call<T>(from: SimProcessIncarnation, to: SimProcessIncarnation | undefined, work: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       const lose = (isSilent: boolean): void =>
         from.clock.outside(isSilent ? CONNECT_MS : this.delayMs(), () =>
@@ -179,8 +179,8 @@ export class SimVolumeNetwork {
   }
 
   async *#exchange(
-    from: Life,
-    to: Life | undefined,
+    from: SimProcessIncarnation,
+    to: SimProcessIncarnation | undefined,
     answerer: () => ContentRequestHandler,
     asked: object,
     given?: AsyncIterable<VolumeExtent>,
@@ -192,7 +192,7 @@ export class SimVolumeNetwork {
     }
     let pieces: ReturnType<ContentRequestHandler> | undefined;
     const step = async (): Promise<IteratorResult<VolumeExtent, unknown>> => {
-      pieces ??= answerer()(viaJson(asked), received());
+      pieces ??= answerer()(cloneViaJson(asked), received());
       return await pieces.next().catch((error: unknown) => {
         throw error instanceof Fault ? error : new Fault('VOLUME_FAILED', errorMessageOf(error), 'later');
       });
@@ -200,7 +200,7 @@ export class SimVolumeNetwork {
     try {
       for (;;) {
         const next = await this.call(from, to, step);
-        if (next.done === true) return viaJson(next.value);
+        if (next.done === true) return cloneViaJson(next.value);
         const { length } = next.value.bytes;
         if (length > EXTENT_BYTES_MAX) throw new Fault('VOLUME_FRAME', `a piece has ${length} bytes`, 'never');
         yield { offset: next.value.offset, bytes: Buffer.from(next.value.bytes) };
@@ -211,11 +211,12 @@ export class SimVolumeNetwork {
   }
 }
 
-export const viaJson = <T>(value: T): T => (value === undefined ? value : (JSON.parse(JSON.stringify(value)) as T));
+export const cloneViaJson = <T>(value: T): T =>
+  value === undefined ? value : (JSON.parse(JSON.stringify(value)) as T);
 
 /** One end of a connection. */
 class End implements VolumeConnection {
-  readonly life: Life;
+  readonly life: SimProcessIncarnation;
   isClosed = false;
   readonly #network: SimVolumeNetwork;
   #other: End | undefined;
@@ -225,13 +226,13 @@ class End implements VolumeConnection {
   readonly #handlers: (() => void)[] = [];
   readonly #ended = (isSilent: boolean): void => this.#end(isSilent);
 
-  constructor(network: SimVolumeNetwork, life: Life) {
+  constructor(network: SimVolumeNetwork, life: SimProcessIncarnation) {
     this.#network = network;
     this.life = life;
     life.onEnd.add(this.#ended);
   }
 
-  pairWith(life: Life): End {
+  pairWith(life: SimProcessIncarnation): End {
     const other = new End(this.#network, life);
     other.#other = this;
     this.#other = other;

@@ -13,17 +13,17 @@ import type { VolumesCluster } from '#src/volumes/records/messages.ts';
 import { createProcessClient, type ProcessClient } from '#src/volumes/records/process-client.ts';
 import type { VolumeRecords } from '#src/volumes/records/records.ts';
 import { createVolumeContent, type VolumeContent } from '#src/volumes/records/volume-content.ts';
-import type { World } from '../../clock.ts';
+import type { SimWorld } from '../../clock.ts';
 import { createSimLog, type SimLog } from '../../log.ts';
 import type { Prng } from '../../random.ts';
 import { SimVolumeDisk } from './disk.ts';
-import { Folder } from './files.ts';
-import { SimKernel, type KernelEvents } from './kernel.ts';
-import { Life, type SimVolumeNetwork } from './network.ts';
-import type { ProcessSetup } from './setup.ts';
+import { SimFsFolder } from './files.ts';
+import { SimVolumeKernel, type SimVolumeKernelEvents } from './kernel.ts';
+import { SimProcessIncarnation, type SimVolumeNetwork } from './network.ts';
+import type { VolumeProcessSetup } from './setup.ts';
 
 const DIRECTORY = '/data';
-export const VOLUMES = `${DIRECTORY}/volumes`;
+export const SIM_VOLUMES_DIRECTORY = `${DIRECTORY}/volumes`;
 const PORT = 6444;
 const START_MS = 20_000;
 const POLL_MS = 100;
@@ -48,63 +48,63 @@ const EMPTY_REQUEST: CsiRequest = {
 };
 
 /** The rest of the simulation (cluster.ts). */
-interface Surroundings {
-  readonly world: World;
-  readonly setup: ProcessSetup;
+interface SimContext {
+  readonly world: SimWorld;
+  readonly setup: VolumeProcessSetup;
   readonly network: SimVolumeNetwork;
-  readonly outside: Life;
+  readonly outside: SimProcessIncarnation;
   readonly records: VolumeRecords;
-  readonly kernelEvents: KernelEvents;
-  clusterFor(life: Life): VolumesCluster;
+  readonly kernelEvents: SimVolumeKernelEvents;
+  clusterFor(life: SimProcessIncarnation): VolumesCluster;
   logged(node: string, message: string, fields?: LogFields): void;
 }
 
-export interface RunningProcess {
-  life: Life;
+export interface RunningVolumeProcess {
+  life: SimProcessIncarnation;
   volumes: VolumesProcess;
   openFiles: Set<VolumeFileHandle>;
   /** The CSI handlers; set while the process serves CSI. */
   csi?: CsiCalls | undefined;
 }
 
-export interface RunningNode {
-  life: Life;
+export interface RunningVolumeNode {
+  life: SimProcessIncarnation;
   client: ProcessClient;
   content: VolumeContent;
   port: VolumeProcess;
   log: SimLog;
 }
 
-export class SimNode {
+export class SimVolumeMachine {
   readonly name: string;
   readonly disk: SimVolumeDisk;
-  kernel: SimKernel;
-  process: RunningProcess | undefined;
-  running: RunningNode | undefined;
+  kernel: SimVolumeKernel;
+  process: RunningVolumeProcess | undefined;
+  running: RunningVolumeNode | undefined;
   /** The release that is installed. */
   release = 1;
   /** If true, the next successor process fails to start. */
   isReleaseBroken = false;
-  readonly #sim: Surroundings;
+  readonly #sim: SimContext;
   readonly #prng: Prng;
   /** The running volume processes. During a handover there are two. */
-  readonly #lives = new Set<Life>();
+  readonly #lives = new Set<SimProcessIncarnation>();
 
-  constructor(sim: Surroundings, name: string, prng: Prng) {
+  constructor(sim: SimContext, name: string, prng: Prng) {
     this.#sim = sim;
     this.name = name;
     this.#prng = prng;
     this.disk = new SimVolumeDisk(name, prng.fork('disk'));
-    this.disk.putBack(DIRECTORY, new Folder());
+    this.disk.putBack(DIRECTORY, new SimFsFolder());
     this.kernel = this.#boot();
   }
 
-  #boot(): SimKernel {
-    return new SimKernel(this.#sim.world, this.#prng, this.#sim.kernelEvents);
+  #boot(): SimVolumeKernel {
+    return new SimVolumeKernel(this.#sim.world, this.#prng, this.#sim.kernelEvents);
   }
 
-  #newLife(): Life {
-    return new Life(this.name, this.#sim.world.clock());
+  #newLife(): SimProcessIncarnation {
+    return new SimProcessIncarnation(this.name, this.#sim.world.clock());
   }
 
   /** Starts the node, which starts the volume process if there is none. */
@@ -167,19 +167,19 @@ export class SimNode {
   }
 
   /** Runs work in the node's own process. */
-  async inNode<T>(work: (node: RunningNode) => Promise<T>): Promise<T> {
+  async inNode<T>(work: (node: RunningVolumeNode) => Promise<T>): Promise<T> {
     const { running } = this;
     return await this.#sim.network.call(this.#sim.outside, running?.life, () => work(running!));
   }
 
-  #processPort(life: Life): VolumeProcess {
+  #processPort(life: SimProcessIncarnation): VolumeProcess {
     const { network } = this.#sim;
-    const dial = (): ReturnType<typeof network.dial> => network.dial(life, `${VOLUMES}/control.sock`);
+    const dial = (): ReturnType<typeof network.dial> => network.dial(life, `${SIM_VOLUMES_DIRECTORY}/control.sock`);
     return {
       program: { id: `release-${this.release}`, command: ['kontiki'] },
-      exchange: (asked, given) => network.askLocally(life, `${VOLUMES}/pieces.sock`, asked, given),
+      exchange: (asked, given) => network.askLocally(life, `${SIM_VOLUMES_DIRECTORY}/pieces.sock`, asked, given),
       freeBytes: () => this.disk.freeBytes,
-      hasCopy: (id) => this.disk.find(`${VOLUMES}/copies/${id}/data`) !== undefined,
+      hasCopy: (id) => this.disk.find(`${SIM_VOLUMES_DIRECTORY}/copies/${id}/data`) !== undefined,
       connect: async (on) => {
         let socket = dial();
         let hasStarted = false;
@@ -212,7 +212,7 @@ export class SimNode {
     };
   }
 
-  #spawn(): Life {
+  #spawn(): SimProcessIncarnation {
     const life = this.#newLife();
     this.#lives.add(life);
     life.onEnd.add(() => {
@@ -223,7 +223,7 @@ export class SimNode {
   }
 
   /** Runs a volume process in the same way as src/cli/commands/volumes.ts. */
-  #run(life: Life, inherited?: Inherited[]): void {
+  #run(life: SimProcessIncarnation, inherited?: Inherited[]): void {
     const openFiles = new Set<VolumeFileHandle>();
     const log = (message: string): void => this.#sim.logged(this.name, message);
     const volumes: VolumesProcess = new VolumesProcess({
@@ -246,7 +246,7 @@ export class SimNode {
       answerFor: (agent) => answerFor(volumes, agent),
       gone: () => life.end(),
     });
-    const running: RunningProcess = { life, volumes, openFiles };
+    const running: RunningVolumeProcess = { life, volumes, openFiles };
     this.process = running;
     volumes.start(inherited).catch((error: unknown) => {
       log(errorMessageOf(error));
@@ -254,7 +254,7 @@ export class SimNode {
     });
   }
 
-  async #handOver(from: Life, volumes: Parameters<Machine['handOver']>[2]): Promise<void> {
+  async #handOver(from: SimProcessIncarnation, volumes: Parameters<Machine['handOver']>[2]): Promise<void> {
     const held = volumes.held();
     const life = this.#spawn();
     const cancel = (): void => life.end();

@@ -1,20 +1,20 @@
 /** A Pod that has a volume mounted: it reads, writes and flushes, and checks each answer against the ledger. */
 import { REGION_BYTES } from '#src/volumes/replication/messages.ts';
-import type { ClaimState, SimCluster } from './cluster.ts';
-import { PAGE_BYTES } from './files.ts';
-import type { Device } from './kernel.ts';
-import { pagesOf, valueIn, type Version } from './ledger.ts';
-import { VOLUMES } from './node.ts';
+import type { SimClaimState, VolumeProcessCluster } from './cluster.ts';
+import { SIM_DISK_PAGE_BYTES } from './files.ts';
+import type { SimVolumeDevice } from './kernel.ts';
+import { buildNumberedPages, type PageVersion, writeNumberInPage } from './ledger.ts';
+import { SIM_VOLUMES_DIRECTORY } from './node.ts';
 
-export const REGION_PAGES = REGION_BYTES / PAGE_BYTES;
+export const PAGES_PER_REGION = REGION_BYTES / SIM_DISK_PAGE_BYTES;
 /** The largest request that the kernel sends, in pages. */
 const PAGES_MAX = 64;
 /** The size of a burst: more requests than a writer accepts at once. */
 const BURST = 300;
 
-export class Pod {
+export class SimVolumePod {
   readonly node: string;
-  readonly device: Device;
+  readonly device: SimVolumeDevice;
   /** True if a newer Pod has the volume. This Pod must then no longer change or read anything. */
   isReplaced = false;
   /**
@@ -25,17 +25,21 @@ export class Pod {
   flushes = 0;
   /** How often the volume process had the kernel write back this Pod's data. */
   writeBacks = 0;
-  readonly #sim: SimCluster;
-  readonly #claim: ClaimState;
+  readonly #sim: VolumeProcessCluster;
+  readonly #claim: SimClaimState;
   /** The value that this Pod last wrote or read, keyed by page. */
   readonly #known = new Map<number, number>();
-  readonly #unflushed = new Set<Version>();
+  readonly #unflushed = new Set<PageVersion>();
   /** Pages with a request in flight. */
   readonly #busy = new Set<number>();
   #isStopped = false;
   #running = 0;
 
-  constructor(sim: SimCluster, claim: ClaimState, { node, device }: { node: string; device: Device }) {
+  constructor(
+    sim: VolumeProcessCluster,
+    claim: SimClaimState,
+    { node, device }: { node: string; device: SimVolumeDevice },
+  ) {
     this.#sim = sim;
     this.#claim = claim;
     this.node = node;
@@ -89,15 +93,15 @@ export class Pod {
 
   #drawRange(): [first: number, count: number] {
     const { prng, setup } = this.#sim;
-    const pages = this.device.bytes / PAGE_BYTES;
-    const regions = pages / REGION_PAGES;
+    const pages = this.device.bytes / SIM_DISK_PAGE_BYTES;
+    const regions = pages / PAGES_PER_REGION;
     // Large volumes are used only at both ends, which keeps runs cheap.
     const region = prng.chance(0.3) ? regions - 1 : prng.below(Math.min(regions, 3));
-    let first = region * REGION_PAGES + this.#sim.pick([1, 2, 17, 130]);
+    let first = region * PAGES_PER_REGION + this.#sim.pick([1, 2, 17, 130]);
     let count = 1 + prng.below(2);
     if (setup.load === 'hot spot' && prng.chance(0.9)) first = 1;
     else if (setup.load === 'borders' || prng.chance(0.1)) {
-      first = (region + 1) * REGION_PAGES - 1 - prng.below(2);
+      first = (region + 1) * PAGES_PER_REGION - 1 - prng.below(2);
       count = 1 + prng.below(4);
     } else if (setup.load === 'large' && prng.chance(0.5)) count = this.#sim.pick([17, 20, PAGES_MAX]);
     return [first, Math.min(count, pages - first)];
@@ -120,11 +124,11 @@ export class Pod {
       const { ledger } = this.#claim;
       const touched = pages.filter((page) => value !== 0 || ledger.possible(page).some((one) => one !== 0));
       const versions = touched.map((page) => (this.isReplaced ? { page, value } : ledger.begin(page, value)));
-      const at = first * PAGE_BYTES;
+      const at = first * SIM_DISK_PAGE_BYTES;
       const outcome = await this.device.ask(
         value === 0
-          ? { type: 'discard', at, length: count * PAGE_BYTES }
-          : { type: 'write', at, data: pagesOf(first, count, value) },
+          ? { type: 'discard', at, length: count * SIM_DISK_PAGE_BYTES }
+          : { type: 'write', at, data: buildNumberedPages(first, count, value) },
       );
       this.#sim.trace?.(`${this.#name} writes ${value} to ${first}+${count}: ${outcome !== undefined}`);
       if (outcome === undefined) return this.#failed('a write');
@@ -139,11 +143,15 @@ export class Pod {
     await this.#request(first, count, async (pages) => {
       const { ledger } = this.#claim;
       const wasReplaced = this.isReplaced;
-      const data = await this.device.ask({ type: 'read', at: first * PAGE_BYTES, length: count * PAGE_BYTES });
+      const data = await this.device.ask({
+        type: 'read',
+        at: first * SIM_DISK_PAGE_BYTES,
+        length: count * SIM_DISK_PAGE_BYTES,
+      });
       if (data === undefined) return this.#failed('a read');
       if (wasReplaced) this.#sim.fail('stale', `${this.#name} was replaced, and still reads`);
       for (const [at, page] of this.isReplaced ? [] : pages.entries()) {
-        const value = valueIn(page, data.subarray(at * PAGE_BYTES, (at + 1) * PAGE_BYTES));
+        const value = writeNumberInPage(page, data.subarray(at * SIM_DISK_PAGE_BYTES, (at + 1) * SIM_DISK_PAGE_BYTES));
         const known = this.#known.get(page);
         const possible = known === undefined ? ledger.possible(page) : [known];
         if (!possible.includes(value))
@@ -158,11 +166,11 @@ export class Pod {
   async readAll(): Promise<void> {
     const pages = this.#claim.ledger.pages.toSorted((a, b) => a - b);
     const reads: Promise<void>[] = [];
-    if ((pages.at(-1) ?? 0) * PAGE_BYTES >= this.device.bytes && this.#sim.isCalm)
+    if ((pages.at(-1) ?? 0) * SIM_DISK_PAGE_BYTES >= this.device.bytes && this.#sim.isCalm)
       this.#sim.fail('lost', `${this.#name} has only ${this.device.bytes} bytes`);
     for (let from = 0, to = 1; from < pages.length; from = to, to += 1) {
       while (to - from < PAGES_MAX && pages[to] === pages[from]! + to - from) to += 1;
-      if (pages[to - 1]! * PAGE_BYTES < this.device.bytes) reads.push(this.#read(pages[from]!, to - from));
+      if (pages[to - 1]! * SIM_DISK_PAGE_BYTES < this.device.bytes) reads.push(this.#read(pages[from]!, to - from));
     }
     await Promise.all(reads);
   }
@@ -184,14 +192,14 @@ export class Pod {
   }
 
   /** Checks that a power cut at this moment would leave the flushed pages on every in-sync copy. */
-  #checkDurable(versions: readonly Version[]): void {
+  #checkDurable(versions: readonly PageVersion[]): void {
     const { id, ledger } = this.#claim;
     const record = this.#sim.record(id);
     if (record?.writer !== this.node || record.cluster !== this.#sim.clusterId) return;
     for (const { node } of record.copies.filter(({ state }) => state === 'whole')) {
-      const file = this.#sim.node(node).disk.fileAt(`${VOLUMES}/copies/${id}/data`);
+      const file = this.#sim.node(node).disk.fileAt(`${SIM_VOLUMES_DIRECTORY}/copies/${id}/data`);
       for (const { page } of file === undefined ? [] : versions) {
-        const value = valueIn(page, file!.durablePage(page));
+        const value = writeNumberInPage(page, file!.durablePage(page));
         if (!ledger.possible(page).includes(value))
           this.#sim.fail('lost', `${this.#name} has flushed page ${page}, and the disk of ${node} has ${value} there`);
       }

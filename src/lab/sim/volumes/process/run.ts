@@ -3,33 +3,33 @@
  * controller of the volume records. A run is too expensive to replay for each situation, so each setup gets one walk.
  * Read next: cluster.ts.
  */
-import { Faults, type SimHost } from '../../engine.ts';
+import { FaultScheduler, type SimHost } from '../../engine.ts';
 import type { Prng } from '../../random.ts';
-import type { Broken, Run, World } from '../../search/world.ts';
-import { ACT, create, EXCLUSIVE } from './actions.ts';
-import { settle } from './checks.ts';
-import type { Claim, Sim } from './claim.ts';
-import { SimCluster } from './cluster.ts';
-import { BEGIN_FAULT } from './faults.ts';
-import { ACTIONS, LOADS, PROCESS_FAULTS, STORIES } from './setup.ts';
-import type { Action, ProcessFault, ProcessSetup, ProcessStep } from './setup.ts';
-import { tell } from './stories.ts';
+import type { GuaranteeViolation, SearchRun, SearchWorld } from '../../search/world.ts';
+import { createSimClaim, EXCLUSIVE_VOLUME_ACTIONS, VOLUME_ACTION_HANDLERS } from './actions.ts';
+import { settleAndCheckVolumes } from './checks.ts';
+import type { SimVolumeClaim, VolumeProcessSim } from './claim.ts';
+import { VolumeProcessCluster } from './cluster.ts';
+import { PROCESS_FAULT_HANDLERS } from './faults.ts';
+import { VOLUME_PROCESS_FAULTS, VOLUME_PROCESS_LOADS, VOLUME_SCENARIO_NAMES, VOLUME_USER_ACTIONS } from './setup.ts';
+import type { VolumeProcessFault, VolumeProcessSetup, VolumeProcessStep, VolumeUserAction } from './setup.ts';
+import { runVolumeScenario } from './stories.ts';
 
 const LASTS_MS = [20, 300, 2000, 6000, 15_000, 30_000, 80_000];
 /** The time limit of a scenario, which is longer than all its waits together. */
 const STORY_MS = 7_200_000;
 
-type FaultStep = Extract<ProcessStep, { do: 'fault' }> & { atMs: number };
+type FaultStep = Extract<VolumeProcessStep, { do: 'fault' }> & { atMs: number };
 
 const pick = <T>(prng: Prng, values: readonly T[]): T => values[prng.below(values.length)]!;
 const some = <T>(prng: Prng, values: readonly T[], count: number): T[] => [
   ...new Set(Array.from({ length: count }, () => pick(prng, values))),
 ];
 
-export function processWorld(
+export function createVolumeProcessWorld(
   createHost: () => SimHost & { close(): void },
   trace?: (line: string) => void,
-): World<ProcessSetup, ProcessStep> {
+): SearchWorld<VolumeProcessSetup, VolumeProcessStep> {
   return {
     name: 'volume',
     marks: [],
@@ -41,11 +41,18 @@ export function processWorld(
       agents: prng.below(2),
       copies: pick(prng, [1, 2, 2, 2, 3]),
       regions: pick(prng, [2, 2, 3, 3, 3, 4, 16]),
-      load: pick(prng, LOADS),
+      load: pick(prng, VOLUME_PROCESS_LOADS),
       hasFixedPorts: prng.chance(0.5),
       // Enable only a few kinds of fault, so that they overlap often.
-      faults: [...new Set([...some(prng, PROCESS_FAULTS, 3), pick<ProcessFault>(prng, ['kill', 'power'])])],
-      actions: [...new Set<Action>([...some(prng, ACTIONS, 5), pick<Action>(prng, ['snapshot', 'move-pod'])])],
+      faults: [
+        ...new Set([...some(prng, VOLUME_PROCESS_FAULTS, 3), pick<VolumeProcessFault>(prng, ['kill', 'power'])]),
+      ],
+      actions: [
+        ...new Set<VolumeUserAction>([
+          ...some(prng, VOLUME_USER_ACTIONS, 5),
+          pick<VolumeUserAction>(prng, ['snapshot', 'move-pod']),
+        ]),
+      ],
     }),
     describe: ({ seed, nodes, copies, load }) =>
       `the volume processes of ${nodes} nodes, ${copies} copies, the load '${load}', seed ${seed}`,
@@ -53,32 +60,32 @@ export function processWorld(
   };
 }
 
-class ProcessRun implements Run<ProcessStep> {
+class ProcessRun implements SearchRun<VolumeProcessStep> {
   readonly #host: { close(): void };
-  readonly #sim: Sim;
-  readonly #faults: Faults<FaultStep>;
+  readonly #sim: VolumeProcessSim;
+  readonly #faults: FaultScheduler<FaultStep>;
   #actions = 0;
   #hasBegun = false;
 
-  constructor(host: SimHost & { close(): void }, setup: ProcessSetup, trace?: (line: string) => void) {
+  constructor(host: SimHost & { close(): void }, setup: VolumeProcessSetup, trace?: (line: string) => void) {
     this.#host = host;
-    const sim = (this.#sim = new SimCluster<Claim>(host, setup));
+    const sim = (this.#sim = new VolumeProcessCluster<SimVolumeClaim>(host, setup));
     if (trace !== undefined) sim.trace = (line) => trace(`${sim.world.nowMs().toFixed(1)} ${line}`);
-    this.#faults = new Faults(sim.world, {
+    this.#faults = new FaultScheduler(sim.world, {
       begin({ kind, node }) {
         sim.trace?.(`fault: ${kind} ${node}`);
         sim.isCalm = false;
-        return BEGIN_FAULT[kind](sim, sim.node(node));
+        return PROCESS_FAULT_HANDLERS[kind](sim, sim.node(node));
       },
     });
   }
 
-  get broken(): Broken | undefined {
+  get broken(): GuaranteeViolation | undefined {
     const [first] = this.#sim.violations;
     return first && { rule: first.kind, message: first.message };
   }
 
-  *walk(prng: Prng): Generator<ProcessStep, void, void> {
+  *walk(prng: Prng): Generator<VolumeProcessStep, void, void> {
     const sim = this.#sim;
     const { faults, actions } = sim.setup;
     yield { do: 'pass', ms: prng.below(3000) };
@@ -96,16 +103,16 @@ class ProcessRun implements Run<ProcessStep> {
         if (prng.chance(0.8)) yield { do: 'act', action: pick(prng, actions) };
         yield { do: 'pass', ms: prng.below(pick(prng, [30, 1000, 1000, 8000])) };
       }
-      yield prng.chance(0.8) ? { do: 'story', story: pick(prng, STORIES) } : { do: 'heal' };
+      yield prng.chance(0.8) ? { do: 'story', story: pick(prng, VOLUME_SCENARIO_NAMES) } : { do: 'heal' };
     }
   }
 
-  async take(step: ProcessStep): Promise<boolean> {
+  async take(step: VolumeProcessStep): Promise<boolean> {
     const sim = this.#sim;
     if (step.do === 'fault' && sim.node(step.node) === undefined) return false;
     let isPossible = true;
     await sim.play(async () => {
-      if (!this.#hasBegun) await this.#run('the first volume', () => create(sim));
+      if (!this.#hasBegun) await this.#run('the first volume', () => createSimClaim(sim));
       this.#hasBegun = true;
       sim.trace?.(`step: ${JSON.stringify(step)}`);
       if (step.do === 'pass') await sim.pass(step.ms);
@@ -114,9 +121,10 @@ class ProcessRun implements Run<ProcessStep> {
       else {
         for (const { disk } of sim.nodes) disk.beforeChange = undefined;
         this.#faults.endPresent();
-        await this.#run('the check', () => settle(sim, () => this.#actions > 0));
+        await this.#run('the check', () => settleAndCheckVolumes(sim, () => this.#actions > 0));
         const claim = this.#drawClaim();
-        if (step.do === 'story' && claim !== undefined) await this.#run(step.story, () => tell(sim, step.story, claim));
+        if (step.do === 'story' && claim !== undefined)
+          await this.#run(step.story, () => runVolumeScenario(sim, step.story, claim));
       }
     });
     return isPossible;
@@ -142,22 +150,22 @@ class ProcessRun implements Run<ProcessStep> {
     };
   }
 
-  #drawClaim(isExclusive = false): Claim | undefined {
+  #drawClaim(isExclusive = false): SimVolumeClaim | undefined {
     const ready = [...this.#sim.claims.values()].filter(
       (claim) => claim.isReady && !claim.isDeleting && !(isExclusive && claim.isChanging),
     );
     return ready.length === 0 ? undefined : this.#sim.pick(ready);
   }
 
-  #act(action: Action): boolean {
+  #act(action: VolumeUserAction): boolean {
     const sim = this.#sim;
-    const isExclusive = EXCLUSIVE.includes(action);
+    const isExclusive = EXCLUSIVE_VOLUME_ACTIONS.includes(action);
     const claim = this.#drawClaim(isExclusive);
     if (claim === undefined) return false;
     if (isExclusive) claim.isChanging = true;
     this.#actions += 1;
     void sim.sleep(0).then(async () => {
-      if (!claim.isDeleting) await ACT[action](sim, claim);
+      if (!claim.isDeleting) await VOLUME_ACTION_HANDLERS[action](sim, claim);
       if (isExclusive) claim.isChanging = false;
       this.#actions -= 1;
     });
@@ -168,7 +176,7 @@ class ProcessRun implements Run<ProcessStep> {
     return undefined;
   }
 
-  tell(step: ProcessStep): string {
+  tell(step: VolumeProcessStep): string {
     const sim = this.#sim;
     const at = `${sim.world.nowMs().toFixed(1)} ms:`;
     if (step.do === 'act') return `${at} ${step.action} begins`;

@@ -1,22 +1,22 @@
 /** The conditions and steps of a run with real volume processes. Both are saved in cases. */
 import {
-  amount,
-  between,
-  count,
-  fields,
-  flag,
-  listOf,
-  maybe,
-  oneOf,
-  positive,
-  tagged,
-  text,
+  booleanRule,
+  countRule,
+  enumRule,
+  integerRangeRule,
+  listRule,
+  nonNegativeRule,
+  objectRule,
+  optionalRule,
+  positiveRule,
+  stringRule,
+  taggedUnionRule,
 } from '../../search/case-fields.ts';
-import type { CaseRules } from '../../search/case-fields.ts';
+import type { SavedCaseSchema } from '../../search/case-fields.ts';
 
-export const LOADS = ['mixed', 'idle', 'hot spot', 'borders', 'large'] as const;
+export const VOLUME_PROCESS_LOADS = ['mixed', 'idle', 'hot spot', 'borders', 'large'] as const;
 
-export const PROCESS_FAULTS = [
+export const VOLUME_PROCESS_FAULTS = [
   'kill',
   'power',
   'power-all',
@@ -36,10 +36,10 @@ export const PROCESS_FAULTS = [
   'long-away',
   'lost-answers',
 ] as const;
-export type ProcessFault = (typeof PROCESS_FAULTS)[number];
+export type VolumeProcessFault = (typeof VOLUME_PROCESS_FAULTS)[number];
 
 /** The actions of users and administrators. Each runs in the background, concurrently with the faults. */
-export const ACTIONS = [
+export const VOLUME_USER_ACTIONS = [
   'move-pod',
   'stop-pod',
   'fence-pod',
@@ -56,13 +56,13 @@ export const ACTIONS = [
   'delete',
   'upgrade',
 ] as const;
-export type Action = (typeof ACTIONS)[number];
+export type VolumeUserAction = (typeof VOLUME_USER_ACTIONS)[number];
 
 /**
  * The scenarios that could legitimately lose data if combined with other faults. Each runs alone and checks its own
  * outcome.
  */
-export const STORIES = [
+export const VOLUME_SCENARIO_NAMES = [
   'lost-files',
   'all-files-lost',
   'rot',
@@ -76,9 +76,9 @@ export const STORIES = [
   'bad-requests',
   'delete-all',
 ] as const;
-export type Story = (typeof STORIES)[number];
+export type VolumeScenarioName = (typeof VOLUME_SCENARIO_NAMES)[number];
 
-export interface ProcessSetup {
+export interface VolumeProcessSetup {
   kind: 'process';
   seed: number;
   nodes: number;
@@ -86,40 +86,45 @@ export interface ProcessSetup {
   agents: number;
   copies: number;
   regions: number;
-  load: (typeof LOADS)[number];
+  load: (typeof VOLUME_PROCESS_LOADS)[number];
   hasFixedPorts: boolean;
-  faults: ProcessFault[];
-  actions: Action[];
+  faults: VolumeProcessFault[];
+  actions: VolumeUserAction[];
 }
 
-export type ProcessStep =
+export type VolumeProcessStep =
   | { do: 'pass'; ms: number }
   /** Injects a fault. With `afterChanges`, the fault waits for that many name changes and syncs on the node's disk. */
-  | { do: 'fault'; kind: ProcessFault; node: string; lastsMs: number; afterChanges?: number }
-  | { do: 'act'; action: Action }
-  | { do: 'story'; story: Story }
+  | { do: 'fault'; kind: VolumeProcessFault; node: string; lastsMs: number; afterChanges?: number }
+  | { do: 'act'; action: VolumeUserAction }
+  | { do: 'story'; story: VolumeScenarioName }
   /** Ends all faults, after which every volume must converge. */
   | { do: 'heal' };
 
-export const PROCESS_CASES: CaseRules = {
-  setup: fields({
-    kind: oneOf(['process']),
-    seed: count,
-    nodes: between(2, 9),
-    agents: between(0, 1),
-    copies: between(1, 3),
-    regions: between(2, 64),
-    load: oneOf(LOADS),
-    hasFixedPorts: flag,
-    faults: listOf(oneOf(PROCESS_FAULTS)),
-    actions: listOf(oneOf(ACTIONS)),
-  } satisfies Record<keyof ProcessSetup, unknown>),
+export const VOLUME_PROCESS_CASE_SCHEMA: SavedCaseSchema = {
+  setup: objectRule({
+    kind: enumRule(['process']),
+    seed: countRule,
+    nodes: integerRangeRule(2, 9),
+    agents: integerRangeRule(0, 1),
+    copies: integerRangeRule(1, 3),
+    regions: integerRangeRule(2, 64),
+    load: enumRule(VOLUME_PROCESS_LOADS),
+    hasFixedPorts: booleanRule,
+    faults: listRule(enumRule(VOLUME_PROCESS_FAULTS)),
+    actions: listRule(enumRule(VOLUME_USER_ACTIONS)),
+  } satisfies Record<keyof VolumeProcessSetup, unknown>),
   step: () =>
-    tagged('do', {
-      pass: { ms: amount },
-      fault: { kind: oneOf(PROCESS_FAULTS), node: text, lastsMs: amount, afterChanges: maybe(positive) },
-      act: { action: oneOf(ACTIONS) },
-      story: { story: oneOf(STORIES) },
+    taggedUnionRule('do', {
+      pass: { ms: nonNegativeRule },
+      fault: {
+        kind: enumRule(VOLUME_PROCESS_FAULTS),
+        node: stringRule,
+        lastsMs: nonNegativeRule,
+        afterChanges: optionalRule(positiveRule),
+      },
+      act: { action: enumRule(VOLUME_USER_ACTIONS) },
+      story: { story: enumRule(VOLUME_SCENARIO_NAMES) },
       heal: {},
-    } satisfies Record<ProcessStep['do'], unknown>),
+    } satisfies Record<VolumeProcessStep['do'], unknown>),
 };

@@ -1,21 +1,24 @@
 /** Reads snapshots as backups do, and checks that each keeps the content that it had at first. */
 import { isForBackup } from '#src/volumes/record.ts';
-import type { Claim, Sim } from './claim.ts';
-import { PAGE_BYTES } from './files.ts';
-import { valueIn } from './ledger.ts';
-import type { SimNode } from './node.ts';
+import type { SimVolumeClaim, VolumeProcessSim } from './claim.ts';
+import { SIM_DISK_PAGE_BYTES } from './files.ts';
+import { writeNumberInPage } from './ledger.ts';
+import type { SimVolumeMachine } from './node.ts';
 
 interface Reading {
-  claim: Claim;
+  claim: SimVolumeClaim;
   name: string;
   /** The node from which the snapshot is read. */
-  node: SimNode;
+  node: SimVolumeMachine;
   /** An older snapshot that was read before: only the differences are fetched. */
   since?: string | undefined;
 }
 
 /** Reads a snapshot and checks its content. Faults: those of the read. */
-export async function readSnapshot(sim: Sim, { claim, name, node, since }: Reading): Promise<void> {
+export async function readAndCheckSnapshot(
+  sim: VolumeProcessSim,
+  { claim, name, node, since }: Reading,
+): Promise<void> {
   const taken = claim.snapshots.get(name);
   const older = claim.snapshots.get(since ?? '');
   if (taken === undefined || (since !== undefined && older === undefined)) return;
@@ -25,9 +28,9 @@ export async function readSnapshot(sim: Sim, { claim, name, node, since }: Readi
     for await (const { offset, bytes } of content.read({ volume: claim.id, name, ...(since && { since }) })) {
       sim.expect(offset >= end, `the pieces of the snapshot ${name} are not in order`);
       end = offset + bytes.length;
-      for (let at = offset === 0 ? PAGE_BYTES : 0; at < bytes.length; at += PAGE_BYTES) {
-        const page = (offset + at) / PAGE_BYTES;
-        const value = valueIn(page, bytes.subarray(at, at + PAGE_BYTES));
+      for (let at = offset === 0 ? SIM_DISK_PAGE_BYTES : 0; at < bytes.length; at += SIM_DISK_PAGE_BYTES) {
+        const page = (offset + at) / SIM_DISK_PAGE_BYTES;
+        const value = writeNumberInPage(page, bytes.subarray(at, at + SIM_DISK_PAGE_BYTES));
         if (value !== 0 || found.has(page)) found.set(page, value);
       }
     }
@@ -47,7 +50,7 @@ export async function readSnapshot(sim: Sim, { claim, name, node, since }: Readi
  * Returns true if no copy has this snapshot any more. Only a failing disk may cause that, except that backup snapshots
  * are deleted with their copies.
  */
-export function isLost(sim: Sim, { id }: Claim, name: string): boolean {
+export function isSimSnapshotLost(sim: VolumeProcessSim, { id }: SimVolumeClaim, name: string): boolean {
   const snapshot = sim.record(id)?.snapshots.find((one) => one.id === name);
   const isGone = snapshot === undefined || snapshot.nodes?.length === 0;
   if (isGone && !sim.mayLoseSnapshots && !isForBackup(name)) sim.fail('lost', `the snapshot ${name} of ${id} is lost`);

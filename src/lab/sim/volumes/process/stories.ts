@@ -4,17 +4,17 @@
  */
 import { isForBackup } from '#src/volumes/record.ts';
 import { lostWith } from '#src/volumes/records/reports.ts';
-import type { Entry } from '../../search/federation/log.ts';
-import { create, deleteClaim, grow, takeSnapshot } from './actions.ts';
-import { badRequests, refused } from './bad-requests.ts';
-import { copyFolder, settle, until } from './checks.ts';
-import type { Claim, Sim } from './claim.ts';
-import { cutPower } from './faults.ts';
-import { PAGE_BYTES } from './files.ts';
-import { valueIn } from './ledger.ts';
-import { VOLUMES, type SimNode } from './node.ts';
-import type { Story } from './setup.ts';
-import { readSnapshot } from './snapshots.ts';
+import type { CommittedLogEntry } from '../../search/federation/log.ts';
+import { createSimClaim, deleteSimClaim, growSimClaim, takeSimClaimSnapshot } from './actions.ts';
+import { checkBadVolumeRequests, expectRejection } from './bad-requests.ts';
+import { settleAndCheckVolumes, simCopyFolderPath, waitUntilNothingLacks } from './checks.ts';
+import type { SimVolumeClaim, VolumeProcessSim } from './claim.ts';
+import { cutSimNodePower } from './faults.ts';
+import { SIM_DISK_PAGE_BYTES } from './files.ts';
+import { writeNumberInPage } from './ledger.ts';
+import { SIM_VOLUMES_DIRECTORY, type SimVolumeMachine } from './node.ts';
+import type { VolumeScenarioName } from './setup.ts';
+import { readAndCheckSnapshot } from './snapshots.ts';
 
 /** The time within which a process compares its copies with the records and the leader receives its report. */
 const NOTICED_MS = 25_000;
@@ -23,28 +23,35 @@ const FORGOTTEN_MS = 85_000;
 /** The time within which a scrub reads every region of a small volume. */
 const SCRUBBED_MS = 1_000_000;
 
-const holdersOf = (sim: Sim, { id }: Claim): SimNode[] => sim.record(id)!.copies.map(({ node }) => sim.node(node));
+const holdersOf = (sim: VolumeProcessSim, { id }: SimVolumeClaim): SimVolumeMachine[] =>
+  sim.record(id)!.copies.map(({ node }) => sim.node(node));
 
 /** Moves the Pod to a node, where it writes and flushes. If `node` is undefined, the Pod is stopped. */
-export async function runOn(sim: Sim, claim: Claim, node: SimNode | undefined): Promise<void> {
+export async function moveSimPodTo(
+  sim: VolumeProcessSim,
+  claim: SimVolumeClaim,
+  node: SimVolumeMachine | undefined,
+): Promise<void> {
   claim.wantedOn = node?.name;
   const isMoved = (): boolean => (node === undefined ? claim.isSettled : claim.pod?.device.bytes === claim.bytes);
-  await until(sim, () => (isMoved() ? undefined : `${claim.id} is not mounted on ${node?.name ?? 'no node'}`));
+  await waitUntilNothingLacks(sim, () =>
+    isMoved() ? undefined : `${claim.id} is not mounted on ${node?.name ?? 'no node'}`,
+  );
   for (let count = 0; count < 3; count += 1) await claim.pod?.act(true);
 }
 
-async function stopPods(sim: Sim): Promise<void> {
-  for (const claim of sim.claims.values()) await runOn(sim, claim, undefined);
+async function stopPods(sim: VolumeProcessSim): Promise<void> {
+  for (const claim of sim.claims.values()) await moveSimPodTo(sim, claim, undefined);
 }
 
 /** Ensures that the volume has data and at least two copies. */
-async function replicate(sim: Sim, claim: Claim): Promise<void> {
-  await runOn(sim, claim, sim.node(claim.wantedOn ?? sim.pick(sim.nodes).name));
+async function replicate(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void> {
+  await moveSimPodTo(sim, claim, sim.node(claim.wantedOn ?? sim.pick(sim.nodes).name));
   if (holdersOf(sim, claim).length === 1) await sim.retry(() => sim.controller.order(claim.id, { add: '' }));
-  await settle(sim);
+  await settleAndCheckVolumes(sim);
 }
 
-function harm(sim: Sim): void {
+function harm(sim: VolumeProcessSim): void {
   sim.isCalm = false;
   sim.isHarmed = true;
 }
@@ -53,31 +60,35 @@ function harm(sim: Sim): void {
  * Backs up the cluster's state. It first waits until every copy is named by a record, because an unnamed copy would
  * reappear as a found volume after a restore.
  */
-async function backUp(sim: Sim): Promise<Entry[]> {
-  const hasUnnamed = ({ name, disk }: SimNode): boolean =>
-    disk.namesIn(`${VOLUMES}/copies`).some((id) => sim.record(id)?.copies.some(({ node }) => node === name) !== true);
-  await until(sim, () => (sim.nodes.some(hasUnnamed) ? 'a node keeps a copy that no record names' : undefined));
+async function backUp(sim: VolumeProcessSim): Promise<CommittedLogEntry[]> {
+  const hasUnnamed = ({ name, disk }: SimVolumeMachine): boolean =>
+    disk
+      .namesIn(`${SIM_VOLUMES_DIRECTORY}/copies`)
+      .some((id) => sim.record(id)?.copies.some(({ node }) => node === name) !== true);
+  await waitUntilNothingLacks(sim, () =>
+    sim.nodes.some(hasUnnamed) ? 'a node keeps a copy that no record names' : undefined,
+  );
   return sim.backup();
 }
 
 /** Deletes the set-aside copies, as an administrator would. */
-export async function discardAll(sim: Sim, { id }: Claim): Promise<void> {
+export async function discardSetAsideCopies(sim: VolumeProcessSim, { id }: SimVolumeClaim): Promise<void> {
   for (const { node } of sim.view(id)!.setAside ?? [])
     await sim.retry(() => sim.controller.choose(sim.record(id)!, { discard: node }));
   sim.expectEqual('the copies that are still set aside', sim.view(id)!.setAside, undefined);
-  await settle(sim);
+  await settleAndCheckVolumes(sim);
   for (const { name, disk } of sim.nodes)
-    sim.expectEqual(`what is set aside on ${name}`, disk.namesIn(`${VOLUMES}/set-aside/${id}`), []);
+    sim.expectEqual(`what is set aside on ${name}`, disk.namesIn(`${SIM_VOLUMES_DIRECTORY}/set-aside/${id}`), []);
 }
 
-async function loseFiles(sim: Sim, claim: Claim): Promise<void> {
+async function loseFiles(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void> {
   await replicate(sim, claim);
-  if (sim.prng.chance(0.4)) await runOn(sim, claim, undefined);
+  if (sim.prng.chance(0.4)) await moveSimPodTo(sim, claim, undefined);
   const victim = sim.pick(holdersOf(sim, claim));
   const part = sim.pick(['', '', '/data']);
   harm(sim);
-  const boot = sim.prng.chance(0.5) ? cutPower(sim, victim) : undefined;
-  victim.disk.putBack(copyFolder(claim.id) + part, undefined);
+  const boot = sim.prng.chance(0.5) ? cutSimNodePower(sim, victim) : undefined;
+  victim.disk.putBack(simCopyFolderPath(claim.id) + part, undefined);
   const shown = sim.view(claim.id)!.copies.find(({ node }) => node === victim.name)!;
   sim.expect(!shown.isThere || shown.isUnconfirmed === true, `${victim.name} confirms a copy whose files are gone`);
   await sim.sleep(sim.pick([0, 5000]));
@@ -89,15 +100,15 @@ async function loseFiles(sim: Sim, claim: Claim): Promise<void> {
  * Scenario: the files of the only copy are deleted while they are open. The Pod continues, and a second copy saves the
  * data.
  */
-async function loseOpenFiles(sim: Sim, claim: Claim): Promise<void> {
+async function loseOpenFiles(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void> {
   const { id } = claim;
-  const [holder, ...others] = holdersOf(sim, claim) as [SimNode, ...SimNode[]];
+  const [holder, ...others] = holdersOf(sim, claim) as [SimVolumeMachine, ...SimVolumeMachine[]];
   for (const { name } of others) await sim.retry(() => sim.controller.order(id, { remove: name }));
-  await runOn(sim, claim, sim.pick(sim.nodes));
+  await moveSimPodTo(sim, claim, sim.pick(sim.nodes));
   const { pod } = claim;
   harm(sim);
   sim.mayLoseSnapshots = true;
-  holder.disk.putBack(copyFolder(id), undefined);
+  holder.disk.putBack(simCopyFolderPath(id), undefined);
   await sim.sleep(NOTICED_MS);
   await pod!.readAll();
   sim.expect(claim.pod === pod, `the Pod has lost ${id}, whose files were still open`);
@@ -108,19 +119,19 @@ async function loseOpenFiles(sim: Sim, claim: Claim): Promise<void> {
  * Scenario: the files of all copies are lost. The volume must not restart empty, and must continue when the files are
  * put back.
  */
-async function loseAllFiles(sim: Sim, claim: Claim): Promise<void> {
+async function loseAllFiles(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void> {
   const { id } = claim;
-  await runOn(sim, claim, sim.pick(sim.nodes));
-  await runOn(sim, claim, undefined);
+  await moveSimPodTo(sim, claim, sim.pick(sim.nodes));
+  await moveSimPodTo(sim, claim, undefined);
   const holders = holdersOf(sim, claim);
   const kept = sim.pick(holders);
-  const image = kept.disk.image(copyFolder(id), 'backup');
+  const image = kept.disk.image(simCopyFolderPath(id), 'backup');
   harm(sim);
   sim.mayLoseSnapshots = true;
   const restarts = sim.prng.chance(0.5);
   for (const node of holders) {
     if (restarts) node.killProcess();
-    node.disk.putBack(copyFolder(id), undefined);
+    node.disk.putBack(simCopyFolderPath(id), undefined);
   }
   const waits = !restarts || sim.prng.chance(0.5);
   await sim.sleep(waits ? NOTICED_MS : 0);
@@ -134,50 +145,54 @@ async function loseAllFiles(sim: Sim, claim: Claim): Promise<void> {
   claim.wantedOn = sim.pick(sim.nodes).name;
   await sim.sleep(5000);
   sim.expect(claim.pod === undefined, `${id} is mounted, though all its files are gone`);
-  await runOn(sim, claim, undefined);
-  for (const node of holders) node.disk.putBack(copyFolder(id), image);
+  await moveSimPodTo(sim, claim, undefined);
+  for (const node of holders) node.disk.putBack(simCopyFolderPath(id), image);
   await sim.sleep(NOTICED_MS);
 }
 
-async function rot(sim: Sim, claim: Claim): Promise<void> {
+async function rot(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void> {
   await replicate(sim, claim);
   const victim = sim.pick(holdersOf(sim, claim));
   // Regions get checksums when writes to them have stopped.
-  await runOn(sim, claim, undefined);
+  await moveSimPodTo(sim, claim, undefined);
   claim.isPaused = true;
   claim.wantedOn = sim.prng.chance(0.7) ? victim.name : sim.pick(sim.nodes).name;
   await sim.sleep(NOTICED_MS);
   const written = claim.ledger.pages.filter((page) => claim.ledger.possible(page)[0] !== 0);
   if (written.length === 0) return;
   const page = sim.pick(written);
-  const file = victim.disk.fileAt(`${copyFolder(claim.id)}/data`)!;
+  const file = victim.disk.fileAt(`${simCopyFolderPath(claim.id)}/data`)!;
   sim.isHarmed = true;
-  file.rot(page * PAGE_BYTES + sim.prng.below(PAGE_BYTES));
+  file.rot(page * SIM_DISK_PAGE_BYTES + sim.prng.below(SIM_DISK_PAGE_BYTES));
   // Usually a read finds the damage; otherwise the scrub must find it.
   if (sim.prng.chance(0.6)) await claim.pod?.readAll();
-  const isRotten = (): boolean => valueIn(page, file.pages.get(page)) < 0;
-  await until(sim, () => (isRotten() ? `page ${page} on ${victim.name} is not repaired` : undefined), SCRUBBED_MS);
+  const isRotten = (): boolean => writeNumberInPage(page, file.pages.get(page)) < 0;
+  await waitUntilNothingLacks(
+    sim,
+    () => (isRotten() ? `page ${page} on ${victim.name} is not repaired` : undefined),
+    SCRUBBED_MS,
+  );
   await sim.sleep(NOTICED_MS);
 }
 
 /** Scenario: a machine is rolled back to a snapshot of its disk, or the folder of one copy to a backup. */
-async function rollBack(sim: Sim, claim: Claim): Promise<void> {
+async function rollBack(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void> {
   const kind = sim.pick(['snapshot', 'snapshot', 'backup'] as const);
   await replicate(sim, claim);
   const victim = sim.pick(holdersOf(sim, claim));
   for (const other of sim.claims.values()) if (other !== claim && kind === 'snapshot') await replicate(sim, other);
-  const path = kind === 'snapshot' ? VOLUMES : copyFolder(claim.id);
+  const path = kind === 'snapshot' ? SIM_VOLUMES_DIRECTORY : simCopyFolderPath(claim.id);
   await claim.pod?.act(false);
   const image = victim.disk.image(path, kind);
-  await runOn(sim, claim, sim.pick(sim.nodes));
-  if (sim.prng.chance(0.3)) await takeSnapshot(sim, claim, false);
+  await moveSimPodTo(sim, claim, sim.pick(sim.nodes));
+  if (sim.prng.chance(0.3)) await takeSimClaimSnapshot(sim, claim, false);
   await sim.sleep(sim.pick([0, 12_000]));
-  if (sim.prng.chance(0.3)) await runOn(sim, claim, undefined);
+  if (sim.prng.chance(0.3)) await moveSimPodTo(sim, claim, undefined);
   harm(sim);
-  const boot = kind === 'snapshot' || sim.prng.chance(0.5) ? cutPower(sim, victim) : undefined;
+  const boot = kind === 'snapshot' || sim.prng.chance(0.5) ? cutSimNodePower(sim, victim) : undefined;
   // The volume stays in use meanwhile, and records only these writes as missed by the victim.
   if (boot !== undefined && sim.prng.chance(0.6))
-    await runOn(sim, claim, sim.pick(sim.nodes.filter((node) => node !== victim)));
+    await moveSimPodTo(sim, claim, sim.pick(sim.nodes.filter((node) => node !== victim)));
   victim.disk.putBack(path, image);
   for (const other of sim.claims.values()) other.rollBack(victim);
   boot?.();
@@ -185,65 +200,74 @@ async function rollBack(sim: Sim, claim: Claim): Promise<void> {
 }
 
 /** Scenario: `kontiki volume verify` compares the copies, even of a volume that is not in use. */
-async function verify(sim: Sim, claim: Claim): Promise<void> {
+async function verify(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void> {
   await replicate(sim, claim);
   const holders = holdersOf(sim, claim);
-  if (sim.prng.chance(0.5)) await runOn(sim, claim, undefined);
+  if (sim.prng.chance(0.5)) await moveSimPodTo(sim, claim, undefined);
   await sim.retry(() => sim.controller.verify(sim.record(claim.id)!));
-  await settle(sim);
+  await settleAndCheckVolumes(sim);
   const { verified, verifyRequest } = sim.view(claim.id)!;
   sim.expectEqual('the compared copies', verified?.nodes.toSorted(), holders.map(({ name }) => name).toSorted());
   sim.expectEqual('the answered request', [verified?.request, verified?.unreadable], [verifyRequest ?? 1, 0]);
 }
 
 /** Scenario: a copy that is behind and cannot be opened is set aside and rebuilt. */
-export async function damageHead(sim: Sim, claim: Claim): Promise<SimNode> {
+export async function damageCopyHead(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<SimVolumeMachine> {
   await replicate(sim, claim);
-  const [victim, other] = holdersOf(sim, claim) as [SimNode, SimNode];
-  await runOn(sim, claim, other);
+  const [victim, other] = holdersOf(sim, claim) as [SimVolumeMachine, SimVolumeMachine];
+  await moveSimPodTo(sim, claim, other);
   harm(sim);
-  const boot = cutPower(sim, victim);
-  await runOn(sim, claim, other);
-  const marks = victim.disk.fileAt(`${copyFolder(claim.id)}/marks`)!;
-  if (sim.prng.chance(0.4)) victim.disk.fileAt(`${copyFolder(claim.id)}/label`)!.rot(0);
-  else for (const slot of [0, PAGE_BYTES]) marks.rot(slot + 20);
+  const boot = cutSimNodePower(sim, victim);
+  await moveSimPodTo(sim, claim, other);
+  const marks = victim.disk.fileAt(`${simCopyFolderPath(claim.id)}/marks`)!;
+  if (sim.prng.chance(0.4)) victim.disk.fileAt(`${simCopyFolderPath(claim.id)}/label`)!.rot(0);
+  else for (const slot of [0, SIM_DISK_PAGE_BYTES]) marks.rot(slot + 20);
   boot();
-  await settle(sim);
+  await settleAndCheckVolumes(sim);
   const setAside = sim.view(claim.id)!.setAside?.map(({ node }) => node);
   sim.expectEqual('the nodes with a copy that is set aside', setAside, [victim.name]);
   const use = sim.controller.choose(sim.record(claim.id)!, { use: victim.name });
-  await refused(sim, 'the use of a damaged copy', 'VOLUME_COPIES', use);
+  await expectRejection(sim, 'the use of a damaged copy', 'VOLUME_COPIES', use);
   return victim;
 }
 
-async function damageAndDiscard(sim: Sim, claim: Claim): Promise<void> {
-  const victim = await damageHead(sim, claim);
-  if (sim.prng.chance(0.6)) return await discardAll(sim, claim);
+async function damageAndDiscard(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void> {
+  const victim = await damageCopyHead(sim, claim);
+  if (sim.prng.chance(0.6)) return await discardSetAsideCopies(sim, claim);
   // A set-aside copy must be deleted together with its volume.
-  await create(sim);
-  await deleteClaim(sim, claim);
+  await createSimClaim(sim);
+  await deleteSimClaim(sim, claim);
   await sim.sleep(FORGOTTEN_MS);
-  sim.expectEqual('what is set aside of a deleted volume', victim.disk.namesIn(`${VOLUMES}/set-aside/${claim.id}`), []);
+  sim.expectEqual(
+    'what is set aside of a deleted volume',
+    victim.disk.namesIn(`${SIM_VOLUMES_DIRECTORY}/set-aside/${claim.id}`),
+    [],
+  );
 }
 
 /**
  * Scenario: the cluster is restored from a backup while all nodes are running. No volume loses data, not even a volume
  * that the backup lacks.
  */
-async function restore(sim: Sim, claim: Claim): Promise<void> {
+async function restore(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void> {
   const backup = await backUp(sim);
-  if (sim.prng.chance(0.5)) await grow(sim, claim);
+  if (sim.prng.chance(0.5)) await growSimClaim(sim, claim);
   if (sim.prng.chance(0.4)) await replicate(sim, claim);
-  const created = sim.prng.chance(0.4) ? await create(sim) : undefined;
-  if (created !== undefined) await runOn(sim, created, sim.pick(sim.nodes));
-  await runOn(sim, claim, sim.pick(sim.nodes));
-  if (sim.prng.chance(0.4)) await runOn(sim, claim, undefined);
-  await settle(sim);
+  const created = sim.prng.chance(0.4) ? await createSimClaim(sim) : undefined;
+  if (created !== undefined) await moveSimPodTo(sim, created, sim.pick(sim.nodes));
+  await moveSimPodTo(sim, claim, sim.pick(sim.nodes));
+  if (sim.prng.chance(0.4)) await moveSimPodTo(sim, claim, undefined);
+  await settleAndCheckVolumes(sim);
   harm(sim);
   sim.restore(backup);
   sim.expect(sim.view(claim.id)!.loss.startsWith('not known'), 'a record of the earlier cluster is believed');
-  await refused(sim, 'an order for such a record', 'VOLUME_COPIES', sim.controller.order(claim.id, { add: '' }));
-  await settle(sim);
+  await expectRejection(
+    sim,
+    'an order for such a record',
+    'VOLUME_COPIES',
+    sim.controller.order(claim.id, { add: '' }),
+  );
+  await settleAndCheckVolumes(sim);
   if (created !== undefined) sim.expect(sim.view(created.id)!.isFound === true, `${created.id} is not shown as found`);
   for (const { id } of sim.claims.values()) sim.expectEqual('what is set aside', sim.view(id)!.setAside, undefined);
 }
@@ -252,29 +276,29 @@ async function restore(sim: Sim, claim: Claim): Promise<void> {
  * Scenario: the cluster is restored while the only node with the newest writes is unreachable, so the volume gets two
  * histories. Neither may be lost.
  */
-async function fork(sim: Sim, claim: Claim): Promise<void> {
+async function fork(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void> {
   const { id, ledger } = claim;
   await replicate(sim, claim);
   await stopPods(sim);
-  const [ahead, ...others] = holdersOf(sim, claim).toSorted((a, b) => (a.name < b.name ? -1 : 1)) as [SimNode];
+  const [ahead, ...others] = holdersOf(sim, claim).toSorted((a, b) => (a.name < b.name ? -1 : 1)) as [SimVolumeMachine];
   const rest = sim.nodes.filter((node) => node !== ahead);
   if (rest.every(({ name }) => sim.isAgent(name))) return;
   const backup = await backUp(sim);
   const common = ledger.contents;
   harm(sim);
-  const boots = (others as SimNode[]).map((node) => cutPower(sim, node));
-  await runOn(sim, claim, ahead);
-  await runOn(sim, claim, undefined);
+  const boots = (others as SimVolumeMachine[]).map((node) => cutSimNodePower(sim, node));
+  await moveSimPodTo(sim, claim, ahead);
+  await moveSimPodTo(sim, claim, undefined);
   const first = ledger.contents;
-  const boot = cutPower(sim, ahead);
+  const boot = cutSimNodePower(sim, ahead);
   sim.restore(backup);
   ledger.contents = common;
   for (const start of boots) start();
   await sim.sleep(2000);
-  await runOn(sim, claim, sim.pick(rest));
-  await runOn(sim, claim, undefined);
+  await moveSimPodTo(sim, claim, sim.pick(rest));
+  await moveSimPodTo(sim, claim, undefined);
   boot();
-  await settle(sim);
+  await settleAndCheckVolumes(sim);
   const view = sim.view(id)!;
   sim.expectEqual(
     'the nodes with a copy that is set aside',
@@ -286,67 +310,67 @@ async function fork(sim: Sim, claim: Claim): Promise<void> {
     harm(sim);
     await sim.retry(() => sim.controller.choose(sim.record(id)!, { use: ahead.name }));
     ledger.contents = first;
-    await runOn(sim, claim, sim.pick(sim.nodes));
-    await settle(sim);
+    await moveSimPodTo(sim, claim, sim.pick(sim.nodes));
+    await settleAndCheckVolumes(sim);
     sim.expect(sim.view(id)!.setAside !== undefined, 'the history that was in use is not set aside');
   }
-  await discardAll(sim, claim);
+  await discardSetAsideCopies(sim, claim);
 }
 
 /** Scenario: a copy that is added later fetches the snapshots, and keeps them when the first copy is removed. */
-async function addLateCopy(sim: Sim, claim: Claim): Promise<void> {
+async function addLateCopy(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void> {
   const { id } = claim;
   const order = (what: Parameters<typeof sim.controller.order>[1]): Promise<unknown> => sim.controller.order(id, what);
-  const [first, ...others] = holdersOf(sim, claim) as [SimNode, ...SimNode[]];
+  const [first, ...others] = holdersOf(sim, claim) as [SimVolumeMachine, ...SimVolumeMachine[]];
   for (const { name } of others) await sim.retry(() => order({ remove: name }));
-  await refused(sim, 'the removal of the last copy', 'VOLUME_COPIES', order({ remove: first.name }));
-  await refused(sim, 'a second copy on one node', 'VOLUME_COPIES', order({ add: first.name }));
+  await expectRejection(sim, 'the removal of the last copy', 'VOLUME_COPIES', order({ remove: first.name }));
+  await expectRejection(sim, 'a second copy on one node', 'VOLUME_COPIES', order({ add: first.name }));
   for (let count = 0; count < 2; count += 1) {
-    await runOn(sim, claim, first);
-    await takeSnapshot(sim, claim, false);
+    await moveSimPodTo(sim, claim, first);
+    await takeSimClaimSnapshot(sim, claim, false);
   }
-  await runOn(sim, claim, first);
-  if (sim.prng.chance(0.3)) await runOn(sim, claim, undefined);
+  await moveSimPodTo(sim, claim, first);
+  if (sim.prng.chance(0.3)) await moveSimPodTo(sim, claim, undefined);
   const late = sim.pick(sim.nodes.filter((node) => node !== first));
   if (sim.prng.chance(0.5)) {
     await sim.sleep(FORGOTTEN_MS);
-    sim.expect(late.disk.find(copyFolder(id)) === undefined, `${late.name} keeps a copy that no record names`);
+    sim.expect(late.disk.find(simCopyFolderPath(id)) === undefined, `${late.name} keeps a copy that no record names`);
   }
   late.disk.isFull = true;
-  if (late.disk.namesIn(`${VOLUMES}/removed`).length === 0)
-    await refused(sim, 'a copy on a full disk', 'VOLUME_COPIES', order({ add: late.name }));
+  if (late.disk.namesIn(`${SIM_VOLUMES_DIRECTORY}/removed`).length === 0)
+    await expectRejection(sim, 'a copy on a full disk', 'VOLUME_COPIES', order({ add: late.name }));
   late.disk.isFull = false;
   await sim.retry(() => order({ add: late.name }));
-  await refused(sim, 'the removal of the only copy in sync', 'VOLUME_COPIES', order({ remove: first.name }));
+  await expectRejection(sim, 'the removal of the only copy in sync', 'VOLUME_COPIES', order({ remove: first.name }));
   if (sim.prng.chance(0.5)) await interruptFetch(sim, claim, late);
-  await settle(sim);
+  await settleAndCheckVolumes(sim);
   await sim.retry(() => order({ remove: first.name }));
-  await settle(sim);
+  await settleAndCheckVolumes(sim);
   await rotSnapshot(sim, claim, late);
 }
 
 /** Cuts the node's power while it is fetching a snapshot, or just after it has fetched the first one. */
-async function interruptFetch(sim: Sim, { id }: Claim, node: SimNode): Promise<void> {
-  const isFetching = (): string | undefined => node.disk.namesIn(`${copyFolder(id)}/snapshots`)[0];
+async function interruptFetch(sim: VolumeProcessSim, { id }: SimVolumeClaim, node: SimVolumeMachine): Promise<void> {
+  const isFetching = (): string | undefined => node.disk.namesIn(`${simCopyFolderPath(id)}/snapshots`)[0];
   for (let count = 0; count < 600 && isFetching() === undefined; count += 1) await sim.sleep(5);
   await sim.sleep(sim.prng.below(20));
-  cutPower(sim, node)();
+  cutSimNodePower(sim, node)();
 }
 
 /** Checks that reading a damaged part of a fetched snapshot fails, and never returns the damaged data. */
-async function rotSnapshot(sim: Sim, claim: Claim, node: SimNode): Promise<void> {
+async function rotSnapshot(sim: VolumeProcessSim, claim: SimVolumeClaim, node: SimVolumeMachine): Promise<void> {
   const snapshot = sim.record(claim.id)!.snapshots.findLast(({ id }) => !isForBackup(id))!;
-  const folder = `${copyFolder(claim.id)}/snapshots/${snapshot.mark}`;
+  const folder = `${simCopyFolderPath(claim.id)}/snapshots/${snapshot.mark}`;
   const file = node.disk.fileAt(`${folder}/${node.disk.namesIn(folder).find((name) => name !== 'head')}`);
   if (file === undefined) return;
-  file.rot(PAGE_BYTES);
-  const read = readSnapshot(sim, { claim, name: snapshot.id, node });
-  await refused(sim, 'the read of a damaged snapshot', 'VOLUME_DAMAGED', read);
-  file.rot(PAGE_BYTES);
+  file.rot(SIM_DISK_PAGE_BYTES);
+  const read = readAndCheckSnapshot(sim, { claim, name: snapshot.id, node });
+  await expectRejection(sim, 'the read of a damaged snapshot', 'VOLUME_DAMAGED', read);
+  file.rot(SIM_DISK_PAGE_BYTES);
 }
 
 /** Scenario: the writer's node has a long outage. Each kind of outage has its own recovery path. */
-async function outage(sim: Sim, claim: Claim): Promise<void> {
+async function outage(sim: VolumeProcessSim, claim: SimVolumeClaim): Promise<void> {
   await replicate(sim, claim);
   const node = sim.node(claim.wantedOn!);
   const other = sim.pick(sim.nodes.filter((one) => one !== node));
@@ -356,7 +380,7 @@ async function outage(sim: Sim, claim: Claim): Promise<void> {
   if (kind === 'isolated' && !sim.nodes.every(({ name }) => name === node.name || sim.isAgent(name))) {
     sim.cutOff.all.add(node.name);
     claim.wantedOn = other.name;
-    await until(sim, () => (claim.pod === undefined ? `${claim.id} does not fail over` : undefined));
+    await waitUntilNothingLacks(sim, () => (claim.pod === undefined ? `${claim.id} does not fail over` : undefined));
     await sim.sleep(sim.pick([1000, 70_000]));
     sim.cutOff.all.delete(node.name);
   } else if (kind === 'killed') {
@@ -365,7 +389,7 @@ async function outage(sim: Sim, claim: Claim): Promise<void> {
     const { device } = claim.pod!;
     node.killProcess();
     const isBack = (): boolean => (node.kernel.mounts.get(`/pods/${claim.id}`)?.device ?? device) !== device;
-    await until(sim, () => (isBack() ? undefined : `${claim.id} is not mounted again`));
+    await waitUntilNothingLacks(sim, () => (isBack() ? undefined : `${claim.id} is not mounted again`));
     claim.isKubeletAway = false;
   } else if (kind === 'hung') {
     const { clock } = node.process!.life;
@@ -381,7 +405,7 @@ async function outage(sim: Sim, claim: Claim): Promise<void> {
       node.release += 1;
       node.start();
       await sim.sleep(3000);
-      await runOn(sim, claim, node);
+      await moveSimPodTo(sim, claim, node);
     }
   } else if (kind === 'full') {
     sim.mayLoseSnapshots = sim.hasHadDiskFault = true;
@@ -398,30 +422,33 @@ async function outage(sim: Sim, claim: Claim): Promise<void> {
 }
 
 /** Scenario: all volumes are deleted. All their space must be freed, and the volume processes must finally exit. */
-async function deleteAll(sim: Sim): Promise<void> {
+async function deleteAll(sim: VolumeProcessSim): Promise<void> {
   const claims = [...sim.claims.values()];
-  for (const claim of claims) await runOn(sim, claim, sim.pick(sim.nodes));
+  for (const claim of claims) await moveSimPodTo(sim, claim, sim.pick(sim.nodes));
   const held = claims.flatMap((claim) => holdersOf(sim, claim).map((node) => ({ node, id: claim.id })));
-  for (const claim of claims) await deleteClaim(sim, claim);
+  for (const claim of claims) await deleteSimClaim(sim, claim);
   await sim.sleep(FORGOTTEN_MS);
   for (const { node, id } of held)
-    sim.expect(node.disk.find(`${VOLUMES}/removed/${id}/data`) !== undefined, `${node.name} does not keep ${id} a day`);
+    sim.expect(
+      node.disk.find(`${SIM_VOLUMES_DIRECTORY}/removed/${id}/data`) !== undefined,
+      `${node.name} does not keep ${id} a day`,
+    );
   for (const node of sim.nodes) {
-    sim.expectEqual(`the copies on ${node.name}`, node.disk.namesIn(`${VOLUMES}/copies`), []);
+    sim.expectEqual(`the copies on ${node.name}`, node.disk.namesIn(`${SIM_VOLUMES_DIRECTORY}/copies`), []);
     if (!sim.hasHadDiskFault) sim.expectEqual(`the open files on ${node.name}`, node.process?.openFiles.size, 0);
     node.disk.takenBytes = node.disk.freeBytes * 0.99;
   }
   await sim.sleep(NOTICED_MS);
   for (const { name, disk } of sim.nodes) {
-    sim.expectEqual(`the removed copies on ${name}`, disk.namesIn(`${VOLUMES}/removed`), []);
+    sim.expectEqual(`the removed copies on ${name}`, disk.namesIn(`${SIM_VOLUMES_DIRECTORY}/removed`), []);
     disk.takenBytes = 0;
   }
   const running = (): string | undefined => sim.nodes.find(({ process }) => process !== undefined)?.name;
-  await until(sim, () => running() && `${running()} still runs a volume process`, 400_000);
-  await create(sim);
+  await waitUntilNothingLacks(sim, () => running() && `${running()} still runs a volume process`, 400_000);
+  await createSimClaim(sim);
 }
 
-const COURSES: Record<Story, (sim: Sim, claim: Claim) => Promise<void>> = {
+const COURSES: Record<VolumeScenarioName, (sim: VolumeProcessSim, claim: SimVolumeClaim) => Promise<void>> = {
   'lost-files': loseFiles,
   'all-files-lost': (sim, claim) => (sim.prng.chance(0.5) ? loseAllFiles(sim, claim) : loseOpenFiles(sim, claim)),
   rot,
@@ -433,15 +460,19 @@ const COURSES: Record<Story, (sim: Sim, claim: Claim) => Promise<void>> = {
   'late-copy': addLateCopy,
   outage,
   'bad-requests': async (sim, claim) => {
-    await runOn(sim, claim, sim.node('n1'));
-    await settle(sim);
+    await moveSimPodTo(sim, claim, sim.node('n1'));
+    await settleAndCheckVolumes(sim);
     await sim.sleep(1000);
-    await badRequests(sim, claim);
+    await checkBadVolumeRequests(sim, claim);
   },
   'delete-all': deleteAll,
 };
 
-export async function tell(sim: Sim, story: Story, claim: Claim): Promise<void> {
+export async function runVolumeScenario(
+  sim: VolumeProcessSim,
+  story: VolumeScenarioName,
+  claim: SimVolumeClaim,
+): Promise<void> {
   await COURSES[story](sim, claim);
-  await settle(sim);
+  await settleAndCheckVolumes(sim);
 }
