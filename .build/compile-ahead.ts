@@ -4,7 +4,7 @@
  */
 import { writeFileSync } from 'node:fs';
 import { setFlagsFromString } from 'node:v8';
-import type { Program } from '../src/main.ts';
+import type { KontikiProgram } from '../src/main.ts';
 import { runWithCodeCache, shippedCodeCachePath } from '../src/host/compiled.ts';
 
 /**
@@ -15,7 +15,7 @@ export const COMPILE_AHEAD_FLAGS = ['--hash-seed=1', '--no-flush-bytecode'];
 
 const file = process.argv[2];
 if (import.meta.main && file !== undefined) {
-  const { exports, keepCode } = runWithCodeCache<Program>(file);
+  const { exports, keepCode } = runWithCodeCache<KontikiProgram>(file);
   // This loads all modules of the server, which then rejects the unknown flag.
   await exports.main(['server', '--none']);
   // V8 accepts a code cache only if it was produced with the same flags, so switch to those of a server.

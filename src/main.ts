@@ -28,16 +28,16 @@ const args = preferAgentCommand(process.argv.slice(2));
 const { main, keepCode } = await loadProgram(args[0]);
 process.exitCode = await main(args, keepCode);
 
-export interface Program {
+export interface KontikiProgram {
   main: typeof Main;
   /** Saves the compiled code to a cache. It is used for a node that has been leader, and for a throw-away cluster. */
   keepCode?: SaveCodeCache;
 }
 
-async function loadProgram(command = ''): Promise<Program> {
+async function loadProgram(command = ''): Promise<KontikiProgram> {
   const quick = commandBundleFile(command);
   if (quick !== undefined && command === TEST_CLUSTER_COMMAND) return await loadCompiled(quick);
-  if (quick !== undefined) return createRequire(import.meta.url)(quick) as Program;
+  if (quick !== undefined) return createRequire(import.meta.url)(quick) as KontikiProgram;
   // No node needs these commands, so .build/join.ts leaves them out of the bundle and they run from the sources.
   const isApart = ['sim', 'lab'].includes(command);
   // These helper processes run from the same bundle as the node that started them. Each copy of the program has its own
@@ -49,15 +49,15 @@ async function loadProgram(command = ''): Promise<Program> {
   const { join } = await import('node:path');
   if (command !== 'server') {
     const { pathToFileURL } = await import('node:url');
-    return (await import(pathToFileURL(join(folder, 'cli.js')).href)) as Program;
+    return (await import(pathToFileURL(join(folder, 'cli.js')).href)) as KontikiProgram;
   }
   process.env[BUNDLE_PATH_VARIABLE] = folder;
   return await loadCompiled(join(folder, FULL_BUNDLE_FILE));
 }
 
-async function loadCompiled(file: string): Promise<Program> {
+async function loadCompiled(file: string): Promise<KontikiProgram> {
   // Imported lazily, because few commands need this module and the parts of Node that it loads.
   const { runWithCodeCache } = await import('./host/compiled.ts');
-  const { exports, keepCode } = runWithCodeCache<Program>(file);
+  const { exports, keepCode } = runWithCodeCache<KontikiProgram>(file);
   return { main: exports.main, keepCode };
 }
